@@ -21,7 +21,7 @@ export class Backoff {
   }
 
   /** Returns the current delay in ms, and doubles it for the next attempt. */
-  advance(): number {
+  getDelayAndDouble(): number {
     return computeBackoffMs(this.#firstMs, this.#maxMs, this.#attempts++);
   }
 

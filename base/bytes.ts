@@ -132,14 +132,14 @@ export interface BinaryBuffer extends Uint8Array {
 }
 
 /** Implements {@link BinaryBuffer} where the Buffer of Node.js is missing. */
-class PlainBuffer extends Uint8Array implements BinaryBuffer {
+class BufferPolyfill extends Uint8Array implements BinaryBuffer {
   write(text: string, at: number): number {
     for (let i = 0; i < text.length; i++) this[at + i] = text.charCodeAt(i);
     return text.length;
   }
   // `subarray` returns an instance of the subclass, so only its type is narrowed.
-  override subarray(from?: number, to?: number): PlainBuffer {
-    return super.subarray(from, to) as PlainBuffer;
+  override subarray(from?: number, to?: number): BufferPolyfill {
+    return super.subarray(from, to) as BufferPolyfill;
   }
   override toString(_?: "latin1", from = 0, to = this.length): string {
     let text = "";
@@ -149,7 +149,7 @@ class PlainBuffer extends Uint8Array implements BinaryBuffer {
 }
 
 export function makeBinaryBuffer(length: number): BinaryBuffer {
-  return typeof Buffer === "undefined" ? new PlainBuffer(length) : Buffer.alloc(length);
+  return typeof Buffer === "undefined" ? new BufferPolyfill(length) : Buffer.alloc(length);
 }
 
 /** The number in 8 big-endian bytes at `offset`. Throws a RangeError past the end. */

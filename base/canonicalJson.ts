@@ -25,7 +25,7 @@ const MAX_DEPTH = 64;
 /** Canonical text of a JSON value as `JSON.parse` gives it. */
 export function toCanonicalJson(value: unknown): Result<string, CanonicalJsonError> {
   try {
-    return ok(writeValue(value, "", 0));
+    return ok(serializeValue(value, "", 0));
   } catch (error) {
     if (error instanceof Refusal)
       return err({ code: "NOT_CANONICAL_JSON", message: error.message, path: error.path, isNumber: error.isNumber });
@@ -43,7 +43,7 @@ class Refusal extends Error {
   }
 }
 
-function writeValue(value: unknown, path: string, depth: number): string {
+function serializeValue(value: unknown, path: string, depth: number): string {
   if (depth > MAX_DEPTH) throw new Refusal(path, `more than ${MAX_DEPTH} levels`);
   switch (typeof value) {
     case "boolean":
@@ -52,10 +52,10 @@ function writeValue(value: unknown, path: string, depth: number): string {
       if (!Number.isSafeInteger(value)) throw new Refusal(path, `${value} is not a safe integer`, true);
       return String(value); // -0 gives "0", as the RFC has it
     case "string":
-      return writeString(value, path);
+      return serializeString(value, path);
     case "object":
       if (value === null) return "null";
-      return Array.isArray(value) ? writeArray(value, path, depth) : writeObject(value, path, depth);
+      return Array.isArray(value) ? serializeArray(value, path, depth) : serializeObject(value, path, depth);
     default:
       throw new Refusal(path, `a ${typeof value} is not a JSON value`);
   }
@@ -65,28 +65,28 @@ function writeValue(value: unknown, path: string, depth: number): string {
  * Writes a string with the escapes of `JSON.stringify`, as section 3.2.2.2 demands. A lone surrogate is refused,
  * because it is not Unicode text.
  */
-function writeString(text: string, path: string): string {
+function serializeString(text: string, path: string): string {
   if (!text.isWellFormed()) throw new Refusal(path, "not well-formed Unicode");
   return JSON.stringify(text);
 }
 
-function writeArray(values: readonly unknown[], path: string, depth: number): string {
+function serializeArray(values: readonly unknown[], path: string, depth: number): string {
   // Reading by index turns a hole into undefined, which is refused.
-  const parts = Array.from({ length: values.length }, (_, i) => writeValue(values[i], `${path}[${i}]`, depth + 1));
+  const parts = Array.from({ length: values.length }, (_, i) => serializeValue(values[i], `${path}[${i}]`, depth + 1));
   return `[${parts.join(",")}]`;
 }
 
 /**
  * Writes an object's members sorted by the UTF-16 code units of their names (section 3.2.3), as `sort` compares them.
  */
-function writeObject(object: object, path: string, depth: number): string {
+function serializeObject(object: object, path: string, depth: number): string {
   const prototype: unknown = Object.getPrototypeOf(object);
   if (prototype !== Object.prototype && prototype !== null) throw new Refusal(path, "not a plain object");
   const members = Object.keys(object)
     .sort()
     .map((name) => {
       const value = (object as Record<string, unknown>)[name];
-      return `${writeString(name, path)}:${writeValue(value, `${path}.${name}`, depth + 1)}`;
+      return `${serializeString(name, path)}:${serializeValue(value, `${path}.${name}`, depth + 1)}`;
     });
   return `{${members.join(",")}}`;
 }

@@ -17,7 +17,7 @@
  *     const result = ack.decode(bytes);
  */
 import { utf8 } from "./bytes.ts";
-import { SlabAllocator } from "./memory.ts";
+import { SlabAllocator } from "./byteAllocators.ts";
 import { err, ok, type Result } from "./result.ts";
 import { Malformed, WireReader, WireWriter } from "./wire.ts";
 

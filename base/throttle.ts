@@ -31,14 +31,14 @@ export class Throttle<To, News> {
   }
 
   /**
-   * Delays a value by the throttle interval even if nothing was sent recently, so that `withdraw` can still cancel it.
+   * Delays a value by the throttle interval even if nothing was sent recently, so that `cancelPending` can still cancel it.
    */
   defer(to: To, news: News, now: number): void {
     const told = this.#told.get(to);
     this.#told.set(to, { at: told?.waiting === undefined ? now : told.at, waiting: news });
   }
 
-  withdraw(to: To, isNeedless: (news: News) => boolean): void {
+  cancelPending(to: To, isNeedless: (news: News) => boolean): void {
     const told = this.#told.get(to);
     if (told?.waiting !== undefined && isNeedless(told.waiting)) told.waiting = undefined;
   }

@@ -53,7 +53,7 @@ export interface StoredSets {
 }
 
 /** The producer sets that are in force after a block that changes them. */
-export function toStoredSets({
+export function toStoredProducerSets({
   height,
   block,
   setsAfter,

@@ -74,7 +74,7 @@ export const IDLE_AFTER_MS = 3_000;
 export const IDLE_EXPECTED_AFTER_MS = 1_500;
 
 /** Returns the time by which an idle leader lengthens its heartbeat interval, ms. */
-export function computeIdleExtensionMs({ heartbeatMs, electionTimeoutMs }: ConsensusSettings): number {
+export function computeIdleHeartbeatExtraMs({ heartbeatMs, electionTimeoutMs }: ConsensusSettings): number {
   return Math.max(0, Math.min(IDLE_HEARTBEATS * heartbeatMs, electionTimeoutMs) - heartbeatMs);
 }
 

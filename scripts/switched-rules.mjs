@@ -1,4 +1,4 @@
-// A plugin of rolldown by which the playground can switch off the rules of tools/playground/run/rules.ts. The function
+// A plugin of rolldown by which the playground can switch off the rules of tools/playground/run/switchableRules.ts. The function
 // around each text of tools/playground/switchedCode.ts is built twice, unchanged and with the replacement, and the
 // switch selects one of them at each call. When a text is missing in the sources, the build warns and omits the switch,
 // and a test fails.
@@ -6,11 +6,11 @@
 import { relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseAst } from "rolldown/parseAst";
-import { RULES } from "../tools/playground/run/rules.ts";
+import { RULES } from "../tools/playground/run/switchableRules.ts";
 import { SWITCHED_CODE } from "../tools/playground/switchedCode.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const SWITCH = fileURLToPath(new URL("../tools/playground/run/rules.ts", import.meta.url));
+const SWITCH = fileURLToPath(new URL("../tools/playground/run/switchableRules.ts", import.meta.url));
 const FIXED = "export const HAS_SWITCHES: boolean = false;";
 
 /** Edits by file. Each has its rule, the text to find, and the replacement. */

@@ -29,7 +29,7 @@ export {
   type NewNode,
   type NodeDirectory,
   readNodeDirectory,
-} from "./directory/directory.ts";
+} from "./directory/nodeDirectory.ts";
 export {
   DEFAULT_LIMITS,
   type GenesisError,
@@ -41,7 +41,7 @@ export {
 export type { HttpServer } from "./http/server.ts";
 export { generateNodeKey, type KeyError, type NodeKey, readNodeKey, writeNodeKey } from "./directory/keys.ts";
 export { type Logger, type LoggerOptions, makeLogger, SILENT } from "./system/logging.ts";
-export { createNetwork, type NetworkNode, type NetworkPlan } from "./directory/network.ts";
+export { createNetwork, type NetworkNode, type NetworkPlan } from "./directory/testnetDirectories.ts";
 export { StartError } from "./node/startTypes.ts";
 export type { RunningNode, StartOptions } from "./node/startTypes.ts";
 

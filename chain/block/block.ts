@@ -19,7 +19,7 @@ import {
 } from "../constants.ts";
 import { type Header, headerMessage } from "./header.ts";
 import { hashLeaves, computeMerkleRoot } from "../history/merkle.ts";
-import { countDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "./scan.ts";
+import { countDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "./protobufScan.ts";
 import { type SignatureClaim, computeSigningDigest } from "./signing.ts";
 
 export interface Block {
@@ -37,7 +37,7 @@ export interface Block {
   /** Consensus data that is opaque to the chain layer. The header contains the hashes of `entry` and `proof`. */
   readonly entry?: Uint8Array;
   readonly proof?: Uint8Array;
-  /** The encoded list of members that pay for the transactions (bill.ts). The header contains its hash. */
+  /** The encoded list of members that pay for the transactions (usageBill.ts). The header contains its hash. */
   readonly bill?: Uint8Array;
 }
 
@@ -97,13 +97,13 @@ export function splitBlock(bytes: Uint8Array): Result<Pick<Block, "headerBytes" 
  * Extracts the producer's signature claim from an encoded block; undefined if its header does not decode. The body is
  * not decoded.
  */
-export function readBlockClaim(chainId: string, bytes: Uint8Array): SignatureClaim | undefined {
+export function readBlockSignatureClaim(chainId: string, bytes: Uint8Array): SignatureClaim | undefined {
   const parts = splitBlock(bytes);
   if (!parts.ok || parts.value.signature.length !== SIGNATURE_BYTES) return undefined;
   const { headerBytes, signature } = parts.value;
   const header = headerMessage.decode(headerBytes);
   if (!header.ok) return undefined;
-  return toBlockClaim(chainId, { id: sha256Hex(headerBytes), header: header.value, signature });
+  return toBlockSignatureClaim(chainId, { id: sha256Hex(headerBytes), header: header.value, signature });
 }
 
 /** Builds a block from its three parts, with the checks of {@link decodeBlock}. */
@@ -176,7 +176,10 @@ export function estimateBlockMemory(block: Block): number {
 }
 
 /** Returns the key, digest and signature needed to verify that `block.header.producer` signed the block. */
-export function toBlockClaim(chainId: string, block: Pick<Block, "id" | "header" | "signature">): SignatureClaim {
+export function toBlockSignatureClaim(
+  chainId: string,
+  block: Pick<Block, "id" | "header" | "signature">,
+): SignatureClaim {
   return {
     key: block.header.producer,
     digest: computeSigningDigest("block", chainId, fromTrustedHex(block.id)),

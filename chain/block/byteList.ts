@@ -5,7 +5,7 @@
  */
 import type { DecodeError } from "../../base/codec.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { countDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "./scan.ts";
+import { countDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "./protobufScan.ts";
 
 const ELEMENT_TAG = 0x0a;
 

@@ -66,19 +66,19 @@ export function toBlockRef({ view, height, id }: BlockRef): BlockRef {
 }
 
 /** Negative if `a` is below `b`; 0 for blocks of the same view and height. */
-export function compareRanks(a: BlockRank, b: BlockRank): number {
+export function compareViewAndHeight(a: BlockRank, b: BlockRank): number {
   return a.view !== b.view ? a.view - b.view : a.height - b.height;
 }
 
 export function isRankGreater(a: BlockRank, b: BlockRank): boolean {
-  return compareRanks(a, b) > 0;
+  return compareViewAndHeight(a, b) > 0;
 }
 
 export function isRankAtLeast(a: BlockRank, b: BlockRank): boolean {
-  return compareRanks(a, b) >= 0;
+  return compareViewAndHeight(a, b) >= 0;
 }
 
 /** Order of the fork choice. Of two blocks of the same view and height, the one with the greater id wins. */
-export function compareRefs(a: BlockRef, b: BlockRef): number {
-  return compareRanks(a, b) || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
+export function compareBlockRefs(a: BlockRef, b: BlockRef): number {
+  return compareViewAndHeight(a, b) || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
 }

@@ -38,11 +38,11 @@ export function encodeScheduledNonce(at: number, { height, index, ordinal }: Cal
   return nonce;
 }
 
-export function readNonceTime(nonce: Uint8Array): number {
+export function readDueTimeFromNonce(nonce: Uint8Array): number {
   return nonce.subarray(0, 6).reduce((time, byte) => 256 * time + byte, 0);
 }
 
 /** Time for which a transaction of a block was scheduled, ms; undefined if it was submitted. */
 export function getScheduledTime({ nonce, expiresAt }: Pick<Transaction, "nonce" | "expiresAt">): number | undefined {
-  return expiresAt === SCHEDULED_EXPIRY ? readNonceTime(nonce) : undefined;
+  return expiresAt === SCHEDULED_EXPIRY ? readDueTimeFromNonce(nonce) : undefined;
 }

@@ -4,7 +4,7 @@
  */
 import { concatBytes, fromTrustedHex, utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/hash.ts";
-import { ScratchBuffer } from "../../base/memory.ts";
+import { ScratchBuffer } from "../../base/byteAllocators.ts";
 import { FORMAT_VERSION } from "../constants.ts";
 
 export const SIGNED_KINDS = [

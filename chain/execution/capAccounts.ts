@@ -1,11 +1,11 @@
 /**
  * Tracks the usage of each cap (quota) as two leaky buckets, for steps and for bytes, that drain with block time [M2].
  */
-import { readBill } from "../block/bill.ts";
+import { decodeUsageBill } from "../block/usageBill.ts";
 import type { Block } from "../block/block.ts";
-import { type Cap, type Caps, encodeCap, findCaps } from "../producers/caps.ts";
+import { type Cap, type Caps, encodeCap, getUsageCaps } from "../producers/usageCaps.ts";
 import type { ProducerSets } from "../producers/producerSets.ts";
-import { countAccrued } from "./windowCapacity.ts";
+import { computeAccruedCapacity } from "./duplicateWindowCapacity.ts";
 
 export interface Cost {
   readonly steps: number;
@@ -57,13 +57,18 @@ export function restoreCapAccounts(
   time: number,
 ): Map<number, CapAccount> {
   const accounts = new Map([...caps.values()].map((cap) => [cap.account, new CapAccount(cap)]));
-  const before = new Set([...findCaps(sets).values()].map(encodeCap));
-  for (const use of readBill(bill).uses) {
+  const before = new Set([...getUsageCaps(sets).values()].map(encodeCap));
+  for (const use of decodeUsageBill(bill).uses) {
     const account = accounts.get(use.account);
     // Reset the usage when a quota changes. Under a lowered quota, the earlier usage could take years to drain.
     if (account === undefined || !before.has(encodeCap(account.cap))) continue;
     for (const { unit, limit, periodMs } of BUCKETS) {
-      const drained = countAccrued(account.cap[limit] ?? 0, periodMs, header.time, Math.max(header.time, time));
+      const drained = computeAccruedCapacity(
+        account.cap[limit] ?? 0,
+        periodMs,
+        header.time,
+        Math.max(header.time, time),
+      );
       account.used[unit] = Math.max(0, use[unit] - drained);
     }
   }

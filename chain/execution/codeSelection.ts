@@ -1,7 +1,7 @@
 /** Selects the application code that executes a block, on a chain that references its code by hash. */
 import { ok, type Result } from "../../base/result.ts";
-import { type ProducerSets, getSetVersions } from "../producers/producerSets.ts";
-import type { Terms } from "../producers/terms.ts";
+import { type ProducerSets, getProducerSetVersions } from "../producers/producerSets.ts";
+import type { Terms } from "../producers/chainTerms.ts";
 import {
   getSupportedVersions,
   type MissingVersion,
@@ -37,7 +37,7 @@ export function resolveApplication(
   first: GenesisTerms,
 ): Result<Application, string> {
   return (
-    application.withCode?.(getCodeHash(sets, first), getSetVersions(sets, first.versions).application) ??
+    application.withCode?.(getCodeHash(sets, first), getProducerSetVersions(sets, first.versions).application) ??
     ok(application)
   );
 }
@@ -48,7 +48,11 @@ export function resolveApplication(
  * @param application the code that executes the block. If the chain references other code, that code is assumed to be
  * sandboxed
  */
-export function canAgreeOnCalls(application: Application, sets: ProducerSets, first: GenesisTerms): boolean {
+export function areCallResultsDeterministic(
+  application: Application,
+  sets: ProducerSets,
+  first: GenesisTerms,
+): boolean {
   if (sets.members.length === 1 || application.standsForIsolated === true) return true;
   const named = getCodeHash(sets, first);
   return named !== undefined && (application.code !== named || application.usedSteps !== undefined);
@@ -69,21 +73,21 @@ export type MissingRequirement =
  * Finds the version or code that this node lacks to validate the blocks of these producer sets; undefined if it has
  * all.
  */
-export function findMissingRequirement(
+export function findMissingVersionOrCode(
   application: Application,
   sets: CurrentProducerSet,
   first: GenesisTerms,
 ): MissingRequirement | undefined {
   const found = resolveApplication(application, sets, first);
   if (!found.ok) return { code: "CODE_MISSING", hash: getCodeHash(sets, first), detail: found.error };
-  return findMissingVersion(getSupportedVersions(found.value), getSetVersions(sets, first.versions));
+  return findMissingVersion(getSupportedVersions(found.value), getProducerSetVersions(sets, first.versions));
 }
 
 /**
  * Finds the code that this node lacks to vote or to answer current queries. Both need exactly the code that the chain
  * references by hash, not a later substitute [U5].
  */
-export function findMissingVotingCode(
+export function findCodeMissingForVoting(
   application: Application,
   sets: CurrentProducerSet,
   first: GenesisTerms,
@@ -113,7 +117,7 @@ export function describeSubstituteCode(
  * Formats the error message for a missing version or missing application code.
  * @param who name of the program
  */
-export function describeMissingRequirement(who: string, lack: MissingRequirement): string {
+export function describeMissingVersionOrCode(who: string, lack: MissingRequirement): string {
   if (lack.code === "VERSION_MISSING") return describeMissingVersion(who, lack);
   return (
     lack.detail ?? `the chain names the application code ${lack.hash}, and later code stands in only for past blocks`

@@ -4,7 +4,7 @@ export function formatSteps(steps: number): string {
   return steps.toLocaleString("en", { notation: "compact" });
 }
 
-export function formatShare(steps: number, total: number): string {
+export function formatPercentage(steps: number, total: number): string {
   const percent = (100 * steps) / Math.max(1, total);
   return percent > 0 && percent < 1 ? "<1 %" : `${Math.round(percent)} %`;
 }

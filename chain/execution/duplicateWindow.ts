@@ -125,10 +125,10 @@ export class DuplicateWindow {
     const count = ids.length / ID_BYTES;
     const start = this.#next;
     this.#reserve(this.size + count);
-    this.#copyIn(ids);
+    this.#copyIdsIntoRing(ids);
     for (let i = 0; i < count; i++) {
       if (!this.#addToTable(this.#toRingIndex(this.#next))) {
-        this.#removeFrom(start);
+        this.#removeIdsFrom(start);
         return i;
       }
       this.#next++;
@@ -161,8 +161,8 @@ export class DuplicateWindow {
     if (this.blockCount === 0) throw new RangeError("the duplicate window is empty");
     const { height, start } = this.#blocks.pop() as BlockEntry;
     const ids = new Uint8Array((this.#next - start) * ID_BYTES);
-    this.#copyOut(start, ids);
-    this.#removeFrom(start);
+    this.#copyIdsFromRing(start, ids);
+    this.#removeIdsFrom(start);
     return { height, ids };
   }
 
@@ -206,7 +206,7 @@ export class DuplicateWindow {
     }
     if (first === this.#firstBlock) return;
     this.#firstBlock = first;
-    this.#removeBelow(this.#blocks[first]?.start ?? this.#next);
+    this.#removeIdsBelow(this.#blocks[first]?.start ?? this.#next);
     if (this.#firstBlock > 1024 && 2 * this.#firstBlock > this.#blocks.length) {
       this.#blocks = this.#blocks.slice(this.#firstBlock);
       this.#firstBlock = 0;
@@ -301,14 +301,14 @@ export class DuplicateWindow {
     return true;
   }
 
-  #removeFrom(start: number): void {
+  #removeIdsFrom(start: number): void {
     while (this.#next > start) {
       this.#removeFromTable(this.#toRingIndex(this.#next - 1));
       this.#next--;
     }
   }
 
-  #removeBelow(end: number): void {
+  #removeIdsBelow(end: number): void {
     while (this.#firstSequence < end) {
       this.#removeFromTable(this.#firstRingIndex);
       this.#firstSequence++;
@@ -337,7 +337,7 @@ export class DuplicateWindow {
   }
 
   /** Copies ids into the ring after the newest id. The caller has reserved the capacity. */
-  #copyIn(ids: Uint8Array): void {
+  #copyIdsIntoRing(ids: Uint8Array): void {
     const at = this.#toRingIndex(this.#next) * ID_BYTES;
     const untilWrap = Math.min(ids.length, this.#ring.length - at);
     this.#ring.set(ids.subarray(0, untilWrap), at);
@@ -345,7 +345,7 @@ export class DuplicateWindow {
   }
 
   /** Copies the ids from sequence number `start` to the newest one into `out`. */
-  #copyOut(start: number, out: Uint8Array): void {
+  #copyIdsFromRing(start: number, out: Uint8Array): void {
     const at = this.#toRingIndex(start) * ID_BYTES;
     const length = (this.#next - start) * ID_BYTES;
     const untilWrap = Math.min(length, this.#ring.length - at);
@@ -363,7 +363,7 @@ export class DuplicateWindow {
   /** Moves all ids to a ring and a hash table of another size. Takes about 30 ns per id. */
   #resize(capacity: number): void {
     const ring = new Uint8Array(capacity * ID_BYTES);
-    this.#copyOut(this.#firstSequence, ring);
+    this.#copyIdsFromRing(this.#firstSequence, ring);
     this.#ring = ring;
     this.#firstRingIndex = 0;
     this.#mask = 2 * capacity - 1;

@@ -3,13 +3,16 @@
  * whichever is the leader, and the first block of the new version only replays the cached writes (migrationCache.ts).
  */
 import type { BlockNode } from "../forkDatabase.ts";
-import { getSetVersions } from "../producers/producerSets.ts";
+import { getProducerSetVersions } from "../producers/producerSets.ts";
 import type { Versions } from "../versions.ts";
 import { BlockExecution, type ExecutionEnvironment } from "./execution.ts";
 
 /** Whether the application version changes after this block. @param first versions of the genesis */
-export function endsVersion({ sets, setsAfter }: BlockNode, first: Versions): boolean {
-  return sets !== setsAfter && getSetVersions(sets, first).application !== getSetVersions(setsAfter, first).application;
+export function isLastBlockOfAppVersion({ sets, setsAfter }: BlockNode, first: Versions): boolean {
+  return (
+    sets !== setsAfter &&
+    getProducerSetVersions(sets, first).application !== getProducerSetVersions(setsAfter, first).application
+  );
 }
 
 export class EarlyMigration {
@@ -31,7 +34,7 @@ export class EarlyMigration {
 
   isDue(tip: BlockNode): boolean {
     const { preparations, versions } = this.#setting;
-    return endsVersion(tip, versions) && tip.id !== this.#parent && preparations !== undefined;
+    return isLastBlockOfAppVersion(tip, versions) && tip.id !== this.#parent && preparations !== undefined;
   }
 
   /** Runs the next batch of the migration on top of the newest executed block. */

@@ -14,13 +14,13 @@ import {
   addToCounter,
   CHAIN_PARTY,
   encodeKeyPart,
-  findFirstSuffix,
+  findFirstKeySuffix,
   parseRecord,
   readCounter,
   SCHEDULE_PREFIX,
   writeRecord,
-} from "./calls/records.ts";
-import type { TransactionFailure } from "./failure.ts";
+} from "./calls/scheduleRecords.ts";
+import type { TransactionFailure } from "./failureReceipt.ts";
 import type { WaitingCall } from "./schedule.ts";
 
 const CALLS_PREFIX = `${SCHEDULE_PREFIX}fc`;
@@ -73,7 +73,7 @@ export function recordFailedCall(
   const end = failure.code === "TRANSACTION_FAILED" ? failure.message.indexOf(": ") : -1;
   const code = end > 0 ? failure.message.slice(0, end) : failure.code;
   const message = end > 0 ? failure.message.slice(end + 2) : failure.message;
-  const [place, owner] = [encodePosition(run), encodeOwner(call)];
+  const [place, owner] = [encodePosition(run), encodeOwnerKeyPart(call)];
   removeFailedCall(state, key);
   if (readCounter(state, COUNT_KEY + owner) >= SCHEDULE_LIMITS.partyFailures)
     evictOldest(state, OWNER_INDEX_PREFIX + owner);
@@ -90,7 +90,7 @@ export function recordFailedCall(
 export function removeFailedCall(state: StateAccess, key: string): FailedCall | undefined {
   const failed = findFailedCall(state, key);
   if (failed === undefined) return undefined;
-  const [place, owner] = [encodePosition(failed), encodeOwner(failed)];
+  const [place, owner] = [encodePosition(failed), encodeOwnerKeyPart(failed)];
   for (const entry of [
     CALLS_PREFIX + place,
     AGE_INDEX_PREFIX + place,
@@ -103,7 +103,7 @@ export function removeFailedCall(state: StateAccess, key: string): FailedCall | 
 }
 
 function evictOldest(state: StateAccess, prefix: string): void {
-  const oldest = readFailedCall(state, findFirstSuffix(state, prefix));
+  const oldest = readFailedCall(state, findFirstKeySuffix(state, prefix));
   if (oldest !== undefined) removeFailedCall(state, oldest.key);
 }
 
@@ -127,6 +127,6 @@ function encodePosition({ height, index }: Pick<CallRun, "height" | "index">): s
 }
 
 /** Encodes a failed call's owner as a prefix-free part of a key. */
-function encodeOwner({ party, kind }: Pick<WaitingCall, "party" | "kind">): string {
+function encodeOwnerKeyPart({ party, kind }: Pick<WaitingCall, "party" | "kind">): string {
   return encodeKeyPart(JSON.stringify([party, kind === "background"]));
 }

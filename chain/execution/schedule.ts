@@ -8,17 +8,17 @@
  *     PREFIX 2 NONCE        a flexible or background call
  *     PREFIX k KEY          queue and nonce of the call with this key
  *
- * calls/lanes.ts, calls/scheduleCapacity.ts and failedCalls.ts have further keys.
+ * calls/roundRobinQueues.ts, calls/scheduleCapacity.ts and failedCalls.ts have further keys.
  */
 import { fromBinaryString, toBinaryString, utf8 } from "../../base/bytes.ts";
-import { SCHEDULED_EXPIRY, readNonceTime } from "../block/scheduledCall.ts";
+import { SCHEDULED_EXPIRY, readDueTimeFromNonce } from "../block/scheduledCall.ts";
 import { encodeTransaction } from "../block/transaction.ts";
 import { NONCE_BYTES } from "../constants.ts";
 import { SCHEDULE_RULES } from "../versions.ts";
 import type { Application, CallTerms, RunningCall, StateAccess, StateView } from "./application.ts";
-import { toCallIndexKey, parseRecord, SCHEDULE_PREFIX, writeRecord } from "./calls/records.ts";
+import { toCallIndexKey, parseRecord, SCHEDULE_PREFIX, writeRecord } from "./calls/scheduleRecords.ts";
 
-export { CHAIN_PARTY, SCHEDULE_PREFIX } from "./calls/records.ts";
+export { CHAIN_PARTY, SCHEDULE_PREFIX } from "./calls/scheduleRecords.ts";
 
 const COUNTS_KEY = `${SCHEDULE_PREFIX}n`;
 
@@ -65,10 +65,10 @@ export interface WaitingCall {
 }
 
 export function toRunningCall({ key, steps, nonce, plannedAt, hasRepeated = false }: WaitingCall): RunningCall {
-  return { key, steps, plannedAt: plannedAt ?? readNonceTime(nonce), hasRepeated };
+  return { key, steps, plannedAt: plannedAt ?? readDueTimeFromNonce(nonce), hasRepeated };
 }
 
-export function hasSchedule({ usesAllKeys }: Pick<Application, "usesAllKeys">, rules: number): boolean {
+export function supportsScheduledCalls({ usesAllKeys }: Pick<Application, "usesAllKeys">, rules: number): boolean {
   return rules >= SCHEDULE_RULES && usesAllKeys !== true;
 }
 

@@ -9,7 +9,7 @@ export interface HeightRange {
   readonly to: number;
 }
 
-export function findRange<T extends HeightRange>(ranges: readonly T[], height: number): T | undefined {
+export function findRangeContaining<T extends HeightRange>(ranges: readonly T[], height: number): T | undefined {
   return ranges.find(({ from, to }) => from <= height && height <= to);
 }
 
@@ -33,7 +33,7 @@ export interface RetainedBlocks {
 
 /** Finds the range of missing blocks that contains a height. Height 0 is treated as height 1. */
 export function findGap(kept: RetainedBlocks, height: number): HeightRange | undefined {
-  return findRange(listGaps(kept.firstHeight(), kept.archived()), Math.max(1, height));
+  return findRangeContaining(listGaps(kept.firstHeight(), kept.archived()), Math.max(1, height));
 }
 
 /** Formats the error message for a block in a missing range, with the next available height. */

@@ -9,7 +9,7 @@
 import { equalBytes } from "../../base/bytes.ts";
 import { type DecodeError, type Decoded, fixedBytes, message, repeated, uint } from "../../base/codec.ts";
 import { HASH_BYTES, sha256, sha256Into } from "../../base/hash.ts";
-import { ScratchBuffer } from "../../base/memory.ts";
+import { ScratchBuffer } from "../../base/byteAllocators.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 
 const LEAF_PREFIX = 0x00;
@@ -81,7 +81,7 @@ export function computeMerkleRoot(hashes: Uint8Array): Uint8Array {
 function computeRangeRoot(hashes: Uint8Array, start: number, end: number): Uint8Array {
   const level = levelScratch.borrow((end - start) * HASH_BYTES);
   level.set(hashes.subarray(start * HASH_BYTES, end * HASH_BYTES));
-  for (let nodes = end - start; nodes > 1; nodes = foldLevel(level, nodes));
+  for (let nodes = end - start; nodes > 1; nodes = hashLevelIntoParents(level, nodes));
   return copyHashes(level, 0, 1);
 }
 
@@ -90,7 +90,7 @@ function computeRangeRoot(hashes: Uint8Array, start: number, end: number): Uint8
  * per level.
  */
 export function computeUniformRoot(leafHash: Uint8Array, count: number): Uint8Array {
-  if (!isCount(count) || count === 0) throw new RangeError(`${count} leaves`);
+  if (!isNonNegativeInteger(count) || count === 0) throw new RangeError(`${count} leaves`);
   /** Hash of all nodes of a level except the last one. */
   let each = leafHash;
   let last = leafHash;
@@ -104,7 +104,7 @@ export function computeUniformRoot(leafHash: Uint8Array, count: number): Uint8Ar
 }
 
 /** Replaces the first `nodes` hashes of `level` by their parents. @returns the number of parents */
-function foldLevel(level: Uint8Array, nodes: number): number {
+function hashLevelIntoParents(level: Uint8Array, nodes: number): number {
   const pairs = nodes >>> 1;
   for (let i = 0; i < pairs; i++) {
     nodeInput.set(level.subarray(i * PAIR_BYTES, (i + 1) * PAIR_BYTES), 1);
@@ -123,13 +123,13 @@ function foldLevel(level: Uint8Array, nodes: number): number {
  */
 export function buildInclusionProof(hashes: Uint8Array, index: number): Uint8Array[] {
   let nodes = countLeaves(hashes);
-  if (!isCount(index) || index >= nodes) throw new RangeError(`leaf ${index} of ${nodes}`);
+  if (!isNonNegativeInteger(index) || index >= nodes) throw new RangeError(`leaf ${index} of ${nodes}`);
   const level = copyHashes(hashes, 0, nodes);
   const proof: Uint8Array[] = [];
   for (let at = index; nodes > 1; at >>>= 1) {
     const sibling = at ^ 1;
     if (sibling < nodes) proof.push(copyHashes(level, sibling, sibling + 1));
-    nodes = foldLevel(level, nodes);
+    nodes = hashLevelIntoParents(level, nodes);
   }
   return proof;
 }
@@ -145,7 +145,7 @@ export function verifyInclusion(
   proof: readonly Uint8Array[],
   root: Uint8Array,
 ): boolean {
-  if (!isCount(index) || !isCount(treeSize) || index >= treeSize) return false;
+  if (!isNonNegativeInteger(index) || !isNonNegativeInteger(treeSize) || index >= treeSize) return false;
   if (!isHash(leafHash) || !proof.every(isHash)) return false;
   const path = new ProofCursor(index, treeSize - 1);
   let hash = leafHash;
@@ -166,7 +166,8 @@ export function verifyInclusion(
  */
 export function buildConsistencyProof(hashes: Uint8Array, firstSize: number): Uint8Array[] {
   const count = countLeaves(hashes);
-  if (!isCount(firstSize) || firstSize > count) throw new RangeError(`first ${firstSize} leaves of ${count}`);
+  if (!isNonNegativeInteger(firstSize) || firstSize > count)
+    throw new RangeError(`first ${firstSize} leaves of ${count}`);
   if (firstSize === 0 || firstSize === count) return [];
   const proof: Uint8Array[] = [];
   let start = 0;
@@ -200,7 +201,7 @@ export function verifyConsistency(
   secondRoot: Uint8Array,
   proof: readonly Uint8Array[],
 ): boolean {
-  if (!isCount(firstSize) || !isCount(secondSize) || firstSize > secondSize) return false;
+  if (!isNonNegativeInteger(firstSize) || !isNonNegativeInteger(secondSize) || firstSize > secondSize) return false;
   if (!isHash(firstRoot) || !isHash(secondRoot) || !proof.every(isHash)) return false;
   if (firstSize === 0 && !equalBytes(firstRoot, EMPTY_ROOT)) return false;
   if (firstSize === secondSize) return proof.length === 0 && equalBytes(firstRoot, secondRoot);
@@ -324,7 +325,7 @@ export function decodeFrontier(bytes: Uint8Array): Result<Frontier, DecodeError>
  */
 export function toFrontier(decoded: Decoded<typeof frontierMessage>): Result<Frontier, DecodeError> {
   const { size, peaks } = decoded;
-  if (peaks.length !== countOnes(size)) {
+  if (peaks.length !== countSetBits(size)) {
     return err({ code: "UNDECODABLE", message: "Frontier", detail: `${peaks.length} peaks for size ${size}` });
   }
   return ok({ size, peaks: peaks.map((peak) => Uint8Array.from(peak)) });
@@ -342,7 +343,7 @@ function copyHashes(hashes: Uint8Array, start: number, end: number): Uint8Array 
   return copy;
 }
 
-function isCount(value: number): boolean {
+function isNonNegativeInteger(value: number): boolean {
   return Number.isSafeInteger(value) && value >= 0;
 }
 
@@ -355,7 +356,7 @@ function findPowerOfTwoBelow(count: number): number {
   return 2 ** (31 - Math.clz32(count - 1));
 }
 
-function countOnes(value: number): number {
+function countSetBits(value: number): number {
   let ones = 0;
   for (let rest = value; rest > 0; rest = Math.floor(rest / 2)) ones += rest % 2;
   return ones;

@@ -1,8 +1,8 @@
 /** Compares two versions of a chain's clauses (its governed settings), and returns the changes as structured data. */
-import { type Cap, encodeCap, readCaps } from "./caps.ts";
+import { type Cap, encodeCap, readCaps } from "./usageCaps.ts";
 import { CLAUSE, type Clauses, parseClauses, getGovernanceKey, listClausesByPrefix } from "./clauses.ts";
 import type { ProducerEntry } from "./producerChange.ts";
-import type { Terms } from "./terms.ts";
+import type { Terms } from "./chainTerms.ts";
 
 /** The changes between two versions of the governed settings (clauses). A field is absent if it does not change. */
 export interface ClauseDifference {

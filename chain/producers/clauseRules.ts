@@ -2,22 +2,22 @@
  * Validates the governed settings (clauses) of a proposal, and derives the setting `keptLongerMs`, which extends the
  * duplicate window.
  */
-import { countDelimitedBytes } from "../block/scan.ts";
+import { countDelimitedBytes } from "../block/protobufScan.ts";
 import { LIMIT_RANGES } from "../constants.ts";
 import { type ChainLimits, PRODUCER_APPROVALS } from "../genesis.ts";
-import { decodeCap, readCaps } from "./caps.ts";
+import { decodeCap, readCaps } from "./usageCaps.ts";
 import {
   CLAUSE,
   parseClauses,
   formatClauses,
   getApproverKey,
-  getWindowExtensionMs,
-  limitsUnder,
+  getDedupExtensionMs,
+  getLimitsInForce,
   parseLimitValue,
   listClausesByPrefix,
 } from "./clauses.ts";
 import { CLAUSES_MAX_BYTES } from "./configuration.ts";
-import type { Terms } from "./terms.ts";
+import type { Terms } from "./chainTerms.ts";
 
 /**
  * Smallest values to which a proposal can lower a limit. Lower values could block the proposal that raises the limit
@@ -39,7 +39,7 @@ const LIMIT_MINIMUMS: Readonly<Record<string, number>> = {
 const PROPOSED_CLAUSES_MAX_BYTES = CLAUSES_MAX_BYTES - 32;
 
 const isKey = (text: string): boolean => /^[0-9a-f]{64}$/.test(text);
-const isCount = (text: string): boolean => Number.isSafeInteger(parseLimitValue(text));
+const isIntegerText = (text: string): boolean => Number.isSafeInteger(parseLimitValue(text));
 
 /**
  * Validators for each kind of governed setting (clause). Each returns an error text, or a falsy value if the setting is
@@ -51,13 +51,13 @@ const CLAUSE_KINDS: Readonly<
   [CLAUSE.barred]: (key, value) => !(isKey(key) && value === "") && "must name a key",
   [CLAUSE.cap]: (_, value) => decodeCap(value) === undefined && "must have a cap ACCOUNT,STEPS,BYTES",
   [CLAUSE.governanceKey]: (key, value) => !(isKey(key) && isKey(value)) && "must name two keys",
-  [CLAUSE.keptLongerMs]: (_, value) => !isCount(value) && "must be a number",
+  [CLAUSE.keptLongerMs]: (_, value) => !isIntegerText(value) && "must be a number",
   [CLAUSE.limit]: findLimitError,
-  [CLAUSE.revision]: (_, value) => !isCount(value) && "must be a number",
+  [CLAUSE.revision]: (_, value) => !isIntegerText(value) && "must be a number",
 };
 
 /** Returns the lowest and highest value that a proposal can set for a limit. `first` is the limit's genesis value. */
-export function getProposableRange(name: keyof typeof LIMIT_RANGES, first: number): [min: number, max: number] {
+export function getProposableLimitRange(name: keyof typeof LIMIT_RANGES, first: number): [min: number, max: number] {
   const [lowest, max] = LIMIT_RANGES[name];
   return [Math.min(LIMIT_MINIMUMS[name] ?? lowest, first), max];
 }
@@ -69,7 +69,7 @@ function findLimitError(name: string, text: string, first: ChainLimits): string 
     return PRODUCER_APPROVALS.some((each) => each === value) ? undefined : `must be ${PRODUCER_APPROVALS.join(" or ")}`;
   if (!Object.hasOwn(LIMIT_RANGES, name)) return `is no limit; the limits are ${Object.keys(first).join(", ")}`;
   const limit = name as keyof typeof LIMIT_RANGES;
-  const [min, max] = getProposableRange(limit, first[limit]);
+  const [min, max] = getProposableLimitRange(limit, first[limit]);
   return typeof value === "number" && value >= min && value <= max ? undefined : `must be from ${min} to ${max}`;
 }
 
@@ -104,7 +104,7 @@ export function findClausesError(text: string, producers: readonly string[], fir
     governanceKeys.find((key) => producers.includes(key)) ??
     deciders.find((key, index) => deciders.indexOf(key) < index);
   if (shared !== undefined) return `the governance key ${shared} is also another key of a producer`;
-  const { transactionBytes, blockBytes } = limitsUnder({ clauses: text }, { limits: first });
+  const { transactionBytes, blockBytes } = getLimitsInForce({ clauses: text }, { limits: first });
   if (countDelimitedBytes(transactionBytes) <= blockBytes) return undefined;
   return `a transaction of ${transactionBytes} bytes would not fit a block of ${blockBytes} bytes`;
 }
@@ -117,10 +117,10 @@ export function hasNonProducerGovernanceKey(text: string, producers: readonly st
   return listClausesByPrefix(parseClauses(text), CLAUSE.governanceKey).some(([key]) => !producers.includes(key));
 }
 
-/** Sets `keptLongerMs` (see {@link getWindowExtensionMs}) in the approved settings, replacing any proposed value. */
-export function withWindowExtension(decided: string, before: Terms, first: ChainLimits): string {
-  const { expiryAheadMs } = limitsUnder({ clauses: decided }, { limits: first });
-  const longerMs = Math.max(getWindowExtensionMs(before), expiryAheadMs - first.expiryAheadMs);
+/** Sets `keptLongerMs` (see {@link getDedupExtensionMs}) in the approved settings, replacing any proposed value. */
+export function withDedupExtensionClause(decided: string, before: Terms, first: ChainLimits): string {
+  const { expiryAheadMs } = getLimitsInForce({ clauses: decided }, { limits: first });
+  const longerMs = Math.max(getDedupExtensionMs(before), expiryAheadMs - first.expiryAheadMs);
   const others = [...parseClauses(decided)].filter(([name]) => name !== CLAUSE.keptLongerMs);
   return formatClauses(longerMs === 0 ? others : [...others, [CLAUSE.keptLongerMs, String(longerMs)]]);
 }

@@ -4,7 +4,7 @@
  * of clause needs only a row in `CLAUSE_KINDS` (`clauseRules.ts`) and a reader.
  */
 import type { ChainLimits } from "../genesis.ts";
-import type { Terms } from "./terms.ts";
+import type { Terms } from "./chainTerms.ts";
 
 export type Clauses = ReadonlyMap<string, string>;
 
@@ -12,11 +12,11 @@ export type Clauses = ReadonlyMap<string, string>;
 export const CLAUSE = {
   /** Bans a node key from connecting on a private chain. The value is empty. */
   barred: "barred/",
-  /** The quota of the producer with this node key (`caps.ts`). */
+  /** The quota of the producer with this node key (`usageCaps.ts`). */
   cap: "cap/",
   /** The governance key of the producer with this node key. */
   governanceKey: "governanceKey/",
-  /** See {@link getWindowExtensionMs}. The chain sets this clause itself. */
+  /** See {@link getDedupExtensionMs}. The chain sets this clause itself. */
   keptLongerMs: "keptLongerMs",
   /** A chain limit that overrides the value in the genesis. */
   limit: "limit/",
@@ -80,7 +80,10 @@ const LIMITS_CACHE = new WeakMap<Terms, { readonly first: ChainLimits; readonly 
  * Returns the chain limits under a configuration: the genesis limits, overridden by the configuration's `limit/`
  * settings.
  */
-export function limitsUnder(configuration: Terms, { limits: first }: { readonly limits: ChainLimits }): ChainLimits {
+export function getLimitsInForce(
+  configuration: Terms,
+  { limits: first }: { readonly limits: ChainLimits },
+): ChainLimits {
   if (configuration.clauses === undefined) return first;
   const known = LIMITS_CACHE.get(configuration);
   if (known?.first === first) return known.limits;
@@ -94,6 +97,6 @@ export function limitsUnder(configuration: Terms, { limits: first }: { readonly 
  * Returns how much longer than the genesis `expiryAheadMs` blocks stay in the duplicate window, ms. It grows with
  * `expiryAheadMs` and never shrinks, so blocks leave the window in order, and no node needs a block that it has pruned.
  */
-export function getWindowExtensionMs({ clauses }: Terms): number {
+export function getDedupExtensionMs({ clauses }: Terms): number {
   return clauses === undefined ? 0 : Number(parseClauses(clauses).get(CLAUSE.keptLongerMs) ?? 0);
 }

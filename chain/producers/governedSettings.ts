@@ -3,7 +3,7 @@ import { toHex } from "../../base/bytes.ts";
 import { type ByteList, getElement } from "../block/byteList.ts";
 import { decodeTransaction, computeTransactionId } from "../block/transaction.ts";
 import type { Genesis } from "../genesis.ts";
-import { limitsUnder } from "./clauses.ts";
+import { getLimitsInForce } from "./clauses.ts";
 import type { Configuration } from "./configuration.ts";
 import {
   decodeChangeReceipt,
@@ -13,8 +13,8 @@ import {
   type ProducerSetRecord,
 } from "./producerChange.ts";
 import type { GovernedSettings } from "./producerDifference.ts";
-import { getSetVersions } from "./producerSets.ts";
-import { getTermsInForce } from "./terms.ts";
+import { getProducerSetVersions } from "./producerSets.ts";
+import { getTermsInForce } from "./chainTerms.ts";
 
 /** Finds a producer's name and address in the last change or the genesis. Unknown values are empty. */
 export function findProducerEntry(
@@ -40,9 +40,9 @@ export function getGovernedSettings(
   return {
     producers: configuration.producers.map(entryOf),
     engine: configuration.engine ?? genesis.engine,
-    versions: getSetVersions({ current: configuration }, genesis.versions),
+    versions: getProducerSetVersions({ current: configuration }, genesis.versions),
     terms: getTermsInForce(configuration, genesis.terms),
-    limits: limitsUnder(configuration, genesis),
+    limits: getLimitsInForce(configuration, genesis),
   };
 }
 

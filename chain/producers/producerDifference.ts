@@ -3,11 +3,11 @@
  * proposals and for a chain's history.
  */
 import type { ChainLimits } from "../genesis.ts";
-import { describeCap } from "./caps.ts";
+import { describeCap } from "./usageCaps.ts";
 import { type ClauseDifference, diffClauses } from "./clauseDifference.ts";
 import { ENGINE_NAMES, type EngineName } from "./engineName.ts";
 import type { ProducerEntry, ProducerProposal } from "./producerChange.ts";
-import { type Terms, getTermsInForce } from "./terms.ts";
+import { type Terms, getTermsInForce } from "./chainTerms.ts";
 import type { Versions } from "../versions.ts";
 
 /** The settings that producers govern by proposals. */
@@ -97,7 +97,7 @@ export function diffGovernedSettings(before: GovernedSettings, after: GovernedSe
     ...(code && { code }),
     ...(isPrivate && { private: isPrivate }),
     ...diffClauses(before, after, newKeys),
-    tolerates: { from: computeSetTolerance(before), to: computeSetTolerance(after) },
+    tolerates: { from: computeSetFaultTolerance(before), to: computeSetFaultTolerance(after) },
   };
 }
 
@@ -126,7 +126,7 @@ function toValueChange<T>(from: T, to: T): ValueChange<T> | undefined {
   return from === to ? undefined : { from, to };
 }
 
-function computeSetTolerance({ producers, engine }: GovernedSettings): ProducerDifference["tolerates"]["to"] {
+function computeSetFaultTolerance({ producers, engine }: GovernedSettings): ProducerDifference["tolerates"]["to"] {
   return { producers: producers.length, ...computeFaultTolerance(producers.length, engine) };
 }
 

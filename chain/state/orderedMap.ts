@@ -43,14 +43,14 @@ export class OrderedMap<V> {
     const { size } = group.values;
     if (group.values.set(key, value).size === size) return;
     this.#size++;
-    getIndexForUpdate(group)?.add(key);
+    countWriteAndGetSortedKeys(group)?.add(key);
   }
 
   delete(key: string): void {
     const group = this.#groups[getGroupIndex(key)];
     if (group?.values.delete(key) !== true) return;
     this.#size--;
-    getIndexForUpdate(group)?.delete(key);
+    countWriteAndGetSortedKeys(group)?.delete(key);
   }
 
   /** Yields the keys with `start <= key < end` (undefined: no upper bound). The map must not change while they are read. */
@@ -74,7 +74,7 @@ export class OrderedMap<V> {
  * Counts a change to a group, and drops its sorted index after too many changes without a range read. @returns the
  * index, if any
  */
-function getIndexForUpdate(group: Group<unknown>): SortedKeys | undefined {
+function countWriteAndGetSortedKeys(group: Group<unknown>): SortedKeys | undefined {
   if (group.sorted !== undefined && ++group.unread > CHANGES_BEFORE_INDEX_DROP * group.values.size)
     group.sorted = undefined;
   return group.sorted;
@@ -92,7 +92,7 @@ class SortedKeys {
   }
 
   delete(key: string): void {
-    const index = this.#findRunIndex(key);
+    const index = this.#findChunkIndex(key);
     const run = this.#runs[index] as string[];
     run.splice(findLowerBound(run, key), 1);
     if (run.length === 0) this.#runs.splice(index, 1);
@@ -100,7 +100,7 @@ class SortedKeys {
 
   /** Yields the keys from `start` on, ascending. */
   *ascendFrom(start: string): Generator<string, undefined, undefined> {
-    let index = this.#findRunIndex(start);
+    let index = this.#findChunkIndex(start);
     let at = findLowerBound(this.#runs[index] as string[], start);
     for (; index < this.#runs.length; index++, at = 0) {
       const run = this.#runs[index] as string[];
@@ -111,7 +111,7 @@ class SortedKeys {
 
   /** Yields the keys below `end` (undefined: all), descending. */
   *descendBelow(end: string | undefined): Generator<string, undefined, undefined> {
-    let index = end === undefined ? this.#runs.length - 1 : this.#findRunIndex(end);
+    let index = end === undefined ? this.#runs.length - 1 : this.#findChunkIndex(end);
     let run = this.#runs[index] as string[];
     for (let at = end === undefined ? run.length : findLowerBound(run, end); ; at = run.length) {
       while (at > 0) yield run[--at] as string;
@@ -121,7 +121,7 @@ class SortedKeys {
   }
 
   add(key: string): void {
-    const index = this.#findRunIndex(key);
+    const index = this.#findChunkIndex(key);
     const run = this.#runs[index] as string[];
     const at = findLowerBound(run, key);
     run.splice(at, 0, key);
@@ -132,7 +132,7 @@ class SortedKeys {
   }
 
   /** Index of the last array that begins at or below a key; 0 if there is none. */
-  #findRunIndex(key: string): number {
+  #findChunkIndex(key: string): number {
     let low = 1;
     let high = this.#runs.length;
     while (low < high) {

@@ -8,13 +8,13 @@ import { type BlockUndo, computeNextStateHash, type State } from "./state.ts";
 export const TREE_RULES = 3;
 
 /** Builds the state tree for about a millisecond. @returns whether the tree is complete */
-export function growTree(state: State): boolean {
-  if (!state.tree.isComplete) state.growTree();
+export function buildTreeForTimeSlice(state: State): boolean {
+  if (!state.tree.isComplete) state.buildTreeStep();
   return state.tree.isComplete;
 }
 
 /** The state hash of a block that is being executed. */
-export class StateRoot {
+export class StateRootBuilder {
   readonly #state: State;
   readonly #hasTree: boolean;
 
@@ -28,8 +28,8 @@ export class StateRoot {
    * Advances the building of the state tree before a block's first transaction.
    * @returns whether the block can start
    */
-  prepare(): boolean {
-    return !this.#hasTree || growTree(this.#state);
+  advanceTreeBuild(): boolean {
+    return !this.#hasTree || buildTreeForTimeSlice(this.#state);
   }
 
   /** Ends the open block, and computes its state hash. */

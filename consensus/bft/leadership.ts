@@ -4,7 +4,11 @@
  */
 import { estimateBlockBytes } from "../../chain/block/block.ts";
 import { findAncestorAt, type BlockNode, findCommitTarget } from "../../chain/forkDatabase.ts";
-import { endsChange, listBlockAndChildVoters, startsEngine } from "../../chain/producers/producerSets.ts";
+import {
+  endsJointConsensus,
+  listBlockAndChildVoters,
+  isParentOfNewEngine,
+} from "../../chain/producers/producerSets.ts";
 import { CARRIER_RULES } from "../../chain/versions.ts";
 import type { EarlyVoteCounts } from "../earlyVotes.ts";
 import type { EngineLeadership, NextBlock } from "../engine.ts";
@@ -12,18 +16,18 @@ import { ANCESTOR_HEADERS_MAX } from "./certificates.ts";
 import { UNCERTIFIED_BYTES_MAX } from "./guarantees.ts";
 import type { BftHost } from "./host.ts";
 import type { Recovery } from "./recovery.ts";
-import type { Views } from "./views.ts";
+import type { ViewManager } from "./viewManager.ts";
 import type { Voting } from "./voting.ts";
 
 export class BftLeadership implements EngineLeadership {
   readonly #host: BftHost;
   readonly #recovery: Recovery;
-  readonly #views: Views;
+  readonly #views: ViewManager;
   readonly #voting: Voting;
   #isLeaving = false;
   #viewTransferred: number | undefined;
 
-  constructor(host: BftHost, recovery: Recovery, views: Views, voting: Voting) {
+  constructor(host: BftHost, recovery: Recovery, views: ViewManager, voting: Voting) {
     this.#host = host;
     this.#recovery = recovery;
     this.#views = views;
@@ -63,13 +67,13 @@ export class BftLeadership implements EngineLeadership {
     const irreversible = this.#findIrreversibleProof(parent);
     // Produce nothing until the parent's commit certificate is known, which an engine's first block must contain [E2].
     // A node that caught up by fetching block ranges may lack it.
-    if (startsEngine(head) && irreversible.height < head.height) return undefined;
+    if (isParentOfNewEngine(head) && irreversible.height < head.height) return undefined;
     // If this block can complete a producer change, make it the last block of the view.
-    const ends = endsChange(head.setsAfter, irreversible.height);
-    const isFull = this.#views.isOutOfTime();
+    const ends = endsJointConsensus(head.setsAfter, irreversible.height);
+    const isFull = this.#views.isLeaderOutOfTime();
     const mustClose = this.#isLeaving || ends || isFull;
     if (opener === undefined) {
-      const entry = this.#views.getOpeningEntry(head);
+      const entry = this.#views.getViewJustification(head);
       return entry && { view, opening: true, closing: mustClose, isFull, entry, parent, irreversible };
     }
     if (head.view !== view || head.block.header.closing) return undefined;

@@ -44,7 +44,7 @@ export class AdaptiveTimeout {
   }
 
   /** Reports that this node was blocked for `ms`, and could neither receive nor send. */
-  onBusy(ms: number): void {
+  onEventLoopStall(ms: number): void {
     this.#busyMs = Math.max(this.#busyMs, ms);
   }
 }

@@ -2,7 +2,12 @@
  * Election timeout: how long a producer waits without a leader's message before it starts an election. It is random,
  * longer after failed attempts, and shorter after the link to the leader broke.
  */
-import { IDLE_EXPECTED_AFTER_MS, computeIdleExtensionMs, TIMEOUT_GROWTH, TIMEOUT_GROWTH_MAX } from "../constants.ts";
+import {
+  IDLE_EXPECTED_AFTER_MS,
+  computeIdleHeartbeatExtraMs,
+  TIMEOUT_GROWTH,
+  TIMEOUT_GROWTH_MAX,
+} from "../constants.ts";
 import type { EngineHost } from "../engine.ts";
 import { AdaptiveTimeout } from "./adaptiveTimeout.ts";
 
@@ -25,7 +30,7 @@ const TIMEOUT_TUNING = { silences: 3, fade: 0.99 };
 /** Number of consecutive disk writes that an election needs. */
 const ELECTION_DISK_WRITES = 2;
 
-type ElectionTimerHost = Pick<EngineHost, "settings" | "now" | "random" | "getDiskMs">;
+type ElectionTimerHost = Pick<EngineHost, "settings" | "now" | "random" | "getDiskLatencyMs">;
 
 export class ElectionTimer {
   readonly #host: ElectionTimerHost;
@@ -64,7 +69,7 @@ export class ElectionTimer {
    * the voters'. The local disk's latency serves as the estimate for both.
    */
   get at(): number {
-    return this.#isFirstAttempt ? this.#at : this.#at + ELECTION_DISK_WRITES * this.#host.getDiskMs();
+    return this.#isFirstAttempt ? this.#at : this.#at + ELECTION_DISK_WRITES * this.#host.getDiskLatencyMs();
   }
 
   /** Silence after which the leader counts as gone, ms. */
@@ -72,9 +77,9 @@ export class ElectionTimer {
     return this.#patience.ms + this.#idleMs;
   }
 
-  /** See {@link AdaptiveTimeout.onBusy}. */
-  onBusy(ms: number): void {
-    this.#patience.onBusy(ms);
+  /** See {@link AdaptiveTimeout.onEventLoopStall}. */
+  onEventLoopStall(ms: number): void {
+    this.#patience.onEventLoopStall(ms);
   }
 
   /**
@@ -106,7 +111,7 @@ export class ElectionTimer {
       this.#patience.onMessageGap(Math.max(0, now - this.#lastHeartbeatAt - this.#idleMs));
     this.#lastHeartbeatAt = now;
     this.#idleMs =
-      now < this.#lastActivityAt + IDLE_EXPECTED_AFTER_MS ? 0 : computeIdleExtensionMs(this.#host.settings);
+      now < this.#lastActivityAt + IDLE_EXPECTED_AFTER_MS ? 0 : computeIdleHeartbeatExtraMs(this.#host.settings);
     this.#growth = 1;
     this.#isLeaderLost = false;
   }
@@ -137,7 +142,7 @@ export class ElectionTimer {
 }
 
 /** Whether every other producer can be reached, so that an election need not wait for any of them. */
-export function areAllReachable({
+export function areAllProducersReachable({
   ledger,
   self,
   canReach: reaches,

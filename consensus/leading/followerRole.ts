@@ -6,7 +6,7 @@ import type { EngineHost } from "../engine.ts";
 import type { BaseVoteRecord, VoteRecord } from "../record/voteRecord.ts";
 import { toAckContent } from "./ackTable.ts";
 import type { Leadership } from "./leadership.ts";
-import { sendRefusal } from "./refusals.ts";
+import { sendBlockRefusal } from "./blockRefusals.ts";
 
 export class FollowerRole<R extends BaseVoteRecord> {
   readonly #host: EngineHost;
@@ -51,7 +51,7 @@ export class FollowerRole<R extends BaseVoteRecord> {
     if (view === this.#lastHeartbeat.view && round <= this.#lastHeartbeat.round) return false;
     this.#lastHeartbeat = { view, round };
     this.sendHeartbeatReply(leader, round);
-    sendRefusal(this.#host, this.#record, leader);
+    sendBlockRefusal(this.#host, this.#record, leader);
     // Repeat the ack until the block is committed: it may have been lost with a link, or not sent before a restart.
     const { head } = this.#host.ledger;
     if (head.height > committedHeight) this.acknowledge(head);

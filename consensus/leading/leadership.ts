@@ -51,10 +51,10 @@ export class Leadership implements EngineLeadership {
     this.#term.sendHeartbeat();
   }
 
-  /** See {@link Engine.onBusy}. */
-  onBusy(ms: number): void {
-    this.#checkQuorumTimeout.onBusy(ms);
-    this.#term?.onBusy(ms);
+  /** See {@link Engine.onEventLoopStall}. */
+  onEventLoopStall(ms: number): void {
+    this.#checkQuorumTimeout.onEventLoopStall(ms);
+    this.#term?.onEventLoopStall(ms);
   }
 
   endTerm(): void {

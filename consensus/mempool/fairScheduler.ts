@@ -96,7 +96,7 @@ interface Account<T extends Payable> {
 export class FairScheduler<T extends Payable> {
   readonly #accounts = new Map<string, Account<T>>();
   #tickets = 0;
-  /** Execution time spent since `repayDebts` last ran, ms; undefined if the leader ran out of eligible transactions. */
+  /** Execution time spent since `refillTimeBudgets` last ran, ms; undefined if the leader ran out of eligible transactions. */
   #workedMs: number | undefined;
   /** Time for which this node has led, ms. */
   #leadingMs = 0;
@@ -127,7 +127,7 @@ export class FairScheduler<T extends Payable> {
    * sixth if three are. The time is halved because voters execute after the leader, so work can delay the others by
    * twice its duration.
    */
-  repayDebts(now: number, isLeading: boolean): void {
+  refillTimeBudgets(now: number, isLeading: boolean): void {
     const passedMs = now - (this.#countedAt ?? now);
     // Do not restart the cooldown for slow transactions each time this node becomes leader, or a node that leads only
     // briefly would never run a slow transaction.
@@ -137,19 +137,19 @@ export class FairScheduler<T extends Payable> {
     if (passedMs <= 0) return;
     // With a backlog, only time spent on transactions reduces the recorded usage. On a leader short of CPU, that is a
     // small part of the elapsed time.
-    const hasBacklog = this.#workedMs !== undefined && this.hasCredit(0);
+    const hasBacklog = this.#workedMs !== undefined && this.hasTimeBudget(0);
     const usableMs = hasBacklog ? Math.min(passedMs, this.#workedMs ?? 0) : passedMs;
     this.#workedMs = hasBacklog ? 0 : undefined;
     for (const account of this.#accounts.values()) {
       if (account.debtMs + account.slowDebtMs === 0) continue;
-      const members = this.#listCompetitors(account).filter(({ payer }) => payer !== ANONYMOUS_PAYER);
-      repay(account, usableMs / (2 * Math.max(1, members.length)));
+      const members = this.#listOtherActiveAccounts(account).filter(({ payer }) => payer !== ANONYMOUS_PAYER);
+      reduceTimeDebt(account, usableMs / (2 * Math.max(1, members.length)));
     }
     this.#leadingMs += passedMs;
   }
 
   /** Whether any member with waiting transactions may use `ms` more execution time without exceeding its fair share. */
-  hasCredit(ms: number): boolean {
+  hasTimeBudget(ms: number): boolean {
     return this.#chooseAccount(ms) !== undefined;
   }
 
@@ -158,16 +158,16 @@ export class FairScheduler<T extends Payable> {
     const account = this.#chooseAccount(0);
     this.#workedMs = account && (this.#workedMs ?? 0);
     if (account === undefined) return undefined;
-    const mayBeSlow = this.#allowsSlow(account);
+    const mayBeSlow = this.#canRunSlowTransaction(account);
     if (Math.max(account.debtMs, account.slowDebtMs) <= BURST_MS) account.longestMs = 0;
     // No other member can use this time, so reduce every member's recorded usage by the same amount. Only the
     // differences in usage remain.
     const freeMs = Math.max(account.debtMs, mayBeSlow && !account.isHalfDone ? account.slowDebtMs : 0) - BURST_MS;
-    if (freeMs > 0) for (const each of this.#accounts.values()) repay(each, freeMs);
+    if (freeMs > 0) for (const each of this.#accounts.values()) reduceTimeDebt(each, freeMs);
     return {
       entry: account.queue.findNext(mayBeSlow) as T,
       mayBeSlow,
-      mayBeLong: mayBeSlow && this.#allowsLong(account),
+      mayBeLong: mayBeSlow && this.#canRunLongTransaction(account),
     };
   }
 
@@ -198,19 +198,19 @@ export class FairScheduler<T extends Payable> {
    * under every leader.
    * @param leaders number of producers, among which the cost is divided
    */
-  chargeSlow({ payer, flow }: T, ms: number, leaders: number): void {
+  chargeSlowTransaction({ payer, flow }: T, ms: number, leaders: number): void {
     const account = this.#findAccount(payer);
     account.slowDebtMs = Math.max(account.slowDebtMs, BURST_MS + ms / leaders);
     account.longestMs = Math.max(account.longestMs, ms);
     account.isHalfDone = false;
-    if (account.queue.measureFlow(flow).count > 0) account.queue.charge(flow, QUANTUM_MS, true);
+    if (account.queue.getFlowSize(flow).count > 0) account.queue.charge(flow, QUANTUM_MS, true);
   }
 
   /**
    * Handles a stall under BFT. Only the stalled leader knows which member caused it, so for a while each leader runs
    * only its own member's slow transactions.
    */
-  onStall(ms: number, now: number, own: string): void {
+  onLeaderStall(ms: number, now: number, own: string): void {
     this.#pause = { until: Math.max(this.#pause.until, now + Math.min(PAUSE_MAX_MS, PAUSE_FACTOR * ms)), own };
   }
 
@@ -235,8 +235,8 @@ export class FairScheduler<T extends Payable> {
       // On equal usage, prefer the member that was served less recently. Ties occur when the duplicate window limits
       // throughput, so that all usage drops to zero.
       const yields = debtMs === leastMs ? account.height >= (chosen?.height ?? 0) : debtMs > leastMs;
-      if (queue.count === 0 || yields || this.#isAhead(account, creditMs)) continue;
-      if (!queue.hasQuick && !this.#allowsSlow(account)) continue;
+      if (queue.count === 0 || yields || this.#hasUsedMostTime(account, creditMs)) continue;
+      if (!queue.hasQuick && !this.#canRunSlowTransaction(account)) continue;
       chosen = account;
       leastMs = debtMs;
     }
@@ -248,31 +248,31 @@ export class FairScheduler<T extends Payable> {
    * trickle of transactions block everybody. Any member can inflate the usage of {@link ANONYMOUS_PAYER}, so high usage
    * there unblocks no member, and vice versa.
    */
-  #isAhead(account: Account<T>, creditMs: number): boolean {
+  #hasUsedMostTime(account: Account<T>, creditMs: number): boolean {
     const aheadMs = account.debtMs + creditMs - BURST_MS;
     if (aheadMs <= 0 || this.#accounts.size === 1) return false;
-    const rivals = this.#listCompetitors(account);
+    const rivals = this.#listOtherActiveAccounts(account);
     const isBehind = ({ debtMs }: Account<T>): boolean => debtMs < aheadMs;
     if (account.payer === ANONYMOUS_PAYER || rivals.length <= 1) return rivals.some(isBehind);
     return rivals.every((rival) => rival.payer === ANONYMOUS_PAYER || isBehind(rival));
   }
 
-  #allowsSlow(account: Account<T>): boolean {
+  #canRunSlowTransaction(account: Account<T>): boolean {
     const isPaid = account.slowDebtMs <= BURST_MS || account.isHalfDone;
     const isPaused = (this.#countedAt ?? 0) < this.#pause.until && account.payer !== this.#pause.own;
-    if (this.#leadingMs < account.longUntil && !this.#allowsLong(account)) return false;
+    if (this.#leadingMs < account.longUntil && !this.#canRunLongTransaction(account)) return false;
     return (
       (isPaid && !isPaused && this.#leadingMs >= this.#respiteUntil) ||
-      (this.#listCompetitors(account).length === 0 && this.#allowsLong(account))
+      (this.#listOtherActiveAccounts(account).length === 0 && this.#canRunLongTransaction(account))
     );
   }
 
-  #allowsLong(account: Account<T>): boolean {
+  #canRunLongTransaction(account: Account<T>): boolean {
     // Treat no payer as the only active payer just after this node first becomes leader, because it does not yet know
     // who is active.
     return this.isLongWelcome(
       account.payer,
-      this.#leadingMs >= SLOW_COOLDOWN_MS && this.#listCompetitors(account).length === 0,
+      this.#leadingMs >= SLOW_COOLDOWN_MS && this.#listOtherActiveAccounts(account).length === 0,
     );
   }
 
@@ -280,7 +280,7 @@ export class FairScheduler<T extends Payable> {
    * Lists the other active members: those with fast transactions waiting or in flight, or idle for less than this
    * account's longest execution.
    */
-  #listCompetitors(account: Account<T>): Account<T>[] {
+  #listOtherActiveAccounts(account: Account<T>): Account<T>[] {
     const since = this.#leadingMs - LINGER_MS - account.longestMs;
     const rivals: Account<T>[] = [];
     for (const each of this.#accounts.values())
@@ -308,7 +308,7 @@ export class FairScheduler<T extends Payable> {
 }
 
 /** Splits a repayment evenly between the quick and the slow debt. Any excess goes to the other debt. */
-function repay(account: Pick<Account<Payable>, "debtMs" | "slowDebtMs">, ms: number): void {
+function reduceTimeDebt(account: Pick<Account<Payable>, "debtMs" | "slowDebtMs">, ms: number): void {
   const slowMs = Math.min(account.slowDebtMs, Math.max(ms / 2, ms - account.debtMs));
   account.slowDebtMs -= slowMs;
   account.debtMs = Math.max(0, account.debtMs - (ms - slowMs));

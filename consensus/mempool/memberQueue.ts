@@ -104,13 +104,13 @@ export class MemberQueue<T extends QueueEntry> implements QueueSize {
     this.#attachFlow(flow);
   }
 
-  measureFlow(name: string): QueueSize {
+  getFlowSize(name: string): QueueSize {
     const flow = this.#flows.get(name);
     return { count: flow?.entries.items.length ?? 0, bytes: flow?.bytes ?? 0 };
   }
 
   /** The first transaction of each flow. */
-  *listHeads(): Generator<T> {
+  *listFlowHeads(): Generator<T> {
     for (const { entries } of this.#flows.values()) if (entries.first !== undefined) yield entries.first;
   }
 
@@ -119,7 +119,7 @@ export class MemberQueue<T extends QueueEntry> implements QueueSize {
    * then the rest.
    */
   *listAll(): Generator<T> {
-    yield* this.listHeads();
+    yield* this.listFlowHeads();
     for (const { entries } of this.#flows.values()) yield* entries.items.slice(1).sort((a, b) => a.rank - b.rank);
   }
 

@@ -50,7 +50,7 @@ export interface ProducerEvidence {
 
 export function toProducerEvidence(chainId: string, evidence: Evidence): ProducerEvidence {
   const { kind, producer, view, height, bytes, claims } = evidence;
-  const [first, second] = decodeStatements(bytes).map((statement, i) => ({
+  const [first, second] = decodeConflictingMessages(bytes).map((statement, i) => ({
     ...statement,
     digest: toHex(claims[i]?.digest as Uint8Array),
     signature: toBase64Url(claims[i]?.signature as Uint8Array),
@@ -104,7 +104,7 @@ export function checkProducerEvidence(
 type Statement = Omit<SignedStatement, "digest" | "signature">;
 
 /** Decodes the two contradicting statements of evidence, in the order of its signature claims. */
-function decodeStatements(bytes: Uint8Array): readonly Statement[] {
+function decodeConflictingMessages(bytes: Uint8Array): readonly Statement[] {
   const decoded = evidenceMessage.decode(bytes);
   if (!decoded.ok) throw new Error(`evidence that is none: ${decoded.error.detail}`);
   const { twoBlocks, twoVotes, lessReported } = decoded.value;

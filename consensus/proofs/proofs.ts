@@ -12,7 +12,7 @@ import { HASH_BYTES, sha256Hex } from "../../base/hash.ts";
 import type { Result } from "../../base/result.ts";
 import type { Block } from "../../chain/block/block.ts";
 import { type ByteList, getElement } from "../../chain/block/byteList.ts";
-import { decodeFailure, type TransactionFailure } from "../../chain/execution/failure.ts";
+import { decodeFailure, type TransactionFailure } from "../../chain/execution/failureReceipt.ts";
 import type { EngineName } from "../../chain/producers/engineName.ts";
 import type { Genesis } from "../../chain/genesis.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
@@ -28,9 +28,15 @@ import {
 import type { FindProducerSets } from "../../chain/producers/producerSets.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import type { Certificate } from "../certificate.ts";
-import { createCertificateDecoder } from "../engines.ts";
-import { InvalidProof, type ProofError, ProofReader, catchInvalidProof, createTooNewError } from "./proofReader.ts";
-import { createProvenSetLookup, type ProvenChange, findReplacementHeight } from "./provenSets.ts";
+import { createCertificateDecoder } from "../engineAdapters.ts";
+import {
+  InvalidProof,
+  type ProofError,
+  ProofReader,
+  catchInvalidProof,
+  createUnknownFieldError,
+} from "./proofReader.ts";
+import { createProvenSetLookup, type ProvenChange, findSignersReplacedHeight } from "./provenProducerSets.ts";
 
 /** The trust anchor against which proofs are verified. */
 export interface TrustedGenesis extends Pick<Genesis, "engine" | "chainId" | "configuration"> {
@@ -393,7 +399,7 @@ export function readProof(
     named.startsWith(kind) &&
     Number(named.slice(kind.length)) > Number(format.slice(kind.length))
   )
-    throw createTooNewError("format");
+    throw createUnknownFieldError("format");
   const proof = new ProofReader(value, "", names);
   if (proof.readText("format") !== format) throw new InvalidProof("format", `is not ${format}`);
   if (proof.readText("chainId") !== chainId)
@@ -416,7 +422,7 @@ function readCertifiedBlock(
   const findProducerSets = createProvenSetLookup(configuration, changes);
   const certificate = readCertificate(proof, genesis, findProducerSets);
   if (signers === "inForce" && certificate.id !== known) {
-    const end = findReplacementHeight(genesis, certificate.header);
+    const end = findSignersReplacedHeight(genesis, certificate.header);
     if (end !== undefined) {
       const detail = `is by a producer set that block ${end} has replaced: its signatures for that time prove nothing any more`;
       throw new InvalidProof("certificate", detail, "PRODUCERS_REPLACED");

@@ -41,6 +41,6 @@ export const COMPLETE_FIELDS: RecordStatusFields = {
 export const LOST_FIELDS: RecordStatusFields = { outdated: true };
 
 /** Fields of a record whose loss an operator has confirmed. */
-export function getConfirmedLostFields(engine: EngineName): RecordStatusFields {
+export function getLostRecordStatusFields(engine: EngineName): RecordStatusFields {
   return engine === "vsr" ? { lostWithOthers: true } : { replacesLost: true };
 }

@@ -7,8 +7,8 @@
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { isMember, type ProducerSets } from "../../chain/producers/producerSets.ts";
 import type { SignedContent, SignedContentKind } from "../messages.ts";
-import type { Core } from "./core.ts";
-import type { SecondKey } from "./start.ts";
+import type { Core } from "./replicaContext.ts";
+import type { SecondKey } from "./replicaOptions.ts";
 
 /**
  * Time that the node waits for the producer change's last block to commit before it switches to the new key anyway, ms.
@@ -35,14 +35,14 @@ const QUORUM_MESSAGE_KINDS: ReadonlySet<SignedContentKind> = new Set([
  * Whether a message is also signed with the second key of a rotation. Requests are not, because no reply can reach that
  * key.
  */
-export function needsSecondSignature(message: SignedContent): boolean {
+export function needsRotationKeySignature(message: SignedContent): boolean {
   return (
     QUORUM_MESSAGE_KINDS.has(message.kind) && (message.kind !== "summary" || message.content.question === undefined)
   );
 }
 
 /** Whether two producer sets are equal except that `next` replaces `old`. */
-function replacesOnlyKey(before: Configuration, after: Configuration, old: string, next: string): boolean {
+function differsOnlyByRotatedKey(before: Configuration, after: Configuration, old: string, next: string): boolean {
   const expected = before.producers.map((key) => (key === old ? next : key));
   return before.producers.includes(old) && expected.join() === after.producers.join();
 }
@@ -79,8 +79,8 @@ export class KeyRotation {
    * Returns this node's next key, if the pending producer change does nothing but replace the current key with that
    * key.
    */
-  findIncomingKey(current: Configuration, waiting: Configuration): SecondKey | undefined {
-    const other = this.#core.start.getSecondKey?.();
+  findNextKey(current: Configuration, waiting: Configuration): SecondKey | undefined {
+    const other = this.#core.start.getRotationKey?.();
     return other?.role === "next" && this.#isRotation(current, waiting, other) ? other : undefined;
   }
 
@@ -93,8 +93,8 @@ export class KeyRotation {
     if (other === undefined || this.#isTold) return;
     const { ledger, effects } = this.#core;
     const isOver = (): boolean =>
-      !isMember(ledger.irreversible.sets, other.key) && this.#isMember(ledger.irreversible.sets);
-    this.#isTold = other.role === "next" ? this.#mustSwitch(other.key) : isOver();
+      !isMember(ledger.irreversible.sets, other.key) && this.#isSelfInSets(ledger.irreversible.sets);
+    this.#isTold = other.role === "next" ? this.#mustSwitchKey(other.key) : isOver();
     if (!this.#isTold) return;
     this.#switchAt = Number.POSITIVE_INFINITY;
     effects.add({ kind: "rotateKey", step: other.role === "next" ? "switch" : "retire" });
@@ -104,9 +104,9 @@ export class KeyRotation {
    * Whether the node must switch to its next key, because the new set needs that key to lead or vote [K2]. Also true
    * after a timeout if the change's last block is uncommitted, since committing it may need a view of the new set.
    */
-  #mustSwitch(next: string): boolean {
+  #mustSwitchKey(next: string): boolean {
     const { ledger, effects, now } = this.#core;
-    const isNew = (sets: ProducerSets): boolean => isMember(sets, next) && !this.#isMember(sets);
+    const isNew = (sets: ProducerSets): boolean => isMember(sets, next) && !this.#isSelfInSets(sets);
     if (isNew(ledger.irreversible.setsAfter) || isNew(ledger.head.sets)) return true;
     if (!isNew(ledger.head.setsAfter)) this.#switchAt = Number.POSITIVE_INFINITY;
     else if (now() >= this.#switchAt && effects.outstanding === 0) return true;
@@ -115,13 +115,15 @@ export class KeyRotation {
     return false;
   }
 
-  #isMember(sets: ProducerSets): boolean {
+  #isSelfInSets(sets: ProducerSets): boolean {
     return isMember(sets, this.#core.start.self);
   }
 
   #isRotation(before: Configuration, after: Configuration, { role, key }: SecondKey): boolean {
     const { self } = this.#core.start;
-    return role === "next" ? replacesOnlyKey(before, after, self, key) : replacesOnlyKey(before, after, key, self);
+    return role === "next"
+      ? differsOnlyByRotatedKey(before, after, self, key)
+      : differsOnlyByRotatedKey(before, after, key, self);
   }
 
   /**
@@ -132,7 +134,7 @@ export class KeyRotation {
     const { ledger, start } = this.#core;
     const { setsAfter: sets } = ledger.head;
     if (this.#cachedKey?.sets !== sets) {
-      const key = start.getSecondKey?.();
+      const key = start.getRotationKey?.();
       if (key?.key !== this.#cachedKey?.key?.key) this.#isTold = false;
       this.#cachedKey = { sets, key };
     }

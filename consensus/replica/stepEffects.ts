@@ -11,7 +11,7 @@ import type { BlockNode } from "../../chain/forkDatabase.ts";
 import { encodeFrontier } from "../../chain/history/merkle.ts";
 import type { IrreversibleWrite, StoredBlock, StoredCertificate, StoredEvidence } from "../../chain/storedRecords.ts";
 import type { CloseReason, Lane, LogLevel, PeerKey } from "../../net/types.ts";
-import { takeWhile } from "../../base/takeWhile.ts";
+import { shiftWhile } from "../../base/shiftWhile.ts";
 import {
   AWAITED_RECORD_DELAY_MS,
   DISK_LATENCY_WINDOW_MS,
@@ -21,7 +21,7 @@ import {
   OUTSTANDING_PERSISTS_MAX,
 } from "./constants.ts";
 import type { Effect } from "./types.ts";
-import type { HaltReason } from "../reasons.ts";
+import type { HaltReason } from "../reasonCodes.ts";
 
 /** An action that runs once a write is durable. */
 export type AfterPersist =
@@ -224,7 +224,7 @@ export class StepEffects {
     return this.#irreversibleDueAt;
   }
   /** Shortens the delay of writing the irreversible height, because the engine waits for it. */
-  expediteIrreversible(): void {
+  persistIrreversibleSooner(): void {
     this.#irreversibleDueAt = Math.min(this.#irreversibleDueAt, this.#now() + AWAITED_RECORD_DELAY_MS);
   }
   /** Writes the irreversible height without delay, because the replica or its engine is about to stop. */
@@ -235,7 +235,7 @@ export class StepEffects {
     this.#evidence.push(evidence);
   }
   /** Records that the signatures of all irreversible blocks up to this height are valid. */
-  persistSignedUpTo(height: number): void {
+  persistVerifiedHeight(height: number): void {
     this.#signedUpTo = height;
   }
   whenDurable(after: AfterPersist): void {
@@ -357,7 +357,7 @@ export class StepEffects {
   }
 
   /** Ends a step of a halted replica. It returns the effects of gossip, and writes no blocks or votes. */
-  finishGossip(): Effect[] {
+  finishWithGossipOnly(): Effect[] {
     return this.#effects.splice(0);
   }
 
@@ -368,5 +368,5 @@ export class StepEffects {
 }
 
 function drainUpTo<T extends { readonly token: number }>(entries: T[], token: number): T[] {
-  return takeWhile(entries, (each) => each.token <= token);
+  return shiftWhile(entries, (each) => each.token <= token);
 }

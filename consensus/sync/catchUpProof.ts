@@ -12,7 +12,7 @@ import {
   decodeConfiguration,
   encodeConfiguration,
 } from "../../chain/producers/configuration.ts";
-import { getWindowExtensionMs } from "../../chain/producers/clauses.ts";
+import { getDedupExtensionMs } from "../../chain/producers/clauses.ts";
 import { SNAPSHOT_CHANGES_MAX } from "../../chain/snapshot.ts";
 import {
   type Certificate,
@@ -20,9 +20,9 @@ import {
   type CertificateDecoder,
   type CertificateError,
 } from "../certificate.ts";
-import type { KnownCertificate } from "../finality.ts";
-import { applyHandover, checkHandoverStep, type KnownSigners } from "../proofs/nextSigners.ts";
-import type { Anchor } from "./bulk/range.ts";
+import type { KnownCertificate } from "../finalityTracker.ts";
+import { applyProducerHandover, checkHandoverCertificate, type KnownSigners } from "../proofs/signerTransitions.ts";
+import type { Anchor } from "./bulk/blockRange.ts";
 import type { ProducerSetEnd, ChainSummary } from "./chainComparison.ts";
 
 /** Maximum number of certificates in one page. For most of them, the answering node must read a block from its disk. */
@@ -124,7 +124,7 @@ export interface Checkpoint {
 }
 
 /** Whether an anchor block includes the bytes of its certificate. */
-export function isCertificate(anchor: Anchor): anchor is KnownCertificate {
+export function hasCertificateBytes(anchor: Anchor): anchor is KnownCertificate {
   return "bytes" in anchor;
 }
 
@@ -146,11 +146,11 @@ export function decodeCatchUpProof(
   before?: ProvenChain,
 ): Result<DecodedProof, CertificateError> {
   const from = before?.ends.length === 0 ? undefined : before?.continuation;
-  const page = proveProducers(steps, from?.known ?? known, decoderOf);
-  return page.ok ? addPage(steps, page.value, from && before) : page;
+  const page = verifyProducerChanges(steps, from?.known ?? known, decoderOf);
+  return page.ok ? appendProofPage(steps, page.value, from && before) : page;
 }
 
-function addPage(
+function appendProofPage(
   steps: readonly ProofStep[],
   page: ProvenProducers,
   before?: ProvenChain,
@@ -163,7 +163,9 @@ function addPage(
   const { view, historyRoot, configuration } = header;
   const newest = { height, id, view, historyRoot, configuration, bytes: certificate.slice() };
   const size = steps.reduce((sum, step) => sum + computeStepBytes(step), before?.continuation?.bytes ?? 0);
-  const ends = (before?.ends ?? []).concat(size > RETAIN_KEYS_MAX_BYTES ? page.ends.map(dropKeys) : page.ends);
+  const ends = (before?.ends ?? []).concat(
+    size > RETAIN_KEYS_MAX_BYTES ? page.ends.map(withoutProducerKeys) : page.ends,
+  );
   const reached = { height, known, changes: (before?.continuation?.changes ?? 0) + page.ends.length, bytes: size };
   // Stop at the maximum number of changes that a snapshot can hold, because former producers can forge any number. The
   // node fetches the blocks up to there before it continues.
@@ -175,7 +177,7 @@ function addPage(
   return ok({ chain, certificates });
 }
 
-function dropKeys({ height, id, of, next, keptLongerMs: ms, isJoint }: ProducerSetEnd): ProducerSetEnd {
+function withoutProducerKeys({ height, id, of, next, keptLongerMs: ms, isJoint }: ProducerSetEnd): ProducerSetEnd {
   return { height, id, of, next: { hash: next.hash }, keptLongerMs: ms, isJoint };
 }
 
@@ -193,7 +195,7 @@ function computeStepBytes({ certificate, producers }: ProofStep): number {
  * Follows the changes of the producers through the certificates of a proof.
  * @param first producers that this node knows from its own chain, or from earlier pages
  */
-export function proveProducers(
+export function verifyProducerChanges(
   steps: readonly ProofStep[],
   first: KnownSigners,
   decoderOf: CertificateDecoder,
@@ -204,7 +206,7 @@ export function proveProducers(
   for (const step of steps) {
     const next = step.producers && decodeConfiguration(step.producers);
     if (step.producers !== undefined && next === undefined) return failInvalid("producers that are not a set");
-    const checked = checkHandoverStep(known, step.certificate, next, decoderOf);
+    const checked = checkHandoverCertificate(known, step.certificate, next, decoderOf);
     if (!checked.ok) return checked;
     const { certificate, handover } = checked.value;
     const { height, id, claims } = certificate;
@@ -216,11 +218,11 @@ export function proveProducers(
       id,
       of: handover.old.hash,
       next: handover.next,
-      keptLongerMs: getWindowExtensionMs(handover.next),
+      keptLongerMs: getDedupExtensionMs(handover.next),
       isJoint: handover.isJoint,
       signers: claims.map(({ key }) => key),
     });
-    known = applyHandover(handover);
+    known = applyProducerHandover(handover);
   }
   return ok({ known, ends, certificates });
 }

@@ -41,7 +41,7 @@ export class Incarnations {
 export type IncarnationReports = ReadonlyMap<string, { readonly incarnations: Incarnations }>;
 
 /** Whether a replica's message is from its latest incarnation, according to all other replicas' messages [V2]. */
-export function isLatest(replica: string, said: IncarnationReports): boolean {
+export function isLatestIncarnation(replica: string, said: IncarnationReports): boolean {
   const own = said.get(replica)?.incarnations.get(replica) ?? 0;
   return [...said.values()].every(({ incarnations }) => incarnations.get(replica) <= own);
 }

@@ -81,7 +81,7 @@ export class Dialer {
   }
 
   /** Adds or changes a configured address. Has no effect for the same address and peer. Throws `TOO_MANY_TARGETS`. */
-  setConfigured(address: string, peer: PeerKey | undefined): void {
+  setConfiguredAddress(address: string, peer: PeerKey | undefined): void {
     const known = this.#targets.get(address);
     if (known !== undefined && known.pinned === peer) return;
     if (known === undefined && this.#targets.size >= this.#options.limits.maxTargets) {
@@ -98,7 +98,7 @@ export class Dialer {
    * Adds an address that other nodes announced, unless `maxTargets` is reached. Never replaces a configured address. A
    * false announcement costs this node one useless dial.
    */
-  addDiscovered(address: string, peer: PeerKey): void {
+  addDiscoveredAddress(address: string, peer: PeerKey): void {
     const name = toDiscoveredTargetName(address, peer);
     const configured = this.#targets.get(address);
     const isCovered = configured !== undefined && (configured.pinned ?? peer) === peer;
@@ -108,12 +108,12 @@ export class Dialer {
 
   /** Adds a dial target that accepts any peer key at this address. It is removed as soon as any dial yields a link. */
   dialWithAnyKey(address: string): void {
-    const name = toAnyKeyTargetName(address);
+    const name = toWildcardTargetName(address);
     if (!this.#targets.has(name) && this.#targets.size < this.#options.limits.maxTargets)
       this.#add(name, address, undefined, "configured");
   }
 
-  removeDiscovered(address: string, peer: PeerKey): void {
+  removeDiscoveredAddress(address: string, peer: PeerKey): void {
     this.remove(toDiscoveredTargetName(address, peer));
   }
 
@@ -127,7 +127,7 @@ export class Dialer {
   }
 
   /** Updates the targets of a DNS name after a lookup. New addresses are dialed at once. */
-  onResolved(named: Target, addresses: readonly string[]): void {
+  onDnsResolved(named: Target, addresses: readonly string[]): void {
     Object.assign(named, { busy: false, failures: 0, breaker: "closed", lastError: undefined });
     if (this.#targets.get(named.name) !== named) return;
     const { limits } = this.#options;
@@ -172,7 +172,8 @@ export class Dialer {
     target.linkedAtMs = performance.now();
     target.lastError = undefined;
     target.breaker = "closed";
-    for (const { name, address } of this.#targets.values()) if (name === toAnyKeyTargetName(address)) this.remove(name);
+    for (const { name, address } of this.#targets.values())
+      if (name === toWildcardTargetName(address)) this.remove(name);
   }
 
   /** Schedules the next dial after a dial, handshake or link has ended. */
@@ -204,7 +205,7 @@ export class Dialer {
   }
 
   /** Dials the addresses of `peer` now, regardless of earlier failures. */
-  retry(peer: PeerKey): void {
+  redialNow(peer: PeerKey): void {
     for (const target of this.#targets.values()) {
       if (getTargetPeer(target) !== peer || target.busy) continue;
       target.failures = 0;
@@ -304,7 +305,7 @@ function toDiscoveredTargetName(address: string, peer: PeerKey): string {
   return `${address}/p2p/${peer}`;
 }
 
-function toAnyKeyTargetName(address: string): string {
+function toWildcardTargetName(address: string): string {
   return `${address}/p2p/*`;
 }
 

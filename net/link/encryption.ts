@@ -62,9 +62,9 @@ export function withSingleWrite<Components>(
     return {
       protocol: inner.protocol,
       secureInbound: async (connection, options) =>
-        prepareSecuredConnection(await inner.secureInbound(coalesceWrites(connection, messages), options)),
+        requireEarlyMuxerSelection(await inner.secureInbound(coalesceWrites(connection, messages), options)),
       secureOutbound: async (connection, options) =>
-        prepareSecuredConnection(await inner.secureOutbound(coalesceWrites(connection, messages), options)),
+        requireEarlyMuxerSelection(await inner.secureOutbound(coalesceWrites(connection, messages), options)),
     };
   };
 }
@@ -73,7 +73,7 @@ export function withSingleWrite<Components>(
  * Requires the peer to select its muxer in the Noise handshake, as all honest nodes do. A separate negotiation would
  * have no limits.
  */
-function prepareSecuredConnection<
+function requireEarlyMuxerSelection<
   Secured extends { readonly connection: MessageStream; readonly streamMuxer?: unknown },
 >(secured: Secured): Secured {
   if (secured.streamMuxer === undefined) throw new Error("no muxer is named in the handshake");

@@ -11,7 +11,7 @@ export const HEADER_BYTES = 5;
 
 /**
  * Frame types on the wire. `ready` ends the handshake and signals that its sender accepts data. `credit` is for flow
- * control (`credit.ts`), and `gate` for the admission check (`net/gate.ts`).
+ * control (`flowControl.ts`), and `gate` for the admission check (`net/peerAdmission.ts`).
  */
 export const FRAME = { init: 1, data: 2, ping: 3, pong: 4, close: 5, ready: 6, credit: 7, gate: 8 } as const;
 export type FrameType = (typeof FRAME)[keyof typeof FRAME];
@@ -83,7 +83,7 @@ export class FrameReader {
       const piece = input.subarray(at, Math.min(input.length, at + this.#missing));
       at += piece.length;
       this.#missing -= piece.length;
-      if (this.#missing > 0) this.#bufferPiece(piece);
+      if (this.#missing > 0) this.#bufferFragment(piece);
       else this.#finishFrame(piece);
     }
     return undefined;
@@ -107,19 +107,19 @@ export class FrameReader {
     return undefined;
   }
 
-  #bufferPiece(piece: Uint8Array): void {
+  #bufferFragment(piece: Uint8Array): void {
     if (piece.length >= SMALL_PIECE_BYTES) {
-      this.#flushGatherBuffer();
+      this.#flushSmallFragments();
       this.#pieces.push(piece);
       return;
     }
-    if (this.#gather !== undefined && this.#gathered + piece.length > this.#gather.length) this.#flushGatherBuffer();
+    if (this.#gather !== undefined && this.#gathered + piece.length > this.#gather.length) this.#flushSmallFragments();
     this.#gather ??= new Uint8Array(GATHER_BYTES);
     this.#gather.set(piece, this.#gathered);
     this.#gathered += piece.length;
   }
 
-  #flushGatherBuffer(): void {
+  #flushSmallFragments(): void {
     if (this.#gather === undefined) return;
     this.#pieces.push(this.#gather.subarray(0, this.#gathered));
     this.#gather = undefined;
@@ -129,23 +129,23 @@ export class FrameReader {
   #finishFrame(last: Uint8Array): void {
     this.#headerBytes = 0;
     if (this.#pieces.length === 0 && this.#gather === undefined) {
-      this.#deliver(this.#type, detachSmallPayload(last));
+      this.#deliver(this.#type, copyIfPinningLargeBuffer(last));
       return;
     }
-    this.#flushGatherBuffer();
+    this.#flushSmallFragments();
     const pieces = this.#pieces;
     pieces.push(last);
     this.#pieces = [];
-    this.#deliver(this.#type, concatPieces(pieces));
+    this.#deliver(this.#type, concatFragments(pieces));
   }
 }
 
-function detachSmallPayload(payload: Uint8Array): Uint8Array {
+function copyIfPinningLargeBuffer(payload: Uint8Array): Uint8Array {
   const pinsMuch = payload.buffer.byteLength > 2 * payload.length + 256;
   return pinsMuch && payload.length <= SMALL_PAYLOAD_BYTES ? payload.slice() : payload;
 }
 
-function concatPieces(pieces: readonly Uint8Array[]): Uint8Array {
+function concatFragments(pieces: readonly Uint8Array[]): Uint8Array {
   let length = 0;
   for (const piece of pieces) length += piece.length;
   // The memory need not be zeroed, because every byte is overwritten below.

@@ -13,7 +13,7 @@ export const DEFAULT_LIMITS: LinkLimits = {
   frameBytes: FRAME_BYTES,
   // Send queue size for each stream (lane): enough for at least two of that stream's largest frames.
   queueBytes: { urgent: 4 * MiB, chain: 16 * MiB, bulk: 16 * MiB },
-  // Flow control windows (`credit.ts`), bounded because urgent messages wait behind the data in flight. The largest
+  // Flow control windows (`flowControl.ts`), bounded because urgent messages wait behind the data in flight. The largest
   // window carries 320 MB/s over a round trip of 50 ms.
   credit: { startBytes: 256 * KiB, floorBytes: 128 * KiB, maxBytes: 16 * MiB, refillBytes: 32 * KiB },
   // Timeout for flow control credit, long enough that even a slow peer grants some. Pings detect a stopped peer

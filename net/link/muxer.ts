@@ -7,7 +7,7 @@
 import type { MessageStream, StreamMuxerFactory, Stream } from "@libp2p/interface";
 import { yamux } from "@libp2p/yamux";
 import { abortConnection } from "./abort.ts";
-import { guardNegotiation, prepareStreams } from "./negotiation.ts";
+import { guardNegotiation, interceptNewStreams } from "./negotiation.ts";
 import { LANES } from "../types.ts";
 import { getLaneProtocol } from "./types.ts";
 
@@ -60,7 +60,7 @@ export function createBoundedYamux(): () => StreamMuxerFactory {
         enforceYamuxLimits(connection, DATA_FRAME_BYTES);
         const muxer = inner.createStreamMuxer(connection);
         const protocols = LANES.map(getLaneProtocol);
-        prepareStreams(muxer, (stream) => {
+        interceptNewStreams(muxer, (stream) => {
           guardNegotiation(stream, protocols);
           batchWindowUpdates(stream);
         });
@@ -143,7 +143,7 @@ const pausedStreams = new WeakSet<Stream>();
  * Pauses or resumes a stream's window updates. The library's own pause is avoided because it buffers the rest of the
  * window, in as many fragments as the peer chooses.
  */
-export function pauseWindow(stream: Stream, isPaused: boolean): void {
+export function pauseWindowUpdates(stream: Stream, isPaused: boolean): void {
   if (isPaused) pausedStreams.add(stream);
   else if (pausedStreams.delete(stream) && stream.status === "open")
     (stream as unknown as WindowedStream).sendWindowUpdate();

@@ -39,7 +39,7 @@ export function createGuardedTransport<Components extends object>(
 }
 
 /** Calls `prepare` with every stream of a muxer, of either side, before other code gets it. */
-export function prepareStreams(muxer: StreamMuxer, prepare: (stream: Stream) => void): void {
+export function interceptNewStreams(muxer: StreamMuxer, prepare: (stream: Stream) => void): void {
   // Patch `onRemoteStream` instead of adding a listener, which would consume early streams before libp2p's own
   // listener.
   const inner = muxer as StreamMuxer & { onRemoteStream?: (stream: Stream) => void };
@@ -113,7 +113,7 @@ export class ProtocolNameScanner {
         this.#name += String.fromCharCode(byte);
         this.#remainingNameBytes--;
       }
-      if (this.#remainingNameBytes === 0) this.#endName();
+      if (this.#remainingNameBytes === 0) this.#onProtocolNameComplete();
     }
   }
 
@@ -125,7 +125,7 @@ export class ProtocolNameScanner {
     else this.#remainingNameBytes = this.#length;
   }
 
-  #endName(): void {
+  #onProtocolNameComplete(): void {
     this.#isNamed = this.#ends.has(this.#name);
     if (!this.#isNamed && ++this.#names > NAMES_MAX) this.fault = "too many names in the negotiation";
     this.#length = this.#lengthBytes = 0;

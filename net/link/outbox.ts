@@ -42,7 +42,7 @@ export class Outbox {
   #midFrame = false;
   /** Size of all waiting frames, with their headers. */
   queuedBytes = 0;
-  /** Payload size of the data frames that were sent completely since the last {@link collectDrainedBytes}. */
+  /** Payload size of the data frames that were sent completely since the last {@link readAndResetSentBytes}. */
   #drainedBytes = 0;
   bytesOut = 0;
   framesOut = 0;
@@ -78,7 +78,7 @@ export class Outbox {
   }
 
   /** Queues a low-priority data frame. At most one large frame of this kind is ever ahead of other frames. */
-  addBackground(parts: readonly Uint8Array[]): boolean {
+  addLowPriority(parts: readonly Uint8Array[]): boolean {
     const bytes = countBytes(parts);
     if (bytes <= SMALL_FRAME_BYTES) return this.add(FRAME.data, parts, true);
     if (this.#backgroundBytes + bytes > this.#cap) {
@@ -87,11 +87,11 @@ export class Outbox {
     }
     this.#background.push(parts);
     this.#backgroundBytes += bytes;
-    this.#admitBackground();
+    this.#promoteLowPriorityFrame();
     return true;
   }
 
-  #admitBackground(): void {
+  #promoteLowPriorityFrame(): void {
     if (this.queuedBytes > 0 && this.bytesOut < this.#backgroundEnd) return;
     const parts = this.#background.shift();
     if (parts === undefined) return;
@@ -127,12 +127,12 @@ export class Outbox {
     const size = Math.min(CHUNK_BYTES, most, this.queuedBytes);
     this.queuedBytes -= size;
     this.bytesOut += size;
-    const chunk = firstLeft >= size ? this.#dequeueBytes(size) : this.#dequeueJoined(size);
-    this.#admitBackground();
+    const chunk = firstLeft >= size ? this.#dequeueBytes(size) : this.#dequeueConcatenated(size);
+    this.#promoteLowPriorityFrame();
     return chunk;
   }
 
-  #dequeueJoined(size: number): Uint8Array {
+  #dequeueConcatenated(size: number): Uint8Array {
     const chunk = Buffer.allocUnsafe(size);
     for (let at = 0; at < size;) {
       const part = this.#dequeueBytes(size - at);
@@ -148,7 +148,7 @@ export class Outbox {
   }
 
   /** Payload size of the data frames that were sent since the last call. */
-  collectDrainedBytes(): number {
+  readAndResetSentBytes(): number {
     const drained = this.#drainedBytes;
     this.#drainedBytes = 0;
     return drained;
@@ -188,7 +188,7 @@ export class Outbox {
     const seen = new Set<string>();
     const kept: Entry[][] = [];
     for (const frame of frames.reverse()) {
-      const key = getFrameKey(frame, this.#keyOf);
+      const key = getFrameCoalescingKey(frame, this.#keyOf);
       if (key === undefined || !seen.has(key)) kept.push(frame);
       else this.#dropFrame(frame);
       if (key !== undefined) seen.add(key);
@@ -261,7 +261,7 @@ export class Outbox {
 /**
  * Returns the coalescing key of a queued frame; undefined for control frames, and for messages that replace no others.
  */
-function getFrameKey(frame: readonly Entry[], keyOf: GetCoalescingKey): string | undefined {
+function getFrameCoalescingKey(frame: readonly Entry[], keyOf: GetCoalescingKey): string | undefined {
   if (frame.at(-1)?.endsPayload === undefined) return undefined;
   const pieces = frame.map(({ piece }) => piece);
   const whole = pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces);

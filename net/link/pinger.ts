@@ -26,7 +26,7 @@ export interface PingerOptions {
   readonly timeoutsMs: readonly number[];
   readonly send: (id: number) => void;
   /** Called when the peer did not answer any of the repeated pings. */
-  readonly onSilent: () => void;
+  readonly onUnresponsive: () => void;
 }
 
 export class Pinger {
@@ -119,7 +119,7 @@ export class Pinger {
 
   #onPingTimeout(sentAtMs: number, resend: number): void {
     if (this.#stopped) return;
-    const { timeoutsMs, intervalMs, onSilent } = this.#options;
+    const { timeoutsMs, intervalMs, onUnresponsive: onSilent } = this.#options;
     if (this.#heardAtMs > sentAtMs) {
       if (resend === 0) this.#pongCount++;
       if (resend === 0 && this.#pongCount < WARMUP_PINGS) return this.#ping(0);

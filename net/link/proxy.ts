@@ -87,7 +87,7 @@ export class HttpProxy {
    * ProxyError.
    */
   async openTunnel(address: string, signal?: AbortSignal, timeoutMs = TUNNEL_TIMEOUT_MS): Promise<Socket> {
-    const target = formatTarget(address);
+    const target = formatConnectTarget(address);
     const { host, port, authorization } = this.#server;
     const socket = connect({ host, port, noDelay: true, keepAlive: true });
     const { promise, resolve, reject } = Promise.withResolvers<Socket>();
@@ -143,7 +143,7 @@ export class HttpProxy {
 /**
  * Formats the target of CONNECT. Other members choose addresses, so the host is validated against request injection.
  */
-function formatTarget(address: string): string {
+function formatConnectTarget(address: string): string {
   const [, , host = "", , port] = address.split("/");
   const ascii = isIP(host) !== 0 ? host : /^[\p{L}\w.-]+$/u.test(host) ? domainToASCII(host) : "";
   if (ascii === "") throw new ProxyError("unreachable", `${JSON.stringify(host)} is not a host name`);

@@ -1,5 +1,5 @@
 /**
- * One libp2p connection, from its handshake until it is closed: lanes, frames, pings. `layer.ts` decides which of
+ * One libp2p connection, from its handshake until it is closed: lanes, frames, pings. `linkLayer.ts` decides which of
  * several connections to a peer becomes the link.
  *
  *   opening   lanes or an Init are missing, or the gate has not let the peer pass
@@ -14,8 +14,8 @@
 
 import type { Connection, Stream } from "@libp2p/interface";
 import { abortConnection } from "./abort.ts";
-import { encodeCredit, encodePing, getMaxPayloadBytes, PACED_LANES, readCredit, readPing } from "./control.ts";
-import { CreditGrants, CreditWindow } from "./credit.ts";
+import { encodeCredit, encodePing, getMaxPayloadBytes, PACED_LANES, readCredit, readPing } from "./controlFrames.ts";
+import { ReceiverFlowControl, SenderFlowControl } from "./flowControl.ts";
 import { FRAME, FrameReader } from "./frame.ts";
 import type { ProtocolViolation, FrameType } from "./frame.ts";
 import {
@@ -24,14 +24,14 @@ import {
   GATE_FEATURE,
   GATE_PAGES_FEATURE,
   isRedactedInit,
-  readClose,
-  readInit,
+  decodeCloseReason,
+  decodeInitMessage,
   redactInit,
-} from "./init.ts";
-import { pauseWindow } from "./muxer.ts";
+} from "./handshakeMessages.ts";
+import { pauseWindowUpdates } from "./muxer.ts";
 import { Outbox } from "./outbox.ts";
 import { Pinger } from "./pinger.ts";
-import type { Gate, GateConnection } from "../gate.ts";
+import type { PeerAdmission, AdmissionSession } from "../peerAdmission.ts";
 import { LANES } from "../types.ts";
 import { getLaneProtocol } from "./types.ts";
 import type { CloseReason, Lane, PeerKey } from "../types.ts";
@@ -46,7 +46,7 @@ export interface SessionEvents {
   onPeerReady(session: Session): void;
   onMessage(session: Session, lane: Lane, payload: Uint8Array): void;
   onDrained(session: Session, lane: Lane, bytes: number): void;
-  onControlWork(session: Session, ms: number, bytes: number): void;
+  onControlFrameCost(session: Session, ms: number, bytes: number): void;
   /** The session has ended. Called once; no message follows. */
   onEnded(session: Session, wasUp: boolean, reason: CloseReason, detail: string, by: EndedBy): void;
 }
@@ -57,8 +57,8 @@ export interface SessionOptions {
   readonly init: Init;
   readonly limits: LinkLimits;
   readonly supersedes: LinkOptions["getCoalescingKey"];
-  readonly isBackground: LinkOptions["isBackground"];
-  readonly gate: Gate | undefined;
+  readonly isLowPriority: LinkOptions["isLowPriority"];
+  readonly gate: PeerAdmission | undefined;
   readonly events: SessionEvents;
 }
 
@@ -67,11 +67,11 @@ interface LaneState {
   readonly reader: FrameReader;
   readonly outbox: Outbox;
   /** Flow control window for sending to the peer; undefined on the `urgent` stream, which has no flow control. */
-  readonly window: CreditWindow | undefined;
+  readonly window: SenderFlowControl | undefined;
   /**
    * Flow control credit that this node grants to the peer; undefined on the `urgent` stream, which has no flow control.
    */
-  readonly grants: CreditGrants | undefined;
+  readonly grants: ReceiverFlowControl | undefined;
   bytesIn: number;
   framesIn: number;
 }
@@ -100,22 +100,22 @@ export class Session {
   readonly #init: Init;
   /** The Init message that was last sent to the peer. */
   #sentInit: Init;
-  readonly #gate: Gate | undefined;
-  #gateConnection: GateConnection | undefined;
+  readonly #gate: PeerAdmission | undefined;
+  #gateConnection: AdmissionSession | undefined;
   #hasPassed: boolean;
   readonly #limits: LinkLimits;
   readonly #supersedes: LinkOptions["getCoalescingKey"];
-  readonly #isBackground: LinkOptions["isBackground"];
+  readonly #isLowPriority: LinkOptions["isLowPriority"];
   readonly #events: SessionEvents;
   readonly #lanes: Partial<Record<Lane, LaneState>> = {};
   readonly #pinger: Pinger;
   readonly #handshakeTimer: NodeJS.Timeout;
   #lingerTimer: NodeJS.Timeout | undefined;
   #pumpScheduled = false;
-  /** Processing time and size of the received control frames that have not been reported to `onControlWork` yet. */
+  /** Processing time and size of the received control frames that have not been reported to `onControlFrameCost` yet. */
   #unreportedWork = { ms: 0, bytes: 0 };
 
-  constructor({ connection, peer, init, limits, supersedes, isBackground, gate, events }: SessionOptions) {
+  constructor({ connection, peer, init, limits, supersedes, isLowPriority, gate, events }: SessionOptions) {
     this.connection = connection;
     this.peer = peer;
     this.direction = connection.direction;
@@ -126,16 +126,16 @@ export class Session {
     this.#hasPassed = gate === undefined;
     this.#limits = limits;
     this.#supersedes = supersedes;
-    this.#isBackground = isBackground;
+    this.#isLowPriority = isLowPriority;
     this.#events = events;
     this.#pinger = new Pinger({
       intervalMs: limits.pingIntervalMs,
       timeoutsMs: limits.pingTimeoutsMs,
       send: (id) => {
-        this.#endIfStuck();
+        this.#closeIfPeerNotReading();
         this.#sendControlFrame(FRAME.ping, encodePing(id));
       },
-      onSilent: () =>
+      onUnresponsive: () =>
         this.end("pingTimeout", `"${this.theirs?.name}" did not answer ${limits.pingTimeoutsMs.length + 1} pings`),
     });
     this.#handshakeTimer = setTimeout(() => {
@@ -154,12 +154,12 @@ export class Session {
    * Opens the link's streams (lanes), the most urgent first, because yamux serves streams in the order in which they
    * were opened. Only the dialer does this.
    */
-  async openLanes(): Promise<void> {
+  async openStreams(): Promise<void> {
     const signal = AbortSignal.timeout(this.#limits.handshakeTimeoutMs);
     try {
       await Promise.all(
         LANES.map(async (lane) => {
-          this.addLane(lane, await this.connection.newStream(getLaneProtocol(lane), { signal }));
+          this.attachStream(lane, await this.connection.newStream(getLaneProtocol(lane), { signal }));
         }),
       );
     } catch (error) {
@@ -171,7 +171,7 @@ export class Session {
    * Attaches a newly opened stream as one of the link's lanes (urgent, chain or bulk). A second stream for the same
    * lane is refused.
    */
-  addLane(lane: Lane, stream: Stream): void {
+  attachStream(lane: Lane, stream: Stream): void {
     if (this.#isClosingOrClosed() || this.#lanes[lane] !== undefined) {
       stream.abort(new Error(`lane ${lane} is not wanted`));
       return;
@@ -184,12 +184,12 @@ export class Session {
           if (type === FRAME.data) return this.#onFrame(lane, state, type, payload);
           const begunAt = performance.now();
           this.#onFrame(lane, state, type, payload);
-          this.#countWork(performance.now() - begunAt, payload.length);
+          this.#recordControlFrameCost(performance.now() - begunAt, payload.length);
         },
       ),
       outbox: new Outbox(this.#limits.queueBytes[lane], (payload) => this.#supersedes?.(lane, payload)),
-      window: lane === "urgent" ? undefined : new CreditWindow(this.#limits.credit),
-      grants: lane === "urgent" ? undefined : new CreditGrants(this.#limits.credit),
+      window: lane === "urgent" ? undefined : new SenderFlowControl(this.#limits.credit),
+      grants: lane === "urgent" ? undefined : new ReceiverFlowControl(this.#limits.credit),
       bytesIn: 0,
       framesIn: 0,
     };
@@ -201,7 +201,7 @@ export class Session {
     stream.addEventListener("close", broken);
     stream.addEventListener("remoteCloseWrite", broken);
     const writable = (): void => {
-      if (state.outbox.queuedBytes > 0) this.#schedulePump();
+      if (state.outbox.queuedBytes > 0) this.#scheduleFlush();
     };
     stream.addEventListener("drain", writable);
     stream.addEventListener("idle", writable);
@@ -231,16 +231,16 @@ export class Session {
   send(lane: Lane, parts: readonly Uint8Array[]): boolean {
     const state = this.#lanes[lane];
     if (this.phase !== "up" || state === undefined) return false;
-    const isBackground = parts[0] !== undefined && this.#isBackground?.(lane, parts[0]) === true;
-    if (!(isBackground ? state.outbox.addBackground(parts) : state.outbox.add(FRAME.data, parts, true))) return false;
+    const isLowPriority = parts[0] !== undefined && this.#isLowPriority?.(lane, parts[0]) === true;
+    if (!(isLowPriority ? state.outbox.addLowPriority(parts) : state.outbox.add(FRAME.data, parts, true))) return false;
     if (lane === "urgent") this.#pinger.onDataSent();
-    this.#schedulePump();
+    this.#scheduleFlush();
     return true;
   }
 
   pauseLane(lane: Lane, isPaused: boolean): void {
     const stream = this.#lanes[lane]?.stream;
-    if (stream !== undefined && this.#isUp() && this.connection.status === "open") pauseWindow(stream, isPaused);
+    if (stream !== undefined && this.#isUp() && this.connection.status === "open") pauseWindowUpdates(stream, isPaused);
   }
 
   /** Pings the peer, and resolves to whether any data arrives within `timeoutMs`. */
@@ -261,7 +261,7 @@ export class Session {
     this.phase = "closing";
     for (const lane of LANES) this.#lanes[lane]?.outbox.clear();
     this.#sendControlFrame(FRAME.close, encodeClose(reason, detail));
-    this.#pump();
+    this.#flushSendQueues();
     // Wait for the peer to close the connection. Closing it at once could reset it and lose the close frame.
     this.#lingerTimer = setTimeout(
       () => abortConnection(this.connection, new Error(reason)),
@@ -317,7 +317,7 @@ export class Session {
     this.#pinger.onDataReceived();
     if (data instanceof Uint8Array) this.#read(state, data);
     else for (const piece of data) this.#read(state, piece);
-    if (state.grants?.isDue === true) this.#schedulePump();
+    if (state.grants?.isDue === true) this.#scheduleFlush();
   }
 
   #read(state: LaneState, piece: Uint8Array): void {
@@ -383,13 +383,13 @@ export class Session {
     }
   }
 
-  #countWork(ms: number, bytes: number): void {
+  #recordControlFrameCost(ms: number, bytes: number): void {
     const work = this.#unreportedWork;
     work.ms += ms;
     work.bytes += bytes;
     if (work.ms < WORK_REPORT_THRESHOLD_MS || !this.#isUp()) return;
     this.#unreportedWork = { ms: 0, bytes: 0 };
-    this.#events.onControlWork(this, work.ms, work.bytes);
+    this.#events.onControlFrameCost(this, work.ms, work.bytes);
   }
 
   #isUp(): boolean {
@@ -410,14 +410,14 @@ export class Session {
     }
     const fault = this.#lanes[read.lane]?.window?.onCredit(read.credit, performance.now());
     if (fault !== undefined) this.end(fault.reason, fault.detail);
-    else this.#schedulePump();
+    else this.#scheduleFlush();
   }
 
   /**
    * Ends the session if the peer answers pings but reads no data. Otherwise it would hold a link slot and a send queue
    * for ever.
    */
-  #endIfStuck(): void {
+  #closeIfPeerNotReading(): void {
     for (const lane of PACED_LANES) {
       const waitedMs = this.#lanes[lane]?.window?.getStalledMs(performance.now()) ?? 0;
       if (waitedMs > this.#limits.creditTimeoutMs) {
@@ -427,7 +427,7 @@ export class Session {
   }
 
   #onInit(payload: Uint8Array): void {
-    const read = readInit(payload, this.#sentInit);
+    const read = decodeInitMessage(payload, this.#sentInit);
     if (!read.ok) {
       this.end(read.error.reason, read.error.detail);
       return;
@@ -447,10 +447,10 @@ export class Session {
       isVeiled: isRedactedInit(theirs) || isRedactedInit(this.#sentInit),
       send: (frame) => {
         if (this.#isClosingOrClosed()) return;
-        if (this.#lanes.urgent?.outbox.add(FRAME.gate, [frame], false) === true) this.#schedulePump();
+        if (this.#lanes.urgent?.outbox.add(FRAME.gate, [frame], false) === true) this.#scheduleFlush();
         else this.end("overloaded", "no room for a frame of the gate");
       },
-      sendFullInit: () => {
+      sendUnredactedInit: () => {
         if (this.#sentInit === this.#init) return;
         this.#sentInit = this.#init;
         this.#sendControlFrame(FRAME.init, encodeInit(this.#init));
@@ -466,7 +466,7 @@ export class Session {
   }
 
   #onCloseFrame(payload: Uint8Array): void {
-    const read = readClose(payload);
+    const read = decodeCloseReason(payload);
     const { reason, detail } = read.ok ? read.value : read.error;
     this.#onEnded(reason, detail, "peer");
     this.#closeConnection();
@@ -493,16 +493,16 @@ export class Session {
    */
   #sendControlFrame(type: FrameType, payload: Uint8Array): void {
     this.#lanes.urgent?.outbox.add(type, [payload], false);
-    this.#schedulePump();
+    this.#scheduleFlush();
   }
 
   /** Sends the queued frames at the end of the current tick, in one write. */
-  #schedulePump(): void {
+  #scheduleFlush(): void {
     if (this.#pumpScheduled) return;
     this.#pumpScheduled = true;
     queueMicrotask(() => {
       this.#pumpScheduled = false;
-      this.#pump();
+      this.#flushSendQueues();
     });
   }
 
@@ -510,7 +510,7 @@ export class Session {
    * Sends flow control (credit) frames with the bytes read from each stream. If the urgent queue is full, a later call
    * sends them.
    */
-  #grantCredit(): void {
+  #sendWindowUpdates(): void {
     const urgent = this.#lanes.urgent;
     for (const lane of PACED_LANES) {
       const grants = this.#lanes[lane]?.grants;
@@ -523,14 +523,14 @@ export class Session {
    * Sends queued data, the most urgent stream first, until a stream is full or its flow control credit is used up. Runs
    * again when the stream drains or credit arrives.
    */
-  #pump(): void {
+  #flushSendQueues(): void {
     if (this.phase === "closed") return;
-    if (this.phase === "up") this.#grantCredit();
+    if (this.phase === "up") this.#sendWindowUpdates();
     let budget = PUMP_BYTES;
     for (const lane of LANES) {
       const state = this.#lanes[lane];
       if (state === undefined) continue;
-      while (state.outbox.queuedBytes > 0 && budget > 0 && !isFull(state.stream)) {
+      while (state.outbox.queuedBytes > 0 && budget > 0 && !isStreamFull(state.stream)) {
         const { window } = state;
         const nowMs = window === undefined ? 0 : performance.now();
         const room = window === undefined ? budget : window.getSendableBytes(state.outbox.queuedBytes, nowMs);
@@ -540,14 +540,14 @@ export class Session {
         budget -= chunk.length;
         if (!this.#write(state.stream, chunk)) return;
       }
-      const drained = state.outbox.collectDrainedBytes();
+      const drained = state.outbox.readAndResetSentBytes();
       if (drained > 0 && this.#isUp()) this.#events.onDrained(this, lane, drained);
     }
     if (budget <= 0 && !this.#pumpScheduled) {
       this.#pumpScheduled = true;
       setImmediate(() => {
         this.#pumpScheduled = false;
-        this.#pump();
+        this.#flushSendQueues();
       });
     }
   }
@@ -590,6 +590,6 @@ export class Session {
  * Whether a stream cannot accept more data. Also checks the write buffer, because libp2p briefly clears
  * `writableNeedsDrain` of all streams when the connection drains, even if a stream's window is used up.
  */
-function isFull(stream: Stream): boolean {
+function isStreamFull(stream: Stream): boolean {
   return stream.writableNeedsDrain || stream.writeBufferLength > 0;
 }

@@ -6,7 +6,7 @@ import type { LaneInfo, LinkStats, PeerInfo } from "./types.ts";
 
 type LaneTotals = { -readonly [Name in keyof Omit<LaneInfo, "queuedBytes">]: number };
 
-export class Counters {
+export class LinkCounters {
   readonly downs = createZeroCounts(CLOSE_REASONS);
   readonly refused = createZeroCounts(CLOSE_REASONS);
   readonly sendsRefused = createZeroCounts(LANES);

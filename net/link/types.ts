@@ -3,10 +3,10 @@
  * (docs/design/network.md). This file does no I/O, so that the deterministic core can import it.
  */
 
-import type { Gate } from "../gate.ts";
+import type { PeerAdmission } from "../peerAdmission.ts";
 import type { AddressScope } from "../transport/addressScope.ts";
 import type { CloseReason, Lane, LogLevel, PeerKey } from "../types.ts";
-import type { CreditLimits } from "./credit.ts";
+import type { CreditLimits } from "./flowControl.ts";
 
 /**
  * Returns the libp2p protocol name for one of a link's streams (lanes). The 1 stays when the major version changes, so
@@ -112,7 +112,7 @@ export interface LinkOptions {
    */
   readonly findIncompatibility?: (theirs: Init) => string | undefined;
   /** Decides which peers are admitted; default: all. */
-  readonly gate?: Gate;
+  readonly gate?: PeerAdmission;
   /** Peers that are banned from the start. */
   readonly off?: readonly PeerKey[];
   /**
@@ -124,7 +124,7 @@ export interface LinkOptions {
    * Decides from a message's first buffer whether it has low priority, so that other messages on its stream may
    * overtake it.
    */
-  readonly isBackground?: (lane: Lane, start: Uint8Array) => boolean;
+  readonly isLowPriority?: (lane: Lane, start: Uint8Array) => boolean;
   readonly limits?: Partial<LinkLimits>;
   /** Random numbers in [0, 1) for delays before redialing. */
   readonly random?: () => number;
@@ -153,7 +153,7 @@ export interface LinkEvents {
   /** Reports that `bytes` of payload have left the send queue. */
   onDrained(peer: PeerKey, lane: Lane, bytes: number): void;
   /** Reports the processing time and payload size of a peer's control frames. */
-  onControlWork?(peer: PeerKey, ms: number, bytes: number): void;
+  onControlFrameCost?(peer: PeerKey, ms: number, bytes: number): void;
   /** A handshake failed, because of this side, the other side or the network. */
   onRefused(peer: PeerKey | undefined, reason: CloseReason, detail: string, by: EndedBy): void;
 }

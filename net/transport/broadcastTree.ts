@@ -1,5 +1,5 @@
 /**
- * Broadcasts (elsewhere: gossip) over the tree of `linkStates.ts`. Complete messages are sent over active links, and
+ * Broadcasts (elsewhere: gossip) over the tree of `plumtreeLinks.ts`. Complete messages are sent over active links, and
  * only announcements over backup links. If an announced message does not arrive in time, it is requested from the nodes
  * that announced it, one after the other, by a graft.
  *
@@ -8,18 +8,18 @@
  */
 import { sha256Hex } from "../../base/hash.ts";
 import type { Lane, PeerKey } from "../types.ts";
-import type { LinkStates } from "./linkStates.ts";
-import { ANNOUNCED_MAX, type TreeMessage } from "./treeMessages.ts";
+import type { PlumtreeLinks } from "./plumtreeLinks.ts";
+import { ANNOUNCED_MAX, type TreeMessage } from "./plumtreeMessages.ts";
 
 export interface BroadcastTreeHost {
-  readonly links: LinkStates;
+  readonly links: PlumtreeLinks;
   /** Current time in ms. It stays constant while the node handles one input. */
   now(): number;
   /**
    * Whether a broadcast originates at the leader. Only the leader's broadcasts cause links to be pruned, because blocks
    * take the same paths.
    */
-  shapesTree(payload: Uint8Array): boolean;
+  isLeaderBroadcast(payload: Uint8Array): boolean;
   /** Sends a complete broadcast to a neighbour. */
   send(to: PeerKey, lane: Lane, payload: Uint8Array): void;
   sendAnnouncement(to: PeerKey, ids: readonly string[]): void;
@@ -102,7 +102,7 @@ export class BroadcastTree {
   onBroadcast(from: PeerKey, payload: Uint8Array): boolean {
     const id = sha256Hex(payload);
     this.#awaited.delete(id);
-    return this.#host.links.onBlockArrived(id, from, this.#host.shapesTree(payload));
+    return this.#host.links.onBlockArrived(id, from, this.#host.isLeaderBroadcast(payload));
   }
 
   onTreeMessage(from: PeerKey, message: TreeMessage): void {

@@ -12,10 +12,10 @@ import {
   RETURN_PATHS_MAX,
 } from "./constants.ts";
 import { decodeEnvelope, encodeEnvelopePrefix } from "./envelope.ts";
-import { LinkStates } from "./linkStates.ts";
+import { PlumtreeLinks } from "./plumtreeLinks.ts";
 import type { RoutingMessage, SignedSeqno } from "./routeMessages.ts";
 import { Routing, type RoutingHost } from "./routing.ts";
-import { decodeTreeMessage, encodeAnnouncement, encodeGraft, encodePrune, isTreeMessage } from "./treeMessages.ts";
+import { decodeTreeMessage, encodeAnnouncement, encodeGraft, encodePrune, isTreeMessage } from "./plumtreeMessages.ts";
 import type { Delivery, RoutedMessage, RouteView, SendFrame, SendOptions, Transport } from "./types.ts";
 
 export interface TransportHost extends RoutingHost {
@@ -26,12 +26,12 @@ export interface TransportHost extends RoutingHost {
    * Whether a broadcast originates at the leader. Only duplicates of the leader's broadcasts remove links from the
    * broadcast tree.
    */
-  readonly shapesTree: (payload: Uint8Array) => boolean;
+  readonly isLeaderBroadcast: (payload: Uint8Array) => boolean;
   /**
    * Whether messages from this source are also sent over alternative routes, in case a Byzantine relay attracts and
    * drops traffic.
    */
-  readonly needsDetours: (source: PeerKey) => boolean;
+  readonly needsRedundantRoutes: (source: PeerKey) => boolean;
 }
 
 /** Cached encodings of the envelopes between this node and a neighbour, which are the same for all direct messages. */
@@ -52,7 +52,7 @@ const DETOUR_HOPS = 2;
 const RELAYED_DETOUR_BYTES = 64 * 1024;
 
 export class RoutedTransport implements Transport {
-  readonly links: LinkStates;
+  readonly links: PlumtreeLinks;
   readonly #host: TransportHost;
   readonly #routing: Routing;
   readonly #neighbours = new Map<PeerKey, NeighbourEnvelopes>();
@@ -66,7 +66,7 @@ export class RoutedTransport implements Transport {
     this.#broadcast = encodeBroadcastEnvelope(host.self);
     const now = (): number => host.now();
     const tell = (to: PeerKey, payload: Uint8Array): void => this.sendToNeighbour(to, "urgent", payload);
-    this.links = new LinkStates(
+    this.links = new PlumtreeLinks(
       {
         now,
         sendPrune: (to, id) => tell(to, encodePrune(id)),
@@ -78,7 +78,7 @@ export class RoutedTransport implements Transport {
     this.#tree = new BroadcastTree({
       links: this.links,
       now,
-      shapesTree: host.shapesTree,
+      isLeaderBroadcast: host.isLeaderBroadcast,
       send: (to, lane, payload) => host.send(to, lane, [this.#broadcast, payload], { durable: false }),
       sendAnnouncement: (to, ids) => tell(to, encodeAnnouncement(ids)),
     });
@@ -153,7 +153,7 @@ export class RoutedTransport implements Transport {
     this.#route({ source: this.#host.self, payload, onward: destinations, ttl: HOPS_MAX }, lane, options);
   }
 
-  multicastAs(source: PeerKey, destinations: readonly PeerKey[], payload: Uint8Array, options: SendOptions): void {
+  multicastFromKey(source: PeerKey, destinations: readonly PeerKey[], payload: Uint8Array, options: SendOptions): void {
     const onward = destinations.filter((key) => key !== source);
     this.#route({ source, payload, onward, ttl: HOPS_MAX }, "urgent", options);
   }
@@ -178,11 +178,11 @@ export class RoutedTransport implements Transport {
     for (const destination of onward) {
       const via = destination === self ? undefined : this.findNextHop(destination);
       if (via === undefined) continue;
-      addDestination(routes, via, destination);
-      if (via === destination || !mayDetour || !this.#host.needsDetours(source)) continue;
+      addDestinationToHop(routes, via, destination);
+      if (via === destination || !mayDetour || !this.#host.needsRedundantRoutes(source)) continue;
       for (const { route } of this.#routing.listCandidateRoutes(destination))
         if (route.via !== via && route.via !== source && route.metric <= LINK_COST_MAX_MS)
-          addDestination(detours, route.via, destination);
+          addDestinationToHop(detours, route.via, destination);
     }
     send(routes, ttl);
     send(detours, DETOUR_HOPS);
@@ -196,9 +196,11 @@ export class RoutedTransport implements Transport {
     const neighbour = this.#neighbours.get(from);
     if (neighbour !== undefined) {
       // Most frames begin with a known envelope, which need not be decoded.
-      if (startsWith(frame, neighbour.from)) return this.#onUnicast(from, frame.subarray(neighbour.from.length));
+      if (startsWithEnvelope(frame, neighbour.from))
+        return this.#onUnicast(from, frame.subarray(neighbour.from.length));
       const { broadcastFrom } = neighbour;
-      if (startsWith(frame, broadcastFrom)) return this.#onBroadcast(from, from, frame.subarray(broadcastFrom.length));
+      if (startsWithEnvelope(frame, broadcastFrom))
+        return this.#onBroadcast(from, from, frame.subarray(broadcastFrom.length));
     }
     const opened = decodeEnvelope(frame);
     if (opened === undefined) return "undecodable";
@@ -209,7 +211,8 @@ export class RoutedTransport implements Transport {
     const { self } = this.#host;
     // A frame with this node as its source is dropped. If it were relayed, the next hop would trust the forged source.
     if (source === self) return "taken";
-    if (source !== from && !this.#host.isDestination(source)) this.#returnPaths.record(source, from, this.#host.now());
+    if (source !== from && !this.#host.isRoutedDestination(source))
+      this.#returnPaths.record(source, from, this.#host.now());
     const onward = ttl > 1 ? [...new Set(destinations)].filter((key) => key !== self) : NO_DESTINATIONS;
     const isDoubted = source !== from && (this.findNextHop(source) ?? from) !== from;
     const left = Math.min(ttl - 1, isDoubted ? UNVERIFIED_PATH_TTL : HOPS_MAX);
@@ -253,7 +256,7 @@ export class RoutedTransport implements Transport {
    * only by the reverse path of their last message, because a mix of both could cause loops.
    */
   findNextHop(destination: PeerKey): PeerKey | undefined {
-    if (this.#host.isDestination(destination)) return this.#routing.findNextHop(destination);
+    if (this.#host.isRoutedDestination(destination)) return this.#routing.findNextHop(destination);
     return this.#neighbours.has(destination)
       ? destination
       : this.#returnPaths.findNextHop(destination, this.#host.now());
@@ -275,7 +278,7 @@ export class RoutedTransport implements Transport {
 /** Destinations by the neighbour that leads to them. */
 type DestinationsByHop = Map<PeerKey, PeerKey[]>;
 
-function addDestination(byHop: DestinationsByHop, via: PeerKey, destination: PeerKey): void {
+function addDestinationToHop(byHop: DestinationsByHop, via: PeerKey, destination: PeerKey): void {
   const those = byHop.get(via);
   if (those === undefined) byHop.set(via, [destination]);
   else those.push(destination);
@@ -294,7 +297,7 @@ function encodeBroadcastEnvelope(source: PeerKey): Uint8Array {
 }
 
 /** Whether a frame consists of this envelope and a payload that is not empty. */
-function startsWith(frame: Uint8Array, envelope: Uint8Array): boolean {
+function startsWithEnvelope(frame: Uint8Array, envelope: Uint8Array): boolean {
   if (frame.length <= envelope.length) return false;
   for (let i = 0; i < envelope.length; i++) if (frame[i] !== envelope[i]) return false;
   return true;

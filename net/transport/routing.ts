@@ -37,7 +37,7 @@ export interface RoutingHost {
   /** Current time in ms. It stays constant while the node handles one input. */
   now(): number;
   /** Whether routes to a node are maintained, which is true for current, recent and future producers. */
-  isDestination(key: PeerKey): boolean;
+  isRoutedDestination(key: PeerKey): boolean;
   /** Whether a node votes on new blocks. Routes through voting nodes are preferred. */
   isVoter(key: PeerKey): boolean;
   /** Signs an encoded seqno of this node. */
@@ -107,7 +107,7 @@ export class Routing {
    */
   onProducersChanged(): void {
     const { self } = this.#host;
-    const isProducer = this.#host.isDestination(self);
+    const isProducer = this.#host.isRoutedDestination(self);
     if (isProducer && !this.#isProducer) {
       const start = BigInt(Math.max(0, Math.floor(this.#host.now()))) << 16n;
       this.#renewOwnSeqno(this.#own !== undefined && this.#own.seqno >= start ? this.#own.seqno + 1n : start);
@@ -117,7 +117,7 @@ export class Routing {
     // non-producer's.
     if (isProducer) this.#changedRoutes.add(self);
     for (const known of [this.#verifiedSeqnos, this.#told, this.#wants, this.#waiting, this.#requestedAt]) {
-      for (const key of known.keys()) if (key !== self && !this.#host.isDestination(key)) known.delete(key);
+      for (const key of known.keys()) if (key !== self && !this.#host.isRoutedDestination(key)) known.delete(key);
     }
   }
 
@@ -196,7 +196,7 @@ export class Routing {
   }
 
   #onRouteUpdate(from: PeerKey, { producer, route }: RouteUpdate): void {
-    if (producer === this.#host.self || !this.#host.isDestination(producer)) return;
+    if (producer === this.#host.self || !this.#host.isRoutedDestination(producer)) return;
     if (route !== undefined) this.#recordVerifiedSeqno(route);
     const advertised = route ?? NO_ROUTE;
     this.#table.update(from, producer, advertised, this.#host.now() + ROUTE_EXPIRY_MS);
@@ -207,13 +207,13 @@ export class Routing {
     const answers = this.#pendingReplies.get(from) ?? new Set();
     this.#pendingReplies.set(from, answers);
     const asked = producer === undefined ? [...this.#table.producers, this.#host.self] : [producer];
-    for (const each of asked) if (this.#host.isDestination(each)) answers.add(each);
+    for (const each of asked) if (this.#host.isRoutedDestination(each)) answers.add(each);
   }
 
   /** Answers or passes on a request for a newer seqno (RFC 8966, section 3.8.1.2). */
   #onSeqnoRequest(from: PeerKey, request: SeqnoRequest): void {
     const { producer, seqno } = request;
-    if (!this.#host.isDestination(producer)) return;
+    if (!this.#host.isRoutedDestination(producer)) return;
     if (producer !== this.#host.self) this.#recordVerifiedSeqno(request);
     const newest = producer === this.#host.self ? this.#own?.seqno : this.#table.getRoute(producer)?.seqno;
     if (newest !== undefined && newest > seqno) this.#onRouteRequest(from, producer);
@@ -235,7 +235,7 @@ export class Routing {
   flushUpdates(): void {
     // Check again whether this node is a producer: a block on another branch, or a restored block, may have changed
     // that.
-    if (this.#host.isDestination(this.#host.self) !== this.#isProducer) this.onProducersChanged();
+    if (this.#host.isRoutedDestination(this.#host.self) !== this.#isProducer) this.onProducersChanged();
     for (const [producer, waiting] of this.#waiting) {
       if (this.#getNextRequestTime(producer) > this.#host.now()) continue;
       this.#waiting.delete(producer);
@@ -349,7 +349,7 @@ export class Routing {
       this.#wants.delete(producer);
       return;
     }
-    want.at = now + want.backoff.advance();
+    want.at = now + want.backoff.getDelayAndDouble();
     this.#wants.set(producer, want);
   }
 
@@ -405,7 +405,7 @@ export class Routing {
 
   /** Whether a seqno can affect routing, so that its signature must be checked. */
   #isSeqnoRelevant({ producer, seqno }: SignedSeqno): boolean {
-    if (producer !== this.#host.self) return this.#host.isDestination(producer);
+    if (producer !== this.#host.self) return this.#host.isRoutedDestination(producer);
     return this.#own !== undefined && seqno >= this.#own.seqno;
   }
 

@@ -3,7 +3,7 @@
  * bytes here. The replica checks whether a message is valid before it is passed on.
  */
 import type { Lane, PeerKey } from "../types.ts";
-import type { LinkStates } from "./linkStates.ts";
+import type { PlumtreeLinks } from "./plumtreeLinks.ts";
 import type { RoutingMessage, SignedSeqno } from "./routeMessages.ts";
 
 /** Sends a frame to a neighbour over its link. */
@@ -50,7 +50,7 @@ export interface RouteView {
 
 export interface Transport {
   /** State of each link: whether complete broadcasts and blocks are sent over it. */
-  readonly links: LinkStates;
+  readonly links: PlumtreeLinks;
   /** Time at which `tick` must next be called, ms; Infinity if no call is needed. */
   readonly deadline: number;
   readonly sizes: Readonly<Record<string, number>>;
@@ -74,7 +74,7 @@ export interface Transport {
   /** Sends a message to several nodes. Those with the same next hop share one frame. */
   multicast(destinations: readonly PeerKey[], lane: Lane, payload: Uint8Array, options: SendOptions): void;
   /** Sends a message on behalf of a second key that this node holds. The receivers see this node as a relay. */
-  multicastAs(source: PeerKey, destinations: readonly PeerKey[], payload: Uint8Array, options: SendOptions): void;
+  multicastFromKey(source: PeerKey, destinations: readonly PeerKey[], payload: Uint8Array, options: SendOptions): void;
   /**
    * Sends a message to all nodes except `except`: complete over active links, and as an announcement over backup links.
    */

@@ -1,10 +1,10 @@
 /** Routes for blocks: single ones, pages and the stream. */
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
-import { BLOCKS_LIMIT } from "../directory/limits.ts";
+import { BLOCKS_LIMIT } from "../directory/httpLimits.ts";
 import { route } from "./route.ts";
 import {
-  addedLater,
+  optionalInOldReleases,
   type AnswerOf,
   base64url,
   EXAMPLE_BLOCK_ID,
@@ -54,7 +54,7 @@ const blockSchema = z.object({
   height,
   id: hex,
   status: z.enum(["pending", "irreversible"]),
-  engine: addedLater(z.enum(ENGINE_NAMES).describe("the producer set that votes on the block")),
+  engine: optionalInOldReleases(z.enum(ENGINE_NAMES).describe("the producer set that votes on the block")),
   header: headerSchema,
   signature: base64url.describe("the producer's signature of the block id"),
   entry: base64url

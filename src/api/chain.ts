@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
-import { checkedAs, conformsToSchema } from "./conforms.ts";
+import { withValidationSchema, conformsToSchema } from "./responseValidation.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,
@@ -123,7 +123,7 @@ export const forksRoute = route({
   tag: "chain",
   summary: "The tree of reversible blocks, the irreversible block at its root",
   // OpenAPI cannot show the recursion, so the documented schema has only one level of the tree.
-  answer: checkedAs(forkSchema, z.custom(isForkTree)) as z.ZodType<ForkView>,
+  answer: withValidationSchema(forkSchema, z.custom(isForkTree)) as z.ZodType<ForkView>,
   example: {
     height: 2,
     id: EXAMPLE_BLOCK_ID,

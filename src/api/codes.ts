@@ -3,7 +3,7 @@
  * compiler checks that the core's code types are covered, and `test/api/codes.test.ts` checks the other codes.
  */
 import type { ProofError } from "../../consensus/proofs/proofReader.ts";
-import type { AbstentionReason, HaltReason, StallReason } from "../../consensus/reasons.ts";
+import type { AbstentionReason, HaltReason, StallReason } from "../../consensus/reasonCodes.ts";
 import { ERRORS } from "./errorCodes.ts";
 import type { Problem } from "./node.ts";
 
@@ -106,81 +106,81 @@ const DISK_GUIDE_LINK = "[What to do](../guides/monitoring.md#the-disk-is-full-o
 const REPLACE_GUIDE_LINK = "[Replace it](../guides/producers.md#replace-a-failed-producer).";
 const ACCESS_GUIDE_LINK = "See [access control](../security.md#access-control).";
 
-const defineCritical = (meaning: string) => ({ severity: "critical", meaning }) as const;
-const defineWarning = (meaning: string) => ({ severity: "warning", meaning }) as const;
-const defineNotice = (meaning: string) => ({ severity: "notice", meaning }) as const;
+const defineCriticalProblem = (meaning: string) => ({ severity: "critical", meaning }) as const;
+const defineWarningProblem = (meaning: string) => ({ severity: "warning", meaning }) as const;
+const defineNoticeProblem = (meaning: string) => ({ severity: "notice", meaning }) as const;
 
 /** The problems that a node's status can report. Problems of equal severity are listed in this order. */
 export const PROBLEMS = {
-  CODE_MISSING: defineCritical(
+  CODE_MISSING: defineCriticalProblem(
     "The node waits for the code that the chain names: it fetches the file, and trusted code needs consent.",
   ),
-  HALTED: defineCritical("The node has [halted](#halts)."),
-  DISK_FAULT: defineCritical(`A database cannot be written. ${DISK_GUIDE_LINK}`),
-  LOCKED_OUT: defineCritical("The node has no link, and its peers refuse it."),
-  QUORUM_UNREACHABLE: defineCritical(`Too few producers are reachable. ${STALLED_GUIDE_LINK}`),
-  QUORUM_NOT_VOTING: defineCritical(`Enough producers are reachable, but too few vote. ${STALLED_GUIDE_LINK}`),
-  NO_LEADER: defineCritical("Enough producers are reachable, but none leads."),
-  UNDECIDED: defineCritical("Transactions have waited for 10 s, although enough producers vote."),
-  NO_PEERS: defineCritical(`No peer is connected. ${BEHIND_GUIDE_LINK}`),
-  MIGRATION_STOPS_WRITES: defineWarning(
+  HALTED: defineCriticalProblem("The node has [halted](#halts)."),
+  DISK_FAULT: defineCriticalProblem(`A database cannot be written. ${DISK_GUIDE_LINK}`),
+  LOCKED_OUT: defineCriticalProblem("The node has no link, and its peers refuse it."),
+  QUORUM_UNREACHABLE: defineCriticalProblem(`Too few producers are reachable. ${STALLED_GUIDE_LINK}`),
+  QUORUM_NOT_VOTING: defineCriticalProblem(`Enough producers are reachable, but too few vote. ${STALLED_GUIDE_LINK}`),
+  NO_LEADER: defineCriticalProblem("Enough producers are reachable, but none leads."),
+  UNDECIDED: defineCriticalProblem("Transactions have waited for 10 s, although enough producers vote."),
+  NO_PEERS: defineCriticalProblem(`No peer is connected. ${BEHIND_GUIDE_LINK}`),
+  MIGRATION_STOPS_WRITES: defineWarningProblem(
     `A migration runs in one step, and writes wait for it. ${MIGRATION_GUIDE_LINK}`,
   ),
-  LINK_REFUSED: defineWarning("A link that the node wants is refused."),
-  SEARCHING: defineWarning("No peer has reported its chain yet."),
-  STALLED: defineWarning("The node is behind, and its sync has [stalled](#stalls)."),
-  TOO_SLOW: defineWarning(
+  LINK_REFUSED: defineWarningProblem("A link that the node wants is refused."),
+  SEARCHING: defineWarningProblem("No peer has reported its chain yet."),
+  STALLED: defineWarningProblem("The node is behind, and its sync has [stalled](#stalls)."),
+  TOO_SLOW: defineWarningProblem(
     `The node falls further behind. \`facts\` has its \`rate\` and the \`chainRate\`, in blocks a second. ${BEHIND_GUIDE_LINK}`,
   ),
-  BEHIND: defineWarning(`The node lacks too many blocks to be ready. ${BEHIND_GUIDE_LINK}`),
-  NO_NEWS: defineWarning("This follower cannot tell whether it is behind."),
-  NOT_VOTING: defineWarning("This producer [does not vote](#abstentions)."),
-  NO_SPARE_PRODUCER: defineWarning("Producers have failed, and one more failure stops the chain."),
-  CODE_NOT_INSTALLED: defineWarning(
+  BEHIND: defineWarningProblem(`The node lacks too many blocks to be ready. ${BEHIND_GUIDE_LINK}`),
+  NO_NEWS: defineWarningProblem("This follower cannot tell whether it is behind."),
+  NOT_VOTING: defineWarningProblem("This producer [does not vote](#abstentions)."),
+  NO_SPARE_PRODUCER: defineWarningProblem("Producers have failed, and one more failure stops the chain."),
+  CODE_NOT_INSTALLED: defineWarningProblem(
     "The producers have approved trusted code that is not installed here, or code that no peer has sent.",
   ),
-  CODE_DIFFERS: defineWarning("Nodes run different application code under one version number."),
-  CODE_VERSIONS_DIFFER: defineNotice("Nodes have different versions of the application."),
-  PRODUCER_LIED: defineWarning(`There is evidence that another producer is Byzantine. ${REPLACE_GUIDE_LINK}`),
-  PRODUCER_SILENT: defineWarning(
+  CODE_DIFFERS: defineWarningProblem("Nodes run different application code under one version number."),
+  CODE_VERSIONS_DIFFER: defineNoticeProblem("Nodes have different versions of the application."),
+  PRODUCER_LIED: defineWarningProblem(`There is evidence that another producer is Byzantine. ${REPLACE_GUIDE_LINK}`),
+  PRODUCER_SILENT: defineWarningProblem(
     `Another producer has been silent for 10 s. Restart it. Otherwise: ${REPLACE_GUIDE_LINK}`,
   ),
-  PRODUCER_NOT_VOTING: defineWarning("Another producer runs, but does not vote."),
-  PRODUCER_STOPPED: defineNotice("Another producer was stopped."),
-  CHANGE_WAITS: defineNotice("A [new producer](../guides/producers.md#add-a-producer) has not confirmed yet."),
-  NO_VOTE_RECORD: defineNotice(
+  PRODUCER_NOT_VOTING: defineWarningProblem("Another producer runs, but does not vote."),
+  PRODUCER_STOPPED: defineNoticeProblem("Another producer was stopped."),
+  CHANGE_WAITS: defineNoticeProblem("A [new producer](../guides/producers.md#add-a-producer) has not confirmed yet."),
+  NO_VOTE_RECORD: defineNoticeProblem(
     "This follower cannot become a producer with its key, because it lacks its vote record.",
   ),
-  STRANGER_REFUSED: defineNotice("The link of an unknown node is refused."),
-  CERTIFICATE_EXPIRED: defineCritical("The [TLS certificate](../guides/operate.md#tls) has expired."),
-  CERTIFICATE_EXPIRES: defineWarning("The TLS certificate expires soon."),
-  CERTIFICATE_NOT_RENEWED: defineWarning("The files of the TLS certificate cannot be reloaded."),
-  DISK_NEARLY_FULL: defineWarning(`The disk is nearly full. ${DISK_GUIDE_LINK}`),
-  DISK_SLOW: defineWarning(`A write has taken 0.1 s or more. ${DISK_GUIDE_LINK}`),
-  SATURATED: defineWarning(
+  STRANGER_REFUSED: defineNoticeProblem("The link of an unknown node is refused."),
+  CERTIFICATE_EXPIRED: defineCriticalProblem("The [TLS certificate](../guides/operate.md#tls) has expired."),
+  CERTIFICATE_EXPIRES: defineWarningProblem("The TLS certificate expires soon."),
+  CERTIFICATE_NOT_RENEWED: defineWarningProblem("The files of the TLS certificate cannot be reloaded."),
+  DISK_NEARLY_FULL: defineWarningProblem(`The disk is nearly full. ${DISK_GUIDE_LINK}`),
+  DISK_SLOW: defineWarningProblem(`A write has taken 0.1 s or more. ${DISK_GUIDE_LINK}`),
+  SATURATED: defineWarningProblem(
     "More is submitted than the chain can take. [What to do](../guides/monitoring.md#the-chain-is-busy).",
   ),
-  MIGRATING: defineNotice(`A migration runs in the background. ${MIGRATION_GUIDE_LINK}`),
-  MIGRATION_FAILED: defineWarning(`The newest migration has thrown. ${MIGRATION_GUIDE_LINK}`),
-  SCHEDULED_CALL_FAILED: defineWarning(
+  MIGRATING: defineNoticeProblem(`A migration runs in the background. ${MIGRATION_GUIDE_LINK}`),
+  MIGRATION_FAILED: defineWarningProblem(`The newest migration has thrown. ${MIGRATION_GUIDE_LINK}`),
+  SCHEDULED_CALL_FAILED: defineWarningProblem(
     "A scheduled call or a job has failed in the last 24 hours. [What to do](../guides/monitoring.md#a-call-or-job-has-failed).",
   ),
-  HISTORY_GAP: defineWarning(
+  HISTORY_GAP: defineWarningProblem(
     "The node lacks blocks that it should keep, and cannot get them. [What to do](../guides/operate.md#a-gap-in-the-history).",
   ),
-  DOCUMENTS_FAULT: defineWarning("The node cannot store or erase private documents."),
-  DOCUMENTS_NOT_HELD: defineNotice(
+  DOCUMENTS_FAULT: defineWarningProblem("The node cannot store or erase private documents."),
+  DOCUMENTS_NOT_HELD: defineNoticeProblem(
     "The node has, or agrees to hold, an organisation's documents, but is not its holder.",
   ),
-  CLOCK_WRONG: defineWarning("The clock is over a second off. Run NTP; the node needs no restart."),
-  PEER_PORT_OPEN: defineWarning(
+  CLOCK_WRONG: defineWarningProblem("The clock is over a second off. Run NTP; the node needs no restart."),
+  PEER_PORT_OPEN: defineWarningProblem(
     `HTTP needs a token, but the peer port lets anybody read and write. ${ACCESS_GUIDE_LINK}`,
   ),
-  PEER_PORT_TAKES_WRITES: defineNotice(
+  PEER_PORT_TAKES_WRITES: defineNoticeProblem(
     `Writing by HTTP needs a token, but the peer port lets anybody write. ${ACCESS_GUIDE_LINK}`,
   ),
-  HTTP_OPEN: defineWarning(`The chain is private, but the HTTP port lets anybody read. ${ACCESS_GUIDE_LINK}`),
-  FOLLOWERS_DIFFER: defineWarning("This producer's key has signed admissions that `followers.json` lacks."),
+  HTTP_OPEN: defineWarningProblem(`The chain is private, but the HTTP port lets anybody read. ${ACCESS_GUIDE_LINK}`),
+  FOLLOWERS_DIFFER: defineWarningProblem("This producer's key has signed admissions that `followers.json` lacks."),
 } satisfies Readonly<Record<string, { readonly severity: Problem["severity"]; readonly meaning: string }>>;
 export type ProblemCode = keyof typeof PROBLEMS;
 

@@ -1,10 +1,10 @@
 /** Routes for the state of an application that is not built in: its collections, their changes, and its operations. */
 import { z } from "zod";
-import { KV_LIMIT } from "../directory/limits.ts";
+import { KV_LIMIT } from "../directory/httpLimits.ts";
 import { attachedProducersSchema, EXAMPLE_PROVEN_PAGE, attachedProofSchema } from "./proofs.ts";
 import { route } from "./route.ts";
 import {
-  addedLater,
+  optionalInOldReleases,
   type AnswerOf,
   atParam,
   cursor,
@@ -158,7 +158,7 @@ const scheduledSchema = z.object({
   ),
   height: height.describe("height of the state that was read"),
   next: z.string().nullable().describe("cursor of the next request; null at the end"),
-  failed: addedLater(
+  failed: optionalInOldReleases(
     z
       .array(
         z.object({
@@ -173,9 +173,11 @@ const scheduledSchema = z.object({
       )
       .describe("the failed calls that the state keeps from rules 7 on, the newest first"),
   ),
-  nextFailed: addedLater(z.string().nullable().describe("failedCursor of the next request; null at the end")),
-  jobs: addedLater(z.array(job).describe("the unfinished jobs; a failed one also has a failed call")),
-  nextJob: addedLater(z.string().nullable().describe("jobCursor of the next request; null at the end")),
+  nextFailed: optionalInOldReleases(
+    z.string().nullable().describe("failedCursor of the next request; null at the end"),
+  ),
+  jobs: optionalInOldReleases(z.array(job).describe("the unfinished jobs; a failed one also has a failed call")),
+  nextJob: optionalInOldReleases(z.string().nullable().describe("jobCursor of the next request; null at the end")),
 });
 
 export const scheduledRoute = route({
@@ -223,8 +225,9 @@ export const scheduledRoute = route({
   },
 });
 
-function isKey(value: unknown): boolean {
-  if (Array.isArray(value)) return value.length > 1 && value.every((part) => !Array.isArray(part) && isKey(part));
+function isCollectionKey(value: unknown): boolean {
+  if (Array.isArray(value))
+    return value.length > 1 && value.every((part) => !Array.isArray(part) && isCollectionKey(part));
   return typeof value === "string" ? value.isWellFormed() : typeof value === "number" || typeof value === "boolean";
 }
 
@@ -233,7 +236,7 @@ const changesSchema = z.object({
     z.object({
       // Restricted to identifier characters, because clients use the collection's name as an SQL table name.
       collection: z.string().refine((name) => /^[a-z]\w{0,63}$/i.test(name)),
-      key: z.unknown().refine(isKey).describe("a string, a number, a boolean or an array"),
+      key: z.unknown().refine(isCollectionKey).describe("a string, a number, a boolean or an array"),
       value: z.unknown().optional().describe("absent: the entry was deleted"),
     }),
   ),

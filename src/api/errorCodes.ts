@@ -1,5 +1,5 @@
 /** The error codes of the HTTP interface: the status of each, and its text. `/openapi.json` lists them. */
-import { describeTooLarge } from "../application/transactionSize.ts";
+import { describeTransactionTooLarge } from "../application/transactionSize.ts";
 import { CHANGE_REFUSALS } from "../../chain/producers/producerChange.ts";
 import { EXAMPLE_ID, EXAMPLE_PEER_KEY } from "./schemas.ts";
 
@@ -423,7 +423,7 @@ export const ERRORS = {
   TRANSACTION_TOO_LARGE: {
     status: 413,
     meaning: "The transaction exceeds the node's or the chain's size limit.",
-    example: describeTooLarge(70_000, 65_536, 1_048_576),
+    example: describeTransactionTooLarge(70_000, 65_536, 1_048_576),
   },
   TOO_MANY_TRANSACTIONS: {
     status: 413,

@@ -16,7 +16,7 @@ import type * as query from "./query.ts";
 import type { Route, RouteAnswer, ClientParams } from "./route.ts";
 import type * as transactions from "./transactions.ts";
 import type * as upgrade from "./upgrade.ts";
-import type * as versions from "./versions.ts";
+import type * as versions from "./entryVersions.ts";
 
 type GetRoute = GetRoutesOf<
   | typeof blocks

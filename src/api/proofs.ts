@@ -1,10 +1,10 @@
 /** Routes for proofs, and the proofs that other answers carry. docs/proofs.md specifies the formats. */
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
-import { PRODUCERS_PROOF_FORMAT } from "../../consensus/proofs/producersProof.ts";
+import { PRODUCERS_PROOF_FORMAT } from "../../consensus/proofs/producerChangeProof.ts";
 import { BLOCK_PROOF_FORMAT, HEAD_PROOF_FORMAT } from "../../consensus/proofs/proofs.ts";
 import { STATE_PROOF_FORMAT } from "../../consensus/proofs/stateProof.ts";
-import { KV_LIMIT } from "../directory/limits.ts";
+import { KV_LIMIT } from "../directory/httpLimits.ts";
 import { EXAMPLE_BLOCK, blockParams } from "./blocks.ts";
 import { route } from "./route.ts";
 import {

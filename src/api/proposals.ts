@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { Result } from "../../base/result.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
-import { PROPOSAL_BODY_BYTES } from "../directory/limits.ts";
+import { PROPOSAL_BODY_BYTES } from "../directory/httpLimits.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,
@@ -54,35 +54,37 @@ export const signedProposalSchema = z.strictObject({
   ),
 });
 
-const fromToSchema = <Value extends z.ZodType>(value: Value) => z.object({ from: value, to: value });
+const createValueChangeSchema = <Value extends z.ZodType>(value: Value) => z.object({ from: value, to: value });
 
 export const differenceSchema = z.object({
   joins: z.array(producerEntry),
   leaves: z.array(producerEntry),
-  newKeys: z.array(fromToSchema(producerEntry)).describe("a key leaves, and another key joins under its name"),
-  edited: z.array(fromToSchema(producerEntry)).describe("a key stays, with another name or address"),
+  newKeys: z
+    .array(createValueChangeSchema(producerEntry))
+    .describe("a key leaves, and another key joins under its name"),
+  edited: z.array(createValueChangeSchema(producerEntry)).describe("a key stays, with another name or address"),
   sharedNames: z.array(z.string()).describe("names that several producers of the new set have"),
   reordered: z.boolean().optional(),
-  engine: fromToSchema(z.enum(ENGINE_NAMES)).optional(),
-  rules: fromToSchema(count).optional(),
-  application: fromToSchema(count).optional(),
-  code: fromToSchema(hex.nullable()).optional(),
-  private: fromToSchema(z.boolean()).optional(),
+  engine: createValueChangeSchema(z.enum(ENGINE_NAMES)).optional(),
+  rules: createValueChangeSchema(count).optional(),
+  application: createValueChangeSchema(count).optional(),
+  code: createValueChangeSchema(hex.nullable()).optional(),
+  private: createValueChangeSchema(z.boolean()).optional(),
   governanceKeys: z
-    .array(fromToSchema(z.string().nullable()).extend({ producer: producerEntry }))
+    .array(createValueChangeSchema(z.string().nullable()).extend({ producer: producerEntry }))
     .optional()
     .describe("null: the producer has none"),
   limits: z
-    .array(fromToSchema(z.string().nullable()).extend({ name: z.string() }))
+    .array(createValueChangeSchema(z.string().nullable()).extend({ name: z.string() }))
     .optional()
     .describe("null: the value of the genesis"),
   caps: z
-    .array(fromToSchema(cap.nullable()).extend({ producer: producerEntry }))
+    .array(createValueChangeSchema(cap.nullable()).extend({ producer: producerEntry }))
     .optional()
     .describe("null: the producer has none"),
   barred: z.array(z.string()).optional().describe("node keys that get no links any more"),
   unbarred: z.array(z.string()).optional(),
-  tolerates: fromToSchema(z.object({ producers: count, crashed: count, lying: count })).describe(
+  tolerates: createValueChangeSchema(z.object({ producers: count, crashed: count, lying: count })).describe(
     "producers that can fail",
   ),
   force: z.boolean().optional().describe("the change does not wait for all new producers"),

@@ -1,10 +1,10 @@
 /**
  * Declares an HTTP route. The server's validation (`src/http/serve.ts`), `/openapi.json` and the client types
- * (`paths.ts`, `src/client/call.ts`) are derived from the declaration.
+ * (`paths.ts`, `src/client/callRoute.ts`) are derived from the declaration.
  */
 import type { z } from "zod";
 import type { Right } from "../directory/settings.ts";
-import { conformsToSchema } from "./conforms.ts";
+import { conformsToSchema } from "./responseValidation.ts";
 import { BODY_ERRORS, COMMON_ERRORS, type ErrorCode, WRITE_ERRORS } from "./errorCodes.ts";
 import type { AnswerOf } from "./schemas.ts";
 
@@ -87,7 +87,7 @@ export interface Route<
   /** Example of the answer with status 200. */
   readonly example: unknown;
   /** Whether a JSON value is this route's answer, from a node of any supported release. */
-  readonly isAnswer: (value: unknown) => boolean;
+  readonly isValidResponse: (value: unknown) => boolean;
 }
 
 export function route<
@@ -103,7 +103,7 @@ export function route<
     readonly example: NoInfer<AnswerOf<Answer>>;
   },
 ): Route<Method, Path, Answer, Params, Query, Headers, Bodies> {
-  return { ...declaration, isAnswer: (value) => conformsToSchema(value, declaration.answer) };
+  return { ...declaration, isValidResponse: (value) => conformsToSchema(value, declaration.answer) };
 }
 
 /** All errors that a route may answer with. */

@@ -1,8 +1,8 @@
 /** Routes that look up a transaction, and search for transactions. */
 import { z } from "zod";
 import { TRANSACTION_PROOF_FORMAT } from "../../consensus/proofs/proofs.ts";
-import { SEARCH_LIMIT } from "../directory/limits.ts";
-import { checkedAs } from "./conforms.ts";
+import { SEARCH_LIMIT } from "../directory/httpLimits.ts";
+import { withValidationSchema } from "./responseValidation.ts";
 import { merklePathSchema, attachedProducersSchema, attachedProofSchema } from "./proofs.ts";
 import { route } from "./route.ts";
 import {
@@ -142,7 +142,9 @@ const searchHitSchema = transactionStateSchema
 const inBlock = { height, index: count, blockId: hex, transaction: searchHitSchema.shape.transaction.unwrap() };
 
 const searchSchema = z.object({
-  transactions: z.array(checkedAs(searchHitSchema, searchHitSchema.extend(inBlock))).describe("newest first"),
+  transactions: z
+    .array(withValidationSchema(searchHitSchema, searchHitSchema.extend(inBlock)))
+    .describe("newest first"),
   looked: z
     .object({ from: height, to: height })
     .nullable()

@@ -110,7 +110,7 @@ export interface Guard<P, Input, Added extends object, Result = never> {
   readonly result?: Result;
 }
 
-function refuseSubmitted(): never {
+function failNotScheduled(): never {
   throw new TransactionFailed("NOT_SCHEDULED", "only the chain runs this operation, when it was scheduled");
 }
 
@@ -132,6 +132,6 @@ function refuseSubmitted(): never {
  *   .operation("release", seat, onlyScheduled, (input, { held }) => held.delete(input.seat));
  */
 export const onlyScheduled: Guard<unknown, unknown, {}> = {
-  admit: refuseSubmitted,
-  run: (_call, _state, { isScheduled }, next) => (isScheduled ? next({}) : refuseSubmitted()),
+  admit: failNotScheduled,
+  run: (_call, _state, { isScheduled }, next) => (isScheduled ? next({}) : failNotScheduled()),
 };

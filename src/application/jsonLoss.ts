@@ -1,15 +1,15 @@
 /** Finds parts of a value that JSON serialization would lose or change, before the value is sent. */
-import { findNonJson } from "./json.ts";
+import { findNonJsonValue } from "./json.ts";
 
 /**
  * Describes the first member that JSON would lose or change, such as `pay.amount is NaN`; undefined if there is none.
  */
 export function findJsonLoss(value: unknown): string | undefined {
-  return (findNonJson(value) ?? findAlteredValue(value))?.replace(/^[. ]/, "");
+  return (findNonJsonValue(value) ?? findAlteredValue(value))?.replace(/^[. ]/, "");
 }
 
 /**
- * Finds unsafe integers and undefined array elements. `findNonJson` cannot reject these, because that would change
+ * Finds unsafe integers and undefined array elements. `findNonJsonValue` cannot reject these, because that would change
  * block results.
  */
 function findAlteredValue(value: unknown): string | undefined {

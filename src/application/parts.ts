@@ -62,7 +62,7 @@ export interface EventPart<T> {
  */
 export function collection<V, K extends Key = string>({ key }: CollectionOptions<K> = {}): NewCollection<V, K> {
   const keyNames = key === undefined ? undefined : ([key].flat() as readonly string[]);
-  for (const name of keyNames ?? []) requireName("key", name);
+  for (const name of keyNames ?? []) requireValidName("key", name);
   return createCollectionPart(NO_INDEXES, keyNames) as NewCollection<V, K>;
 }
 
@@ -77,7 +77,7 @@ function createCollectionPart(
     keyNames,
     isVersioned,
     index: (name: string, of: (value: never, key: never) => Indexed) => {
-      requireName("index", name);
+      requireValidName("index", name);
       if (Object.hasOwn(kept.indexes, name)) throw new TypeError(`index ${name}: it is defined twice`);
       return createCollectionPart(
         { ...kept, indexes: { ...kept.indexes, [name]: of } },
@@ -226,7 +226,7 @@ export function listKeyNames(parts: Parts): Readonly<Record<string, readonly str
 const NAME_PATTERN = /^[A-Za-z][A-Za-z0-9_]{0,63}$/;
 
 /** Throws a TypeError if a name has other characters than letters, digits and `_`. */
-export function requireName(what: string, name: string): void {
+export function requireValidName(what: string, name: string): void {
   if (!NAME_PATTERN.test(name))
     throw new TypeError(`${what} ${JSON.stringify(name)}: letters, digits and _, a letter first`);
 }

@@ -44,8 +44,8 @@ export function findRemovedFieldUses(newest: Lineage, limited: (run: () => void)
     const inherited = newest.calls.filter(({ run }) => earlier.some((each) => each.run === run));
     for (const removed of inherited.length === 0 ? [] : listRemovedFields(next, before, newest, attempt)) {
       for (const handler of inherited) {
-        const { isSeen, isCutShort } = probeHandler(removed, handler, attempt);
-        if (isSeen || isCutShort || isNamedInSource(removed, handler))
+        const { isSeen, isCutShort } = probeHandlerForRemovedField(removed, handler, attempt);
+        if (isSeen || isCutShort || isFieldNamedInHandlerSource(removed, handler))
           found.push({ ...removed, call: handler.title, isSeen });
       }
     }
@@ -92,7 +92,11 @@ function listRemovedFields(
   });
 }
 
-function probeHandler({ collection, kind, name }: RemovedField, handler: Handler, attempt: (run: () => void) => void) {
+function probeHandlerForRemovedField(
+  { collection, kind, name }: RemovedField,
+  handler: Handler,
+  attempt: (run: () => void) => void,
+) {
   let [isSeen, isRead] = [false, false];
   const note = (asked: RemovedField["kind"], used: unknown): void => void (isSeen ||= asked === kind && used === name);
   const { properties = {} } = (toJsonSchema(handler.schema) ?? {}) as { readonly properties?: object };
@@ -126,7 +130,7 @@ function probeHandler({ collection, kind, name }: RemovedField, handler: Handler
   return { isSeen, isCutShort: kind === "field" && cutShort.length > 0 };
 }
 
-function isNamedInSource({ collection, kind, name }: RemovedField, { run }: Handler): boolean {
+function isFieldNamedInHandlerSource({ collection, kind, name }: RemovedField, { run }: Handler): boolean {
   const text = String(run);
   const words = new Set(text.match(/["']?[\w$]+/g));
   return words.has(collection) && (kind === "field" ? words.has(name) : words.has(`"${name}`) || words.has(`'${name}`));

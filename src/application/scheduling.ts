@@ -2,7 +2,7 @@
 import { toBinaryString, utf8 } from "../../base/bytes.ts";
 import { type ExecutionContext, TransactionFailed } from "../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../chain/versions.ts";
-import { findNonJson } from "./json.ts";
+import { findNonJsonValue } from "./json.ts";
 import { type Schema, validate } from "./schema.ts";
 
 /** The `source` property by which the `repeating` guard is recognized. */
@@ -36,13 +36,13 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
     failInvalidSchedule("scheduled calls need version 6 of the rules; cairn producers propose --upgrade brings it");
   if (typeof key !== "string" || !key.isWellFormed() || !Number.isFinite(at))
     failInvalidSchedule("schedule takes a key as text, and then a time in milliseconds");
-  if (!isApplicationKey(context, key))
+  if (!isUnreservedScheduleKey(context, key))
     failInvalidSchedule("a scheduled call: keys that begin with cairn/ are reserved; choose another");
   if (steps !== undefined && !Number.isFinite(steps))
     failInvalidSchedule("a scheduled call: its steps must be a number");
   if (operation === undefined) failInvalidSchedule(`a scheduled call: there is no operation ${name}`);
   const repeats = operation.guard?.source === REPEATING_GUARD_SOURCE;
-  if (repeats) requireRepeatable(call, rules);
+  if (repeats) requireValidRepeatingCall(call, rules);
   const payload = `{"${name}":${stringifyInput(name, operation.schema, input)}}`;
   const hasKinds = rules >= PIECE_RULES;
   const kind = !hasKinds || (deadline === undefined && !repeats) ? undefined : deadline ? "deadline" : "flexible";
@@ -55,7 +55,7 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
 }
 
 /** Whether an application may use the key of a scheduled call. Jobs and migrations reserve the prefix `cairn/`. */
-export function isApplicationKey({ rules }: ExecutionContext, key: unknown): boolean {
+export function isUnreservedScheduleKey({ rules }: ExecutionContext, key: unknown): boolean {
   return typeof key === "string" && (rules < PIECE_RULES || !key.startsWith("cairn/"));
 }
 
@@ -64,7 +64,7 @@ export function isApplicationKey({ rules }: ExecutionContext, key: unknown): boo
  * JSON
  */
 export function stringifyInput(name: string, schema: Schema, input: unknown): string {
-  const lost = findNonJson({ [name]: input });
+  const lost = findNonJsonValue({ [name]: input });
   if (lost !== undefined) failInvalidSchedule(`a scheduled call: the input of ${lost.slice(1)}`);
   const json = JSON.stringify(input) as string | undefined;
   // The message omits the validation issue, because its wording can differ between releases of the schema library.
@@ -73,7 +73,7 @@ export function stringifyInput(name: string, schema: Schema, input: unknown): st
   return json;
 }
 
-function requireRepeatable({ key, deadline }: Call, rules: number): void {
+function requireValidRepeatingCall({ key, deadline }: Call, rules: number): void {
   if (rules < PIECE_RULES)
     failInvalidSchedule("repeating calls need version 7 of the rules; cairn producers propose --upgrade brings it");
   if (deadline) failInvalidSchedule("a repeating call cannot be a deadline; let each run schedule one");

@@ -11,7 +11,7 @@ export const STORE_HASH_HINT =
  * @param ofNode the node's size limit, in bytes
  * @param ofChain the chain's size limit, in bytes
  */
-export function describeTooLarge(bytes: number, ofNode: number, ofChain: number): string {
+export function describeTransactionTooLarge(bytes: number, ofNode: number, ofChain: number): string {
   const setting =
     ofNode < ofChain
       ? `its setting production.transactionBytes can be raised to ${ofChain}, the chain's limit`

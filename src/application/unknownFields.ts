@@ -122,7 +122,7 @@ const DISPLAYED_FIELDS_MAX = 5;
 const PATH_LENGTH_MAX = 80;
 
 /** Names some fields for a message: `the field a`, or `the fields a, b and 7 more`. */
-export function describeFields(paths: readonly string[]): string {
+export function formatFieldNames(paths: readonly string[]): string {
   const shown = paths.slice(0, DISPLAYED_FIELDS_MAX).map((path) => JSON.stringify(path.slice(0, PATH_LENGTH_MAX)));
   const more = paths.length > DISPLAYED_FIELDS_MAX ? ` and ${paths.length - DISPLAYED_FIELDS_MAX} more` : "";
   return `the ${paths.length === 1 ? "field" : "fields"} ${shown.join(", ")}${more}`;

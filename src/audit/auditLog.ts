@@ -46,8 +46,8 @@ export class AuditLog {
   saveHead({ height, id, time }: LightHead, state: LightState | undefined): void {
     if (id === this.#savedHeadId) return;
     this.#tryWrite(() => {
-      this.#write("head.json", state);
-      this.#append(`${JSON.stringify({ height, id, time, seen: Date.now() })}\n`);
+      this.#writeJsonFile("head.json", state);
+      this.#appendLogLine(`${JSON.stringify({ height, id, time, seen: Date.now() })}\n`);
       this.#savedHeadId = id;
     });
   }
@@ -57,7 +57,7 @@ export class AuditLog {
    * @returns the file's path; undefined if the write failed
    */
   saveEvidence(name: string, evidence: ForkEvidence | undefined): string | undefined {
-    return this.#tryWrite(() => this.#write(name, evidence));
+    return this.#tryWrite(() => this.#writeJsonFile(name, evidence));
   }
 
   #tryWrite<T>(write: () => T): T | undefined {
@@ -71,15 +71,15 @@ export class AuditLog {
     }
   }
 
-  #write(name: string, value: unknown): string {
+  #writeJsonFile(name: string, value: unknown): string {
     const file = join(this.#dir, name);
     writeAtomically(file, `${JSON.stringify(value, null, 1)}\n`);
     return file;
   }
 
   /** Appends a line to `heads.jsonl`, first terminating any partial line left by a crash or a full disk. */
-  #append(line: string): void {
-    const { size, isCut } = readFileEnd(this.#heads);
+  #appendLogLine(line: string): void {
+    const { size, isCut } = checkForPartialLastLine(this.#heads);
     appendFileSync(this.#heads, isCut ? `\n${line}` : line);
     if (size + line.length <= LOG_MAX_BYTES) return;
     const lines = readBytes(this.#heads).toString().split("\n");
@@ -87,7 +87,7 @@ export class AuditLog {
   }
 }
 
-function readFileEnd(file: string): { readonly size: number; readonly isCut: boolean } {
+function checkForPartialLastLine(file: string): { readonly size: number; readonly isCut: boolean } {
   const descriptor = openSync(file, "a+");
   try {
     const { size } = fstatSync(descriptor);

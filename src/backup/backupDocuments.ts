@@ -6,8 +6,13 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { locateDocuments } from "../storage/documents/folder.ts";
-import { type DocumentFile, HeldFiles, removePath, writeMarker } from "../storage/documents/heldFiles.ts";
+import { getDocumentsDir } from "../storage/documents/folder.ts";
+import {
+  type DocumentFile,
+  EncryptedFileStore,
+  removePath,
+  writeMarker,
+} from "../storage/documents/encryptedFileStore.ts";
 import { getErrorMessage } from "../system/systemError.ts";
 import { readJsonValue } from "../system/textFile.ts";
 import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
@@ -43,7 +48,7 @@ export interface CheckedDocuments {
 export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | undefined> {
   const { folder, problems } = run;
   const { name, documents: source } = run.source;
-  const files = new HeldFiles(locateDocuments(folder));
+  const files = new EncryptedFileStore(getDocumentsDir(folder));
   const saved = { files: 0, bytes: 0, erased: 0 };
   try {
     const { organisations = [], epoch = "" } = (await source?.list(Number.MAX_SAFE_INTEGER)) ?? {};
@@ -55,29 +60,29 @@ export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | un
     if (source === undefined || organisations.length === 0) return undefined;
     for (const each of organisations) await files.addOrganisation(each);
     await removePath(files.partial);
-    await copyChanges(run, source, files, readCursor(files, epoch), saved);
+    await copyDocumentChanges(run, source, files, readCursor(files, epoch), saved);
   } catch (error) {
     problems.push(`the blocks are saved, but not all documents of ${name}: ${getErrorMessage(error)}`);
   }
   return saved;
 }
 
-async function copyChanges(
+async function copyDocumentChanges(
   run: BackupRun,
   source: DocumentSource,
-  files: HeldFiles,
+  files: EncryptedFileStore,
   from: number,
   saved: SavedDocuments,
 ): Promise<void> {
-  const inventory = openInventory(files);
+  const inventory = openDocumentInventory(files);
   const copyFile = async (file: DocumentFile): Promise<void> => {
     if (files.hasTombstone(file.id)) return;
-    if ((await files.verify(file)) !== undefined) return writeMarker(inventory.locate(file));
-    const path = files.locate(file);
-    const isRepair = existsSync(path) || existsSync(inventory.locate(file));
-    if (!(await files.copy(file, source.read(file))))
+    if ((await files.verify(file)) !== undefined) return writeMarker(inventory.getFilePath(file));
+    const path = files.getFilePath(file);
+    const isRepair = existsSync(path) || existsSync(inventory.getFilePath(file));
+    if (!(await files.storeFromStream(file, source.read(file))))
       throw new Error("its file is damaged; open the document on that node, which then fetches it again");
-    await writeMarker(inventory.locate(file));
+    await writeMarker(inventory.getFilePath(file));
     if (isRepair) run.repaired.push(path);
     saved.bytes += file.bytes;
     run.onProgress({ step: "documents", done: ++saved.files, total: 0 });
@@ -110,11 +115,11 @@ async function copyChanges(
 }
 
 /** Opens the inventory, which has an empty marker for each saved file so that a check can detect deleted files. */
-function openInventory({ folder }: HeldFiles): HeldFiles {
-  return new HeldFiles(join(folder, "inventory"));
+function openDocumentInventory({ folder }: EncryptedFileStore): EncryptedFileStore {
+  return new EncryptedFileStore(join(folder, "inventory"));
 }
 
-function readCursor({ folder }: HeldFiles, epoch: string): number {
+function readCursor({ folder }: EncryptedFileStore, epoch: string): number {
   try {
     const read = cursorSchema.parse(readJsonValue(join(folder, CURSOR_FILE)));
     return read.epoch === epoch ? read.cursor : 0;
@@ -125,11 +130,11 @@ function readCursor({ folder }: HeldFiles, epoch: string): number {
 
 /** Makes the next backup run verify all files, and copy those that are damaged or absent. */
 export function resetDocumentCursor(folder: string): Promise<void> {
-  return removePath(join(locateDocuments(folder), CURSOR_FILE));
+  return removePath(join(getDocumentsDir(folder), CURSOR_FILE));
 }
 
 export function listBackupOrganisations(folder: string): string[] {
-  return new HeldFiles(locateDocuments(folder)).listOrganisations();
+  return new EncryptedFileStore(getDocumentsDir(folder)).listOrganisations();
 }
 
 /**
@@ -142,8 +147,8 @@ export async function checkDocuments(
   dir: string | undefined,
   onFile: (count: number) => void,
 ): Promise<CheckedDocuments | undefined> {
-  const files = new HeldFiles(locateDocuments(folder));
-  const target = dir === undefined ? undefined : new HeldFiles(locateDocuments(dir));
+  const files = new EncryptedFileStore(getDocumentsDir(folder));
+  const target = dir === undefined ? undefined : new EncryptedFileStore(getDocumentsDir(dir));
   const checked = { organisations: files.listOrganisations(), files: 0, bytes: 0, damaged: [] as string[] };
   if (checked.organisations.length === 0) return undefined;
   for (const name of checked.organisations) await target?.addOrganisation(name);
@@ -151,15 +156,15 @@ export async function checkDocuments(
   const listLive = ({ id, files: all }: { id: string; files: DocumentFile[] }) => (files.hasTombstone(id) ? [] : all);
   for await (const document of files.listDocuments())
     for (const file of listLive(document)) {
-      if (await (target?.copy(file, files.read(file)) ?? files.verify(file))) {
+      if (await (target?.storeFromStream(file, files.read(file)) ?? files.verify(file))) {
         checked.bytes += file.bytes;
         onFile(++checked.files);
-      } else checked.damaged.push(files.locate(file));
+      } else checked.damaged.push(files.getFilePath(file));
     }
-  for await (const document of openInventory(files).listDocuments())
+  for await (const document of openDocumentInventory(files).listDocuments())
     checked.damaged.push(
       ...listLive(document)
-        .map((file) => files.locate(file))
+        .map((file) => files.getFilePath(file))
         .filter((path) => !existsSync(path)),
     );
   return checked;

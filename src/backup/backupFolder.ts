@@ -8,7 +8,7 @@ import { basename, join } from "node:path";
 import { z } from "zod";
 import { type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
 import { MANIFEST_FILE, PAGE_FILE_SUFFIX } from "../storage/history/pageFile.ts";
-import { NODE_FILES } from "../directory/directory.ts";
+import { NODE_FILES } from "../directory/nodeDirectory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { toValueIssue } from "../directory/zodIssue.ts";
 import { getSystemErrorCode } from "../system/systemError.ts";
@@ -91,7 +91,7 @@ const oldManifestSchema = commonSchema
     base: base && { ...base, file: BASE_FILE },
     parts: parts.map((part, at) => ({
       ...part,
-      file: formatOldPartName(at),
+      file: formatLegacyBlockFileName(at),
       from: ((parts[at - 1] ?? base)?.height ?? 0) + 1,
     })),
   }));
@@ -183,7 +183,7 @@ export function openBackup(folder: string): Backup {
 }
 
 /** Builds a block file's name from its heights and checksum, so that a different file never overwrites it. */
-export function formatPartName({ from, height, sha256 }: Pick<BackupPart, "from" | "height" | "sha256">): string {
+export function formatBlockFileName({ from, height, sha256 }: Pick<BackupPart, "from" | "height" | "sha256">): string {
   return `${padHeight(from)}-${padHeight(height)}-${sha256.slice(0, 8)}${PAGE_FILE_SUFFIX}`;
 }
 
@@ -192,7 +192,7 @@ export function formatSnapshotName(height: number): string {
 }
 
 /** Builds the name of a block file in backup formats 1 and 2. */
-export function formatOldPartName(index: number): string {
+export function formatLegacyBlockFileName(index: number): string {
   return `${String(index + 1).padStart(6, "0")}.blocks`;
 }
 
@@ -203,7 +203,7 @@ function padHeight(height: number): string {
 /**
  * Returns the manifest entry of the file with the backup's newest block; undefined if the backup has only the genesis.
  */
-export function getLastEntry({ base, parts }: Manifest): ManifestEntry | undefined {
+export function getLastManifestEntry({ base, parts }: Manifest): ManifestEntry | undefined {
   return parts.at(-1) ?? base;
 }
 
@@ -213,7 +213,7 @@ export function listSnapshots({ base, snapshot }: Manifest): ManifestEntry[] {
 }
 
 /** Lists the backup's ranges of consecutive blocks, lowest first. A backup without block files has one empty range. */
-export function listRanges({ base, parts }: Manifest): HeightRange[] {
+export function listBlockRanges({ base, parts }: Manifest): HeightRange[] {
   const ranges: { from: number; to: number }[] = [];
   for (const { from, height } of parts) {
     const last = ranges.at(-1);
@@ -228,7 +228,7 @@ export function listRanges({ base, parts }: Manifest): HeightRange[] {
  * covers them.
  */
 export function listBackupGaps(manifest: Manifest): HeightRange[] {
-  const ranges = listRanges(manifest);
+  const ranges = listBlockRanges(manifest);
   const baseHeight = manifest.base?.height ?? 0;
   return listGaps(ranges.at(-1)?.from ?? 1, ranges).filter(({ from, to }) => from > 1 || to > baseHeight);
 }
@@ -238,9 +238,9 @@ export function hasExpectedSize(folder: string, { file, bytes }: ManifestEntry):
 }
 
 /** Returns an error if a file's size or checksum differs from its manifest entry. Rejects with a system error. */
-export async function findDamage(folder: string, entry: ManifestEntry): Promise<BackupError | undefined> {
+export async function findFileDamage(folder: string, entry: ManifestEntry): Promise<BackupError | undefined> {
   try {
-    for await (const _ of readEntry(folder, entry));
+    for await (const _ of readVerifiedFile(folder, entry));
     return undefined;
   } catch (error) {
     if (error instanceof BackupError) return error;
@@ -252,7 +252,10 @@ export async function findDamage(folder: string, entry: ManifestEntry): Promise<
  * Streams a backup file. Throws BackupError at the end if its size or checksum differs from the manifest, or a system
  * error.
  */
-export async function* readEntry(folder: string, entry: ManifestEntry): AsyncGenerator<Uint8Array, void, undefined> {
+export async function* readVerifiedFile(
+  folder: string,
+  entry: ManifestEntry,
+): AsyncGenerator<Uint8Array, void, undefined> {
   const file = join(folder, entry.file);
   if (!existsSync(file)) throw new BackupError(`${file} is missing; ${getRepairHint(file)}`);
   const digest = createHash("sha256");
@@ -273,7 +276,7 @@ export async function* readEntry(folder: string, entry: ManifestEntry): AsyncGen
 }
 
 /** Computes the size and checksum of a file. Rejects with a system error. */
-export async function measureFile(file: string): Promise<Pick<ManifestEntry, "bytes" | "sha256">> {
+export async function computeSizeAndChecksum(file: string): Promise<Pick<ManifestEntry, "bytes" | "sha256">> {
   const digest = createHash("sha256");
   for await (const chunk of readChunks(file)) digest.update(chunk);
   return { bytes: statSync(file).size, sha256: digest.digest("hex") };
@@ -287,6 +290,6 @@ function getRepairHint(file: string): string {
   return basename(file) === BASE_FILE ? REPAIR_FROM_COPY_HINT : REPAIR_FROM_NODE_HINT;
 }
 
-export function createWrongEndError(folder: string, { file, height, id }: BackupPart): BackupError {
+export function createWrongLastBlockError(folder: string, { file, height, id }: BackupPart): BackupError {
   return createDamageError(join(folder, file), `it does not end with block ${height} ${id}, as ${MANIFEST_FILE} says`);
 }

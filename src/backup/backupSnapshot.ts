@@ -4,7 +4,7 @@ import type { PrunedIdsSummary } from "../../chain/history/historyTree.ts";
 import type { StoredSets } from "../../chain/storedRecords.ts";
 import { joinIntoChunks } from "../inspect/exportChain.ts";
 import { SignedSnapshotVerifier } from "../snapshot/snapshotVerifier.ts";
-import { listUpgradeCodes } from "../snapshot/snapshotCode.ts";
+import { listUpgradeCodeHashes } from "../snapshot/snapshotCode.ts";
 import { readSnapshot, SnapshotError, type SnapshotRecord, writeSnapshot } from "../snapshot/snapshotFile.ts";
 import { StorageError } from "../storage/types.ts";
 // oxlint-disable-next-line no-restricted-imports -- A snapshot is binary.
@@ -13,16 +13,16 @@ import { readIntactPage } from "./addBlocks.ts";
 import {
   BASE_FILE,
   createDamageError,
-  getLastEntry,
+  getLastManifestEntry,
   type ManifestEntry,
-  listRanges,
+  listBlockRanges,
   listSnapshots,
-  measureFile,
+  computeSizeAndChecksum,
   formatSnapshotName,
 } from "./backupFolder.ts";
 import type { BackupRun } from "./backupRun.ts";
-import { requireSameBlock } from "./sameChain.ts";
-import { publishFile, writeTemporary } from "./writeParts.ts";
+import { requireSameBlock } from "./forkChecks.ts";
+import { renameFileDurably, writeTemporaryFile } from "./writeBlockFiles.ts";
 
 export const NEXT_SNAPSHOT_FILE = "snapshot.new";
 const UNSIGNED_MESSAGE = "the producers of this chain have not signed it";
@@ -44,7 +44,7 @@ export async function fetchSnapshot(run: BackupRun): Promise<CheckedSnapshot | u
   const held = listSnapshots(manifest).findLast(({ file }) => !run.damaged.has(file));
   // Require a snapshot that is newer than the backup's and not below the backup's last gap, because a restore needs
   // every block after it.
-  const lowest = Math.max((held?.height ?? 0) + 1, (listRanges(manifest).at(-1)?.from ?? 1) - 1);
+  const lowest = Math.max((held?.height ?? 0) + 1, (listBlockRanges(manifest).at(-1)?.from ?? 1) - 1);
   if (source.snapshotHeight < lowest) return undefined;
   const file = join(folder, NEXT_SNAPSHOT_FILE);
   const records = async function* (): AsyncGenerator<SnapshotRecord, void, undefined> {
@@ -54,10 +54,10 @@ export async function fetchSnapshot(run: BackupRun): Promise<CheckedSnapshot | u
     }
   };
   try {
-    await writeTemporary(file, async (sink) => {
+    await writeTemporaryFile(file, async (sink) => {
       for await (const chunk of joinIntoChunks(writeSnapshot(records()))) await sink(chunk);
     });
-    const checked = await checkRecords(file, manifest.chainId, readChunks(file));
+    const checked = await checkSnapshotRecords(file, manifest.chainId, readChunks(file));
     return checked.entry.height < lowest ? undefined : checked;
   } catch (error) {
     if (!(error instanceof SnapshotError || error instanceof StorageError)) throw error;
@@ -72,18 +72,18 @@ export async function fetchSnapshot(run: BackupRun): Promise<CheckedSnapshot | u
 }
 
 /** Adds a fetched snapshot to the manifest, once the blocks up to its height are copied. */
-export function adoptSnapshot(run: BackupRun, { entry, code }: CheckedSnapshot): void {
+export function addSnapshotToManifest(run: BackupRun, { entry, code }: CheckedSnapshot): void {
   const { source, manifest, folder } = run;
-  if ((getLastEntry(manifest)?.height ?? 0) < entry.height) return;
+  if ((getLastManifestEntry(manifest)?.height ?? 0) < entry.height) return;
   const own = readIntactPage(run, entry.height)?.entries.find(({ block }) => block.header.height === entry.height);
   if (own !== undefined) requireSameBlock(run, entry.height, own.block.id, entry.id);
   const isFirst =
-    listSnapshots(manifest).length === 0 && (manifest.completedAt === null || listRanges(manifest).length === 1);
-  const isBase = (isFirst && listRanges(manifest).at(-1)?.from !== 1) || manifest.base?.height === entry.height;
+    listSnapshots(manifest).length === 0 && (manifest.completedAt === null || listBlockRanges(manifest).length === 1);
+  const isBase = (isFirst && listBlockRanges(manifest).at(-1)?.from !== 1) || manifest.base?.height === entry.height;
   const [key, file] = isBase
     ? (["base", BASE_FILE] as const)
     : (["snapshot", formatSnapshotName(entry.height)] as const);
-  publishFile(run, NEXT_SNAPSHOT_FILE, file);
+  renameFileDurably(run, NEXT_SNAPSHOT_FILE, file);
   const replaced = manifest[key]?.file;
   if (replaced !== undefined && run.damaged.delete(replaced)) run.repaired.push(join(folder, replaced));
   const named = [source.genesis.terms.code, ...code, ...manifest.code].filter((hash) => hash !== undefined);
@@ -99,23 +99,34 @@ export function checkSnapshot(
   chainId: string,
   bytes: AsyncIterable<Uint8Array> = readChunks(file),
 ): Promise<CheckedSnapshot> {
-  return checkRecords(file, chainId, bytes).catch((error: unknown) => {
+  return checkSnapshotRecords(file, chainId, bytes).catch((error: unknown) => {
     throw error instanceof SnapshotError ? createDamageError(file, error.message) : error;
   });
 }
 
-async function checkRecords(file: string, chainId: string, bytes: AsyncIterable<Uint8Array>): Promise<CheckedSnapshot> {
+async function checkSnapshotRecords(
+  file: string,
+  chainId: string,
+  bytes: AsyncIterable<Uint8Array>,
+): Promise<CheckedSnapshot> {
   let check: SignedSnapshotVerifier | undefined;
   let [code, time] = [new Set<string>(), 0];
   for await (const record of readSnapshot(bytes)) {
     if (check !== undefined) time = check.verifyRecord(record)?.header.time ?? time;
     else if (record.kind === "offer")
-      [check, code] = [new SignedSnapshotVerifier(record.offer), listUpgradeCodes(record)];
+      [check, code] = [new SignedSnapshotVerifier(record.offer), listUpgradeCodeHashes(record)];
     else break;
   }
   check?.finish();
   if (check?.genesis.chainId !== chainId || check.anchor === undefined) throw new SnapshotError(UNSIGNED_MESSAGE);
   const { height, id } = check.signed.root;
-  const entry = { file: basename(file), height, id, time, certifiedHeight: height, ...(await measureFile(file)) };
+  const entry = {
+    file: basename(file),
+    height,
+    id,
+    time,
+    certifiedHeight: height,
+    ...(await computeSizeAndChecksum(file)),
+  };
   return { entry, deleted: check.anchor.deleted, producerSets: check.anchor.producerSets, code };
 }

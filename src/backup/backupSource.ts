@@ -4,30 +4,30 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { toBase64Url } from "../../base/base64url.ts";
 import { findCode } from "../directory/codeFiles.ts";
-import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
+import { FIRST_STATE_FILE } from "../directory/genesisStateFile.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
 import { readHistoryBelow } from "../snapshot/makeSnapshot.ts";
-import { openNewestProven } from "../snapshot/snapshotFolder.ts";
+import { openNewestSignedSnapshot } from "../snapshot/snapshotFolder.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
 import type { SnapshotRecord } from "../snapshot/snapshotFile.ts";
-import { readBestSnapshot } from "../snapshot/takeSnapshot.ts";
+import { readSignedOrCurrentSnapshot } from "../snapshot/takeSnapshot.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { STORE_EVERY_MS } from "../storage/chain/chainStore.ts";
 import { listJournalFiles } from "../storage/chain/journal.ts";
 import { HistoryReader } from "../storage/history/historyReader.ts";
-import { LocalPages } from "../storage/history/localPages.ts";
+import { LocalHistorySources } from "../storage/history/localHistorySources.ts";
 import { StorageError } from "../storage/types.ts";
 import type { Manifest } from "./backupFolder.ts";
 import { type DocumentSource, openDocumentSource } from "./documentSource.ts";
 import { Archive, getSegmentDir } from "../storage/archive.ts";
 import type { VerifiedPageEntry } from "../../chain/history/historyPage.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
-import { findRange, type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
+import { findRangeContaining, type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
 import { openChain, readNodeGenesis } from "../inspect/openChain.ts";
-import type { ChainSource } from "../inspect/source/source.ts";
+import type { ChainSource } from "../inspect/source/chainSource.ts";
 
 /** The node from which a backup reads. It may prune or fetch old blocks meanwhile, so its missing ranges can change. */
-export interface BackupSource extends Pick<ChainSource, "gaps" | "code" | "close"> {
+export interface BackupSource extends Pick<ChainSource, "listMissingRanges" | "findPackedCode" | "close"> {
   /** The directory or URL, for messages. */
   readonly name: string;
   readonly genesis: GenesisFile;
@@ -63,14 +63,14 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
   // A running node's newest writes are briefly only in its journal, so wait for them to reach the database.
   const isRunning = listJournalFiles(dir).length > 0;
   if (isRunning) await sleep(2 * STORE_EVERY_MS);
-  const state = readIfPossible(() => StateReader.open(dir, genesis.chainId));
+  const state = readIgnoringStorageErrors(() => StateReader.open(dir, genesis.chainId));
   try {
     const irreversibleHeight = chain.readMeta().irreversible?.height ?? 0;
     const archive = new Archive(dir, genesis.chainId);
     const history = new HistoryReader(chain, archive, state);
-    const pages = new LocalPages(dir, archive, () => undefined);
+    const pages = new LocalHistorySources(dir, archive, () => undefined);
     await pages.refresh();
-    const proven = openNewestProven(dir);
+    const proven = openNewestSignedSnapshot(dir);
     proven?.file.close();
     const firstState = join(dir, FIRST_STATE_FILE);
     return {
@@ -81,22 +81,23 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
       irreversibleHeight,
       isRunning,
       documents: openDocumentSource(dir, genesis.chainId, state, isRunning),
-      isBackfilling: findRange(pages.sources, (chain.readFirstHeight() ?? 1) - 1) !== undefined,
+      isBackfilling: findRangeContaining(pages.sources, (chain.readFirstHeight() ?? 1) - 1) !== undefined,
       uncommitted: isRunning ? 0 : [...chain.readBlocksAbove(irreversibleHeight)].length,
       evidence: chain
         .readEvidence()
         .map(({ producer, kind, bytes }) => ({ producer, kind, evidence: toBase64Url(bytes) })),
-      gaps: async () => listGaps(chain.readFirstHeight() ?? 1, archive.ranges),
+      listMissingRanges: async () => listGaps(chain.readFirstHeight() ?? 1, archive.ranges),
       *readBlocks({ from, to }) {
         for (let height = from; height <= to; height++) {
           const block = history.readBlock(height);
           if (block === undefined) return;
-          const receipts = readIfPossible(() => history.readReceipts(height));
+          const receipts = readIgnoringStorageErrors(() => history.readReceipts(height));
           yield { block, receipts, certificate: history.readCertificate(height) };
         }
       },
       async getFrontier(height) {
-        const segment = height < (chain.readFirstHeight() ?? 1) ? findRange(archive.ranges, height) : undefined;
+        const segment =
+          height < (chain.readFirstHeight() ?? 1) ? findRangeContaining(archive.ranges, height) : undefined;
         const reader = ChainReader.open(segment ? getSegmentDir(dir, segment) : dir);
         try {
           reader.beginRead();
@@ -105,8 +106,8 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
           reader.close();
         }
       },
-      readSnapshot: () => readBestSnapshot(dir),
-      code: async (hash) => findCode(dir, hash),
+      readSnapshot: () => readSignedOrCurrentSnapshot(dir),
+      findPackedCode: async (hash) => findCode(dir, hash),
       close() {
         for (const reader of [chain, state, archive]) reader?.close();
       },
@@ -118,7 +119,7 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
 }
 
 /** Ignores storage errors: without state.db the backup lacks only receipts, which re-execution can regenerate. */
-function readIfPossible<T>(read: () => T): T | undefined {
+function readIgnoringStorageErrors<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {

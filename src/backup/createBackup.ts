@@ -1,19 +1,19 @@
 /** Creates a backup, or repairs an existing one and adds the node's data that it lacks. */
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { findRange, formatRanges, listGaps } from "../../chain/history/heightRanges.ts";
+import { findRangeContaining, formatRanges, listGaps } from "../../chain/history/heightRanges.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { makeDirectory } from "../system/ownership.ts";
 import { TEMPORARY_SUFFIX } from "../system/atomicFile.ts";
-import { addBlocks, addLateCertificate, addReceipts, requireSameLastBlock } from "./addBlocks.ts";
+import { addBlocks, addLastBlockCertificate, addReceipts, requireSameLastBlock } from "./addBlocks.ts";
 import {
   BACKUP_FORMAT,
   BackupError,
   BASE_FILE,
-  getLastEntry,
+  getLastManifestEntry,
   FileDamaged,
   listBackupGaps,
-  listRanges,
+  listBlockRanges,
   listSnapshots,
   type Manifest,
   MANIFEST_FILE,
@@ -24,16 +24,16 @@ import {
   writeManifest,
 } from "./backupFolder.ts";
 import { resetDocumentCursor, saveDocuments, type SavedDocuments } from "./backupDocuments.ts";
-import { adoptSnapshot, fetchSnapshot, NEXT_SNAPSHOT_FILE } from "./backupSnapshot.ts";
+import { addSnapshotToManifest, fetchSnapshot, NEXT_SNAPSHOT_FILE } from "./backupSnapshot.ts";
 import type { BackupSource } from "./backupSource.ts";
 import { rebuildManifest } from "./rebuildManifest.ts";
-import { convertParts } from "./legacy/convertParts.ts";
-import { copyMissingCode, repairGenesis, repairParts, requireFirstState } from "./repairBackup.ts";
-import { RECHECK_FILE, requestRecheck, rereadFiles } from "./rereadFiles.ts";
+import { convertLegacyBlockFiles } from "./legacy/convertBlockFiles.ts";
+import { copyMissingCode, repairGenesis, repairBlockFiles, requireInitialStateFile } from "./repairBackup.ts";
+import { RECHECK_FILE, requestFullScrub, scrubFiles } from "./scrubFiles.ts";
 import { type BackupRun, DEFAULT_SIZES } from "./backupRun.ts";
 
 export interface BackupResult extends Pick<BackupRun, "manifest" | "added" | "repaired" | "problems"> {
-  /** Of the files that existed before this run (`of`), the number whose checksums were verified (`files`). */
+  /** Number of files whose checksums were verified (`files`), out of those that existed before this run (`of`). */
   readonly reread: { readonly files: number; readonly of: number };
   /** Hashes of the packed applications that neither the backup nor the node has. */
   readonly missingCode: readonly string[];
@@ -60,14 +60,14 @@ export async function createBackup(
   sizes = DEFAULT_SIZES,
 ): Promise<BackupResult> {
   if (!existsSync(join(folder, MANIFEST_FILE)) && (await rebuildManifest(folder)) === undefined)
-    await makeFolder(source, folder);
+    await createBackupFolder(source, folder);
   const lock = acquireLock(folder);
   try {
     const salvaged = await rebuildManifest(folder);
     // Give up if a block file is damaged too: without the manifest, the blocks that it contained are unknown.
     if (salvaged?.isWhole === false) throw salvaged.damage as BackupError;
     const before = salvaged?.manifest ?? (existsSync(join(folder, MANIFEST_FILE)) ? readManifest(folder) : undefined);
-    const manifest = before === undefined || before.completedAt === null ? beginBackup(source, folder) : before;
+    const manifest = before === undefined || before.completedAt === null ? writeEmptyManifest(source, folder) : before;
     assertSameChain(source, folder, manifest);
     const added = { blocks: 0, transactions: 0, bytes: 0 };
     const repaired = salvaged === undefined ? [] : [join(folder, MANIFEST_FILE)];
@@ -86,7 +86,7 @@ export async function createBackup(
     try {
       return await updateBackup(run, salvaged !== undefined);
     } catch (error) {
-      if (error instanceof FileDamaged) requestRecheck(folder);
+      if (error instanceof FileDamaged) requestFullScrub(folder);
       throw error;
     } finally {
       for (const name of [...run.unlisted, NEXT_SNAPSHOT_FILE]) rmSync(join(folder, name), { force: true });
@@ -99,23 +99,23 @@ export async function createBackup(
 async function updateBackup(run: BackupRun, isSalvaged: boolean): Promise<BackupResult> {
   const { source, folder, problems, damaged } = run;
   const isNew = run.manifest.completedAt === null;
-  const end = getLastEntry(run.manifest)?.height ?? 0;
+  const end = getLastManifestEntry(run.manifest)?.height ?? 0;
   await requireSameLastBlock(run);
   if (existsSync(join(folder, RECHECK_FILE))) await resetDocumentCursor(folder);
-  const reread = await rereadFiles(run);
-  if (run.manifest.format !== BACKUP_FORMAT) await convertParts(run);
-  await repairParts(run);
+  const reread = await scrubFiles(run);
+  if (run.manifest.format !== BACKUP_FORMAT) await convertLegacyBlockFiles(run);
+  await repairBlockFiles(run);
   // Fetch the snapshot first, because blocks after a gap cannot be restored without one.
   const snapshot = await fetchSnapshot(run);
   await addBlocks(run, snapshot);
-  if (snapshot !== undefined) adoptSnapshot(run, snapshot);
+  if (snapshot !== undefined) addSnapshotToManifest(run, snapshot);
   if (isNew && run.added.blocks === 0 && problems.length > 0) throw new BackupError(problems.join("\n"));
   await addReceipts(run, end);
-  if (run.added.blocks === 0) await addLateCertificate(run);
+  if (run.added.blocks === 0) await addLastBlockCertificate(run);
   const rewritten = repairGenesis(run);
   if (!isNew) run.repaired.push(...rewritten);
   const missingCode = await copyMissingCode(run);
-  reportShortfalls(run, end);
+  reportDamageAndNodeLag(run, end);
   reportGaps(run, isNew || isSalvaged ? undefined : end);
   const pieces = new Map(
     [...run.manifest.evidence, ...source.evidence].map((each) => [`${each.producer} ${each.kind}`, each]),
@@ -136,7 +136,7 @@ async function updateBackup(run: BackupRun, isSalvaged: boolean): Promise<Backup
 }
 
 /** Reports damaged snapshots, and a node that is behind the backup. @param end the backup's height before this run */
-function reportShortfalls({ source, folder, manifest, added, damaged, problems }: BackupRun, end: number): void {
+function reportDamageAndNodeLag({ source, folder, manifest, added, damaged, problems }: BackupRun, end: number): void {
   const { name, irreversibleHeight } = source;
   for (const { file } of listSnapshots(manifest).filter((entry) => damaged.has(entry.file))) {
     const otherwise = file === BASE_FILE ? "choose a new folder" : "back up a node that has a signed snapshot";
@@ -158,7 +158,7 @@ function reportGaps(
   { source: { name, isBackfilling }, folder, manifest, problems }: BackupRun,
   end: number | undefined,
 ): void {
-  const lacking = listGaps(getLastEntry(manifest)?.height ?? 1, listRanges(manifest));
+  const lacking = listGaps(getLastManifestEntry(manifest)?.height ?? 1, listBlockRanges(manifest));
   if (isBackfilling && lacking.length > 0) {
     const why = `${folder} lacks blocks ${formatRanges(lacking)}, which are not here yet: ${name} is copying its history`;
     problems.push(`${why}\nLet the node run until cairn status shows no backfill, and run this command again`);
@@ -178,25 +178,27 @@ function reportGaps(
  */
 function removeReplacedFiles({ folder, manifest, damaged }: BackupRun): void {
   const listed = new Set([...manifest.parts, ...listSnapshots(manifest)].map(({ file }) => file));
-  const ranges = listRanges({ ...manifest, parts: manifest.parts.filter(({ file }) => !damaged.has(file)) });
+  const ranges = listBlockRanges({ ...manifest, parts: manifest.parts.filter(({ file }) => !damaged.has(file)) });
   const snapshot = listSnapshots(manifest).findLast(({ file }) => !damaged.has(file));
   const isReplaced = (name: string): boolean => {
     if (SNAPSHOT_NAME.test(name)) return Number.parseInt(name) <= (snapshot?.height ?? 0);
     const [, from, to] = PART_NAME.exec(name) ?? [];
-    return to === undefined ? OLD_PART_NAME.test(name) : Number(to) <= (findRange(ranges, Number(from))?.to ?? 0);
+    return to === undefined
+      ? OLD_PART_NAME.test(name)
+      : Number(to) <= (findRangeContaining(ranges, Number(from))?.to ?? 0);
   };
   for (const name of readdirSync(folder).sort()) if (!listed.has(name) && isReplaced(name)) rmSync(join(folder, name));
 }
 
-async function makeFolder(source: BackupSource, folder: string): Promise<void> {
+async function createBackupFolder(source: BackupSource, folder: string): Promise<void> {
   if (existsSync(folder) && readdirSync(folder).some((name) => !IGNORED_FILE_NAMES.has(name)))
     throw new BackupError(`${folder} is not empty, and has no ${MANIFEST_FILE}; choose a new or empty folder`);
-  if ((await source.gaps()).length === 0) requireFirstState(source);
+  if ((await source.listMissingRanges()).length === 0) requireInitialStateFile(source);
   makeDirectory(folder, source.genesis.terms.private);
 }
 
 /** Writes an empty manifest first, so that a run after a crash recognizes the folder as a backup. */
-function beginBackup({ genesis: { chainId, terms } }: BackupSource, folder: string): Manifest {
+function writeEmptyManifest({ genesis: { chainId, terms } }: BackupSource, folder: string): Manifest {
   const code = terms.code === undefined ? [] : [terms.code];
   const manifest: Manifest = { format: BACKUP_FORMAT, chainId, completedAt: null, parts: [], evidence: [], code };
   writeManifest(folder, manifest);

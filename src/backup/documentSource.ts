@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { readDocumentState } from "../application/documents/documentState.ts";
 import { type StateReader, toCoreStateReader } from "../storage/derived/stateDatabase.ts";
-import { FileIndex, hasApplied, type SettledPage } from "../storage/documents/fileIndex.ts";
-import { locateDocuments } from "../storage/documents/folder.ts";
-import { type DocumentFile, HeldFiles } from "../storage/documents/heldFiles.ts";
+import { DocumentFileIndex, areFeedsAppliedUpTo, type SettledPage } from "../storage/documents/documentFileIndex.ts";
+import { getDocumentsDir } from "../storage/documents/folder.ts";
+import { type DocumentFile, EncryptedFileStore } from "../storage/documents/encryptedFileStore.ts";
 
 /**
  * Number and interval of the polls with which a backup waits for a running node to apply all document changes on the
@@ -27,17 +27,20 @@ export function openDocumentSource(
   database: StateReader | undefined,
   isRunning: boolean,
 ): DocumentSource {
-  const files = new HeldFiles(locateDocuments(dir));
+  const files = new EncryptedFileStore(getDocumentsDir(dir));
   const state = database && readDocumentState(toCoreStateReader(database));
   return {
     async list(after) {
       const organisations = files.listOrganisations();
       const last = organisations.length === 0 ? 0 : (state?.readLastChange() ?? 0);
       for (let tries = isRunning ? FEED_POLLING.tries : 1; tries > 0; tries--) {
-        const index = new FileIndex(files.folder, chainId, "read");
+        const index = new DocumentFileIndex(files.folder, chainId, "read");
         try {
-          if (organisations.length === 0 || (state && hasApplied(state, index.readCursors(organisations), last)))
-            return { ...index.listSettled(after), organisations };
+          if (
+            organisations.length === 0 ||
+            (state && areFeedsAppliedUpTo(state, index.readCursors(organisations), last))
+          )
+            return { ...index.listStoredAndErased(after), organisations };
         } finally {
           index.close();
         }

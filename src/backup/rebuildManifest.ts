@@ -1,7 +1,7 @@
 /** Rebuilds a damaged or missing backup manifest from the other files. Only the evidence against producers is lost. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import { NODE_FILES } from "../directory/directory.ts";
+import { NODE_FILES } from "../directory/nodeDirectory.ts";
 import { readGenesisFile } from "../directory/genesisFile.ts";
 import {
   type Backup,
@@ -12,9 +12,9 @@ import {
   type Manifest,
   MANIFEST_FILE,
   ManifestDamaged,
-  measureFile,
-  formatOldPartName,
-  formatPartName,
+  computeSizeAndChecksum,
+  formatLegacyBlockFileName,
+  formatBlockFileName,
   OLD_PART_NAME,
   type BackupPart,
   PART_NAME,
@@ -22,9 +22,9 @@ import {
   SNAPSHOT_NAME,
 } from "./backupFolder.ts";
 import { checkSnapshot } from "./backupSnapshot.ts";
-import { readOldRecords } from "./legacy/oldParts.ts";
-import { readPages } from "./readParts.ts";
-import { type PartContent, summarizeBlock } from "./writeParts.ts";
+import { readLegacyRecords } from "./legacy/legacyBlockFiles.ts";
+import { readPages } from "./readBlockFiles.ts";
+import { type PartContent, addBlockToFileSummary } from "./writeBlockFiles.ts";
 
 /**
  * Rebuilds a manifest from the backup's files, up to the first damaged block file. `isWhole` is true if none is
@@ -33,16 +33,16 @@ import { type PartContent, summarizeBlock } from "./writeParts.ts";
  */
 export async function rebuildManifest(folder: string): Promise<(Backup & { readonly isWhole: boolean }) | undefined> {
   const names = existsSync(`${folder}/.`) ? readdirSync(folder).sort() : [];
-  const isOld = names.includes(formatOldPartName(0)) || !names.some((name) => PART_NAME.test(name));
+  const isOld = names.includes(formatLegacyBlockFileName(0)) || !names.some((name) => PART_NAME.test(name));
   const hasBase = names.includes(BASE_FILE);
-  if (isOld && !hasBase && !names.includes(formatOldPartName(0))) return undefined;
+  if (isOld && !hasBase && !names.includes(formatLegacyBlockFileName(0))) return undefined;
   const why = findManifestProblem(folder);
   const genesis = why === undefined ? undefined : readGenesisFile(join(folder, NODE_FILES.genesis));
   if (genesis?.ok !== true) return undefined;
   const { chainId, terms } = genesis.value;
   const code = new Set(terms.code === undefined ? [] : [terms.code]);
   const describeSnapshot = async (file: string): Promise<ManifestEntry | undefined> => {
-    const checked = await checkSnapshot(join(folder, file), chainId).catch(ignoreDamage);
+    const checked = await checkSnapshot(join(folder, file), chainId).catch(ignoreBackupError);
     for (const hash of checked?.code ?? []) code.add(hash);
     return checked?.entry;
   };
@@ -51,13 +51,15 @@ export async function rebuildManifest(folder: string): Promise<(Backup & { reado
   const newest = isOld ? undefined : names.findLast((name) => SNAPSHOT_NAME.test(name));
   const snapshot = newest === undefined ? undefined : await describeSnapshot(newest);
   const files = isOld
-    ? names.filter((name) => OLD_PART_NAME.test(name)).map((_, at) => formatOldPartName(at))
-    : choosePageFiles(names);
+    ? names.filter((name) => OLD_PART_NAME.test(name)).map((_, at) => formatLegacyBlockFileName(at))
+    : selectNonOverlappingFiles(names);
   const parts: BackupPart[] = [];
   for (const file of files) {
     const part = await (
-      isOld ? rebuildOldPartEntry(folder, file, parts.at(-1) ?? base, code) : rebuildPartEntry(folder, file, code)
-    ).catch(ignoreDamage);
+      isOld
+        ? rebuildLegacyBlockFileEntry(folder, file, parts.at(-1) ?? base, code)
+        : rebuildBlockFileEntry(folder, file, code)
+    ).catch(ignoreBackupError);
     if (part === undefined) break;
     parts.push(part);
   }
@@ -97,7 +99,7 @@ function findManifestProblem(folder: string): string | undefined {
   }
 }
 
-function ignoreDamage(error: unknown): undefined {
+function ignoreBackupError(error: unknown): undefined {
   if (error instanceof BackupError) return undefined;
   throw error;
 }
@@ -105,7 +107,7 @@ function ignoreDamage(error: unknown): undefined {
 /**
  * Selects non-overlapping block files, as a killed run can leave overlaps. For equal start heights, picks the longest.
  */
-function choosePageFiles(sorted: readonly string[]): string[] {
+function selectNonOverlappingFiles(sorted: readonly string[]): string[] {
   const longest = new Map(sorted.filter((name) => PART_NAME.test(name)).map((name) => [Number.parseInt(name), name]));
   let end = 0;
   return [...longest].flatMap(([from, name]) => {
@@ -119,15 +121,15 @@ function choosePageFiles(sorted: readonly string[]): string[] {
  * Rebuilds the manifest entry of a block file.
  * @param code collects the code hashes that the file's blocks reference
  */
-async function rebuildPartEntry(folder: string, file: string, code: Set<string>): Promise<BackupPart | undefined> {
+async function rebuildBlockFileEntry(folder: string, file: string, code: Set<string>): Promise<BackupPart | undefined> {
   let content: PartContent | undefined;
   for (const { entries } of readPages(join(folder, file)))
-    for (const entry of entries) content = summarizeBlock(content, entry, code);
-  const part = content && { file, ...content, ...(await measureFile(join(folder, file))) };
-  return part && formatPartName(part) === file ? part : undefined;
+    for (const entry of entries) content = addBlockToFileSummary(content, entry, code);
+  const part = content && { file, ...content, ...(await computeSizeAndChecksum(join(folder, file))) };
+  return part && formatBlockFileName(part) === file ? part : undefined;
 }
 
-async function rebuildOldPartEntry(
+async function rebuildLegacyBlockFileEntry(
   folder: string,
   file: string,
   after: ManifestEntry | undefined,
@@ -135,11 +137,11 @@ async function rebuildOldPartEntry(
 ): Promise<BackupPart | undefined> {
   if (!existsSync(join(folder, file))) return undefined;
   let content: PartContent | undefined = after && { ...after, from: after.height + 1 };
-  for await (const block of readOldRecords(join(folder, file))) {
+  for await (const block of readLegacyRecords(join(folder, file))) {
     if (block instanceof Uint8Array) continue;
     const { height, parent } = block.header;
     if (height !== (content?.height ?? 0) + 1 || (content !== undefined && parent !== content.id)) return undefined;
-    content = summarizeBlock(content, { block }, code);
+    content = addBlockToFileSummary(content, { block }, code);
   }
-  return content && { ...content, file, ...(await measureFile(join(folder, file))) };
+  return content && { ...content, file, ...(await computeSizeAndChecksum(join(folder, file))) };
 }

@@ -6,31 +6,32 @@ import type { VerifiedPageEntry } from "../../chain/history/historyPage.ts";
 import type { Packed } from "../application/loading/packedFile.ts";
 import { compress } from "../system/zstd.ts";
 import { getCodePath, writeCode } from "../directory/codeFiles.ts";
-import { NODE_FILES } from "../directory/directory.ts";
-import { checkFirstState, copyFirstState, FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
+import { NODE_FILES } from "../directory/nodeDirectory.ts";
+import { checkGenesisState, copyGenesisState, FIRST_STATE_FILE } from "../directory/genesisStateFile.ts";
 import { formatGenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { syncFile } from "../system/diskSync.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
-import { findFrontier, createMissingBlockError } from "./addBlocks.ts";
-import { BackupError, listRanges, type BackupPart } from "./backupFolder.ts";
+import { findHistoryFrontier, createMissingBlockError } from "./addBlocks.ts";
+import { BackupError, listBlockRanges, type BackupPart } from "./backupFolder.ts";
 import type { BackupSource } from "./backupSource.ts";
 import type { BackupRun } from "./backupRun.ts";
-import { requireSameBlock } from "./sameChain.ts";
-import { addPartsToManifest, writeParts } from "./writeParts.ts";
+import { requireSameBlock } from "./forkChecks.ts";
+import { addBlockFilesToManifest, writeBlockFiles } from "./writeBlockFiles.ts";
 
-export async function repairParts(run: BackupRun): Promise<void> {
+export async function repairBlockFiles(run: BackupRun): Promise<void> {
   for (const part of run.manifest.parts.filter(({ file }) => run.damaged.has(file))) {
     const frontier =
-      part.height <= run.source.irreversibleHeight && hasBlocks(await run.source.gaps(), part)
-        ? await findFrontier(run, part.from)
+      part.height <= run.source.irreversibleHeight && isBlockFileOutsideGaps(await run.source.listMissingRanges(), part)
+        ? await findHistoryFrontier(run, part.from)
         : undefined;
-    if (frontier === undefined) run.problems.push(describeLoss(run, part));
-    else addPartsToManifest(run, (await writeParts(run, frontier, fetchPart(run, part))).parts, part);
+    if (frontier === undefined) run.problems.push(describeUnrepairableFile(run, part));
+    else
+      addBlockFilesToManifest(run, (await writeBlockFiles(run, frontier, fetchBlocksForRepair(run, part))).parts, part);
   }
 }
 
 /** Reads the blocks of a damaged block file from the node, and records the file as repaired. */
-export async function* fetchPart(
+export async function* fetchBlocksForRepair(
   run: BackupRun,
   { file, from, height, id }: BackupPart,
 ): AsyncGenerator<VerifiedPageEntry, void, undefined> {
@@ -44,17 +45,17 @@ export async function* fetchPart(
   run.repaired.push(join(run.folder, file));
 }
 
-export function hasBlocks(gaps: readonly HeightRange[], part: BackupPart): boolean {
+export function isBlockFileOutsideGaps(gaps: readonly HeightRange[], part: BackupPart): boolean {
   return gaps.every(({ from, to }) => to < part.from || from > part.height);
 }
 
-export function describeLoss({ source, folder }: BackupRun, { file, from }: BackupPart): string {
+export function describeUnrepairableFile({ source, folder }: BackupRun, { file, from }: BackupPart): string {
   const why = `${join(folder, file)} is damaged or missing, and ${source.name} lacks blocks from ${from} on to repair it`;
   const remedy = "Back up a node that has them, take the file from another copy, or choose a new folder";
   return `${why}\n${remedy}. cairn backup verify names the last good block`;
 }
 
-export function requireFirstState({ name, genesis, firstState }: BackupSource): string | undefined {
+export function requireInitialStateFile({ name, genesis, firstState }: BackupSource): string | undefined {
   if (genesis.firstState === undefined) return undefined;
   if (firstState !== undefined && existsSync(firstState)) return firstState;
   const why = `${name} does not give the state with which its chain began`;
@@ -73,17 +74,17 @@ export function repairGenesis({ source, folder, manifest }: BackupRun): string[]
     writeAtomically(file, formatGenesisFile(genesis));
     written.push(file);
   }
-  if (genesis.firstState === undefined || listRanges(manifest)[0]?.from !== 1) return written;
+  if (genesis.firstState === undefined || listBlockRanges(manifest)[0]?.from !== 1) return written;
   const own = join(folder, FIRST_STATE_FILE);
   try {
-    checkFirstState(own, genesis.firstState);
+    checkGenesisState(own, genesis.firstState);
     return written;
   } catch {
     if (manifest.base !== undefined && !existsSync(source.firstState ?? "")) return written;
-    const good = requireFirstState(source) as string;
-    checkFirstState(good, genesis.firstState);
+    const good = requireInitialStateFile(source) as string;
+    checkGenesisState(good, genesis.firstState);
     rmSync(own, { force: true });
-    copyFirstState(good, folder, genesis.firstState);
+    copyGenesisState(good, folder, genesis.firstState);
     syncFile(own);
     return [...written, own];
   }
@@ -98,7 +99,7 @@ export async function copyMissingCode({ source, folder, manifest, damaged, repai
   for (const hash of new Set(manifest.code)) {
     const file = getCodePath(folder, "installed", hash);
     if (existsSync(file) && !damaged.has(relative(folder, file))) continue;
-    const packed = await source.code(hash);
+    const packed = await source.findPackedCode(hash);
     if (packed === undefined) missing.push(hash);
     else {
       storeCode(folder, packed);

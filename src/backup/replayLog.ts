@@ -10,17 +10,17 @@ import type { Application } from "../../chain/execution/application.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../chain/producers/producerChange.ts";
 import type { StoredEvidence, StoredSets } from "../../chain/storedRecords.ts";
 import { type GenesisFile, toGenesis } from "../directory/genesisFile.ts";
-import { checkStoredEvidence } from "../inspect/chainRows.ts";
+import { checkStoredEvidence } from "../inspect/chainRowChecks.ts";
 import type { LoadedBlock } from "../inspect/exportChain.ts";
-import { type Check, type VerifiedCounts, FaultFound } from "../inspect/report.ts";
+import { type Check, type VerifiedCounts, FaultFound } from "../inspect/verificationReport.ts";
 import { findProducerEntry } from "../../chain/producers/governedSettings.ts";
-import { getOwnCertificate } from "./certifiedBlock.ts";
+import { getMatchingCertificate } from "./blockCertificates.ts";
 import { RestoredChainWriter } from "./restoredChainWriter.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
-import { type ReplayBase, withReplayBase } from "../inspect/replay/replayBase.ts";
+import { type ReplayBase, withReplayStartState } from "../inspect/replay/replayStartState.ts";
 import { type BlockStreamReader, replay } from "../inspect/replay/replay.ts";
 import { readSnapshot, SnapshotError } from "../snapshot/snapshotFile.ts";
-import { decodeStoredSets } from "../storage/chain/storedBlocks.ts";
+import { decodeStoredProducerSets } from "../storage/chain/storedBlocks.ts";
 import { BASE_FILE, createDamageError } from "./backupFolder.ts";
 
 export interface ReplayableLog {
@@ -93,10 +93,11 @@ export async function replayLog(
   const genesis = toGenesis(log.genesis);
   const state = snapshot ? readSnapshot(snapshot.bytes) : executes ? "genesis" : "none";
   const gapEnd = snapshot && Math.min(snapshot.height, (start?.frontier.size ?? Number.POSITIVE_INFINITY) - 1);
-  return withReplayBase({ genesis, application, firstState, state, dir, audit, gapEnd }, (base) => {
+  return withReplayStartState({ genesis, application, firstState, state, dir, audit, gapEnd }, (base) => {
     if (start === undefined || base.audit?.anchor !== undefined) return replayBlocks(log, base, dir, onProgress);
     const { frontier } = start;
-    const producerSets = base.anchor?.producerSets ?? decodeStoredSets(log.name, genesis, start.producerSets ?? []);
+    const producerSets =
+      base.anchor?.producerSets ?? decodeStoredProducerSets(log.name, genesis, start.producerSets ?? []);
     const isBelow = frontier.size <= (base.anchor?.block.header.height ?? frontier.size);
     return replayBlocks(
       log,
@@ -131,9 +132,9 @@ async function replayBlocks(
   };
   const { ok: _, ...report } = await replay(base, (from) => readCommittedBlocks(log, base, from, uncommitted), {
     onSpoiled: log.mayBeSpoiled === true ? onSpoiled : undefined,
-    onStart: ({ verifier }) => assertMatchesTrusted(log, verifier.block),
+    onStart: ({ verifier }) => assertMatchesTrustedBlock(log, verifier.block),
     onBlock({ verifier }, { block, certificate }) {
-      assertMatchesTrusted(log, block);
+      assertMatchesTrustedBlock(log, block);
       chain?.writeIrreversible(verifier, certificate);
       onProgress(verifier.counts);
     },
@@ -168,7 +169,7 @@ function listTrustedBlocks({ trusted, proven }: ReplayableLog): NonNullable<Repl
   return [trusted, proven].filter((each) => each !== undefined);
 }
 
-function assertMatchesTrusted(log: ReplayableLog, { id, header: { height } }: Block): void {
+function assertMatchesTrustedBlock(log: ReplayableLog, { id, header: { height } }: Block): void {
   for (const trusted of listTrustedBlocks(log))
     if (trusted.height === height && trusted.id !== id)
       throw new FaultFound("block id", "it is not the trusted block", { height, expected: trusted.id, found: id });
@@ -204,7 +205,7 @@ async function* readCommittedBlocks(
       throw new FaultFound("chain row", detail, { height });
     }
     isFirst = false;
-    const certificate = getOwnCertificate(read);
+    const certificate = getMatchingCertificate(read);
     if (block.proof !== undefined) proven = Math.max(proven, irreversibleHeight);
     if (certificate !== undefined) proven = Math.max(proven, height);
     waiting.push({ ...read, certificate });

@@ -3,29 +3,29 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { findRange, formatRanges, type HeightRange } from "../../chain/history/heightRanges.ts";
+import { findRangeContaining, formatRanges, type HeightRange } from "../../chain/history/heightRanges.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
 import type { StoredSets } from "../../chain/storedRecords.ts";
-import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
+import { FIRST_STATE_FILE } from "../directory/genesisStateFile.ts";
 import type { LoadedBlock } from "../inspect/exportChain.ts";
-import { type Check, listCheck } from "../inspect/report.ts";
+import { type Check, listCheckIfRangeNonEmpty } from "../inspect/verificationReport.ts";
 import {
   type Backup,
   BACKUP_FORMAT,
   BackupError,
   createDamageError,
   type ManifestEntry,
-  findDamage,
-  listRanges,
+  findFileDamage,
+  listBlockRanges,
   listSnapshots,
   MANIFEST_FILE,
   type BackupPart,
-  readEntry,
+  readVerifiedFile,
 } from "./backupFolder.ts";
 import { checkSnapshot } from "./backupSnapshot.ts";
-import { extendFrontier, findPart, readBlocks, readPageAt } from "./readParts.ts";
+import { extendFrontier, findBlockFile, readBlocks, readPageAt } from "./readBlockFiles.ts";
 import type { ReplayableLog } from "./replayLog.ts";
-import { checkSuspectFiles } from "./rereadFiles.ts";
+import { checkSuspectFiles } from "./scrubFiles.ts";
 
 /** The replay of one range of consecutive blocks. */
 export interface ReplayStage extends Pick<ReplayableLog, "base" | "start" | "proven" | "trusted" | "audit"> {
@@ -63,7 +63,7 @@ export async function planVerification(
   audit?: AuditLocation,
 ): Promise<ReplayPlan> {
   const { folder, manifest } = backup;
-  const ranges = chooseRanges(backup, wanted);
+  const ranges = chooseRangesToReplay(backup, wanted);
   const audited = audit?.height ?? -1;
   const snapshots = listSnapshots(manifest);
   const skipped = [...snapshots.slice(0, -1), ...manifest.parts].filter(({ height }) => height <= audited);
@@ -72,7 +72,7 @@ export async function planVerification(
   for (const entry of snapshots.filter((each) => !skipped.includes(each))) {
     const file = join(folder, entry.file);
     try {
-      const checked = await checkSnapshot(file, manifest.chainId, readEntry(folder, entry));
+      const checked = await checkSnapshot(file, manifest.chainId, readVerifiedFile(folder, entry));
       if (checked.entry.id !== entry.id || checked.entry.height !== entry.height)
         throw createDamageError(file, `it is not the snapshot that ${MANIFEST_FILE} names`);
       ({ producerSets } = checked);
@@ -85,12 +85,12 @@ export async function planVerification(
   const checks: Check[] = [];
   const due = ranges.filter((range) => range.to > audited || range === ranges.at(-1));
   const stages = due.map((range): ReplayStage => {
-    const within = intact.filter((entry) => isWithin(range, entry));
+    const within = intact.filter((entry) => isSnapshotInRange(range, entry));
     const base = startsFromGenesis(backup, range) ? undefined : within[0];
     for (const { height } of within) checks.push({ kind: "snapshot", from: height, to: height });
     const isAudited = range.from - 1 <= audited || range === ranges.at(-1);
     const stage = {
-      ...makeStage(backup, range, base),
+      ...makeReplayStage(backup, range, base),
       proven: within.at(-1),
       audit: isAudited ? audit?.folder : undefined,
     };
@@ -101,8 +101,8 @@ export async function planVerification(
     return { ...stage, start: { frontier: readFrontier(backup, range.from), producerSets } };
   });
   let { trusted } = wanted;
-  if (trusted !== undefined && trusted.height < audited && findRange(ranges, audited) !== undefined)
-    trusted = await extendTrust(backup, trusted, audited);
+  if (trusted !== undefined && trusted.height < audited && findRangeContaining(ranges, audited) !== undefined)
+    trusted = await advanceTrustedBlock(backup, trusted, audited);
   const last = { ...(stages.pop() as ReplayStage), trusted };
   if (wanted.to === undefined && last.start && !last.base && damages.length === 0)
     damages.push(createMissingStateError(backup, ranges.at(-1) as HeightRange));
@@ -115,31 +115,31 @@ export async function planVerification(
  */
 export async function planRestore(backup: Backup, wanted: ReplayTarget, executesAll: boolean): Promise<ReplayPlan> {
   const { folder, manifest } = backup;
-  const range = chooseRanges(backup, wanted).at(-1) as HeightRange;
-  const within = listSnapshots(manifest).filter((entry) => isWithin(range, entry));
+  const range = chooseRangesToReplay(backup, wanted).at(-1) as HeightRange;
+  const within = listSnapshots(manifest).filter((entry) => isSnapshotInRange(range, entry));
   const states = startsFromGenesis(backup, range) ? [undefined, ...within] : within;
   const oldest = states[0]?.height ?? 0;
   const lacking = manifest.parts.find(({ lacksReceipts }) => (lacksReceipts?.to ?? 0) > oldest)?.lacksReceipts;
   const prefersOldest = executesAll || (lacking !== undefined && lacking.from <= (states.at(-1)?.height ?? 0));
   const damages: BackupError[] = [];
   for (const base of prefersOldest ? states : states.toReversed()) {
-    const damage = base && (await findDamage(folder, base));
+    const damage = base && (await findFileDamage(folder, base));
     if (damage !== undefined) {
       damages.push(damage);
       continue;
     }
     const { trusted } = wanted;
     const isBelow = base !== undefined && trusted !== undefined && trusted.height < base.height;
-    const checks = isBelow ? listCheck("hashes", trusted.height + 1, base.height) : [];
+    const checks = isBelow ? listCheckIfRangeNonEmpty("hashes", trusted.height + 1, base.height) : [];
     const last = {
-      ...makeStage(backup, range, base),
-      trusted: isBelow ? await extendTrust(backup, trusted, base.height) : trusted,
+      ...makeReplayStage(backup, range, base),
+      trusted: isBelow ? await advanceTrustedBlock(backup, trusted, base.height) : trusted,
     };
     const earlier =
-      executesAll && listRanges(manifest).length > 1 ? (await planVerification(backup, wanted)).earlier : [];
+      executesAll && listBlockRanges(manifest).length > 1 ? (await planVerification(backup, wanted)).earlier : [];
     // A snapshot has no block certificate. If no blocks follow it, replay its own block so the node can serve proofs.
     const isLast =
-      base?.height === range.to && manifest.format === BACKUP_FORMAT && (await hasIntactPart(backup, range.to));
+      base?.height === range.to && manifest.format === BACKUP_FORMAT && (await hasIntactBlockFile(backup, range.to));
     return {
       earlier,
       last: isLast ? { ...last, start: { frontier: readFrontier(backup, range.to) } } : last,
@@ -150,14 +150,14 @@ export async function planRestore(backup: Backup, wanted: ReplayTarget, executes
   throw new BackupError([...damages, createMissingStateError(backup, range)].map(({ message }) => message).join("\n"));
 }
 
-async function hasIntactPart(backup: Backup, height: number): Promise<boolean> {
-  const part = findPart(backup, height);
-  return part !== undefined && (await findDamage(backup.folder, part)) === undefined;
+async function hasIntactBlockFile(backup: Backup, height: number): Promise<boolean> {
+  const part = findBlockFile(backup, height);
+  return part !== undefined && (await findFileDamage(backup.folder, part)) === undefined;
 }
 
-function chooseRanges({ folder, manifest }: Backup, { to = Infinity, trusted }: ReplayTarget): HeightRange[] {
-  const all = listRanges(manifest);
-  if (to < (all.at(-1) as HeightRange).to && findRange(all, to) === undefined && to !== manifest.base?.height)
+function chooseRangesToReplay({ folder, manifest }: Backup, { to = Infinity, trusted }: ReplayTarget): HeightRange[] {
+  const all = listBlockRanges(manifest);
+  if (to < (all.at(-1) as HeightRange).to && findRangeContaining(all, to) === undefined && to !== manifest.base?.height)
     throw new BackupError(`--to ${to}: ${folder} has only blocks ${formatRanges(all)}`);
   const ranges = all.filter(({ from }) => from - 1 <= to).map((range) => ({ ...range, to: Math.min(range.to, to) }));
   const { from } = ranges.at(-1) as HeightRange;
@@ -168,7 +168,7 @@ function chooseRanges({ folder, manifest }: Backup, { to = Infinity, trusted }: 
   return ranges;
 }
 
-function isWithin({ from, to }: HeightRange, { height }: ManifestEntry): boolean {
+function isSnapshotInRange({ from, to }: HeightRange, { height }: ManifestEntry): boolean {
   return from - 1 <= height && height <= to;
 }
 
@@ -180,25 +180,25 @@ function startsFromGenesis({ folder, manifest, genesis }: Backup, { from }: Heig
   );
 }
 
-function makeStage(backup: Backup, range: HeightRange, base: ManifestEntry | undefined): ReplayStage {
+function makeReplayStage(backup: Backup, range: HeightRange, base: ManifestEntry | undefined): ReplayStage {
   const { folder } = backup;
   return {
-    base: base && { height: base.height, file: join(folder, base.file), bytes: readEntry(folder, base) },
+    base: base && { height: base.height, file: join(folder, base.file), bytes: readVerifiedFile(folder, base) },
     trusted: undefined,
     async *blocks(from) {
       yield* readBlocks(backup, { from: Math.max(from, range.from), to: range.to });
-      if (backup.damage !== undefined && range.to === listRanges(backup.manifest).at(-1)?.to) throw backup.damage;
+      if (backup.damage !== undefined && range.to === listBlockRanges(backup.manifest).at(-1)?.to) throw backup.damage;
     },
   };
 }
 
 function readFrontier(backup: Backup, height: number): Frontier {
-  const { frontier, entries } = readPageAt(backup.folder, findPart(backup, height) as BackupPart, height);
+  const { frontier, entries } = readPageAt(backup.folder, findBlockFile(backup, height) as BackupPart, height);
   return extendFrontier({ frontier, entries: entries.slice(0, height - frontier.size) });
 }
 
 /** Verifies that the block at `height` descends from the trusted block, and returns it as the new trusted block. */
-async function extendTrust(
+async function advanceTrustedBlock(
   backup: Backup,
   trusted: NonNullable<ReplayableLog["trusted"]>,
   height: number,
@@ -214,9 +214,10 @@ async function extendTrust(
 
 function createMissingStateError(backup: Backup, { from, to }: HeightRange): BackupError {
   const { folder, manifest } = backup;
-  const earlier = listRanges(manifest).findLast(
+  const earlier = listBlockRanges(manifest).findLast(
     (range) =>
-      range.to < from && (startsFromGenesis(backup, range) || (manifest.base && isWithin(range, manifest.base))),
+      range.to < from &&
+      (startsFromGenesis(backup, range) || (manifest.base && isSnapshotInRange(range, manifest.base))),
   );
   const otherwise = earlier === undefined ? "" : `, or restore the earlier blocks with --to ${earlier.to}`;
   const why = `${folder} lacks block ${from - 1}, and has no intact snapshot from there to block ${to}`;

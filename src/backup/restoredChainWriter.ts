@@ -3,7 +3,7 @@ import type { Block } from "../../chain/block/block.ts";
 import { encodeFrontier } from "../../chain/history/merkle.ts";
 import { type ChainWrite, type StoredEvidence, toStoredBlock } from "../../chain/storedRecords.ts";
 import type { ChainVerifier } from "../inspect/replay/chainVerifier.ts";
-import { packChainWrite, unpackChainWrite } from "../storage/chain/chainMessage.ts";
+import { packChainWrite, unpackChainWrite } from "../storage/chain/chainWritePacking.ts";
 import { CHAIN_WRITER_SETTINGS, getChainDbPath } from "../storage/chain/chainSchema.ts";
 import { ChainTables } from "../storage/chain/chainTables.ts";
 import { type Connection, openWriter } from "../storage/connection.ts";

@@ -2,7 +2,7 @@
 import type { Result } from "../../base/result.ts";
 import { LinkError } from "../../net/link/error.ts";
 import { ClientError } from "../client/errors.ts";
-import type { DirectoryError } from "../directory/directory.ts";
+import type { DirectoryError } from "../directory/nodeDirectory.ts";
 import { SourceError } from "../inspect/source/error.ts";
 import { Failure } from "../system/failure.ts";
 import { describeWriteError } from "../system/systemError.ts";

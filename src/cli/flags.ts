@@ -76,7 +76,7 @@ export function createAliasFlag<Usage extends string>(usage: Usage, taught: stri
 }
 
 /** Collects the values of an option that may be repeated. */
-export function collectRepeated(value: string, before: readonly string[] | undefined): string[] {
+export function collectRepeatedOption(value: string, before: readonly string[] | undefined): string[] {
   return [...(before ?? []), value];
 }
 
@@ -107,8 +107,8 @@ export const TOKENS_HELP = "bearer token for all nodes; repeat it to give each U
 export function withClientFlags(command: Command) {
   const url = `URL of a node; repeat it for failover (default: CAIRN_URL or ${DEFAULT_URL})`;
   return command
-    .option("--url <url>", url, collectRepeated)
-    .option("--token <token>", `${TOKENS_HELP} (default: CAIRN_TOKEN)`, collectRepeated)
+    .option("--url <url>", url, collectRepeatedOption)
+    .option("--token <token>", `${TOKENS_HELP} (default: CAIRN_TOKEN)`, collectRepeatedOption)
     .option("--json", "print JSON");
 }
 
@@ -130,7 +130,11 @@ export function withGovernanceKey<Args extends unknown[], Opts extends OptionVal
 /** Declares the flags of commands that make the directory of a node. */
 export function withNewNodeFlags<Flags extends OptionValues>(command: Command<[], Flags>) {
   return command
-    .option("--peer <address>", "a node to connect to, HOST:PORT or a multiaddr; may be repeated", collectRepeated)
+    .option(
+      "--peer <address>",
+      "a node to connect to, HOST:PORT or a multiaddr; may be repeated",
+      collectRepeatedOption,
+    )
     .option("--name <name>", "name of the node (default: the name of the directory)")
     .option("--listen <address>", "address to listen on for peers (default: 127.0.0.1:26600)")
     .option("--http <address>", "address to listen on for HTTP (default: 127.0.0.1:26601)");
@@ -146,8 +150,8 @@ export function withSettingFlags(command: Command) {
     .option("--trust <value>", "HEIGHT:ID of a block that the chain must have")
     .option("--log-level <value>", "debug, info, warn or error")
     .option("--log-format <value>", "text or json")
-    .option("--peer <address>", "a node to connect to; may be repeated", collectRepeated)
-    .option("--set <name=value>", "override a setting of config.toml; may be repeated", collectRepeated);
+    .option("--peer <address>", "a node to connect to; may be repeated", collectRepeatedOption)
+    .option("--set <name=value>", "override a setting of config.toml; may be repeated", collectRepeatedOption);
 }
 
 export type SettingOptions = DeclaredFlags<ReturnType<typeof withSettingFlags>>;

@@ -64,7 +64,7 @@ export function makeProgram(finish: (status: ExitStatus) => void): Command {
   program.command("sim").description("run the simulator: cairn sim --help").allowUnknownOption();
   program.command("bench").description("run benchmarks: cairn bench --help").allowUnknownOption();
   program.helpCommand("help [command]", "print the help of a command");
-  return groupCommands(program);
+  return groupCommandsForHelp(program);
 }
 
 /** The commands grouped by task, in the order in which `--help` lists them. */
@@ -79,7 +79,7 @@ const HELP_GROUPS: Readonly<Record<string, string>> = {
   "Other commands:": "sim bench completion help",
 };
 
-function groupCommands(program: Command): Command {
+function groupCommandsForHelp(program: Command): Command {
   const places = Object.entries(HELP_GROUPS).flatMap(([group, names]) =>
     names.split(" ").map((name) => ({ group, name })),
   );

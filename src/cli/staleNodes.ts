@@ -1,6 +1,6 @@
 /** Handles responses from stale nodes, which may lack the newest blocks: commands print a warning or fail. */
 import type { ClientError } from "../client/errors.ts";
-import { type OnStale, throttleStaleWarnings } from "../client/request/stale.ts";
+import { type OnStale, throttleStaleWarnings } from "../client/request/staleResponses.ts";
 import { CliError, EXIT } from "./error.ts";
 import { printError } from "./terminal.ts";
 
@@ -8,21 +8,21 @@ import { printError } from "./terminal.ts";
 const STALLED_CHAIN_CODES: ReadonlySet<string | undefined> = new Set(["QUORUM_UNREACHABLE", "SEARCHING"]);
 
 /** Whether a stale node is cut off from a chain that may still be advancing, so that its head may be out of date. */
-export function isCutOff({ details }: ClientError): boolean {
+export function isNodeCutOffFromChain({ details }: ClientError): boolean {
   return !STALLED_CHAIN_CODES.has(details.nodeCode);
 }
 
-export function createStaleWarner(): OnStale {
+export function createStaleNodeWarner(): OnStale {
   return throttleStaleWarnings((message) => printError(`warning: ${message}`));
 }
 
 /** Records stale responses, so that a command that needs the newest blocks can finish its work and then fail. */
 export class StaleResponseTracker {
-  readonly #warn = createStaleWarner();
+  readonly #warn = createStaleNodeWarner();
   #cutOff: ClientError | undefined;
 
   readonly onStale: OnStale = (error) => {
-    if (isCutOff(error)) this.#cutOff = error;
+    if (isNodeCutOffFromChain(error)) this.#cutOff = error;
     else this.#warn(error);
   };
 
@@ -30,7 +30,7 @@ export class StaleResponseTracker {
    * Throws CliError (exit status 1) if a response came from a node that is cut off from the chain.
    * @param result subject of the error message, such as "the backup"
    */
-  requireCurrent(result: string): void {
+  requireNoCutOffResponses(result: string): void {
     if (this.#cutOff !== undefined) throw new CliError(EXIT.no, `${result} is not current: ${this.#cutOff.message}`);
   }
 }

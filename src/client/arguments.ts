@@ -4,7 +4,7 @@
  */
 import { fromBase64Url } from "../../base/base64url.ts";
 import { ClientError } from "./errors.ts";
-import { isId, isObject, isText } from "./shape.ts";
+import { isHexId, isObject, isText } from "./jsonGuards.ts";
 
 /** Validation rule for an option. `convert` runs before the check, and returns undefined to select the default. */
 type OptionRule = readonly [
@@ -16,20 +16,24 @@ type OptionRule = readonly [
 const isFunction = (value: unknown): boolean => typeof value === "function";
 const isNumber = (value: unknown): boolean => typeof value === "number" && !Number.isNaN(value);
 const isRecord = (value: unknown): value is object => Object.prototype.toString.call(value) === "[object Object]";
-const isComparable = (value: unknown): boolean =>
+const isFilterValue = (value: unknown): boolean =>
   value === undefined || value === null || isText(value) || typeof value === "boolean" || Number.isFinite(value);
 
 /**
  * Converts a string or bigint to a number, because environment variables and databases supply numbers in these forms.
  */
-function readNumber(value: unknown): unknown {
+function coerceToNumber(value: unknown): unknown {
   if (value === "") return undefined;
   return isText(value) || typeof value === "bigint" ? Number(value) : value;
 }
 
-const NUMBER_RULE: OptionRule = ["a number", isNumber, readNumber];
+const NUMBER_RULE: OptionRule = ["a number", isNumber, coerceToNumber];
 /** Rule for an optional numeric limit. NaN, which `Number(undefined)` produces, means no limit. */
-const BOUND_RULE: OptionRule = ["a number", isNumber, (value) => (Number.isNaN(value) ? undefined : readNumber(value))];
+const BOUND_RULE: OptionRule = [
+  "a number",
+  isNumber,
+  (value) => (Number.isNaN(value) ? undefined : coerceToNumber(value)),
+];
 const FUNCTION_RULE: OptionRule = ["a function", isFunction, (value) => value || undefined];
 const TEXT_RULE: OptionRule = ["a string", (value) => isText(value) && value.isWellFormed()];
 
@@ -39,7 +43,11 @@ const CALL_RULES: Readonly<Record<string, OptionRule>> = {
   maxBytes: BOUND_RULE,
   minHeight: BOUND_RULE,
   refreshMs: BOUND_RULE,
-  expiresInMs: ["a whole number", (value) => Number.isInteger(value) && Math.abs(value as number) < 1e12, readNumber],
+  expiresInMs: [
+    "a whole number",
+    (value) => Number.isInteger(value) && Math.abs(value as number) < 1e12,
+    coerceToNumber,
+  ],
   wait: [
     "accepted, included or irreversible",
     (value) => ["accepted", "included", "irreversible"].includes(value as string),
@@ -47,7 +55,7 @@ const CALL_RULES: Readonly<Record<string, OptionRule>> = {
   signal: ["an AbortSignal", (value) => isObject(value) && isFunction(value["addEventListener"])],
   signer: [
     "a signer, such as await newSigner()",
-    (value) => isObject(value) && isId(value["publicKey"]) && isFunction(value["sign"]),
+    (value) => isObject(value) && isHexId(value["publicKey"]) && isFunction(value["sign"]),
     (value) => value || undefined,
   ],
   platform: [
@@ -65,7 +73,7 @@ const STREAM_RULES: Readonly<Record<string, OptionRule>> = {
   name: ["the name of one event", (value) => isText(value) && /^\w+$/.test(value)],
   where: [
     "an object of strings, numbers and booleans",
-    (value) => isRecord(value) && Object.values(value).every(isComparable),
+    (value) => isRecord(value) && Object.values(value).every(isFilterValue),
   ],
   topic: ["base64url", (value) => isText(value) && fromBase64Url(value) !== undefined],
   chainId: TEXT_RULE,
@@ -76,7 +84,7 @@ const STREAM_RULES: Readonly<Record<string, OptionRule>> = {
 const MISNAMED_START_OPTIONS =
   /^(?:from|after|start|since|last)?_?(?:cursor|height|block|position|offset|eventId|at)?$/i;
 
-export function refuseArgument(name: string, expected: string): never {
+export function throwInvalidArgument(name: string, expected: string): never {
   throw new ClientError("INVALID_ARGUMENT", `${name}: must be ${expected}`);
 }
 
@@ -92,7 +100,7 @@ export function checkOptions<T extends object>(options: T, rules = CALL_RULES): 
     if (given === undefined || !Object.hasOwn(rules, name)) continue;
     const [expected, accepts, convert = () => given] = rules[name] as OptionRule;
     const value = given === null ? undefined : convert(given);
-    if (value !== undefined && !accepts(value)) refuseArgument(name, expected);
+    if (value !== undefined && !accepts(value)) throwInvalidArgument(name, expected);
     if (value !== given) checked = { ...checked, [name]: value };
   }
   return checked;
@@ -104,7 +112,7 @@ export function checkOptions<T extends object>(options: T, rules = CALL_RULES): 
  */
 export function checkStreamOptions<T extends { readonly after?: unknown; readonly from?: unknown }>(options: T): T {
   const start = "{ from: height } or { after: cursor }";
-  if (!isRecord(options)) refuseArgument("the options of a stream", `an object, such as ${start}`);
+  if (!isRecord(options)) throwInvalidArgument("the options of a stream", `an object, such as ${start}`);
   const unknown = Object.keys(options).find(
     (name) => name !== "from" && name !== "after" && MISNAMED_START_OPTIONS.test(name),
   );
@@ -114,7 +122,9 @@ export function checkStreamOptions<T extends { readonly after?: unknown; readonl
 }
 
 /** Opens a stream immediately, but defers an error from opening to the first read, like all other stream errors. */
-export function deferErrors<T>(open: () => AsyncGenerator<T, void, undefined>): AsyncGenerator<T, void, undefined> {
+export function deferErrorsToFirstRead<T>(
+  open: () => AsyncGenerator<T, void, undefined>,
+): AsyncGenerator<T, void, undefined> {
   try {
     return open();
   } catch (error) {

@@ -71,7 +71,7 @@ export class ClientError extends Error {
 }
 
 /** Returns the Node.js error code behind a failed `fetch`, if there is one. */
-export function getSystemCode(error: unknown): string | undefined {
+export function findSystemErrorCode(error: unknown): string | undefined {
   const code = error instanceof Error ? (error.cause as { readonly code?: unknown } | undefined)?.code : undefined;
   return typeof code === "string" ? code : undefined;
 }
@@ -81,7 +81,7 @@ export function formatShortMessage(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   // The message of `fetch` is only "fetch failed"; its cause has the reason.
   const { cause } = error;
-  const code = getSystemCode(error);
+  const code = findSystemErrorCode(error);
   if (code === "ECONNREFUSED") return "nothing listens there";
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "it does not speak TLS, so its address begins with http://";
   return cause instanceof Error ? cause.message || (code ?? error.message) : error.message;

@@ -21,15 +21,21 @@ export type { KvEntry, KvGetOptions, KvRange, KvRangeOptions, KvReadOptions, KvV
 export type { Outcome, Placed, Receipt, Refusal, Unknown, WaitFor } from "./submit/outcome.ts";
 export { newPasskeySigner, type PasskeyOptions, passkeySigner } from "./passkeySigner.ts";
 export type { Platform } from "./request/platform.ts";
-export type { ReadOptions } from "./request/reads.ts";
-export type { RequestHistory } from "./requestHistory.ts";
-export { type RequestStep, requestStepsOf, type Waiting } from "../application/requestSteps.ts";
+export type { ReadOptions } from "./request/failoverReads.ts";
+export type { RequestHistory } from "./approvalRequestHistory.ts";
+export { type RequestStep, requestStepsOf, type Waiting } from "../application/approvalRequestSteps.ts";
 export { saltedHash, sha256 } from "../application/saltedHash.ts";
 export { newSalt } from "./salt.ts";
 export { newSigner, type Signer, signerOf } from "./submit/signer.ts";
-export type { StreamOptions, WithCursor } from "./stream/items.ts";
+export type { StreamOptions, WithCursor } from "./stream/itemStream.ts";
 export type { SubmitOptions } from "./submit/outbox.ts";
-export type { Bytes, BytesJson, KvOperation, PreparedTransaction, TransactionInput } from "./submit/transactions.ts";
+export type {
+  Bytes,
+  BytesJson,
+  KvOperation,
+  PreparedTransaction,
+  TransactionInput,
+} from "./submit/transactionEncoding.ts";
 export type { TransactionContent, TransactionState } from "./submit/transactionState.ts";
 export type {
   ApplicationOutcome,
@@ -42,4 +48,4 @@ export type {
   QueryOptions,
   TypedApplication,
 } from "./typedApplication.ts";
-export type { KvChange } from "./stream/watch.ts";
+export type { KvChange } from "./stream/kvWatch.ts";

@@ -9,7 +9,7 @@ import type { LostOutcome } from "../api/history.ts";
  * Explains why a block was lost, and which block became irreversible instead.
  * @param nameOf returns the name of a producer
  */
-export function describeLossReason(block: LostBlock, nameOf: (key: string) => string): string {
+export function describeWhyBlockLost(block: LostBlock, nameOf: (key: string) => string): string {
   const { reason, detail = "", winner, height, view } = block;
   const isFirst = height === winner.height;
   const it = isFirst ? "it" : `block ${winner.height} of its branch`;

@@ -7,8 +7,18 @@ import type { GenesisAnswer } from "../api/chain.ts";
 import type { Routes } from "../api/network.ts";
 import type { NodeStatus, Peers, Producers } from "../api/node.ts";
 import { isReceipt, type Receipt } from "./submit/outcome.ts";
-import { type Guard, isHeight, isId, isNumber, isText, listOf, objectWith, orAbsent, orNull } from "./shape.ts";
-import { describeOldRelease } from "./request/release.ts";
+import {
+  type Guard,
+  isNonNegativeInteger,
+  isHexId,
+  isNumber,
+  isText,
+  listOf,
+  objectWith,
+  orAbsent,
+  orNull,
+} from "./jsonGuards.ts";
+import { describeUnsupportedRelease } from "./request/unsupportedRelease.ts";
 import type { TransactionContent } from "./submit/transactionState.ts";
 
 export type { GenesisAnswer, NodeStatus, Peers, Producers, Routes };
@@ -29,59 +39,59 @@ export interface BlockPage {
 }
 
 const NAMED_KEY_GUARDS = { name: isText, key: isText };
-const REFERENCE_GUARDS = { height: isHeight, id: isId, time: isHeight };
-const PRODUCER_GUARDS = { key: isId, name: isText, address: isText };
+const REFERENCE_GUARDS = { height: isNonNegativeInteger, id: isHexId, time: isNonNegativeInteger };
+const PRODUCER_GUARDS = { key: isHexId, name: isText, address: isText };
 
 const hasStatusMembers: Guard<NodeStatus> = objectWith({
-  chainId: isId,
+  chainId: isHexId,
   name: isText,
   node: objectWith({ ...NAMED_KEY_GUARDS, role: isText }),
   consensus: objectWith({
     engine: isText,
-    engines: listOf(objectWith({ from: isHeight, engine: isText })),
+    engines: listOf(objectWith({ from: isNonNegativeInteger, engine: isText })),
     status: isText,
-    view: isHeight,
+    view: isNonNegativeInteger,
     producers: listOf(objectWith(NAMED_KEY_GUARDS)),
   }),
   head: objectWith(REFERENCE_GUARDS),
   irreversible: objectWith(REFERENCE_GUARDS),
   sync: objectWith({ state: isText, rate: isNumber }),
-  peers: isHeight,
-  mempool: objectWith({ count: isHeight }),
+  peers: isNonNegativeInteger,
+  mempool: objectWith({ count: isNonNegativeInteger }),
 });
 
 /** Accepts only the status of a supported release, which has all fields of the type. */
-export function isStatus(value: unknown): value is NodeStatus {
-  return hasStatusMembers(value) && describeOldRelease(value) === undefined;
+export function isNodeStatus(value: unknown): value is NodeStatus {
+  return hasStatusMembers(value) && describeUnsupportedRelease(value) === undefined;
 }
 
 export const isPeers: Guard<Peers> = objectWith({
   peers: listOf(objectWith({ ...NAMED_KEY_GUARDS, role: isText, address: isText, direction: isText, phase: isText })),
-  off: listOf(objectWith({ key: isId, name: orAbsent(isText) })),
+  off: listOf(objectWith({ key: isHexId, name: orAbsent(isText) })),
 });
 
 export const isRoutes: Guard<Routes> = objectWith({
   routes: listOf(
     objectWith({
-      producer: isId,
+      producer: isHexId,
       name: isText,
-      via: orNull(isId),
+      via: orNull(isHexId),
       metric: orNull(isNumber),
-      candidates: listOf(objectWith({ via: isId })),
+      candidates: listOf(objectWith({ via: isHexId })),
     }),
   ),
 });
 
 export const isProducers: Guard<Producers> = objectWith({
   producers: listOf(objectWith({ ...PRODUCER_GUARDS, state: isText })),
-  config: isId,
-  activeFrom: isHeight,
-  changes: isHeight,
-  versions: objectWith({ rules: isHeight, application: isHeight }),
+  config: isHexId,
+  activeFrom: isNonNegativeInteger,
+  changes: isNonNegativeInteger,
+  versions: objectWith({ rules: isNonNegativeInteger, application: isNonNegativeInteger }),
   terms: objectWith({}),
   limits: objectWith({}),
-  approval: objectWith({ rule: isText, needed: isHeight }),
-  change: orNull(objectWith({ height: isHeight, producers: listOf(objectWith(PRODUCER_GUARDS)) })),
+  approval: objectWith({ rule: isText, needed: isNonNegativeInteger }),
+  change: orNull(objectWith({ height: isNonNegativeInteger, producers: listOf(objectWith(PRODUCER_GUARDS)) })),
 });
 
 export const isGenesis: Guard<GenesisAnswer> = objectWith({
@@ -91,19 +101,28 @@ export const isGenesis: Guard<GenesisAnswer> = objectWith({
 });
 
 const hasBlockMembers: Guard<BlockAnswer> = objectWith({
-  height: isHeight,
-  id: isId,
-  header: objectWith({ height: isHeight, parent: isId, view: isHeight, producer: isText, time: isHeight }),
-  transactionCount: isHeight,
-  transactions: orAbsent(listOf(objectWith({ id: isId, index: isHeight, bytes: isText }))),
+  height: isNonNegativeInteger,
+  id: isHexId,
+  header: objectWith({
+    height: isNonNegativeInteger,
+    parent: isHexId,
+    view: isNonNegativeInteger,
+    producer: isText,
+    time: isNonNegativeInteger,
+  }),
+  transactionCount: isNonNegativeInteger,
+  transactions: orAbsent(listOf(objectWith({ id: isHexId, index: isNonNegativeInteger, bytes: isText }))),
   receipts: orAbsent(orNull(listOf(isReceipt))),
 });
 
-export function isBlock(value: unknown): value is BlockAnswer {
+export function isBlockResponse(value: unknown): value is BlockAnswer {
   if (!hasBlockMembers(value)) return false;
   const { height, status, header, transactions, receipts } = value;
   if (header.height !== height || (status !== "pending" && status !== "irreversible")) return false;
   return !receipts || receipts.length === transactions?.length;
 }
 
-export const isBlockPage: Guard<BlockPage> = objectWith({ blocks: listOf(isBlock), next: orNull(isHeight) });
+export const isBlockPage: Guard<BlockPage> = objectWith({
+  blocks: listOf(isBlockResponse),
+  next: orNull(isNonNegativeInteger),
+});

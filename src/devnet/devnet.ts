@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import type { NodeStatus } from "../api/node.ts";
-import type { NetworkNode, NetworkPlan } from "../directory/network.ts";
+import type { NetworkNode, NetworkPlan } from "../directory/testnetDirectories.ts";
 import { toValueIssue } from "../directory/zodIssue.ts";
 import { Failure } from "../system/failure.ts";
 import { readJson } from "../system/textFile.ts";
@@ -37,13 +37,13 @@ export interface Devnet extends Pick<NetworkPlan, "engine" | "producers" | "foll
 }
 
 /** Writes `devnet.json` for a new network. */
-export function writeDevnet(dir: string, { engine, producers, followers, basePort, nodes }: Devnet): void {
+export function writeDevnetFile(dir: string, { engine, producers, followers, basePort, nodes }: Devnet): void {
   const content = { engine, producers, followers, basePort, nodes: nodes.map(({ dir: _, ...node }) => node) };
   writeExclusive(getDevnetFile(dir), formatJsonFile(content));
 }
 
 /** The devnet in a directory; undefined if there is none. Throws a Failure. */
-export function readDevnet(dir: string): Devnet | undefined {
+export function readDevnetFile(dir: string): Devnet | undefined {
   const file = getDevnetFile(dir);
   if (!existsSync(file)) return undefined;
   const value = readJson(file);
@@ -60,7 +60,7 @@ function getDevnetFile(dir: string): string {
 }
 
 /** Resolves when all nodes serve requests. Rejects with a Failure as soon as a node exits without having started. */
-export async function awaitAllServing(processes: readonly NodeProcess[]): Promise<void> {
+export async function awaitAllNodesServing(processes: readonly NodeProcess[]): Promise<void> {
   const serve = async (child: NodeProcess): Promise<void> => {
     if (await child.serving) return;
     const what = `${child.node.name} did not start (${child.ending}); the devnet is stopped`;

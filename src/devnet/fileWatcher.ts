@@ -23,7 +23,7 @@ export class FileWatcher {
   /** @param findManifest returns the project's `package.json`, which is always watched */
   constructor(findManifest: () => string | undefined) {
     this.#findManifest = findManifest;
-    this.#manifest = readManifestStamp(findManifest());
+    this.#manifest = readPackageJsonFingerprint(findManifest());
   }
 
   /** Replaces the set of watched files. A file modified after `since` (ms) counts as changed. */
@@ -32,12 +32,12 @@ export class FileWatcher {
     this.#fileStamps.clear();
     for (const file of files) {
       const stats = readFileStats(file);
-      this.#fileStamps.set(file, stats !== undefined && isNewer(stats) ? "unread" : toFileStamp(stats));
+      this.#fileStamps.set(file, stats !== undefined && isNewer(stats) ? "unread" : toFileFingerprint(stats));
     }
   }
 
   add(file: string): void {
-    this.#fileStamps.set(file, toFileStamp(readFileStats(file)));
+    this.#fileStamps.set(file, toFileFingerprint(readFileStats(file)));
   }
 
   awaitChange(): Promise<"changed"> {
@@ -52,12 +52,12 @@ export class FileWatcher {
   #poll(): void {
     const changed = [...this.#fileStamps.keys()]
       .map((file) => ({ file, stats: readFileStats(file) }))
-      .filter(({ file, stats }) => toFileStamp(stats) !== this.#fileStamps.get(file));
+      .filter(({ file, stats }) => toFileFingerprint(stats) !== this.#fileStamps.get(file));
     if (changed.some(({ stats }) => !stats?.size) && this.#savingPolls++ < SAVE_GRACE_POLLS) return;
     this.#savingPolls = 0;
-    const manifest = readManifestStamp(this.#findManifest());
+    const manifest = readPackageJsonFingerprint(this.#findManifest());
     if (changed.length === 0 && manifest === this.#manifest) return;
-    for (const { file, stats } of changed) this.#fileStamps.set(file, toFileStamp(stats));
+    for (const { file, stats } of changed) this.#fileStamps.set(file, toFileFingerprint(stats));
     this.#manifest = manifest;
     this.last = changed[0] === undefined ? "package.json" : relative("", changed[0].file);
     this.#waiter.resolve("changed");
@@ -68,12 +68,12 @@ function readFileStats(file: string): Stats | undefined {
   return statSync(file, { throwIfNoEntry: false });
 }
 
-function toFileStamp(stats: Stats | undefined): string {
+function toFileFingerprint(stats: Stats | undefined): string {
   return stats === undefined ? "missing" : `${stats.mtimeMs} ${stats.size}`;
 }
 
 /** Returns the `cairn` field of `package.json` as text, so that changes to other fields are ignored. */
-function readManifestStamp(file: string | undefined): string {
+function readPackageJsonFingerprint(file: string | undefined): string {
   try {
     return JSON.stringify(readPackageJson(file ?? "")["cairn"]) ?? "";
   } catch {

@@ -6,10 +6,10 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, renameSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import type { NetworkNode } from "../directory/network.ts";
+import type { NetworkNode } from "../directory/testnetDirectories.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { Failure } from "../system/failure.ts";
-import { HEAP_FLAGS } from "../system/processLimits.ts";
+import { HEAP_FLAGS } from "../system/memoryLimits.ts";
 import { getErrorMessage, describeWriteError } from "../system/systemError.ts";
 
 const LOG_TAIL_LINES = 5;
@@ -25,7 +25,7 @@ export function buildCairnArguments(args: readonly string[]): string[] {
 }
 
 /** Rotates the log file, and opens a new one. Throws a Failure. */
-function openLog(file: string): number {
+function rotateAndOpenLog(file: string): number {
   try {
     if (existsSync(file)) renameSync(file, `${file}.1`);
     return openSync(file, "a");
@@ -68,7 +68,7 @@ export class NodeProcess {
   constructor(node: NetworkNode, { env, onLine, nodeFlags = [], command }: NodeProcessOptions) {
     this.node = node;
     this.logFile = `${node.dir}.log`;
-    const log = openLog(this.logFile);
+    const log = rotateAndOpenLog(this.logFile);
     // The IPC channel closes when this process exits, even if it is killed, which signals the node to stop.
     const child = spawn(process.execPath, [...nodeFlags, ...buildCairnArguments(command ?? ["start", node.dir, "--with-parent"])], {
       stdio: ["ignore", "pipe", log, "ipc"],

@@ -1,6 +1,6 @@
 /** Finds free ports on loopback for the nodes of a new network. */
 import { createServer } from "node:net";
-import { isPortRangeValid, computeNodePorts } from "../directory/network.ts";
+import { isPortRangeValid, computeNodePorts } from "../directory/testnetDirectories.ts";
 import { Failure } from "../system/failure.ts";
 
 /** Distance between the base ports that are tried. */
@@ -26,12 +26,12 @@ export async function findFreeBasePort(nodes: number, wanted: number, isGiven: b
 async function findUsedPort(base: number, nodes: number): Promise<number | undefined> {
   for (let index = 0; index < nodes; index++) {
     const { peers, http } = computeNodePorts(base, index);
-    for (const port of [peers, http]) if (!(await isFree(port))) return port;
+    for (const port of [peers, http]) if (!(await isPortFree(port))) return port;
   }
   return undefined;
 }
 
-function isFree(port: number): Promise<boolean> {
+function isPortFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer()
       .once("error", () => resolve(false))

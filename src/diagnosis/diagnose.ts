@@ -4,27 +4,27 @@
  */
 import { statSync } from "node:fs";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
-import { getTermsInForce } from "../../chain/producers/terms.ts";
+import { getTermsInForce } from "../../chain/producers/chainTerms.ts";
 import type { Config, ConfigSources } from "../directory/config.ts";
-import { awaitsGenesisCode, type NodeDirectory, readWithoutKey } from "../directory/directory.ts";
+import { awaitsGenesisCode, type NodeDirectory, readConfigAndGenesis } from "../directory/nodeDirectory.ts";
 import { readUserPassphrase, type PassphraseSource } from "../directory/signing/passphrase.ts";
 import { getSupportedVersions } from "../../chain/versions.ts";
 import { openInstalledCode } from "../directory/findApplication.ts";
-import { checkPeerAddresses, checkOwnAddresses } from "./addresses.ts";
+import { checkPeerAddresses, checkListenAndAnnounced } from "./addressChecks.ts";
 import { type Finding, toFinding } from "./finding.ts";
-import { fetchOwnStatus, tryHandshakes, NO_TLS_REASON } from "./handshakes.ts";
-import { readOwnKey } from "./ownKey.ts";
+import { fetchLocalNodeStatus, tryPeerHandshakes, NO_TLS_REASON } from "./handshakes.ts";
+import { readNodeKeyForDiagnosis } from "./nodeKeyCheck.ts";
 import { listGaps } from "../../chain/history/heightRanges.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
-import { computeAccessFacts } from "../node/health/access.ts";
+import { computePortExposure } from "../node/health/portExposure.ts";
 import { listAccessProblems, describeHistoryGap } from "../node/health/health.ts";
-import { acquireLock, findHolder } from "../storage/lock.ts";
+import { acquireLock, findLockHolder } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
-import { checkClock, checkDisk, checkNodeJsVersion, checkOpenFilesLimit } from "./machine.ts";
+import { checkClock, checkDisk, checkNodeJsVersion, checkOpenFilesLimit } from "./machineChecks.ts";
 import { resolveApplication } from "../../chain/execution/codeSelection.ts";
 import { type ProducerSets, makeSingleSet } from "../../chain/producers/producerSets.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
-import { checkTlsCertificate, findSettingConflicts } from "./settings.ts";
+import { checkTlsCertificate, findSettingConflicts } from "./settingsChecks.ts";
 
 /** Yields the findings, check by check. @param sources settings that override config.toml */
 export async function* diagnoseNode(
@@ -33,9 +33,9 @@ export async function* diagnoseNode(
   passphraseOf: PassphraseSource = readUserPassphrase,
 ): AsyncGenerator<Finding> {
   yield checkNodeJsVersion(process.versions.node);
-  const read = readWithoutKey(dir, sources);
+  const read = readConfigAndGenesis(dir, sources);
   if (!read.ok) return yield* checkUnreadableDirectory(dir, read.error.messages);
-  const readKey = readOwnKey(dir, passphraseOf);
+  const readKey = readNodeKeyForDiagnosis(dir, passphraseOf);
   if (!readKey.ok) return yield* checkUnreadableDirectory(dir, readKey.error.messages);
   const { config, loaded } = read.value;
   const { key, publicKey, finding } = readKey.value;
@@ -45,7 +45,7 @@ export async function* diagnoseNode(
   if (holder !== undefined) yield holder;
   const isRunning = holder?.severity === "notice";
   if (isRunning) yield* checkRunningNode(dir, config, publicKey);
-  const chain = readChainFacts(read.value);
+  const chain = readStoredChainInfo(read.value);
   if (chain.finding !== undefined) yield chain.finding;
   const { producers, time, hasRecord } = chain;
   const own = producers.find((each) => each.key === publicKey);
@@ -56,13 +56,13 @@ export async function* diagnoseNode(
   const isPrivate = getTermsInForce(chain.sets?.current ?? {}, read.value.genesis.terms).private;
   // Skip the access and block-gap checks for a running node, whose status already reports these problems.
   if (!isRunning)
-    for (const each of listAccessProblems(computeAccessFacts(config, isPrivate))) yield toFinding("access", each);
+    for (const each of listAccessProblems(computePortExposure(config, isPrivate))) yield toFinding("access", each);
   if (!isRunning) yield* chain.gaps ?? [];
   yield checkOpenFilesLimit(config);
   yield* checkTlsCertificate(config);
   yield* checkClock(time);
   yield* checkDisk(dir);
-  yield* checkOwnAddresses(config, own, isRunning);
+  yield* checkListenAndAnnounced(config, own, isRunning);
   const first = toGenesis(read.value.genesis);
   const installed = openInstalledCode(read.value.genesis.application.name, config.applicationModule, dir);
   const application = resolveApplication(
@@ -77,7 +77,7 @@ export async function* diagnoseNode(
   const others = producers.filter((each) => each !== own).map(({ address }) => address);
   yield* checkPeerAddresses(config, others, async (addresses) =>
     key !== undefined && holder === undefined && (application.ok || awaitsGenesisCode(dir))
-      ? tryHandshakes(
+      ? tryPeerHandshakes(
           { ...read.value, key },
           getSupportedVersions(application.ok ? application.value : read.value.genesis.application),
           producers,
@@ -96,8 +96,8 @@ async function* checkUnreadableDirectory(dir: string, messages: readonly string[
  * Yields every problem that the running node reports, so that the diagnosis is never more optimistic than its status.
  */
 async function* checkRunningNode(dir: string, config: Config, publicKey: string | undefined): AsyncGenerator<Finding> {
-  const http = { ...config.http, ...findHolder(dir)?.http };
-  const status = await fetchOwnStatus({ ...config, http }, publicKey);
+  const http = { ...config.http, ...findLockHolder(dir)?.http };
+  const status = await fetchLocalNodeStatus({ ...config, http }, publicKey);
   const { host, port } = http;
   if (status === NO_TLS_REASON) {
     const message = `the settings turn TLS on, but the running node serves plain HTTP at ${host}:${port}`;
@@ -151,7 +151,7 @@ interface ChainFacts {
   readonly gaps?: readonly Finding[];
 }
 
-function readChainFacts({
+function readStoredChainInfo({
   dir,
   genesis,
 }: Pick<NodeDirectory, "dir" | "genesis">): ChainFacts & { readonly finding?: Finding } {
@@ -183,7 +183,7 @@ function readChainFacts({
           ]
         : [],
       producers: chain.listProducers(),
-      sets: chain.getNextSets(),
+      sets: chain.getNextProducerSets(),
       time,
       hasRecord: chain.readVoteRecord().verdict === "ok",
     };

@@ -7,16 +7,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { Versions } from "../../chain/versions.ts";
 import { parseAddress } from "../../net/link/address.ts";
-import { isRedactedInit } from "../../net/link/init.ts";
-import { LinkLayer } from "../../net/link/layer.ts";
+import { isRedactedInit } from "../../net/link/handshakeMessages.ts";
+import { LinkLayer } from "../../net/link/linkLayer.ts";
 import { DEFAULT_LIMITS } from "../../net/link/limits.ts";
 import type { Init, Refusal } from "../../net/link/types.ts";
 import type { NodeStatus, RefusedLink } from "../api/node.ts";
-import { isStatus } from "../client/responseGuards.ts";
-import { describeOldRelease } from "../client/request/release.ts";
+import { isNodeStatus } from "../client/responseGuards.ts";
+import { describeUnsupportedRelease } from "../client/request/unsupportedRelease.ts";
 import type { Config } from "../directory/config.ts";
-import type { NodeDirectory } from "../directory/directory.ts";
-import { toRefusedLink } from "../node/health/refusedLinks.ts";
+import type { NodeDirectory } from "../directory/nodeDirectory.ts";
+import { toRefusedLink } from "../node/health/refusedLinkAdvice.ts";
 import { toVersionFeatures, describeOutdatedPeer, PROTOCOL_VERSION } from "../node/version.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { getErrorMessage } from "../system/systemError.ts";
@@ -25,20 +25,23 @@ import { readPem } from "../system/textFile.ts";
 const RESPONSE_TIMEOUT_MS = 5_000;
 const POLL_INTERVAL_MS = 20;
 
-/** Result of `fetchOwnStatus` if TLS is configured but the node responds without TLS. */
+/** Result of `fetchLocalNodeStatus` if TLS is configured but the node responds without TLS. */
 export const NO_TLS_REASON = "it serves plain HTTP";
 
 /**
  * Fetches the status of the local node, using the address and a token from its settings.
  * @returns the status, or an error message
  */
-export async function fetchOwnStatus({ http }: Config, publicKey: string | undefined): Promise<NodeStatus | string> {
+export async function fetchLocalNodeStatus(
+  { http }: Config,
+  publicKey: string | undefined,
+): Promise<NodeStatus | string> {
   try {
     const response = await requestStatus(http);
     const answer = await json(response);
-    if (isStatus(answer))
+    if (isNodeStatus(answer))
       return publicKey === undefined || answer.node.key === publicKey ? answer : "another node answers there";
-    const tooOld = describeOldRelease(answer);
+    const tooOld = describeUnsupportedRelease(answer);
     if (tooOld !== undefined) return tooOld;
     const { error } = answer as { readonly error?: { readonly message?: unknown } };
     return typeof error?.message === "string" ? error.message : `the answer has the status ${response.statusCode}`;
@@ -81,7 +84,7 @@ export interface HandshakeResults {
  * Performs the node's peer handshake with each address, then disconnects. Holds the directory lock, because a node
  * started meanwhile would look like a duplicate with the same key.
  */
-export async function tryHandshakes(
+export async function tryPeerHandshakes(
   { dir, config, genesis, key }: NodeDirectory,
   understands: Versions,
   producers: readonly ProducerEntry[],
@@ -125,11 +128,12 @@ export async function tryHandshakes(
         onRefused: ignore,
       },
     );
-    for (const address of addresses) layer.setTarget(address, producers.find((each) => each.address === address)?.key);
+    for (const address of addresses)
+      layer.setDialTarget(address, producers.find((each) => each.address === address)?.key);
     await awaitDialResults(layer, linked);
     const findProducerName = (peer: string): string | undefined => producers.find((each) => each.key === peer)?.name;
     const self = { key: key.publicKey, name: config.name };
-    const refused = layer.listRefusals().map((refusal) => toRefusedLink(refusal, findProducerName, self));
+    const refused = layer.listConnectFailures().map((refusal) => toRefusedLink(refusal, findProducerName, self));
     const { targets } = layer.getStats();
     const failed = new Map<string, string>();
     for (const address of addresses) {
@@ -148,7 +152,7 @@ export async function tryHandshakes(
       return { refused, failed: new Map([...failed].filter(([, why]) => !why.includes("otherKey"))) };
     const isNew = ({ address, reason }: Refusal): boolean =>
       !refused.some((each) => each.address === address && each.reason === reason);
-    const further = layer.listRefusals().filter(isNew);
+    const further = layer.listConnectFailures().filter(isNew);
     return {
       refused: [...refused, ...further.map((refusal) => toRefusedLink(refusal, findProducerName, self))],
       failed,

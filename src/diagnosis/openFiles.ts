@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 const RESERVED_FILES = 64;
 
 /** Number of open files that a node needs without HTTP. A peer may have a second connection for a moment. */
-export function countFilesNeeded(peers: number): number {
+export function countFileDescriptorsNeeded(peers: number): number {
   return RESERVED_FILES + 2 * peers;
 }
 

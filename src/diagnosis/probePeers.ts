@@ -6,13 +6,13 @@ import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { getSupportedVersions, type Versions } from "../../chain/versions.ts";
 import { decodeSyncMessage, isHello } from "../../consensus/messages.ts";
 import { LinkError } from "../../net/link/error.ts";
-import { LinkLayer } from "../../net/link/layer.ts";
+import { LinkLayer } from "../../net/link/linkLayer.ts";
 import type { Init, ProxyOptions, TargetInfo } from "../../net/link/types.ts";
 import type { CloseReason, PeerKey } from "../../net/types.ts";
-import type { NodeDirectory } from "../directory/directory.ts";
+import type { NodeDirectory } from "../directory/nodeDirectory.ts";
 import { generateNodeKey } from "../directory/keys.ts";
 import { KnownPeers } from "../directory/knownPeers.ts";
-import { PROBE_NAME } from "../node/health/refusedLinks.ts";
+import { PROBE_NAME } from "../node/health/refusedLinkAdvice.ts";
 import { toVersionFeatures, PROTOCOL_VERSION } from "../node/version.ts";
 import { Failure } from "../system/failure.ts";
 import { SILENT } from "../system/logging.ts";
@@ -69,7 +69,12 @@ export async function probePeers({
   const answering = new Map<PeerKey, ProbedPeer>();
   const startedAt = Date.now();
   const features = toVersionFeatures(getSupportedVersions({ version }));
-  const init = createInitFactory({ chainId: genesis.chainId, features, name: config.name, irreversibleHeight });
+  const init = createHandshakeMessageFactory({
+    chainId: genesis.chainId,
+    features,
+    name: config.name,
+    irreversibleHeight,
+  });
   const isProducer = (peer: PeerKey): boolean => producers.some((each) => each.key === peer);
   let isDialed = (_: PeerKey): boolean => false;
   const start = (listen: string): Promise<LinkLayer> =>
@@ -115,11 +120,11 @@ export async function probePeers({
     if (error instanceof LinkError) return start("127.0.0.1:0");
     throw error;
   });
-  isDialed = (peer) => link.listRefusals().some((each) => each.key === peer && each.direction === "outbound");
+  isDialed = (peer) => link.listConnectFailures().some((each) => each.key === peer && each.direction === "outbound");
   try {
     const others = producers.filter((producer) => producer.key !== key.publicKey);
-    for (const { key: producer, address } of others) dial(() => link.setTarget(address, producer));
-    for (const address of config.p2p.peers) dial(() => link.setTarget(address));
+    for (const { key: producer, address } of others) dial(() => link.setDialTarget(address, producer));
+    for (const address of config.p2p.peers) dial(() => link.setDialTarget(address));
     const { found } = await KnownPeers.open(dir, genesis.chainId, SILENT);
     for (const { record, usable } of found)
       for (const address of usable) dial(() => link.addDiscoveredTarget(address, record.node));
@@ -129,7 +134,7 @@ export async function probePeers({
     const areHeard = (): boolean => expected.every((peer) => hasResponded(answering.get(peer)));
     while (Date.now() < end && !(link.getStats().targets.every(isDone) && areHeard())) await sleep(POLL_INTERVAL_MS);
     // Fail if the proxy blocked a dial, because running nodes would otherwise be reported as unreachable.
-    const blocked = link.listRefusals().find(({ reason }) => reason === "proxyDown" || reason === "proxyLogin");
+    const blocked = link.listConnectFailures().find(({ reason }) => reason === "proxyDown" || reason === "proxyLogin");
     if (blocked !== undefined)
       throw new Failure(
         "unavailable",
@@ -142,7 +147,7 @@ export async function probePeers({
 }
 
 /** Creates the handshake message that a command sends on a new link. */
-function createInitFactory(
+function createHandshakeMessageFactory(
   content: Pick<Init, "chainId" | "features" | "name" | "irreversibleHeight">,
   startedAt = Date.now(),
 ): () => Init {
@@ -166,7 +171,7 @@ export async function findReachableNodes(
   proxy: ProxyOptions | undefined,
 ): Promise<ReadonlySet<PeerKey>> {
   const found = new Set<PeerKey>();
-  const init = createInitFactory({
+  const init = createHandshakeMessageFactory({
     chainId: chain.chainId,
     features: toVersionFeatures(chain.understands),
     name: PROBE_NAME,
@@ -192,7 +197,7 @@ export async function findReachableNodes(
     },
   );
   try {
-    for (const { key, address } of nodes) dial(() => link.setTarget(address, key));
+    for (const { key, address } of nodes) dial(() => link.setDialTarget(address, key));
     const end = Date.now() + PROBE_TIMEOUT_MS;
     const isDone = ({ peer, failures }: TargetInfo): boolean =>
       failures >= DIAL_ATTEMPTS_MAX || (peer !== undefined && found.has(peer));

@@ -32,20 +32,20 @@ export function listCodeFolders(dir: string): string[] {
 }
 
 /** Extracts the hash from a file name of the form `HASH.cairn`; undefined for other names. */
-export function parseCodeName(name: string): string | undefined {
+export function parseCodeFileName(name: string): string | undefined {
   return /^([0-9a-f]{64})\.cairn$/.exec(name)?.[1];
 }
 
 /** Lists the hashes of a node's packed files, from their names alone. */
-export function listCodes(dir: string, state: CodeState): string[] {
+export function listCodeHashes(dir: string, state: CodeState): string[] {
   const folder = join(dir, FOLDER_BY_STATE[state]);
   if (!existsSync(folder)) return [];
-  return readdirSync(folder).flatMap((name) => parseCodeName(name) ?? []);
+  return readdirSync(folder).flatMap((name) => parseCodeFileName(name) ?? []);
 }
 
 /** Lists the hashes of a node's packed files, the oldest file first. */
-export function listCodesByAge(dir: string, state: CodeState): string[] {
-  return listCodes(dir, state)
+export function listCodeHashesByAge(dir: string, state: CodeState): string[] {
+  return listCodeHashes(dir, state)
     .map((code) => ({ code, at: statSync(getCodePath(dir, state, code), { throwIfNoEntry: false })?.mtimeMs ?? 0 }))
     .sort((a, b) => a.at - b.at)
     .map(({ code }) => code);
@@ -69,11 +69,11 @@ export function findCode(dir: string, code: string): Packed | undefined {
 
 /** Stores a packed file durably. Throws the system's error. */
 export function writeCode(dir: string, state: CodeState, packed: Packed): void {
-  writeCodeTo(join(dir, FOLDER_BY_STATE[state]), packed);
+  writeCodeToFolder(join(dir, FOLDER_BY_STATE[state]), packed);
 }
 
 /** Like {@link writeCode}, for any folder. */
-export function writeCodeTo(folder: string, { code, bytes }: Packed): void {
+export function writeCodeToFolder(folder: string, { code, bytes }: Packed): void {
   makeDirectory(folder);
   writeAtomically(join(folder, code + PACKED_SUFFIX), bytes);
 }
@@ -99,13 +99,13 @@ export function moveCode(dir: string, to: CodeState, code: string): void {
 }
 
 /** Reads a list of code hashes; undefined until the node has written it. */
-export function readCodeList(dir: string, list: keyof typeof CODE_LIST_FILES): string[] | undefined {
+export function readCodeHashList(dir: string, list: keyof typeof CODE_LIST_FILES): string[] | undefined {
   const file = join(dir, CODE_LIST_FILES[list]);
   return existsSync(file) ? (readLossyText(file).match(/[0-9a-f]{64}/g) ?? []) : undefined;
 }
 
 /** Replaces a list of code hashes. Throws the system's error. */
-export function writeCodeList(dir: string, list: keyof typeof CODE_LIST_FILES, codes: readonly string[]): void {
+export function writeCodeHashList(dir: string, list: keyof typeof CODE_LIST_FILES, codes: readonly string[]): void {
   makeDirectory(join(dir, CODE_FOLDER));
   writeAtomically(join(dir, CODE_LIST_FILES[list]), codes.map((code) => `${code}\n`).join(""));
 }
@@ -114,7 +114,7 @@ export function writeCodeList(dir: string, list: keyof typeof CODE_LIST_FILES, c
  * Returns the genesis code hash if the chain's rules allow sandboxed code, which a node may fetch from peers. The
  * fetched file may still turn out to be unsandboxed (trusted) code.
  */
-export function findFetchableCode(genesis: GenesisFile): string | undefined {
+export function findFetchableGenesisCode(genesis: GenesisFile): string | undefined {
   return getInitialVersions(genesis).rules >= ISOLATION_RULES ? genesis.terms.code : undefined;
 }
 
@@ -124,7 +124,7 @@ export function formatInstallAdvice(dir: string, code: string): string {
 }
 
 /** Returns the advice for installing a code file by hand when no peer provides it. */
-export function formatSupplyAdvice(dir: string, code: string): string {
+export function formatManualInstallAdvice(dir: string, code: string): string {
   return `Get the file with the hash ${code} from a member or a backup, then install it: cairn code install ${dir} FILE`;
 }
 

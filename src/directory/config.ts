@@ -6,11 +6,11 @@ import { dirname, join, resolve } from "node:path";
 import { parse as parseToml, TomlError } from "smol-toml";
 import { err, ok, type Result } from "../../base/result.ts";
 import { CONSENSUS_DEFAULTS, type ConsensusSettings } from "../../consensus/constants.ts";
-import type { TrustedRef } from "../../consensus/replica/start.ts";
+import type { TrustedRef } from "../../consensus/replica/replicaOptions.ts";
 import type { LogFormat, LogLevel } from "../system/logging.ts";
 import { getErrorMessage, getSystemErrorCode, describeReadError } from "../system/systemError.ts";
 import { findNearestName } from "./nearestName.ts";
-import { describeNestedNode } from "./nestedNodeHint.ts";
+import { formatNodeSubdirectoryHint } from "./nestedNodeHint.ts";
 import { readText } from "../system/textFile.ts";
 import {
   BLOCK_REF,
@@ -140,7 +140,9 @@ export function loadConfig(dir: string, sources: ConfigSources = {}): Result<Loa
     text = readText(file);
   } catch (error) {
     const isMissing = getSystemErrorCode(error) === "ENOENT";
-    const hint = isMissing ? (describeNestedNode(dir) ?? `; create a node's directory with: cairn init ${dir}`) : "";
+    const hint = isMissing
+      ? (formatNodeSubdirectoryHint(dir) ?? `; create a node's directory with: cairn init ${dir}`)
+      : "";
     return err({ code: "CONFIG_UNREADABLE", problems: [`${describeReadError(file, error)}${hint}`] });
   }
   const loaded = resolveConfig(text, file, sources);
@@ -172,7 +174,7 @@ export function resolveConfig(text: string, file: string, sources: ConfigSources
   if (problems.length > 0) return err({ code: "CONFIG_INVALID", problems });
   const values = new Map(settings.map(({ setting, value }) => [setting.name as SettingName, value]));
   const config = buildConfig(values, dirname(file));
-  const contradictions = [...listUnpairedSettings(values), ...listConflictingSettings(config)];
+  const contradictions = [...listUnpairedTlsSettings(values), ...listConflictingSettings(config)];
   if (contradictions.length > 0) return err({ code: "CONFIG_INVALID", problems: contradictions });
   const refused = findMissingTokenError(config, settings);
   if (refused !== undefined) return err({ code: "HTTP_NEEDS_TOKEN", problems: [refused] });
@@ -426,7 +428,7 @@ function parseTrustedBlock(text: string): Pick<Config, "trustedBlock"> {
   return height === undefined || id === undefined ? {} : { trustedBlock: { height: Number(height), id } };
 }
 
-function listUnpairedSettings(values: ReadonlyMap<SettingName, SettingValue>): string[] {
+function listUnpairedTlsSettings(values: ReadonlyMap<SettingName, SettingValue>): string[] {
   if ((values.get("http.certificate") === "") === (values.get("http.certificateKey") === "")) return [];
   return ["http.certificate and http.certificateKey belong together: set both, or none"];
 }

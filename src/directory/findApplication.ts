@@ -7,23 +7,23 @@ import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { APPLICATION_NAMES, applicationByName } from "../application/loading/applicationByName.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
-import { listCodesByAge, findFetchableCode, findCode } from "./codeFiles.ts";
+import { listCodeHashesByAge, findFetchableGenesisCode, findCode } from "./codeFiles.ts";
 import type { GenesisFile } from "./genesisFile.ts";
 import { CONFIG_FILE, loadConfig } from "./config.ts";
 import { loadApplication, type SourceKind } from "../application/loading/loadApplication.ts";
-import { InstalledCode, loadFacade } from "./installedCode.ts";
-import { listPacked, openNodeCode, readListedFile } from "./codeSources.ts";
+import { InstalledCode, loadDispatchingApplication } from "./installedCode.ts";
+import { listPackedApplications, openNodeCodeSource, readPackedFileByHash } from "./codeSources.ts";
 
 /** Marker file that `cairn dev` writes so that other commands run the application's source files in the sandbox. */
 const ISOLATED_SOURCE_FILE = "isolated-source.txt";
 
-export function writeSourceKind(dir: string, kind: SourceKind): void {
+export function writeSourceTrustMode(dir: string, kind: SourceKind): void {
   const file = join(dir, ISOLATED_SOURCE_FILE);
   if (kind === "trusted") rmSync(file, { force: true });
   else writeAtomically(file, "While this file exists, the source files of application.module run as isolated code.\n");
 }
 
-function readSourceKind(dir: string): SourceKind {
+function readSourceTrustMode(dir: string): SourceKind {
   return existsSync(join(dir, ISOLATED_SOURCE_FILE)) ? "isolated" : "trusted";
 }
 
@@ -33,11 +33,11 @@ function readSourceKind(dir: string): SourceKind {
  * trusted code.
  * @param dir directory of one of the chain's nodes or backups, if the command has one
  */
-export function chooseSourceKind(genesis: GenesisFile, dir?: string): SourceKind {
-  const code = findFetchableCode(genesis);
-  if (code === undefined) return dir === undefined ? "trusted" : readSourceKind(dir);
+export function chooseSourceTrustMode(genesis: GenesisFile, dir?: string): SourceKind {
+  const code = findFetchableGenesisCode(genesis);
+  if (code === undefined) return dir === undefined ? "trusted" : readSourceTrustMode(dir);
   const stored = dir === undefined ? undefined : findCode(dir, code);
-  const first = stored ?? readListedFile(listPacked(["."]), code)?.packed;
+  const first = stored ?? readPackedFileByHash(listPackedApplications(["."]), code)?.packed;
   return first?.isIsolated === false ? "trusted" : "isolated";
 }
 
@@ -50,7 +50,7 @@ export function findApplication(
   name: string,
   module: string | undefined,
   dir: string,
-  kind = readSourceKind(dir),
+  kind = readSourceTrustMode(dir),
 ): Result<Application, string> {
   const builtIn = applicationByName(name);
   if (builtIn !== undefined) return ok(builtIn);
@@ -76,8 +76,8 @@ export function findNodeApplication(name: string, dir: string): Result<Applicati
   const loaded = loadConfig(dir, {});
   const module = loaded.ok ? loaded.value.config.applicationModule : undefined;
   const installed = openInstalledCode(name, module, dir);
-  const hasFiles = installed.codes.length > 0 || listCodesByAge(dir, "received").length > 0;
-  return hasFiles ? loadFacade(installed) : findApplication(name, module, dir);
+  const hasFiles = installed.codes.length > 0 || listCodeHashesByAge(dir, "received").length > 0;
+  return hasFiles ? loadDispatchingApplication(installed) : findApplication(name, module, dir);
 }
 
 export function isNodeDirectory(path: string): boolean {
@@ -90,7 +90,7 @@ export function isNodeDirectory(path: string): boolean {
  * references for it.
  * @param dir the directory from which the command reads the chain
  */
-export function findGivenApplication(
+export function findApplicationFromArgument(
   genesis: GenesisFile,
   given: string | undefined,
   dir?: string,
@@ -98,10 +98,10 @@ export function findGivenApplication(
   const { name } = genesis.application;
   return given !== undefined && isNodeDirectory(given)
     ? findNodeApplication(name, given)
-    : findApplication(name, given, process.cwd(), chooseSourceKind(genesis, dir));
+    : findApplication(name, given, process.cwd(), chooseSourceTrustMode(genesis, dir));
 }
 
 /** Opens the code store of a node's directory, without evaluating any code. */
 export function openInstalledCode(name: string, module: string | undefined, dir: string): InstalledCode {
-  return new InstalledCode(name, openNodeCode(dir, module), () => findApplication(name, module, dir));
+  return new InstalledCode(name, openNodeCodeSource(dir, module), () => findApplication(name, module, dir));
 }

@@ -15,9 +15,9 @@ import {
   DECISIONS_MAX,
   FOLLOWER_NAME_BYTES,
   type FollowerList,
-  mergeDecisions,
+  mergeFollowerDecisions,
 } from "../../consensus/replica/membership/followerList.ts";
-import { gateFrameMessage } from "../../consensus/replica/membership/memberGate.ts";
+import { gateFrameMessage } from "../../consensus/replica/membership/memberAdmission.ts";
 import { isPrintable } from "../../base/printable.ts";
 import { getSystemErrorCode } from "../system/systemError.ts";
 import { readJsonValue, describeJsonFileError } from "../system/textFile.ts";
@@ -79,19 +79,19 @@ const admissionsSchema = z.strictObject({ frames: z.array(z.string()) });
  * Reads the operator's decisions to admit or revoke followers; empty if there is no file. An error message includes the
  * file's path.
  */
-export function readDecisions(dir: string): Result<readonly OwnDecision[], string> {
+export function readFollowerDecisions(dir: string): Result<readonly OwnDecision[], string> {
   const read = readJson(join(dir, FOLLOWERS_FILE), followersSchema);
   return read.ok ? ok(read.value?.followers ?? []) : read;
 }
 
 /** Merges in the decisions from `followers.last.json`, which a `followers.json` restored from a backup may lack. */
-export function withLastDecisions(dir: string, inFile: readonly OwnDecision[]): OwnDecision[] {
+export function mergeBackupDecisions(dir: string, inFile: readonly OwnDecision[]): OwnDecision[] {
   const last = readJson(join(dir, FOLLOWERS_COPY_FILE), followersSchema);
-  return mergeDecisions(inFile, (last.ok && last.value?.followers) || []);
+  return mergeFollowerDecisions(inFile, (last.ok && last.value?.followers) || []);
 }
 
 /** Saves the decisions atomically. On failure, throws the system's error and leaves the file unchanged. */
-export function writeDecisions(dir: string, decisions: readonly OwnDecision[]): void {
+export function writeFollowerDecisions(dir: string, decisions: readonly OwnDecision[]): void {
   // Blank out invalid follower names, which can come from producers' signed lists, because the file could otherwise not
   // be read back.
   const followers = decisions.map(({ key, name, at, admitted, height }) => ({

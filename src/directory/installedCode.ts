@@ -4,8 +4,8 @@
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Application, ApplicationDescription, ApplicationRefusal } from "../../chain/execution/application.ts";
-import { findIsolate, ISOLATE } from "../application/isolation/isolatedApplication.ts";
-import { loadPacked } from "../application/loading/loadApplication.ts";
+import { findIsolatedCallHandle, ISOLATE } from "../application/isolation/isolatedApplication.ts";
+import { loadPackedApplication } from "../application/loading/loadApplication.ts";
 import type { Packed } from "../application/loading/packedFile.ts";
 import type { CodeSource } from "./codeSources.ts";
 
@@ -60,7 +60,7 @@ export class InstalledCode {
     this.#name = name;
     this.#source = source;
     this.#loadModule = loadModule;
-    this.application = this.#createFacade();
+    this.application = this.#createDispatchingApplication();
     this.refresh();
   }
 
@@ -104,13 +104,14 @@ export class InstalledCode {
   findRunnable(code: string): Packed | undefined {
     const installed = this.findFile(code);
     if (installed !== undefined) return installed;
-    if (!this.#received.has(code)) this.#received.set(code, filterIsolated(this.#source.findReceived?.(code)));
+    if (!this.#received.has(code))
+      this.#received.set(code, keepOnlyIfIsolated(this.#source.findUnapprovedFile?.(code)));
     return this.#received.get(code) ?? this.#fetched.get(code);
   }
 
   /** Like {@link findRunnable}, but downloads isolated code that is missing. */
   async fetch(code: string, download: (code: string) => Promise<Packed | undefined>): Promise<Packed | undefined> {
-    const fetched = this.canRun(code) ? undefined : filterIsolated(await download(code));
+    const fetched = this.canRun(code) ? undefined : keepOnlyIfIsolated(await download(code));
     if (fetched !== undefined) this.#fetched.set(fetched.code, fetched);
     return this.findRunnable(code);
   }
@@ -125,7 +126,7 @@ export class InstalledCode {
   }
 
   /** Whether a block has ever needed this code while it was unavailable. */
-  wasMissed(code: string): boolean {
+  wasNeededWhileMissing(code: string): boolean {
     return this.#missed.has(code);
   }
 
@@ -133,13 +134,13 @@ export class InstalledCode {
    * Rescans the code folder. Loaded code stays available, so that deleting a file does not interrupt block execution.
    */
   refresh(): void {
-    const codes = new Set(this.#source.listCodes());
+    const codes = new Set(this.#source.listCodeHashes());
     this.#received.clear();
     for (const code of this.#files.keys()) if (!codes.has(code) && !this.#loaded.has(code)) this.#files.delete(code);
     for (const code of codes) {
       const known = this.#files.get(code);
       if (known?.ok === true) continue;
-      const head = known === undefined ? this.#source.readHead?.(code) : undefined;
+      const head = known === undefined ? this.#source.readHeader?.(code) : undefined;
       if (head === undefined) this.#read(code);
       else this.#files.set(code, ok({ code, name: head.name, version: head.version, isChecked: false }));
     }
@@ -161,16 +162,18 @@ export class InstalledCode {
     this.#rescannedFor.add(code);
     const named = this.findRunnable(code);
     if (named === undefined) this.#missed.add(code);
-    const file = named ?? this.#readFirst(this.#listSubstitutes().filter((each) => each.version > version));
+    const file = named ?? this.#readFirstIntactFile(this.#listFallbackFiles().filter((each) => each.version > version));
     if (file !== undefined) return this.#load(file);
     const damaged = this.#files.get(code);
     const why = damaged?.ok === false ? damaged.error : "there is no such file here";
-    return err(`the chain names the application code ${code}, and ${why}. ${this.#source.formatAdvice(code)}`);
+    return err(
+      `the chain names the application code ${code}, and ${why}. ${this.#source.formatMissingFileAdvice(code)}`,
+    );
   }
 
   /** Loads the highest application version among the files that may run in place of earlier versions. */
   loadNewest(): LoadResult {
-    const file = this.#readFirst(this.#listSubstitutes().reverse());
+    const file = this.#readFirstIntactFile(this.#listFallbackFiles().reverse());
     return file === undefined ? this.#loadByVersion(1) : this.#load(file);
   }
 
@@ -178,14 +181,14 @@ export class InstalledCode {
     this.#module ??= this.#notifyListeners(this.#loadModule());
     const file = this.#module.ok
       ? undefined
-      : this.#readFirst(this.#listSubstitutes().filter((each) => each.version >= version));
+      : this.#readFirstIntactFile(this.#listFallbackFiles().filter((each) => each.version >= version));
     return file === undefined ? this.#module : this.#load(file);
   }
 
   /** Lists the files that may run in place of a missing earlier version, the lowest version first. */
-  #listSubstitutes(): InstalledFile[] {
+  #listFallbackFiles(): InstalledFile[] {
     return this.#listFiles()
-      .filter(({ code }) => this.#source.canSubstitute(code))
+      .filter(({ code }) => this.#source.canReplaceEarlierVersion(code))
       .sort((a, b) => a.version - b.version);
   }
 
@@ -204,7 +207,7 @@ export class InstalledCode {
   }
 
   /** Reads the first intact file in `files`. */
-  #readFirst(files: readonly InstalledFile[]): Packed | undefined {
+  #readFirstIntactFile(files: readonly InstalledFile[]): Packed | undefined {
     for (const { code } of files) {
       const file = this.findFile(code);
       if (file !== undefined) return file;
@@ -227,7 +230,7 @@ export class InstalledCode {
     this.#evaluated.add(file.code);
     const isForeign = file.name !== this.#name;
     return this.#notifyListeners(
-      isForeign ? err(`code ${file.code} has the application ${file.name}`) : loadPacked(file),
+      isForeign ? err(`code ${file.code} has the application ${file.name}`) : loadPackedApplication(file),
     );
   }
 
@@ -240,7 +243,7 @@ export class InstalledCode {
    * Adds a hint to an UNKNOWN_* error if a later application version is installed but not yet in force. Does not load
    * that version.
    */
-  #withHint(answer: QueryResult, { version }: Application): QueryResult {
+  #withNewerVersionHint(answer: QueryResult, { version }: Application): QueryResult {
     if (answer.ok || !answer.error.code.startsWith("UNKNOWN_")) return answer;
     const newest = Math.max(...this.#listFiles().map((each) => each.version));
     if (newest <= version) return answer;
@@ -248,7 +251,7 @@ export class InstalledCode {
     return err({ ...answer.error, message: `${answer.error.message}. ${hint}` });
   }
 
-  #createFacade(): Application {
+  #createDispatchingApplication(): Application {
     let last: Application | undefined;
     // Falls back to the last loaded application, so that a node halted by missing code still answers queries.
     const now = (): Application => {
@@ -262,7 +265,9 @@ export class InstalledCode {
       get: () => {
         const application = now();
         const method = application[name] as ((...given: unknown[]) => QueryResult) | undefined;
-        return method && ((...given: unknown[]) => this.#withHint(method.apply(application, given), application));
+        return (
+          method && ((...given: unknown[]) => this.#withNewerVersionHint(method.apply(application, given), application))
+        );
       },
     });
     let described: { of: Application; version: number | undefined; as: ApplicationDescription | undefined } | undefined;
@@ -283,7 +288,7 @@ export class InstalledCode {
       unfit: { get: () => now().unfit },
       json: { get: () => now().json },
       usedSteps: { get: () => now().usedSteps },
-      [ISOLATE]: { get: () => findIsolate(now()) },
+      [ISOLATE]: { get: () => findIsolatedCallHandle(now()) },
       prepare: bound("prepare"),
       check: hinted("check"),
       ask: hinted("ask"),
@@ -295,12 +300,12 @@ export class InstalledCode {
 }
 
 /** Returns the file only if it is sandboxed code, because unsandboxed (trusted) code needs the operator's approval. */
-function filterIsolated(file: Packed | undefined): Packed | undefined {
+function keepOnlyIfIsolated(file: Packed | undefined): Packed | undefined {
   return file?.isIsolated === true ? file : undefined;
 }
 
 /** Returns the facade over all installed code, or an error if the newest file cannot be loaded. */
-export function loadFacade(installed: InstalledCode): LoadResult {
+export function loadDispatchingApplication(installed: InstalledCode): LoadResult {
   const newest = installed.loadNewest();
   return newest.ok ? ok(installed.application) : newest;
 }

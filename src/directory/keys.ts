@@ -10,8 +10,8 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { getEd25519Library, encodePkcs8 } from "../system/ed25519Libraries.ts";
 import { describeReadError, describeWriteError } from "../system/systemError.ts";
 import { readText } from "../system/textFile.ts";
-import { encodeEncryptedPem, isEncryptedPem, parseStatedPublicKey } from "./signing/encryptedPem.ts";
-import { listPassphraseForms, readUserPassphrase, type PassphraseSource } from "./signing/passphrase.ts";
+import { encodeEncryptedPem, isEncryptedPem, parsePublicKeyComment } from "./signing/encryptedPem.ts";
+import { listPassphraseEncodings, readUserPassphrase, type PassphraseSource } from "./signing/passphrase.ts";
 import { openExclusive } from "../system/atomicFile.ts";
 
 export interface NodeKey {
@@ -46,7 +46,7 @@ export function generateNodeKey(): NodeKey {
 }
 
 /** Generates a replacement for a node key, with the same passphrase. */
-export function generateSuccessorKey({ passphrase }: NodeKey): NodeKey {
+export function generateReplacementKey({ passphrase }: NodeKey): NodeKey {
   return { ...generateNodeKey(), ...(passphrase && { passphrase }) };
 }
 
@@ -107,7 +107,7 @@ export function readNodeKey(
  */
 export function readPublicKey(file: string, passphraseOf?: PassphraseSource): Result<string, KeyError> {
   const text = readKeyText(file);
-  const stated = text.ok ? parseStatedPublicKey(text.value) : undefined;
+  const stated = text.ok ? parsePublicKeyComment(text.value) : undefined;
   if (stated !== undefined) return ok(stated);
   const key = readNodeKey(file, passphraseOf);
   return key.ok ? ok(key.value.publicKey) : key;
@@ -124,12 +124,12 @@ function decryptKey(file: string, text: string, passphraseOf: PassphraseSource):
   const locked = (why: string) => err({ code: "KEY_LOCKED", file, message: `${file} is encrypted: ${why}` } as const);
   const passphrase = passphraseOf(file);
   if (!passphrase.ok) return locked(passphrase.error);
-  const forms = listPassphraseForms(passphrase.value);
+  const forms = listPassphraseEncodings(passphrase.value);
   if (known && forms.some((form) => known.passphrase && Buffer.compare(known.passphrase, form) === 0)) return ok(known);
   let key: NodeKey | undefined;
   for (const form of forms) key ??= parsePemKey(text, form);
   if (key === undefined) return locked("the passphrase is wrong, or the file has no Ed25519 key");
-  if ((parseStatedPublicKey(text) ?? key.publicKey) !== key.publicKey)
+  if ((parsePublicKeyComment(text) ?? key.publicKey) !== key.publicKey)
     return err({ code: "KEY_INVALID", file, message: `the first line of ${file} names another key than the file has` });
   if (decryptedKeys.size >= DECRYPTED_KEYS_MAX) decryptedKeys.clear();
   decryptedKeys.set(text, key);

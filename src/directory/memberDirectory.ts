@@ -9,7 +9,13 @@ import { z } from "zod";
 import { ok, type Result } from "../../base/result.ts";
 import { readJson, readJsonValue } from "../system/textFile.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
-import { checkDirectoryEmpty, type DirectoryError, NODE_FILES, UNUSED_KEY_FILE, writeFiles } from "./directory.ts";
+import {
+  checkDirectoryEmpty,
+  type DirectoryError,
+  NODE_FILES,
+  UNUSED_KEY_FILE,
+  fillDirectoryOrRollBack,
+} from "./nodeDirectory.ts";
 import { type GenesisProducer } from "./genesisFile.ts";
 import { type NodeKey, encodeNodeKeyPem } from "./keys.ts";
 import { formatConfigTemplate, type SettingName, type SettingValue } from "./settings.ts";
@@ -31,11 +37,11 @@ export function createMemberDirectory(
   const isFree = checkDirectoryEmpty(dir);
   if (!isFree.ok) return isFree;
   const memberFile = getMemberFileName(member);
-  const written = writeFiles(dir, false, (write) => {
+  const written = fillDirectoryOrRollBack(dir, false, (write) => {
     write(NODE_FILES.key, encodeNodeKeyPem(key), 0o600);
     write(NODE_FILES.config, formatConfigTemplate(settings), 0o600);
     write(memberFile, `${JSON.stringify(member, null, 2)}\n`, 0o644);
-    write(UNUSED_KEY_FILE, `${JSON.stringify({ member, keyFile: readKeyFileIdentity(dir) })}\n`, 0o644);
+    write(UNUSED_KEY_FILE, `${JSON.stringify({ member, keyFile: readKeyFileInodeId(dir) })}\n`, 0o644);
   });
   return written.ok ? ok(join(dir, memberFile)) : written;
 }
@@ -48,10 +54,10 @@ export interface UnusedKey {
 }
 
 /** Reads the marker that `cairn member` has written; undefined if nothing proves that the key is unused. */
-export function readUnusedKey(dir: string, { publicKey }: NodeKey): UnusedKey | undefined {
+export function readUnusedKeyMarker(dir: string, { publicKey }: NodeKey): UnusedKey | undefined {
   try {
     const { member, keyFile } = unusedKeySchema.parse(readJsonValue(join(dir, UNUSED_KEY_FILE)));
-    return member.key === publicKey ? { member, isOriginal: keyFile === readKeyFileIdentity(dir) } : undefined;
+    return member.key === publicKey ? { member, isOriginal: keyFile === readKeyFileInodeId(dir) } : undefined;
   } catch {
     return undefined; // the operator is asked then
   }
@@ -60,14 +66,14 @@ export function readUnusedKey(dir: string, { publicKey }: NodeKey): UnusedKey | 
 /** Runs `rewrite`, which replaces a key file, and updates a valid `unused-key.json` to refer to the new file. */
 export function preserveUnusedKeyMarker(keyFile: string, key: NodeKey, rewrite: () => void): void {
   const dir = dirname(keyFile);
-  const unused = readUnusedKey(dir, key);
+  const unused = readUnusedKeyMarker(dir, key);
   rewrite();
   if (unused?.isOriginal !== true) return;
   const note = join(dir, UNUSED_KEY_FILE);
-  writeAtomically(note, `${JSON.stringify({ ...(readJson(note) as object), keyFile: readKeyFileIdentity(dir) })}\n`);
+  writeAtomically(note, `${JSON.stringify({ ...(readJson(note) as object), keyFile: readKeyFileInodeId(dir) })}\n`);
 }
 
-function readKeyFileIdentity(dir: string): string {
+function readKeyFileInodeId(dir: string): string {
   const { ino, birthtimeNs } = statSync(join(dir, NODE_FILES.key), { bigint: true });
   return `${ino}:${birthtimeNs}`;
 }

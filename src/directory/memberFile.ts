@@ -31,7 +31,7 @@ export function toGenesisProducer({ organisation: _, ...producer }: Member): Gen
 }
 
 /** Reads the producer entry of a member file. An error message includes the file's path. */
-export function readMemberFile(file: string): Result<GenesisProducer, string> {
+export function readMemberProducerEntry(file: string): Result<GenesisProducer, string> {
   const member = readMember(file);
   return member.ok ? ok(toGenesisProducer(member.value)) : member;
 }

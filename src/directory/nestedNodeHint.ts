@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 
 /** @returns a hint to append to an error message; undefined if `dir` contains no node directory */
-export function describeNestedNode(dir: string): string | undefined {
+export function formatNodeSubdirectoryHint(dir: string): string | undefined {
   try {
     const node = readdirSync(dir)
       .toSorted()

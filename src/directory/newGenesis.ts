@@ -2,7 +2,7 @@
 import { err, type Result } from "../../base/result.ts";
 import type { EngineName, StateFile } from "../../chain/genesis.ts";
 import { DEEP_LOADING_RULES, ISOLATION_RULES } from "../../chain/versions.ts";
-import { type ChosenApplication, toGenesisApplication } from "./chosenApplication.ts";
+import { type ChosenApplication, toGenesisApplication } from "./genesisApplication.ts";
 import {
   DEFAULT_LIMITS,
   type GenesisError,

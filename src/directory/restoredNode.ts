@@ -9,7 +9,7 @@ import { acquireLock } from "../storage/lock.ts";
 import { syncDirectory } from "../system/diskSync.ts";
 import { cancelRemoveOnExit, removeOnExit, removeNow } from "../system/removeOnExit.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
-import { checkDirectoryEmpty, createNodeDirectory, type DirectoryError, type NewNode } from "./directory.ts";
+import { checkDirectoryEmpty, createNodeDirectory, type DirectoryError, type NewNode } from "./nodeDirectory.ts";
 import { readText } from "../system/textFile.ts";
 import { chownNewFiles, makeDirectory } from "../system/ownership.ts";
 
@@ -26,7 +26,7 @@ const RESTORED_KEY_FILE = "restored-key.txt";
  * there, with the system's error, or with the error of `fill`.
  * @param fill writes the databases in a directory whose chain.db has no blocks yet
  */
-export async function makeRestoredNode<T>(
+export async function createRestoredNodeDirectory<T>(
   dir: string,
   node: NewNode,
   fill: (unfinished: string) => Promise<T>,
@@ -72,12 +72,12 @@ export async function makeRestoredNode<T>(
  * Whether a restored directory's key was replaced, for instance by the key of a producer that lost its disk. Such a key
  * may have cast votes that the directory's vote record lacks.
  */
-export function hasForeignKey(dir: string, publicKey: string): boolean {
+export function wasKeyReplacedAfterRestore(dir: string, publicKey: string): boolean {
   const file = join(dir, RESTORED_KEY_FILE);
   return existsSync(file) && readText(file).trim() !== publicKey;
 }
 
-/** Disables the {@link hasForeignKey} check, after the vote record was dropped or the node got a fresh key. */
-export function removeRestoredKeyFile(dir: string): void {
+/** Disables the {@link wasKeyReplacedAfterRestore} check, after the vote record was dropped or the node got a fresh key. */
+export function removeRestoredKeyMarker(dir: string): void {
   rmSync(join(dir, RESTORED_KEY_FILE), { force: true });
 }

@@ -11,8 +11,8 @@ import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { syncDirectory } from "../system/diskSync.ts";
 import { describeWriteError } from "../system/systemError.ts";
-import { NODE_FILES } from "./directory.ts";
-import { type NodeKey, readNodeKey, generateSuccessorKey, writeNodeKey } from "./keys.ts";
+import { NODE_FILES } from "./nodeDirectory.ts";
+import { type NodeKey, readNodeKey, generateReplacementKey, writeNodeKey } from "./keys.ts";
 
 export const ROTATION_KEY_FILES = { next: "next.key", former: "previous.key" } as const;
 
@@ -51,7 +51,7 @@ export function makeNextKey(dir: string, own: NodeKey): Result<NodeKey, string> 
   } catch (error) {
     return err(`the node could not replace its key: ${describeWriteError(present, error)}`);
   }
-  const key = generateSuccessorKey(own);
+  const key = generateReplacementKey(own);
   const written = writeNodeKey(unfinished, key);
   if (!written.ok) return err(written.error.message);
   try {

@@ -1,15 +1,15 @@
 /** A block with its transactions. */
 import type { SignersAnswer } from "../api/history.ts";
-import { buildPageAddress } from "./address.ts";
+import { buildPageRoute } from "./pageRoutes.ts";
 import { fetchJson, NodeError, type BlockResponse } from "./nodeApi.ts";
 import { fetchAuthorNames, renderWithAuthor } from "./application/authors.ts";
 import {
   renderBlockLink,
   type Child,
-  renderCopyable,
+  renderWithCopyButton,
   formatCount,
   renderDefinitionList,
-  renderDetails,
+  renderCollapsible,
   createElement,
   renderFullTime,
   renderLink,
@@ -22,8 +22,8 @@ import {
 } from "./dom.ts";
 import { renderLostBlockView } from "./history/lostBlock.ts";
 import { renderOperationsCell } from "./operations.ts";
-import { addCurrentStatuses } from "./requests.ts";
-import { followUntilCommitted } from "./uncommitted.ts";
+import { addCurrentRequestStatuses } from "./approvalRequests.ts";
+import { pollUntilCommitted } from "./pollUntilCommitted.ts";
 
 /** Number of transactions that the page lists for a block. */
 const TRANSACTIONS_SHOWN = 200;
@@ -34,7 +34,7 @@ const NO_RECEIPTS_NOTE =
 export async function renderBlockView(ref: string): Promise<View> {
   const request = `/v1/blocks/${encodeURIComponent(ref)}` as const;
   try {
-    const { first, view } = await followUntilCommitted(request, renderBlockDetails);
+    const { first, view } = await pollUntilCommitted(request, renderBlockDetails);
     return { title: `Block ${first.height}`, ...view };
   } catch (error) {
     const lost =
@@ -55,12 +55,12 @@ async function renderBlockDetails(block: BlockResponse): Promise<Node[]> {
     .map((each, index) =>
       renderRow(
         { number: String(index) },
-        renderLink(buildPageAddress("tx", each.id), renderShortId(each.id)),
+        renderLink(buildPageRoute("tx", each.id), renderShortId(each.id)),
         renderWithAuthor(renderOperationsCell(each, receipts?.[index]), each, names.get(each.author ?? "")),
       ),
     );
   const list = renderTable(["#", "Transaction", "Operations"], rows);
-  void addCurrentStatuses(list);
+  void addCurrentRequestStatuses(list);
   const certificate = block.certificate === null ? "none" : `${Math.floor((block.certificate.length * 3) / 4)} bytes`;
   const first = rows.length < block.transactionCount ? `, the first ${rows.length}` : "";
   const neighbours = createElement("p", "above", renderBlockLink(height + 1, "next block"));
@@ -77,7 +77,7 @@ async function renderBlockDetails(block: BlockResponse): Promise<Node[]> {
       formatEngineSuffix(block),
     ),
     renderDefinitionList([
-      ["id", renderCopyable(block.id, "block id")],
+      ["id", renderWithCopyButton(block.id, "block id")],
       ...(height === 0 ? [] : [["signed by", renderSigners(block, signed)] as const]),
     ]),
     createElement("h3", "", `${formatCount(block.transactionCount, "transaction")}${first}`),
@@ -85,7 +85,7 @@ async function renderBlockDetails(block: BlockResponse): Promise<Node[]> {
       ? [createElement("p", "bad", NO_RECEIPTS_NOTE)]
       : []),
     ...(rows.length > 0 ? [list] : []),
-    renderDetails("Header", renderDefinitionList([...fields, ["certificate", certificate]])),
+    renderCollapsible("Header", renderDefinitionList([...fields, ["certificate", certificate]])),
   ];
 }
 
@@ -117,6 +117,6 @@ function renderHeaderField(name: string, value: unknown): Child {
     return createElement("span", "", renderFullTime(value), " ", createElement("span", "faint", `(${value} ms)`));
   if (typeof value !== "string") return JSON.stringify(value);
   return name === "parent"
-    ? renderCopyable(value, name, renderBlockLink(value, createElement("code", "", value)))
-    : renderCopyable(value, name);
+    ? renderWithCopyButton(value, name, renderBlockLink(value, createElement("code", "", value)))
+    : renderWithCopyButton(value, name);
 }

@@ -1,6 +1,6 @@
 /** Helpers that create DOM elements. Data from the node is inserted as text or attribute values, never as markup. */
 import { indentJson } from "../../base/indentedJson.ts";
-import { buildPageAddress, toRequestUrl } from "./address.ts";
+import { buildPageRoute, toRequestUrl } from "./pageRoutes.ts";
 
 export type Child = Node | string;
 
@@ -8,7 +8,7 @@ export type Child = Node | string;
 const INVISIBLE_CHARACTERS = /(?![\n\r\t])[\p{Bidi_Control}\p{Cc}\p{Zl}\p{Zp}\u200b\u2060\ufeff]/gu;
 
 /** Replaces invisible and bidirectional control characters by their code points, so that text cannot be disguised. */
-export function escapeInvisible(text: string): string {
+export function escapeInvisibleCharacters(text: string): string {
   return text.replace(
     INVISIBLE_CHARACTERS,
     (mark) => `\u27e8U+${mark.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}\u27e9`,
@@ -16,7 +16,7 @@ export function escapeInvisible(text: string): string {
 }
 
 function escapeChildren(children: readonly Child[]): Child[] {
-  return children.map((child) => (typeof child === "string" ? escapeInvisible(child) : child));
+  return children.map((child) => (typeof child === "string" ? escapeInvisibleCharacters(child) : child));
 }
 
 /** @param classes space-separated CSS classes; may be empty */
@@ -51,7 +51,7 @@ export function renderLink(address: string, ...children: readonly Child[]): HTML
 }
 
 export function renderBlockLink(ref: string | number, ...children: readonly Child[]): HTMLAnchorElement {
-  return renderLink(buildPageAddress("block", String(ref)), ...(children.length === 0 ? [String(ref)] : children));
+  return renderLink(buildPageRoute("block", String(ref)), ...(children.length === 0 ? [String(ref)] : children));
 }
 
 /** Shows the first digits of an id or key, and all of them on hover. */
@@ -65,7 +65,7 @@ export function renderShortId(id: string): HTMLElement {
  * Shows an id or a key in full, with a button that copies it.
  * @param what label for screen readers, such as "block id"
  */
-export function renderCopyable(
+export function renderWithCopyButton(
   text: string,
   what: string,
   shown: HTMLElement = createElement("code", "", text),
@@ -100,7 +100,7 @@ export function truncateText(text: string, length: number): string {
 }
 
 /** Renders a node's or producer's self-chosen name, isolating its writing direction from the surrounding text. */
-export function renderName(name: string): HTMLElement {
+export function renderUntrustedName(name: string): HTMLElement {
   return createElement("bdi", "", name);
 }
 
@@ -149,7 +149,7 @@ export function renderDefinitionList(entries: readonly (readonly [name: string, 
 }
 
 /** Renders links to the API requests behind a view. */
-export function renderJsonLinks(...requests: readonly string[]): HTMLElement {
+export function renderApiLinks(...requests: readonly string[]): HTMLElement {
   const links = requests.map((request) => renderLink(toRequestUrl(request), createElement("code", "", request)));
   return createElement("p", "source faint", "As JSON: ", ...links);
 }
@@ -206,16 +206,16 @@ export function formatCount(count: number, one: string, many = `${one}s`): strin
 }
 
 /** Renders a collapsed `details` element. */
-export function renderDetails(summary: string, ...children: readonly Child[]): HTMLDetailsElement {
+export function renderCollapsible(summary: string, ...children: readonly Child[]): HTMLDetailsElement {
   return createElement("details", "", createElement("summary", "", summary), ...children);
 }
 
 /** Downloads `content` as a JSON file. */
-export function saveJsonFile(name: string, content: unknown): void {
-  saveText(name, indentJson(content, 1), "application/json");
+export function downloadJsonFile(name: string, content: unknown): void {
+  downloadTextFile(name, indentJson(content, 1), "application/json");
 }
 
-export function saveText(name: string, text: string, type: string): void {
+export function downloadTextFile(name: string, text: string, type: string): void {
   const url = URL.createObjectURL(new Blob([text], { type }));
   const saved = renderLink(url);
   saved.download = name;
@@ -238,12 +238,16 @@ export interface View {
  */
 let continuedAt = 0;
 
-export function rememberGenesis({ continues }: { readonly continues?: { readonly applicationHeight: number } }): void {
+export function cacheRecoveryHeight({
+  continues,
+}: {
+  readonly continues?: { readonly applicationHeight: number };
+}): void {
   continuedAt = continues?.applicationHeight ?? 0;
 }
 
 /** Whether this chain was recovered from an earlier chain, whose transactions it does not contain. */
-export function isContinued(): boolean {
+export function isRecoveredChain(): boolean {
   return continuedAt > 0;
 }
 
@@ -273,5 +277,5 @@ export function formatProducerName(key: string): string {
 export function renderProducerName(key: string): Node | string {
   // The genesis block's producer key is all zeros, so show "genesis" for that key.
   const name = producerNames.get(key);
-  return name === undefined ? (/^0*$/.test(key) ? "genesis" : renderShortId(key)) : renderName(name);
+  return name === undefined ? (/^0*$/.test(key) ? "genesis" : renderShortId(key)) : renderUntrustedName(name);
 }

@@ -1,6 +1,6 @@
 /** Evidence against a Byzantine producer: two messages that it signed, side by side, with the differences marked. */
 import type { ProducerEvidence } from "../client/light/index.ts";
-import { type Child, createElement, renderName, renderRow, renderShortId, renderTable } from "./dom.ts";
+import { type Child, createElement, renderUntrustedName, renderRow, renderShortId, renderTable } from "./dom.ts";
 
 export type Evidence = ProducerEvidence;
 
@@ -44,7 +44,7 @@ export function renderEvidence(
     createElement(
       "p",
       "bad",
-      name === undefined ? renderShortId(producer) : renderName(name),
+      name === undefined ? renderShortId(producer) : renderUntrustedName(name),
       ` ${KINDS[kind]}, in view ${view} at height ${height}`,
     ),
     renderTable(["", "First message", "Second message"], shown.map(renderFieldRow)),

@@ -2,35 +2,35 @@
  * The explorer, which a node serves at `/`. It shows the node's answers, and verifies a transaction in the browser. It uses
  * no framework and loads nothing from other servers, which a strict Content-Security-Policy enforces.
  */
-import { type PageAddress, buildPageAddress, parsePageAddress } from "./address.ts";
+import { type PageAddress, buildPageRoute, parsePageRoute } from "./pageRoutes.ts";
 import { fetchJson, NodeError } from "./nodeApi.ts";
 import { renderAccountsView, renderRequestsView } from "./application/accounts.ts";
-import { detectAccounts } from "./application/authors.ts";
+import { detectAccountsSupport } from "./application/authors.ts";
 import { renderCollectionsView } from "./application/collections.ts";
 import { renderEntryView } from "./application/entry.ts";
 import { renderCallView } from "./application/callForm.ts";
-import { renderScheduledView } from "./application/scheduled.ts";
+import { renderScheduledWorkView } from "./application/scheduledWork.ts";
 import { renderBlockView } from "./block.ts";
 import {
   createElement,
-  rememberGenesis,
+  cacheRecoveryHeight,
   cacheProducerNames,
   getPageElement,
   type View,
-  escapeInvisible,
+  escapeInvisibleCharacters,
 } from "./dom.ts";
 import { renderForksView } from "./forks.ts";
-import { showHealth, showUnreachable, showTitle, showError } from "./health.ts";
+import { showHealth, showNodeUnreachable, showTitle, showError } from "./health.ts";
 import { renderKeysView, renderKeyView } from "./keys.ts";
 import { renderNetworkView } from "./network.ts";
-import { refreshNewestLists } from "./overview/newestLists.ts";
+import { refreshLatestLists } from "./overview/latestBlocksAndTransactions.ts";
 import { refreshCharts, showStatus } from "./overview/overview.ts";
 import { renderProducersView } from "./producers.ts";
 import { renderSearchView } from "./search.ts";
 import { trackNavigation, switchHistoryEntry, restoreScrollAndFocus } from "./navigationHistory.ts";
 import { renderTransactionView } from "./transaction.ts";
 import { renderTransactionsView } from "./transactions.ts";
-import { WITHOUT_INITIAL_STATE } from "../client/request/reads.ts";
+import { WITHOUT_INITIAL_STATE } from "../client/request/failoverReads.ts";
 
 /** Polling intervals for the node's status and for the content of the current view, ms. */
 const STATUS_INTERVAL_MS = 1_000;
@@ -50,7 +50,7 @@ const VIEWS: Readonly<Record<string, (address: PageAddress) => Promise<View>>> =
   entry: ({ target, query }) => renderEntryView(target, query),
   account: ({ target }) => renderAccountsView(target),
   requests: renderRequestsView,
-  scheduled: renderScheduledView,
+  scheduled: renderScheduledWorkView,
   run: ({ query }) => renderCallView(query),
   transactions: ({ query }) => renderTransactionsView(query),
   producers: renderProducersView,
@@ -78,14 +78,14 @@ async function refreshStatus(): Promise<void> {
   showHealth(status);
   if (document.hidden) return;
   cacheProducerNames(producers);
-  getPageElement("name").textContent = escapeInvisible(status.name);
+  getPageElement("name").textContent = escapeInvisibleCharacters(status.name);
   getPageElement("chain").textContent = status.chainId;
   getPageElement("chain").title = `chain id ${status.chainId}`;
   getPageElement("scheduled").hidden &&= status.scheduled === undefined;
   showStatus(status, producers, peers);
   if (status.chainId !== genesisChainId) await readGenesis();
   genesisChainId = status.chainId;
-  if (!getPageElement("overview").hidden) await refreshNewestLists(status);
+  if (!getPageElement("overview").hidden) await refreshLatestLists(status);
 }
 
 /** Loads and shows the view for the current URL hash. */
@@ -106,7 +106,7 @@ function mountView(view: View | undefined, name: string): void {
   document.body.classList.toggle("within", view !== undefined);
   showTitle(view?.title ?? "");
   for (const entry of document.querySelectorAll("#views a")) {
-    if (entry.getAttribute("href") === buildPageAddress(TAB_BY_VIEW[name] ?? name))
+    if (entry.getAttribute("href") === buildPageRoute(TAB_BY_VIEW[name] ?? name))
       entry.setAttribute("aria-current", "page");
     else entry.removeAttribute("aria-current");
   }
@@ -117,7 +117,7 @@ async function loadView(hash: string): Promise<readonly [View | undefined, strin
   const name = parseViewName(hash);
   shouldRetry = false;
   try {
-    return [await VIEWS[name]?.(parsePageAddress(hash)), name];
+    return [await VIEWS[name]?.(parsePageRoute(hash)), name];
   } catch (error) {
     shouldRetry = error instanceof NodeError && error.status !== 400;
     return [{ title: "Error", content: [createElement("p", "bad", describeError(error))] }, name];
@@ -155,7 +155,7 @@ function runPeriodically(everyMs: number, hiddenMs: number, work: () => Promise<
 }
 
 /** Refreshes the current view, unless the user has selected text or focused one of its controls. */
-async function refresh(): Promise<void> {
+async function refreshCurrentView(): Promise<void> {
   if (shouldRetry) return showView();
   if (currentView === undefined) return refreshCharts();
   const [all, focused] = [getPageElement("shown"), document.activeElement];
@@ -169,13 +169,13 @@ async function refresh(): Promise<void> {
 /** Reads the genesis, to adapt the navigation to a custom application and to detect a recovered chain. */
 async function readGenesis(): Promise<void> {
   const genesis = await fetchJson("/v1/genesis", undefined, WITHOUT_INITIAL_STATE);
-  rememberGenesis(genesis as Parameters<typeof rememberGenesis>[0]);
+  cacheRecoveryHeight(genesis as Parameters<typeof cacheRecoveryHeight>[0]);
   if (genesis.application.name === "kv") return;
   const entry = getPageElement("state") as HTMLAnchorElement;
-  entry.href = buildPageAddress("collections");
+  entry.href = buildPageRoute("collections");
   entry.textContent = "Data";
   getPageElement("try").hidden = false;
-  getPageElement("accounts").hidden = getPageElement("requests").hidden = !(await detectAccounts());
+  getPageElement("accounts").hidden = getPageElement("requests").hidden = !(await detectAccountsSupport());
 }
 
 async function start(): Promise<void> {
@@ -184,10 +184,10 @@ async function start(): Promise<void> {
   getPageElement("find").addEventListener("submit", (event) => {
     event.preventDefault();
     const what = (getPageElement("ref") as HTMLInputElement).value.trim();
-    if (what !== "") location.hash = buildPageAddress("find", what);
+    if (what !== "") location.hash = buildPageRoute("find", what);
   });
   const tell = (error: unknown): void => {
-    if (error instanceof NodeError && error.isUnreachable) showUnreachable();
+    if (error instanceof NodeError && error.isUnreachable) showNodeUnreachable();
     else showError(describeError(error));
   };
   const status = (): Promise<void> => refreshStatus().catch(tell);
@@ -197,7 +197,7 @@ async function start(): Promise<void> {
   await status();
   await showView();
   runPeriodically(STATUS_INTERVAL_MS, HIDDEN_INTERVAL_MS, status);
-  runPeriodically(VIEW_INTERVAL_MS, 0, () => refresh().catch(tell));
+  runPeriodically(VIEW_INTERVAL_MS, 0, () => refreshCurrentView().catch(tell));
 }
 
 void start();

@@ -5,7 +5,7 @@ import type { BlockAnswer } from "../api/blocks.ts";
 import type { NodeStatus, PeerView, Problem, ProducerView } from "../api/node.ts";
 import type { AnswerAt } from "../api/paths.ts";
 import type { TransactionAnswer } from "../api/transactions.ts";
-import { toRequestUrl } from "./address.ts";
+import { toRequestUrl } from "./pageRoutes.ts";
 
 export type Status = NodeStatus;
 export type { Problem };

@@ -4,17 +4,17 @@
  */
 import { describeProducerChange } from "../application/producerChangeJson.ts";
 import {
-  describeMissedApprovals,
-  describeSigners,
+  describeFailedApprovals,
+  describeApproversAndDecliners,
   type RequestStep,
   requestStepsOf,
   describeRequestStep,
-} from "../application/requestSteps.ts";
+} from "../application/approvalRequestSteps.ts";
 import { describeBytes } from "../application/displayJson.ts";
-import { isSuccessReceipt, isObject } from "../client/shape.ts";
-import { isBytesJson } from "../client/stream/watch.ts";
+import { isSuccessReceipt, isObject } from "../client/jsonGuards.ts";
+import { isBytesJson } from "../client/stream/kvWatch.ts";
 import type { BytesJson } from "../kv/kvJson.ts";
-import { buildPageAddress } from "./address.ts";
+import { buildPageRoute } from "./pageRoutes.ts";
 import type { TransactionBody } from "./nodeApi.ts";
 import { renderShortValue } from "./application/values.ts";
 import {
@@ -23,7 +23,7 @@ import {
   type Child,
   createElement,
   renderLink,
-  renderName,
+  renderUntrustedName,
   renderShortId,
   renderUserText,
   truncateText,
@@ -52,7 +52,7 @@ export type RequestStatuses = ReadonlyMap<string, RequestStep["status"]>;
  * @param who the author's name or link
  * @param statuses current statuses of the approval requests that the transaction left waiting
  */
-export function renderHeadline(
+export function renderTransactionHeadline(
   content: OperationContent,
   receipt: unknown,
   isFinal: boolean,
@@ -79,15 +79,15 @@ export function renderHeadline(
     ];
   }
   const steps = requestStepsOf(receipt);
-  const missed = describeMissedApprovals(receipt);
+  const missed = describeFailedApprovals(receipt);
   if (missed.length > 0)
     return [
       createElement("h2", "outcome bad", `${missed.length} of the approvals changed nothing`),
       createElement("p", "", ...renderTruncatedList(missed, (line) => [renderUserText(line)])),
-      createElement("p", "", ...renderTruncatedList(steps, renderListedStep)),
+      createElement("p", "", ...renderTruncatedList(steps, renderRequestStepInList)),
     ];
-  if (steps.length > 0) return renderRequestHeadline(content, steps, isFinal, who, statuses);
-  const [first, ...others] = renderEffects(content, who);
+  if (steps.length > 0) return renderApprovalHeadline(content, steps, isFinal, who, statuses);
+  const [first, ...others] = renderTransactionEffects(content, who);
   const kind = effect === true && isFinal ? "outcome good" : "outcome";
   return [
     createElement("h2", kind, ...(first?.childNodes ?? [])),
@@ -99,7 +99,7 @@ export function renderHeadline(
  * Renders the headline of a transaction that opened, approved or ended approval requests, whose operations may not have
  * run.
  */
-function renderRequestHeadline(
+function renderApprovalHeadline(
   content: OperationContent,
   steps: readonly RequestStep[],
   isFinal: boolean,
@@ -116,14 +116,14 @@ function renderRequestHeadline(
   );
   const sentences = renderTruncatedList(ordered, (step) => {
     const since = statuses?.get(step.request) ?? "waiting";
-    if (step.status !== "waiting" || since === "waiting") return renderStepSentence(step);
+    if (step.status !== "waiting" || since === "waiting") return renderRequestStepSentence(step);
     return [createElement("strong", "", step.operation), ` was only requested here${STATUS_SUFFIXES[since]}`];
   });
   // A transaction only voids or expires approval requests as a side effect, so the headline then shows its own effects
   // instead.
   const isInPassing = status === "void" || status === "expired";
-  const [first, ...others] = isInPassing ? [...renderEffects(content, who), ...sentences] : sentences;
-  const willNotRun = isDropped(statuses?.get(request) ?? status);
+  const [first, ...others] = isInPassing ? [...renderTransactionEffects(content, who), ...sentences] : sentences;
+  const willNotRun = hasRequestEndedUnexecuted(statuses?.get(request) ?? status);
   const kind =
     isFinal && (isInPassing || status === "executed") ? "outcome good" : willNotRun ? "outcome bad" : "outcome";
   const lines = [
@@ -147,16 +147,16 @@ export const STATUS_SUFFIXES: Readonly<Record<RequestStep["status"], string>> = 
 };
 
 /** Whether an approval request has ended without running its operation. */
-export function isDropped(status: unknown): boolean {
+export function hasRequestEndedUnexecuted(status: unknown): boolean {
   return status !== "waiting" && status !== "executed";
 }
 
 /**
  * Renders what a transaction did to an approval request, for a list. A request left waiting may have ended since, so
- * `addCurrentStatuses` fills in its current status.
+ * `addCurrentRequestStatuses` fills in its current status.
  */
-function renderListedStep(step: RequestStep): Child[] {
-  if (step.status !== "waiting") return [...renderStepSentence(step), ...renderRequestSigners(step)];
+function renderRequestStepInList(step: RequestStep): Child[] {
+  if (step.status !== "waiting") return [...renderRequestStepSentence(step), ...renderRequestSigners(step)];
   const since = createElement("span", "");
   since.dataset["request"] = step.request;
   return [createElement("strong", "", step.operation), " was only requested here", since];
@@ -167,37 +167,44 @@ function renderListedStep(step: RequestStep): Child[] {
  * wrote.
  */
 export function renderRequestSigners(record: unknown): HTMLElement[] {
-  return describeSigners(record).map((line) => createElement("div", "faint", renderName(line)));
+  return describeApproversAndDecliners(record).map((line) => createElement("div", "faint", renderUntrustedName(line)));
 }
 
-function renderStepSentence(step: RequestStep): Child[] {
+function renderRequestStepSentence(step: RequestStep): Child[] {
   const input = step.status === "waiting" ? undefined : step.input;
-  const [name, , ...fields] = renderNamedValue({ [step.operation]: input }, "");
+  const [name, , ...fields] = renderNameAndFields({ [step.operation]: input }, "");
   return [
     step.status === "waiting" ? "Waiting: " : "",
     name as Child,
     " ",
-    renderName(describeRequestStep(step)),
+    renderUntrustedName(describeRequestStep(step)),
     ...fields,
   ];
 }
 
 /** Renders a transaction's effects as sentences: "`invoice/2026-117` was set to `paid`". */
-function renderEffects(
+function renderTransactionEffects(
   { operations, producerChange, payload, undecoded }: OperationContent,
   who?: Child,
 ): HTMLElement[] {
   if (producerChange !== undefined)
-    return [createElement("span", "", "A committed change sets ", renderName(describeProducerChange(producerChange)))];
+    return [
+      createElement(
+        "span",
+        "",
+        "A committed change sets ",
+        renderUntrustedName(describeProducerChange(producerChange)),
+      ),
+    ];
   if (!Array.isArray(operations))
     return [
       createElement("span", "", renderUserText(describeBytes(payload, undecoded), TEXT_MAX_LENGTH), " was recorded"),
     ];
   return renderTruncatedList(operations, (operation) => {
     const kv = parseKeyOperation(operation);
-    if (kv === undefined && who === undefined) return renderNamedValue(operation, " was executed");
+    if (kv === undefined && who === undefined) return renderNameAndFields(operation, " was executed");
     if (kv === undefined)
-      return [who instanceof Node ? who.cloneNode(true) : (who ?? ""), " ran ", ...renderNamedValue(operation, "")];
+      return [who instanceof Node ? who.cloneNode(true) : (who ?? ""), " ran ", ...renderNameAndFields(operation, "")];
     if (kv.kind === "delete") return [renderKeyLink(kv.key), " was deleted"];
     return [renderKeyLink(kv.key), " was set to ", renderUserText(toDisplayText(kv.value ?? ""), TEXT_MAX_LENGTH)];
   });
@@ -219,14 +226,16 @@ function renderFailureReason({ operations }: OperationContent, receipt: unknown)
 }
 
 /** Returns the key that a transaction wrote or deleted; undefined unless it has exactly one key-value operation. */
-export function findSingleKey({ operations }: OperationContent): Pick<KeyOperation, "kind" | "key"> | undefined {
+export function findSingleKeyOperation({
+  operations,
+}: OperationContent): Pick<KeyOperation, "kind" | "key"> | undefined {
   return Array.isArray(operations) && operations.length === 1 ? parseKeyOperation(operations[0]) : undefined;
 }
 
 /** Renders the events in the receipt of an application: "opened: id `a`". */
 export function renderEvents(receipt: unknown): HTMLElement[] {
   const events = isObject(receipt) ? receipt["events"] : undefined;
-  return Array.isArray(events) ? renderTruncatedList(events, (event) => renderNamedValue(event, "")) : [];
+  return Array.isArray(events) ? renderTruncatedList(events, (event) => renderNameAndFields(event, "")) : [];
 }
 
 /**
@@ -239,10 +248,10 @@ export function renderOperationsCell(content: TransactionBody, receipt: unknown,
     isSuccessReceipt(receipt) === false
       ? [createElement("div", "bad", "no effect: ", ...renderFailureReason(content, receipt))]
       : [];
-  const missed = renderTruncatedList(describeMissedApprovals(receipt), (line) => [
+  const missed = renderTruncatedList(describeFailedApprovals(receipt), (line) => [
     createElement("span", "bad", renderUserText(line)),
   ]);
-  const steps = renderTruncatedList(requestStepsOf(receipt), renderListedStep);
+  const steps = renderTruncatedList(requestStepsOf(receipt), renderRequestStepInList);
   return createElement("div", "does", ...renderOperationLines(content, key), ...failure, ...missed, ...steps);
 }
 
@@ -252,7 +261,7 @@ export function renderOperationLines(
   key?: string,
 ): HTMLElement[] {
   if (producerChange !== undefined)
-    return [createElement("span", "", "sets ", renderName(describeProducerChange(producerChange)))];
+    return [createElement("span", "", "sets ", renderUntrustedName(describeProducerChange(producerChange)))];
   if (!Array.isArray(operations)) return [renderUserText(describeBytes(payload, undecoded), TEXT_MAX_LENGTH)];
   const wanted =
     key === undefined
@@ -260,7 +269,7 @@ export function renderOperationLines(
       : operations.filter((each) => toDisplayText(parseKeyOperation(each)?.key ?? "") === key);
   return renderTruncatedList(wanted, (operation) => {
     const kv = parseKeyOperation(operation);
-    return kv === undefined ? renderNamedValue(operation, "") : renderKeyOperation(kv, key !== undefined);
+    return kv === undefined ? renderNameAndFields(operation, "") : renderKeyOperation(kv, key !== undefined);
   });
 }
 
@@ -285,7 +294,7 @@ function renderKeyOperation({ kind, key, value, expectedVersion }: KeyOperation,
 }
 
 /** Renders `{"open": {"id": "a", "size": 3}}` as "open: id a, size 3". */
-function renderNamedValue(operation: unknown, verb: string): Child[] {
+function renderNameAndFields(operation: unknown, verb: string): Child[] {
   const [[name, value] = ["", undefined]] = isObject(operation) ? Object.entries(operation) : [];
   const fields = isObject(value) ? Object.entries(value) : value === undefined ? [] : [["", value] as const];
   const told = fields
@@ -320,7 +329,7 @@ function parseKeyOperation(operation: unknown): KeyOperation | undefined {
 }
 
 function renderKeyLink(key: BytesJson): HTMLElement {
-  return renderLink(buildKeyAddress(key), renderUserText(toDisplayText(key), TEXT_MAX_LENGTH));
+  return renderLink(buildKeyRoute(key), renderUserText(toDisplayText(key), TEXT_MAX_LENGTH));
 }
 
 /** Returns a key or value as text, or as base64url if it is binary. */
@@ -328,10 +337,10 @@ export function toDisplayText(bytes: BytesJson): string {
   return typeof bytes === "string" ? bytes : bytes.base64url;
 }
 
-export function buildKeyAddress(key: BytesJson): string {
+export function buildKeyRoute(key: BytesJson): string {
   return typeof key === "string"
-    ? buildPageAddress("key", key)
-    : buildPageAddress("key", key.base64url, { encoding: "base64url" });
+    ? buildPageRoute("key", key)
+    : buildPageRoute("key", key.base64url, { encoding: "base64url" });
 }
 
 /** Fields of a failed transaction's receipt. */

@@ -1,10 +1,10 @@
 /** The offline page that verifies a proof using only the genesis. It needs no node, network or Web Crypto API. */
 import { indentJson } from "../../base/indentedJson.ts";
-import { describeProofStatus } from "../client/light/authorName.ts";
+import { describeAuthorNameProof } from "../client/light/authorName.ts";
 import { decodeFileText } from "../../base/fileText.ts";
 import { trustedGenesis } from "../client/light/trustedGenesis.ts";
 import {
-  hasOneKey,
+  isSingleKeyRange,
   formatKey,
   describeKeyRange,
   toReadableEntry,
@@ -19,19 +19,19 @@ import {
   type Child,
   formatCount,
   renderDefinitionList,
-  renderDetails,
+  renderCollapsible,
   createElement,
   renderFullTime,
-  renderName,
+  renderUntrustedName,
   getPageElement,
-  rememberGenesis,
+  cacheRecoveryHeight,
   renderRow,
   renderTable,
   renderUserText,
 } from "./dom.ts";
-import { isSuccessReceipt } from "../client/shape.ts";
+import { isSuccessReceipt } from "../client/jsonGuards.ts";
 import { renderEvidence } from "./evidence.ts";
-import { renderEvents, renderHeadline, renderOperationLines } from "./operations.ts";
+import { renderEvents, renderTransactionHeadline, renderOperationLines } from "./operations.ts";
 import { provenContent, provenReceipt } from "../client/light/provenJson.ts";
 import { parseJsonText, RepeatedName } from "../../base/jsonText.ts";
 
@@ -120,12 +120,12 @@ async function verifyAndRender(file: unknown, ofChain: unknown, known: unknown):
 
 function renderVerdict(shown: SavedVerdict, chainOf: GenesisJson): HTMLElement[] {
   const { name, producers } = chainOf;
-  rememberGenesis(chainOf);
+  cacheRecoveryHeight(chainOf);
   const getProducerName = (key: string): string => {
     const named = producers.find((each) => each.key === key)?.name;
     return typeof named === "string" ? named : key.slice(0, 12);
   };
-  const chain = renderName(typeof name === "string" ? name : "");
+  const chain = renderUntrustedName(typeof name === "string" ? name : "");
   switch (shown.kind) {
     case "nothing":
       return [createElement("h2", "outcome bad", "Not proven: ", shown.why), ...HINTS[shown.code]()];
@@ -185,7 +185,7 @@ function renderVerdict(shown: SavedVerdict, chainOf: GenesisJson): HTMLElement[]
                   "span",
                   named.isProven ? "" : "bad",
                   renderUserText(named.name, 100),
-                  ` (${describeProofStatus(named)})`,
+                  ` (${describeAuthorNameProof(named)})`,
                 ),
               ] as [string, Child],
             ]),
@@ -199,7 +199,7 @@ function renderVerdict(shown: SavedVerdict, chainOf: GenesisJson): HTMLElement[]
         ["certified by", formatSigners(proven, getProducerName)],
       ];
       const known = changedAt === 0 ? "none" : `up to block ${changedAt}`;
-      const more = renderDetails(
+      const more = renderCollapsible(
         "Details",
         renderDefinitionList([
           ["id", createElement("code", "", proven.id)],
@@ -209,7 +209,7 @@ function renderVerdict(shown: SavedVerdict, chainOf: GenesisJson): HTMLElement[]
           ["changes of the producers", known],
         ]),
       );
-      return [...renderHeadline(content, receipt, true), renderDefinitionList(facts), more];
+      return [...renderTransactionHeadline(content, receipt, true), renderDefinitionList(facts), more];
     }
   }
 }
@@ -265,14 +265,18 @@ function renderProvenState(
     ". The state might have changed since",
   );
   const facts: LabelledField[] = [["after", after], ...certified];
-  const more = renderDetails("Details", renderDefinitionList([["block id", createElement("code", "", id)]]));
+  const more = renderCollapsible("Details", renderDefinitionList([["block id", createElement("code", "", id)]]));
   const entries = proven.entries.map((entry) => toReadableEntry(entry, application));
-  if (!hasOneKey(proven)) {
+  if (!isSingleKeyRange(proven)) {
     const rows = entries.map((entry) =>
       renderRow(renderUserText(formatKey(entry)), renderUserText(formatValue(entry.value))),
     );
     const what = formatCount(entries.length, "entry", "entries");
-    const title = ["Proven: ", renderName(describeKeyRange(proven, application)), ` has ${what}, and none is left out`];
+    const title = [
+      "Proven: ",
+      renderUntrustedName(describeKeyRange(proven, application)),
+      ` has ${what}, and none is left out`,
+    ];
     return [
       createElement("h2", "outcome good", ...title),
       renderDefinitionList(facts),

@@ -1,7 +1,7 @@
 /** Buttons that verify a part of the state in the browser, and that save its proof. */
 import { getErrorMessage } from "./nodeApi.ts";
 import { createElement } from "./dom.ts";
-import { renderSaveButton } from "./proofFile.ts";
+import { renderSaveProofButton } from "./proofFile.ts";
 import type { StateOutcome } from "./verify.ts";
 
 /**
@@ -29,5 +29,5 @@ export function renderProofButtons(
       .catch((error: unknown) => tell("bad", `cannot be verified in this browser: ${getErrorMessage(error)}`))
       .finally(() => (button.disabled = false));
   });
-  return createElement("span", "actions", button, renderSaveButton(name, proof, result), result);
+  return createElement("span", "actions", button, renderSaveProofButton(name, proof, result), result);
 }

@@ -3,10 +3,10 @@
  * whose hash is the chain id. This file reports which of the client's checks passed.
  */
 import { toBase64Url } from "../../base/base64url.ts";
-import { describeCommitment } from "../client/light/trustAssumption.ts";
+import { describeCommitGuarantee } from "../client/light/trustAssumption.ts";
 import type { LightClient, LightError, ProvenAt } from "../client/light/index.ts";
 import { provenContent, provenReceipt } from "../client/light/provenJson.ts";
-import { compareFields } from "../client/light/readableFields.ts";
+import { compareFieldsWithProof } from "../client/light/readableFields.ts";
 import { readApplicationName } from "../client/light/trustedGenesis.ts";
 
 export const CHECKS = ["genesis", "certificates", "inclusion", "receipt"] as const;
@@ -66,7 +66,7 @@ export async function verifyTransaction(
     tell(steps);
   };
   try {
-    await verify(url, shown, chainId, counted, (check, text) => done(check, "holds", text));
+    await runTransactionChecks(url, shown, chainId, counted, (check, text) => done(check, "holds", text));
   } catch (error) {
     if (!(error instanceof CheckFailed)) throw error;
     done(error.check, "fails", error.message);
@@ -151,7 +151,7 @@ async function verifyState(
     await light.sync();
     const { found, isSame, what } = await read(light);
     const { height } = found;
-    const committed = `The block was committed ${describeCommitment(found, light.genesis)}`;
+    const committed = `The block was committed ${describeCommitGuarantee(found, light.genesis)}`;
     if (isSame)
       return { holds: true, text: `${what} after block ${height} of chain ${light.genesis.chainId}. ${committed}` };
     return { holds: false, text: `after block ${height} the proven state differs from this page: reload the page` };
@@ -164,7 +164,7 @@ async function verifyState(
 
 type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
-async function verify(
+async function runTransactionChecks(
   url: string,
   shown: DisplayedTransaction,
   chainId: string,
@@ -190,11 +190,11 @@ async function verify(
   const signers = new Set(proven.claims.map(({ key }) => key)).size;
   holds(
     "certificates",
-    `a quorum of ${signers} producers signed block ${proven.certifiedHeight}; the newest proven block is ${newest}. The transaction was committed ${describeCommitment(proven, light.genesis)}`,
+    `a quorum of ${signers} producers signed block ${proven.certifiedHeight}; the newest proven block is ${newest}. The transaction was committed ${describeCommitGuarantee(proven, light.genesis)}`,
   );
   const { height, index, blockId } = proven;
   const { operations, payload } = provenContent(proven.transaction);
-  const [wrong] = compareFields(shown, { kind: "transaction", proven }, readApplicationName(genesis)).wrong;
+  const [wrong] = compareFieldsWithProof(shown, { kind: "transaction", proven }, readApplicationName(genesis)).wrong;
   if (wrong !== undefined)
     throw new CheckFailed(CHECK_BY_FIELD[wrong] ?? "inclusion", `the ${wrong} on this page differs from the proof`);
   holds(

@@ -1,13 +1,13 @@
 import type { BlockAnswer } from "../client/index.ts";
-import { Batch, type KeyRow, type Position, type Target } from "./tables.ts";
+import { RowBatch, type KeyRow, type Position, type TargetDatabase } from "./tables.ts";
 
 /** Writes blocks to the database in batches, and fills the next batch while one is being written. */
 export class BlockWriter {
-  readonly #target: Target;
+  readonly #target: TargetDatabase;
   readonly #isKv: boolean;
-  readonly #onWritten: (batch: Batch) => void;
+  readonly #onWritten: (batch: RowBatch) => void;
   readonly #onFailure: () => void;
-  #next: Batch;
+  #next: RowBatch;
   #moreComes = false;
   #writing: Promise<void> | undefined;
   #failure: { readonly error: unknown } | undefined;
@@ -17,17 +17,17 @@ export class BlockWriter {
    * @param onFailure called once, when a write fails; later calls to this writer throw
    */
   constructor(
-    target: Target,
+    target: TargetDatabase,
     start: Position,
     isKv: boolean,
-    onWritten: (batch: Batch) => void,
+    onWritten: (batch: RowBatch) => void,
     onFailure: () => void,
   ) {
     this.#target = target;
     this.#isKv = isKv;
     this.#onWritten = onWritten;
     this.#onFailure = onFailure;
-    this.#next = new Batch(start, isKv);
+    this.#next = new RowBatch(start, isKv);
   }
 
   /** Adds the key-value entries of the genesis state, which are written together with the first block. */
@@ -42,7 +42,7 @@ export class BlockWriter {
   async add(block: BlockAnswer, moreComes: boolean): Promise<void> {
     this.#next.add(block);
     this.#moreComes = moreComes;
-    this.#writeNext();
+    this.#writeNextBatch();
     if (this.#next.isFull) await this.#writing;
     this.#throwIfFailed();
   }
@@ -50,20 +50,20 @@ export class BlockWriter {
   /** Resolves when everything is written. Throws the error of the database. */
   async drain(): Promise<void> {
     this.#moreComes = false;
-    this.#writeNext();
+    this.#writeNextBatch();
     while (this.#writing !== undefined) await this.#writing;
     this.#throwIfFailed();
   }
 
-  #writeNext(): void {
+  #writeNextBatch(): void {
     if (this.#writing !== undefined || this.#next.isEmpty || this.#failure !== undefined) return;
     if (this.#moreComes && !this.#next.isFull) return;
     const batch = this.#next;
-    this.#next = new Batch(batch.last, this.#isKv);
+    this.#next = new RowBatch(batch.last, this.#isKv);
     this.#writing = this.#write(batch);
   }
 
-  async #write(batch: Batch): Promise<void> {
+  async #write(batch: RowBatch): Promise<void> {
     try {
       await this.#target.write(batch);
       this.#onWritten(batch);
@@ -72,7 +72,7 @@ export class BlockWriter {
       this.#onFailure();
     }
     this.#writing = undefined;
-    this.#writeNext();
+    this.#writeNextBatch();
   }
 
   #throwIfFailed(): void {

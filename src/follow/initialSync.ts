@@ -7,8 +7,8 @@ import { randomUUID } from "node:crypto";
 import { toBase64Url } from "../../base/base64url.ts";
 import type { GenesisAnswer } from "../client/responseGuards.ts";
 import { type CairnClient, ClientError, type NodeStatus } from "../client/index.ts";
-import type { BytesJson } from "../client/submit/transactions.ts";
-import { Batch, buildKeyRow, type KeyRow, type Position, type Target } from "./tables.ts";
+import type { BytesJson } from "../client/submit/transactionEncoding.ts";
+import { RowBatch, buildKeyRow, type KeyRow, type Position, type TargetDatabase } from "./tables.ts";
 
 /** Number of keys or blocks in a request. */
 const PAGE_SIZE = 1_000;
@@ -63,9 +63,9 @@ export function listGenesisKeys({ application }: GenesisAnswer): KeyRow[] {
  * as their versions show. Then sets the tables' position to `start`.
  * @returns the height up to which blocks must be copied before the tables match the chain's state
  */
-export async function copyEarlierKeys(
+export async function copyPreexistingKeys(
   client: CairnClient,
-  into: Target,
+  into: TargetDatabase,
   { continues, application }: GenesisAnswer,
   start: Position | undefined,
   signal: AbortSignal,
@@ -74,25 +74,25 @@ export async function copyEarlierKeys(
   if (!hasEarlierKeys && into.position.id === into.chainId) return 0;
   // A random id in the position acts as a fencing token: if a second run takes over, this run's next write fails.
   const claim = { height: -1, id: randomUUID() };
-  await into.write(new Batch(into.position, true, claim));
+  await into.write(new RowBatch(into.position, true, claim));
   // Delete any keys that an interrupted run copied for a different start height.
   await into.clearKeys(claim);
   const { applicationHeight = 0 } = (continues ?? {}) as { readonly applicationHeight?: number };
   const newest = hasEarlierKeys
     ? await copyKeys(client, into, claim, applicationHeight, start?.height ?? 0, signal)
     : 0;
-  await into.write(new Batch(claim, true, start ?? getPreGenesisPosition(into)));
+  await into.write(new RowBatch(claim, true, start ?? getPreGenesisPosition(into)));
   return newest;
 }
 
 /** Returns the position before the genesis, at which block 0 is written next. */
-export function getPreGenesisPosition({ chainId }: Target): Position {
+export function getPreGenesisPosition({ chainId }: TargetDatabase): Position {
   return { height: -1, id: chainId };
 }
 
 async function copyKeys(
   client: CairnClient,
-  into: Target,
+  into: TargetDatabase,
   claim: Position,
   applicationHeight: number,
   startHeight: number,
@@ -107,7 +107,7 @@ async function copyKeys(
         `the node has the state of block ${page.height}, and not yet that of ${startHeight}`,
       );
     newest = Math.max(newest, page.height);
-    const batch = new Batch(claim, true);
+    const batch = new RowBatch(claim, true);
     for (const { key, value, version } of page.entries)
       if (version <= applicationHeight + startHeight)
         batch.putKey(buildKeyRow(key, { base64url: toBase64Url(value) }, version));

@@ -2,10 +2,10 @@
 import { type Client, Client as PostgresClient } from "pg";
 import { NoPassword } from "./passwordFile.ts";
 import { encodeByteaArray, encodeTextArray } from "./postgresArrays.ts";
-import { openCollections, type Query } from "./postgresCollections.ts";
+import { openCollectionTables, type Query } from "./postgresCollections.ts";
 import type { PostgresDatabase } from "./postgresUrl.ts";
 import {
-  type Batch,
+  type RowBatch,
   type TextOrBytes,
   type Position,
   TargetError,
@@ -13,7 +13,7 @@ import {
   SCHEMA_VERSION,
   NEW_DATABASE_HINT,
   createWriteConflictError,
-  type Target,
+  type TargetDatabase,
 } from "./tables.ts";
 
 /** Creates the tables. Text keys use COLLATE "C" (bytewise comparison), so that an index can serve `LIKE 'user/%'`. */
@@ -65,7 +65,7 @@ END IF;
 EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
 
 /**
- * Creates the view `cairn_outcomes`, which derives outcomes from approval events in receipts, like `requestSteps.ts`.
+ * Creates the view `cairn_outcomes`, which derives outcomes from approval events in receipts, like `approvalRequestSteps.ts`.
  */
 const OUTCOMES_VIEW_SQL = `
 DO $$ BEGIN IF coalesce(pg_get_viewdef(to_regclass('cairn_outcomes')), '') NOT LIKE '%approveEach%' THEN
@@ -141,7 +141,11 @@ const CONNECT_TIMEOUT_MS = 10_000;
 const KEEP_ALIVE_DELAY_MS = 30_000;
 
 /** Tries each combination of host and TLS mode in order. If all fail, throws their errors as one. */
-export async function openPostgres({ ways }: PostgresDatabase, chainId: string, cutOff?: AbortSignal): Promise<Target> {
+export async function openPostgres(
+  { ways }: PostgresDatabase,
+  chainId: string,
+  cutOff?: AbortSignal,
+): Promise<TargetDatabase> {
   const errors: unknown[] = [];
   for (const [index, way] of ways.entries()) {
     const client = new PostgresClient({
@@ -172,7 +176,7 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string, 
       continue;
     }
     try {
-      const stored = await readPosition(client, chainId);
+      const stored = await readCopyPosition(client, chainId);
       await client.query(CREATE_CALLS_SQL);
       await client.query(OUTCOMES_VIEW_SQL);
       const query: Query = (text, values) => client.query(text, values).then(({ rows }) => rows, throwTargetError);
@@ -180,7 +184,7 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string, 
         ...stored,
         write: (batch) => writeBatch(client, batch).catch(throwTargetError),
         clearKeys: async ({ id }) => void (await query(CLEAR_KEYS_SQL, [id])),
-        openCollections: () => openCollections(query),
+        openCollections: () => openCollectionTables(query),
         close,
       };
     } catch (error) {
@@ -209,13 +213,13 @@ interface StoredPosition {
   readonly position: Position;
 }
 
-async function readPosition(client: Client, chainId: string): Promise<StoredPosition> {
+async function readCopyPosition(client: Client, chainId: string): Promise<StoredPosition> {
   const [found] = (
     await client.query<{ encoding: string; made: boolean }>(
       "SELECT current_setting('server_encoding') AS encoding, to_regclass('cairn_position') IS NOT NULL AS made",
     )
   ).rows;
-  if (found?.made !== true) return makeTables(client, chainId, found?.encoding);
+  if (found?.made !== true) return createTables(client, chainId, found?.encoding);
   const [row] = (
     await client.query<{ chain_id: string; format: number; height: string; block_id: string }>(
       "SELECT chain_id, format, height, block_id FROM cairn_position",
@@ -226,7 +230,7 @@ async function readPosition(client: Client, chainId: string): Promise<StoredPosi
   return { chainId: row.chain_id, position: { height: Number(row.height), id: row.block_id } };
 }
 
-async function makeTables(client: Client, chainId: string, encoding: string | undefined): Promise<StoredPosition> {
+async function createTables(client: Client, chainId: string, encoding: string | undefined): Promise<StoredPosition> {
   if (encoding !== "UTF8") {
     throw new TargetError(
       `its encoding is ${encoding}, not UTF8; make another: createdb -E UTF8 -T template0 NAME`,
@@ -240,7 +244,7 @@ async function makeTables(client: Client, chainId: string, encoding: string | un
   return { chainId, position };
 }
 
-async function writeBatch(client: Client, { after, last, blocks, transactions, keys }: Batch): Promise<void> {
+async function writeBatch(client: Client, { after, last, blocks, transactions, keys }: RowBatch): Promise<void> {
   const deleted = keys.filter(({ value }) => value === undefined);
   const put = keys.filter(({ value }) => value !== undefined);
   const calls = transactions.filter(({ scheduledFor }) => scheduledFor !== undefined);

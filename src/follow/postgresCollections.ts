@@ -32,7 +32,7 @@ const LOCK_PAUSE_MS = 400;
 const LOCK_TRIES = 10;
 const LOCK_NOT_AVAILABLE = "55P03";
 
-export async function openCollections(query: Query): Promise<CollectionTables> {
+export async function openCollectionTables(query: Query): Promise<CollectionTables> {
   const [made] = (await query("SELECT to_regclass('cairn_collections') IS NOT NULL AS made")) as { made: boolean }[];
   if (made?.made !== true) {
     await query("BEGIN");
@@ -124,7 +124,7 @@ class PostgresCollections implements CollectionTables {
 
   async commit(height: number): Promise<void> {
     const plans: AlterationPlan[] = [];
-    for (const table of this.#pendingDefinitions.values()) plans.push(await this.#planAlteration(table));
+    for (const table of this.#pendingDefinitions.values()) plans.push(await this.#planAlterTable(table));
     const changing = plans.filter(({ statements }) => statements.length > 0);
     if (changing.length > 0)
       await lockTables(
@@ -133,7 +133,7 @@ class PostgresCollections implements CollectionTables {
       );
     for (const { table, statements } of changing) {
       for (const statement of statements) await this.#query(statement);
-      await this.#saveDefinition(table);
+      await this.#saveTableDefinition(table);
     }
     this.#pendingDefinitions.clear();
     this.#widenedKeys.clear();
@@ -156,7 +156,7 @@ class PostgresCollections implements CollectionTables {
       await this.#query(
         `CREATE TABLE "${table.name}" (${definitions.join("")}value jsonb NOT NULL, key_bytes bytea PRIMARY KEY)`,
       );
-      return this.#saveDefinition({ ...table, columns });
+      return this.#saveTableDefinition({ ...table, columns });
     }
     const columns = computeColumns(this.#pendingDefinitions.get(collection) ?? known, change);
     if (columns.every((column) => hasColumn(known, column))) return known;
@@ -179,14 +179,14 @@ class PostgresCollections implements CollectionTables {
     await lockTables(this.#query, [table.name]);
     await this.#query(`ALTER TABLE "${table.name}" ${changes.join(", ")}`);
     const others = table.columns.filter(({ of }) => !unfit.some((column) => column.of === of));
-    return this.#saveDefinition({ ...table, columns: [...others, ...unfit] });
+    return this.#saveTableDefinition({ ...table, columns: [...others, ...unfit] });
   }
 
   /**
    * Plans the statements that alter a table's columns. Each changed column gets the narrowest type that fits all its
    * values, so an application upgrade can change a field's type by migrating all entries.
    */
-  async #planAlteration(wanted: CollectionTable): Promise<AlterationPlan> {
+  async #planAlterTable(wanted: CollectionTable): Promise<AlterationPlan> {
     const table = this.#tables.get(wanted.collection) as CollectionTable;
     const alter = `ALTER TABLE "${table.name}"`;
     const columns: Column[] = [];
@@ -197,7 +197,10 @@ class PostgresCollections implements CollectionTables {
       const json = typeof of === "number" ? `"${name}"` : `nullif(value -> '${of}', 'null')`;
       const isSame = before?.type === column.type && !this.#widenedKeys.has(`${table.name} ${name}`);
       // Leave a text column as it is if a view uses it: PostgreSQL cannot change its type, and text holds any value.
-      if (before !== undefined && (isSame || (before.type === "text" && (await this.#hasView(table.name, name))))) {
+      if (
+        before !== undefined &&
+        (isSame || (before.type === "text" && (await this.#isColumnUsedByView(table.name, name))))
+      ) {
         columns.push(before);
         continue;
       }
@@ -212,7 +215,7 @@ class PostgresCollections implements CollectionTables {
     return { table: { ...table, columns }, statements };
   }
 
-  async #hasView(table: string, column: string): Promise<boolean> {
+  async #isColumnUsedByView(table: string, column: string): Promise<boolean> {
     const views = await this.#query(
       `SELECT FROM pg_depend JOIN pg_attribute ON attrelid = refobjid AND attnum = refobjsubid
        WHERE classid = 'pg_rewrite'::regclass AND refobjid = $1::regclass AND attname = $2`,
@@ -230,7 +233,7 @@ class PostgresCollections implements CollectionTables {
     return (types.length === 1 && COLUMN_TYPE_BY_JSON_TYPE[types[0]?.type as string]) || "jsonb";
   }
 
-  async #saveDefinition(table: CollectionTable): Promise<CollectionTable> {
+  async #saveTableDefinition(table: CollectionTable): Promise<CollectionTable> {
     await this.#query(
       `INSERT INTO cairn_collections VALUES ($1, $2, $3) ON CONFLICT (collection) DO UPDATE SET columns = excluded.columns`,
       [table.collection, table.name, JSON.stringify(table.columns)],

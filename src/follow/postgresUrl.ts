@@ -30,7 +30,7 @@ const KEYWORD_PAIR_PATTERN = /\s*(\w+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]
 const SOCKET_FOLDERS = ["/var/run/postgresql", "/tmp"];
 const DEFAULT_PORT = "5432";
 
-export function isPostgres(text: string): boolean {
+export function isPostgresConnectionString(text: string): boolean {
   return /^postgres(?:ql)?:/i.test(text) || KEYWORD_STRING_PATTERN.test(text);
 }
 
@@ -39,7 +39,7 @@ export function readPostgresUrl(text: string, env: Environment = process.env): P
   const given = KEYWORD_STRING_PATTERN.test(text) ? parseKeywords(text) : parseUrlParameters(text);
   if (given["service"] !== undefined || env["PGSERVICE"])
     throw new Error("cairn does not read pg_service.conf; give host, port, dbname and user themselves");
-  refuseUnsupported(given, env);
+  assertSupportedParameters(given, env);
   const user = given["user"] || env["PGUSER"] || getSystemUser();
   const database = given["dbname"] || env["PGDATABASE"] || user;
   const places = listEndpoints(given, env);
@@ -81,10 +81,12 @@ function parseKeywords(text: string): Parameters {
 }
 
 function parseUrlParameters(text: string): Parameters {
-  const [, account = "", authority = "", path = "", query = ""] = URL_PATTERN.exec(text) ?? refuseUrl();
+  const [, account = "", authority = "", path = "", query = ""] = URL_PATTERN.exec(text) ?? throwInvalidUrl();
   const [user = "", ...password] = account.split(":");
-  const places = authority.split(",").map((place) => /^(\[[^\]]*\]|[^:]*)(?::(\d*))?$/.exec(place) ?? refuseUrl());
-  if (path.includes("@")) refuseUrl();
+  const places = authority
+    .split(",")
+    .map((place) => /^(\[[^\]]*\]|[^:]*)(?::(\d*))?$/.exec(place) ?? throwInvalidUrl());
+  if (path.includes("@")) throwInvalidUrl();
   const parameters = query.split("&").map((each) => /^([^=]*)(?:=|$)(.*)/s.exec(each) as RegExpExecArray);
   return {
     ...dropEmptyParameters({
@@ -105,7 +107,7 @@ function parseUrlParameters(text: string): Parameters {
 const dropEmptyParameters = (parts: Parameters): Parameters =>
   Object.fromEntries(Object.entries(parts).filter(([name, value]) => name !== "" && value !== ""));
 
-function refuseUrl(): never {
+function throwInvalidUrl(): never {
   throw new Error(
     "must be as postgres://USER:PASSWORD@HOST:PORT/DATABASE, with @, / and : of a password as %40, %2F, %3A",
   );
@@ -215,7 +217,7 @@ const SECURITY_PARAMETERS: Readonly<Record<string, readonly [variable: string, .
  * Throws for unsupported parameters instead of ignoring them: a connection must never be less safe than its parameters
  * ask.
  */
-function refuseUnsupported(given: Parameters, env: Environment): void {
+function assertSupportedParameters(given: Parameters, env: Environment): void {
   for (const [name, [variable, ...met]] of Object.entries(SECURITY_PARAMETERS)) {
     const value = given[name] || env[variable];
     if (!value || met.includes(value)) continue;

@@ -2,16 +2,16 @@
 import { setImmediate as eventLoop } from "node:timers/promises";
 import Database from "better-sqlite3";
 import { formatUtcTime } from "../system/displayText.ts";
-import { openCollections } from "./sqliteCollections.ts";
+import { openCollectionTables } from "./sqliteCollections.ts";
 import {
-  type Batch,
+  type RowBatch,
   type TextOrBytes,
   TargetError,
   checkSchemaVersion,
   SCHEMA_VERSION,
   NEW_DATABASE_HINT,
   createWriteConflictError,
-  type Target,
+  type TargetDatabase,
 } from "./tables.ts";
 
 const CREATE_TABLES_SQL = `
@@ -62,7 +62,7 @@ CREATE TABLE IF NOT EXISTS cairn_calls (
 const IS_LIST_SQL = "receipt IS NOT NULL AND operations -> '$[0].approveEach.requests' IS NOT NULL";
 
 /**
- * Creates the view `cairn_outcomes`, which derives outcomes from approval events in receipts, like `requestSteps.ts`.
+ * Creates the view `cairn_outcomes`, which derives outcomes from approval events in receipts, like `approvalRequestSteps.ts`.
  */
 const OUTCOMES_VIEW_SQL = `CREATE VIEW cairn_outcomes AS
 SELECT height, transaction_index, transactions.id,
@@ -100,17 +100,17 @@ const BUSY_TIMEOUT_MS = 5_000;
 /** Size of the page cache. It is large, because ids and keys come in any order and touch all pages of their indexes. */
 const CACHE_KIB = 128 * 1024;
 
-export async function openSqlite(file: string, chainId: string): Promise<Target> {
+export async function openSqlite(file: string, chainId: string): Promise<TargetDatabase> {
   try {
     const connection = new Database(file, { timeout: BUSY_TIMEOUT_MS });
     try {
-      refuseForeignDatabase(connection);
+      assertNotForeignDatabase(connection);
       // WAL lets readers run during writes. A power loss may lose the last batches, but the position rolls back with
       // them.
       connection.pragma("journal_mode = WAL");
       connection.pragma("synchronous = NORMAL");
       connection.pragma(`cache_size = -${CACHE_KIB}`);
-      const stored = connection.transaction(() => readPosition(connection, chainId)).immediate();
+      const stored = connection.transaction(() => readCopyPosition(connection, chainId)).immediate();
       createOutcomesView(connection.exec(CREATE_CALLS_SQL));
       const write = createBatchWriter(connection);
       return {
@@ -123,7 +123,7 @@ export async function openSqlite(file: string, chainId: string): Promise<Target>
         },
         clearKeys: async ({ id }) => void withTargetErrors(() => connection.prepare(CLEAR_KEYS_SQL).run(id)),
         openCollections: async () => {
-          const tables = withTargetErrors(() => openCollections(connection));
+          const tables = withTargetErrors(() => openCollectionTables(connection));
           return {
             get height() {
               return tables.height;
@@ -149,13 +149,16 @@ export async function openSqlite(file: string, chainId: string): Promise<Target>
 }
 
 /** Refuses a database of another program, such as that of a node. */
-function refuseForeignDatabase(connection: Database.Database): void {
+function assertNotForeignDatabase(connection: Database.Database): void {
   const names = connection.prepare<[], string>("SELECT name FROM sqlite_schema").pluck().all();
   if (names.length === 0 || names.includes("cairn_position")) return;
   throw new TargetError("it holds tables that cairn follow did not make; give it a file of its own", false);
 }
 
-function readPosition(connection: Database.Database, chainId: string): Pick<Target, "chainId" | "position"> {
+function readCopyPosition(
+  connection: Database.Database,
+  chainId: string,
+): Pick<TargetDatabase, "chainId" | "position"> {
   const isMade = connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'cairn_position'").get() !== undefined;
   if (!isMade) {
     const position = { height: -1, id: chainId };
@@ -172,7 +175,7 @@ function readPosition(connection: Database.Database, chainId: string): Pick<Targ
   return { chainId: stored.chain_id, position: { height: stored.height, id: stored.block_id } };
 }
 
-function createBatchWriter(connection: Database.Database): Database.Transaction<(batch: Batch) => void> {
+function createBatchWriter(connection: Database.Database): Database.Transaction<(batch: RowBatch) => void> {
   const move = connection.prepare(
     "UPDATE cairn_position SET height = ?, block_id = ? WHERE height = ? AND block_id = ?",
   );
@@ -184,7 +187,7 @@ function createBatchWriter(connection: Database.Database): Database.Transaction<
      DO UPDATE SET value = excluded.value, value_bytes = excluded.value_bytes, version = excluded.version`,
   );
   const deleteKey = connection.prepare("DELETE FROM keys WHERE key_bytes = ?");
-  return connection.transaction(({ after, last, blocks, transactions, keys }: Batch) => {
+  return connection.transaction(({ after, last, blocks, transactions, keys }: RowBatch) => {
     if (move.run(last.height, last.id, after.height, after.id).changes !== 1) throw createWriteConflictError();
     for (const { height, id, parent, time, producer, view, transactionCount } of blocks) {
       addBlock.run(height, id, parent, formatUtcTime(time), producer, view, transactionCount);

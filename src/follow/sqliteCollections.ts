@@ -23,7 +23,7 @@ type Synchronous<T> = {
   readonly [N in keyof T]: T[N] extends (...args: infer A) => Promise<void> ? (...args: A) => void : T[N];
 };
 
-export function openCollections(connection: Database.Database): Synchronous<CollectionTables> {
+export function openCollectionTables(connection: Database.Database): Synchronous<CollectionTables> {
   const isMade = connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'cairn_collections'").get() !== undefined;
   if (!isMade) connection.transaction(() => connection.exec(CREATE_TABLES_SQL)).immediate();
   return new SqliteCollections(connection);

@@ -2,11 +2,11 @@
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { Proposals, ProposalView } from "../api/proposals.ts";
 import type { Signer } from "../directory/signing/signer.ts";
-import { getGovernanceKey } from "../../consensus/replica/gossip/proposalBoard.ts";
+import { getGovernanceKey } from "../../consensus/replica/gossip/storedProposals.ts";
 import { encodeProposalText, decodeProposedChange } from "../../consensus/replica/gossip/signedProposal.ts";
 import { Failure } from "../system/failure.ts";
 import { formatUtcTime } from "../system/displayText.ts";
-import type { NodeContext } from "./checks.ts";
+import type { NodeContext } from "./proposalSafetyChecks.ts";
 import { mergeApprovals, type ProposalFile, readProposal } from "./proposalFile.ts";
 import { listMatchingProposals } from "./publishedProposals.ts";
 
@@ -66,7 +66,7 @@ function preferExistingProposal(
   keys: readonly Signer[],
 ): ProducerProposal {
   const timeless = (proposal: ProducerProposal): string => encodeProposalText({ ...proposal, expiresAt: undefined });
-  const open = known.listed.proposals.filter((view) => isOpenFor(view, keys));
+  const open = known.listed.proposals.filter((view) => isProposalOpenForSigners(view, keys));
   const others = [
     ...files.map(({ proposal }) => proposal),
     ...open.flatMap(({ signed }) => decodeProposedChange(signed) ?? []),
@@ -74,7 +74,7 @@ function preferExistingProposal(
   return others.find((other) => timeless(other) === timeless(draft)) ?? draft;
 }
 
-function isOpenFor({ state, withdrawnBy }: ProposalView, keys: readonly Signer[]): boolean {
+function isProposalOpenForSigners({ state, withdrawnBy }: ProposalView, keys: readonly Signer[]): boolean {
   const hasWithdrawn = withdrawnBy.some((each) => keys.some(({ publicKey }) => publicKey === getGovernanceKey(each)));
   return (state === "open" || state === "approved") && !hasWithdrawn;
 }
@@ -84,11 +84,11 @@ export function findOpenProposal(
   { listed }: ProposalContext,
   keys: readonly Signer[],
 ): ProposalView | undefined {
-  return listMatchingProposals(listed, proposal).find((view) => isOpenFor(view, keys));
+  return listMatchingProposals(listed, proposal).find((view) => isProposalOpenForSigners(view, keys));
 }
 
 /** Whether a proposal file can be safely overwritten: its proposal is obsolete, or the node has all its approvals. */
-export function canOverwriteFile(name: string, { status, now, listed, time }: ProposalContext): boolean {
+export function canOverwriteProposalFile(name: string, { status, now, listed, time }: ProposalContext): boolean {
   let file: ProposalFile;
   try {
     file = readProposal(name);

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { ApplicationDescription } from "../../chain/execution/application.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
-import { loadPacked } from "../application/loading/loadApplication.ts";
+import { loadPackedApplication } from "../application/loading/loadApplication.ts";
 import type { Packed } from "../application/loading/packedFile.ts";
 import { loadConfig } from "../directory/config.ts";
 import { openInstalledCode } from "../directory/findApplication.ts";
@@ -40,7 +40,7 @@ export function computeCodeChange(
   difference: ProducerDifference | undefined,
 ): CodeChange {
   const { isIsolated: isolated, changesProducers, version } = proposed;
-  const loaded = loadPacked(proposed);
+  const loaded = loadPackedApplication(proposed);
   const unfit = loaded.ok ? loaded.value.unfit : loaded.error;
   if (isolated && unfit !== undefined)
     throw new Failure(
@@ -52,9 +52,9 @@ export function computeCodeChange(
   const before = after && difference && describeCurrentCode(dir, proposed, difference);
   if (after === undefined || before === undefined) return { isolated, changesProducers };
   const inForce = difference?.application?.from ?? version;
-  if (isolated || inForce !== version) requireNoUnfilledIndexes(before, described(inForce) ?? after, inForce);
+  if (isolated || inForce !== version) requireNoUnmigratedIndexes(before, described(inForce) ?? after, inForce);
   const changes = NAME_KINDS.map((kind) => {
-    const [old, next] = [collectNames(before, kind), collectNames(after, kind)];
+    const [old, next] = [collectDefinitionNames(before, kind), collectDefinitionNames(after, kind)];
     const changed = [...old.intersection(next)].filter(
       (name) => kind !== "collections" && !isDeepStrictEqual(before[kind][name], after[kind][name]),
     );
@@ -71,7 +71,7 @@ export function computeCodeChange(
  * migration would fill in the missing data.
  * @param after the proposed code's description of the current version
  */
-function requireNoUnfilledIndexes(
+function requireNoUnmigratedIndexes(
   before: ApplicationDescription,
   after: ApplicationDescription,
   version: number,
@@ -108,6 +108,6 @@ function describeCurrentCode(
   return found.ok ? found.value.describe?.(version) : undefined;
 }
 
-function collectNames(description: ApplicationDescription, kind: NameKind): Set<string> {
+function collectDefinitionNames(description: ApplicationDescription, kind: NameKind): Set<string> {
   return new Set(kind === "collections" ? description.collections : Object.keys(description[kind]));
 }

@@ -8,9 +8,9 @@ import type { Producers } from "../client/responseGuards.ts";
 import { type CairnClient, ClientError } from "../client/index.ts";
 import { nodesRoute } from "../api/node.ts";
 import { codeRoute } from "../api/upgrade.ts";
-import { callRoute } from "../client/call.ts";
+import { callRoute } from "../client/callRoute.ts";
 import { findCode } from "../directory/codeFiles.ts";
-import type { Concern } from "./concern.ts";
+import type { Concern } from "./safetyConcern.ts";
 import { pollForCode } from "./pollForCode.ts";
 
 /** A producer that is about to sign a proposal, and thereby consents to running the proposal's code. */

@@ -7,8 +7,8 @@ import type { ProducerEntry, ProducerProposal } from "../../chain/producers/prod
 import { type FaultTolerance, computeFaultTolerance } from "../../chain/producers/producerDifference.ts";
 import type { CairnClient } from "../client/index.ts";
 import { evidenceRoute } from "../api/evidence.ts";
-import { callRoute } from "../client/call.ts";
-import type { Concern } from "./concern.ts";
+import { callRoute } from "../client/callRoute.ts";
+import type { Concern } from "./safetyConcern.ts";
 
 /** A proposal's engine, and the number of faults that its producer set tolerates. */
 export interface EngineTolerance {
@@ -21,14 +21,14 @@ export function getProposedEngine({ engine }: Pick<ProducerProposal, "engine">):
   return engine === undefined ? undefined : ENGINE_NAMES[engine];
 }
 
-export function computeEngineTolerance(
+export function computeEngineFaultTolerance(
   { length }: readonly ProducerEntry[],
   engine: EngineName | undefined,
 ): EngineTolerance {
   return engine === undefined ? {} : { engine, tolerates: computeFaultTolerance(length, engine) };
 }
 
-export function describeTolerance({ length }: readonly ProducerEntry[], engine: EngineName): string {
+export function describeFaultTolerance({ length }: readonly ProducerEntry[], engine: EngineName): string {
   const { crashed, lying } = computeFaultTolerance(length, engine);
   const may = crashed === 0 || lying > 0 ? "can crash or be Byzantine" : "can crash, and none can be Byzantine";
   return `under ${engine}, ${crashed || "none"} of ${length} producers ${may}`;
@@ -38,7 +38,7 @@ export function describeTolerance({ length }: readonly ProducerEntry[], engine: 
  * Checks a producer set's fault tolerance under an engine.
  * @param client queried for evidence against the producers
  */
-export async function* findEngineConcerns(
+export async function* findFaultToleranceConcerns(
   client: CairnClient,
   producers: readonly ProducerEntry[],
   engine: EngineName,

@@ -7,21 +7,21 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { CLAUSE, getClausesInForce, listClausesByPrefix } from "../../chain/producers/clauses.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { listConfigurations, type SetsFrom } from "../../chain/producers/producerSets.ts";
-import { getTermsInForce } from "../../chain/producers/terms.ts";
+import { getTermsInForce } from "../../chain/producers/chainTerms.ts";
 import {
   type FollowerDecision,
   DECISIONS_MAX,
   FOLLOWER_NAME_BYTES,
   type FollowerList,
   FOLLOWERS_MAX,
-  mergeDecisions,
+  mergeFollowerDecisions,
 } from "../../consensus/replica/membership/followerList.ts";
 import {
   CLOCK_AHEAD_MS,
-  listPredecessors,
+  listPredecessorKeys,
   listReplacedKeys,
   type SetHistory,
-  withRevocations,
+  withInheritedRevocations,
 } from "../../consensus/replica/membership/inheritedRevocations.ts";
 import {
   listAdmissions,
@@ -29,12 +29,12 @@ import {
   FOLLOWERS_FILE,
   isFollowerName,
   type OwnDecision,
-  readDecisions,
+  readFollowerDecisions,
   readFollowerLists,
-  withLastDecisions,
-  writeDecisions,
+  mergeBackupDecisions,
+  writeFollowerDecisions,
 } from "../directory/followersFile.ts";
-import { NODE_FILES } from "../directory/directory.ts";
+import { NODE_FILES } from "../directory/nodeDirectory.ts";
 import { readPublicKey } from "../directory/keys.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { acquireLock } from "../storage/lock.ts";
@@ -106,7 +106,7 @@ export async function admitFollower(
     const remedy = `run this command in the directory of one of them: ${known.producers.map(formatNameOrKey).join(", ")}`;
     throw new Failure("refused", `only producers admit followers, and ${dir} is not a producer's directory; ${remedy}`);
   }
-  const own = listOwnDecisions(known);
+  const own = listLocalAdmissionDecisions(known);
   const { key } = given;
   if (known.barred.includes(key)) {
     const remedy = `they can undo that with: cairn producers propose DIR --unbar ${key}`;
@@ -123,7 +123,7 @@ export async function admitFollower(
     const remedy = "revoke that follower first, or give this one another --name";
     throw new Failure("refused", `${toPrintable(name)} is admitted with the key ${namesake.key}; ${remedy}`);
   }
-  return await applyDecision(known, { key, name, admitted: true });
+  return await applyAdmissionDecision(known, { key, name, admitted: true });
 }
 
 /**
@@ -135,11 +135,12 @@ export async function revokeFollower(dir: string, text: string, node = text): Pr
   const known = readAdmissionState(dir);
   const isMeant = ({ key, name }: Pick<FollowerDecision, "key" | "name">): boolean =>
     (name !== "" && name === text) || (text.length >= 8 && key.startsWith(text.toLowerCase()));
-  const meant = listOwnDecisions(known).filter(isMeant);
+  const meant = listLocalAdmissionDecisions(known).filter(isMeant);
   const admitted = meant.filter((each) => each.admitted);
   const [found, second] = admitted.length > 0 ? admitted : meant;
   if (second !== undefined) throw new Failure("invalid", `${node} matches several followers; give the whole key`);
-  if (found !== undefined) return await applyDecision(known, { key: found.key, name: found.name, admitted: false });
+  if (found !== undefined)
+    return await applyAdmissionDecision(known, { key: found.key, name: found.name, admitted: false });
   const foreign = collectFollowers(known).find(isMeant);
   const why =
     foreign !== undefined
@@ -151,11 +152,14 @@ export async function revokeFollower(dir: string, text: string, node = text): Pr
 }
 
 /** Stores an admission or a revocation, and waits until a running producer has signed it. */
-async function applyDecision(known: AdmissionState, content: Omit<FollowerDecision, "at">): Promise<AccessChange> {
+async function applyAdmissionDecision(
+  known: AdmissionState,
+  content: Omit<FollowerDecision, "at">,
+): Promise<AccessChange> {
   const { key, name, admitted } = content;
-  const decision: OwnDecision = { ...content, at: computeDecisionTime(known, [key]), height: known.height };
-  const { current, inForce } = await storeDecisions(known, [decision]);
-  if (hasAdmissionEnded(current, decision)) return applyDecision(current, content);
+  const decision: OwnDecision = { ...content, at: computeNextDecisionTimestamp(known, [key]), height: known.height };
+  const { current, inForce } = await storeAdmissionDecisions(known, [decision]);
+  if (hasAdmissionEnded(current, decision)) return applyAdmissionDecision(current, content);
   const alsoAdmittedBy = collectFollowers(known)
     .filter((each) => each.key === key && each.producer.key !== known.self)
     .map(({ producer }) => producer);
@@ -166,27 +170,29 @@ async function applyDecision(known: AdmissionState, content: Omit<FollowerDecisi
 /**
  * Returns a timestamp later than all earlier admissions and revocations of these keys, even if the clock was set back.
  */
-export function computeDecisionTime(known: AdmissionState, keys: readonly string[]): number {
+export function computeNextDecisionTimestamp(known: AdmissionState, keys: readonly string[]): number {
   const now = Date.now();
   // Also exceed the timestamps of decisions about other keys, because a full follower list evicts its oldest decision.
-  const before = listOwnDecisions(known).filter(({ key, at }) => keys.includes(key) || at <= now + CLOCK_AHEAD_MS);
+  const before = listLocalAdmissionDecisions(known).filter(
+    ({ key, at }) => keys.includes(key) || at <= now + CLOCK_AHEAD_MS,
+  );
   return Math.min(Number.MAX_SAFE_INTEGER, Math.max(now, ...before.map(({ at }) => at + 1)));
 }
 
 /** Stores admissions and revocations, and waits until a running producer has signed them. Rejects with a Failure. */
-export async function storeDecisions(
+export async function storeAdmissionDecisions(
   known: AdmissionState,
   decisions: readonly OwnDecision[],
 ): Promise<{ readonly current: AdmissionState; readonly inForce: boolean }> {
   const { dir, inFile } = known;
-  const own = listOwnDecisions(known);
+  const own = listLocalAdmissionDecisions(known);
   // A full follower list evicts its oldest decisions, so give current admissions a new timestamp to prevent their
   // eviction.
   const isStillAdmitted = (each: FollowerDecision): boolean =>
     each.admitted &&
     decisions.every(({ key }) => key !== each.key) &&
     own.some((newest) => newest.key === each.key && newest.admitted);
-  const at = computeDecisionTime(known, []);
+  const at = computeNextDecisionTimestamp(known, []);
   const isFull = own.length + decisions.length > DECISIONS_MAX;
   const made = isFull ? decisions.map((each) => ({ ...each, at: Math.max(at, each.at) })) : decisions;
   const renewed = isFull ? inFile.filter(isStillAdmitted).map((each) => ({ ...each, at })) : [];
@@ -195,13 +201,16 @@ export async function storeDecisions(
     ({ key, admitted }) => !admitted && inFile.some((each) => each.key === key && each.admitted),
   );
   try {
-    writeDecisions(dir, mergeDecisions([...made, ...renewed, ...revoked.filter((each) => each.at <= at)], inFile));
+    writeFollowerDecisions(
+      dir,
+      mergeFollowerDecisions([...made, ...renewed, ...revoked.filter((each) => each.at <= at)], inFile),
+    );
   } catch (error) {
     throw new Failure("unavailable", `${describeWriteError(join(dir, FOLLOWERS_FILE), error)}; nothing has changed`);
   }
-  const inForce = isProducer(known) && isRunning(dir);
+  const inForce = isProducer(known) && isNodeRunning(dir);
   let current = known;
-  if (inForce) for (const decision of made) current = await awaitSigned(known, decision);
+  if (inForce) for (const decision of made) current = await awaitDecisionSigned(known, decision);
   return { current, inForce };
 }
 
@@ -217,7 +226,7 @@ function hasAdmissionEnded({ history }: AdmissionState, decision: OwnDecision): 
  * Waits until the node has signed an admission or revocation, or the admission has become void.
  * @returns the directory's updated state
  */
-async function awaitSigned({ dir, self }: AdmissionState, decision: OwnDecision): Promise<AdmissionState> {
+async function awaitDecisionSigned({ dir, self }: AdmissionState, decision: OwnDecision): Promise<AdmissionState> {
   const isAnswer = ({ key, at }: FollowerDecision): boolean => key === decision.key && at >= decision.at;
   for (const end = performance.now() + SIGNING_TIMEOUT_MS; performance.now() < end; await sleep(POLL_INTERVAL_MS)) {
     const lists = readFollowerLists(dir);
@@ -241,12 +250,13 @@ export function readAdmissionState(dir: string): AdmissionState {
     return {
       dir,
       self: unwrapOrFail(readPublicKey(join(dir, NODE_FILES.key))),
-      isPrivate: getTermsInForce(chain.getNextSets().current, chain.genesis.terms).private,
-      barred: listClausesByPrefix(getClausesInForce(chain.getNextSets().current, chain.genesis), CLAUSE.barred).map(
-        ([key]) => key,
-      ),
+      isPrivate: getTermsInForce(chain.getNextProducerSets().current, chain.genesis.terms).private,
+      barred: listClausesByPrefix(
+        getClausesInForce(chain.getNextProducerSets().current, chain.genesis),
+        CLAUSE.barred,
+      ).map(([key]) => key),
       producers: chain.listProducers(),
-      inFile: withLastDecisions(dir, unwrapOrFail(readDecisions(dir))),
+      inFile: mergeBackupDecisions(dir, unwrapOrFail(readFollowerDecisions(dir))),
       history: chain.producerSets(),
       height: chain.readForkTree().head.block.height,
       lists: lists.value,
@@ -260,12 +270,12 @@ export function readAdmissionState(dir: string): AdmissionState {
 }
 
 /** Lists this operator's latest admission or revocation for each follower, whether or not the node has signed it. */
-export function listOwnDecisions(known: AdmissionState): FollowerDecision[] {
+export function listLocalAdmissionDecisions(known: AdmissionState): FollowerDecision[] {
   const { self, inFile, history } = known;
-  const earlier = listPredecessors(toSetHistory(known), self).map((key) => getSignedDecisions(known, key));
-  return mergeDecisions(
+  const earlier = listPredecessorKeys(toProducerSetHistory(known), self).map((key) => getSignedDecisions(known, key));
+  return mergeFollowerDecisions(
     getSignedDecisions(known, self),
-    withRevocations(computeEffectiveDecisions(inFile, history), earlier, Date.now()),
+    withInheritedRevocations(computeEffectiveDecisions(inFile, history), earlier, Date.now()),
   );
 }
 
@@ -276,16 +286,16 @@ export function getSignedDecisions({ lists, formerLists }: AdmissionState, key: 
 
 /** Lists the former producer keys that this directory's key has replaced. */
 export function replacedKeys(known: AdmissionState): string[] {
-  return listReplacedKeys(toSetHistory(known), known.self);
+  return listReplacedKeys(toProducerSetHistory(known), known.self);
 }
 
-function toSetHistory({ history }: AdmissionState): SetHistory {
+function toProducerSetHistory({ history }: AdmissionState): SetHistory {
   return history.flatMap(({ sets }) => listConfigurations(sets)).map(({ producers }) => producers);
 }
 
 function collectFollowers(known: AdmissionState): Follower[] {
   const { self, producers, lists } = known;
-  const own = isProducer(known) ? [{ producer: self, decisions: listOwnDecisions(known) }] : [];
+  const own = isProducer(known) ? [{ producer: self, decisions: listLocalAdmissionDecisions(known) }] : [];
   return listAdmissions([...own, ...lists.filter(({ producer }) => producer !== self)]).map((each) => ({
     ...each,
     producer: { key: each.producer, name: producers.find(({ key }) => key === each.producer)?.name ?? "" },
@@ -297,7 +307,7 @@ function isProducer({ self, producers }: AdmissionState): boolean {
   return producers.some(({ key }) => key === self);
 }
 
-function isRunning(dir: string): boolean {
+function isNodeRunning(dir: string): boolean {
   try {
     acquireLock(dir).release();
     return false;

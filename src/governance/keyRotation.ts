@@ -9,8 +9,8 @@ import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { isMember, computeQuorumSize } from "../../chain/producers/producerSets.ts";
 import { NEWCOMER_RULES } from "../../chain/versions.ts";
 import type { Producers } from "../client/responseGuards.ts";
-import { NODE_FILES } from "../directory/directory.ts";
-import { generateSuccessorKey, writeNodeKey } from "../directory/keys.ts";
+import { NODE_FILES } from "../directory/nodeDirectory.ts";
+import { generateReplacementKey, writeNodeKey } from "../directory/keys.ts";
 import {
   getFormerKeyPath,
   makeNextKey,
@@ -18,13 +18,13 @@ import {
   retireKey,
   type StoredRotationKey,
 } from "../directory/rotationKey.ts";
-import { removeRestoredKeyFile } from "../directory/restoredNode.ts";
+import { removeRestoredKeyMarker } from "../directory/restoredNode.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { acquireLock, type Lock } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
 import { Failure, unwrapOrFail } from "../system/failure.ts";
 import { describeWriteError } from "../system/systemError.ts";
-import { readDirectoryKey } from "./signer.ts";
+import { readNodeKeyFromDirectory } from "./signer.ts";
 import { TEMPORARY_SUFFIX } from "../system/atomicFile.ts";
 
 const STOP_NODE_HINT = "To give the node a new key at once, stop it and run this command again";
@@ -44,14 +44,14 @@ export interface ReplacedKey {
  * @returns undefined if the node is running, in which case nothing has changed
  */
 export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey | undefined {
-  const own = readDirectoryKey(dir);
-  const lock = lockUnlessRunning(dir);
+  const own = readNodeKeyFromDirectory(dir);
+  const lock = lockDirUnlessNodeRuns(dir);
   if (lock === undefined) return undefined;
   try {
     const other = unwrapOrFail(readRotationKey(dir, own));
     const producer = findReplaceableProducer(dir, own.publicKey, other, isForced);
     const [file, formerFile] = [join(dir, NODE_FILES.key), getFormerKeyPath(dir, own)];
-    const next = generateSuccessorKey(own);
+    const next = generateReplacementKey(own);
     const unfinished = file + TEMPORARY_SUFFIX;
     rmSync(unfinished, { force: true });
     unwrapOrFail(writeNodeKey(unfinished, next));
@@ -59,7 +59,7 @@ export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey
       if (other !== undefined) retireKey(dir, other); // a thief may have it, too
       linkSync(file, formerFile); // both keys are there at every moment
       renameSync(unfinished, file);
-      removeRestoredKeyFile(dir);
+      removeRestoredKeyMarker(dir);
     } catch (error) {
       throw new Failure("unavailable", describeWriteError(formerFile, error));
     }
@@ -74,7 +74,7 @@ export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey
  * @returns the producer entry to propose as the replacement of the current key
  */
 export function prepareNextKey(dir: string, now: Producers): ProducerEntry {
-  const own = readDirectoryKey(dir);
+  const own = readNodeKeyFromDirectory(dir);
   const entry = now.producers.find(({ key }) => key === own.publicKey);
   if (entry === undefined) throw new Failure("unavailable", `${dir} is in use by a follower. ${STOP_NODE_HINT}`);
   if (now.versions.rules < NEWCOMER_RULES) {
@@ -93,7 +93,7 @@ export function prepareNextKey(dir: string, now: Producers): ProducerEntry {
   return { key: next.publicKey, name: entry.name, address: entry.address };
 }
 
-function lockUnlessRunning(dir: string): Lock | undefined {
+function lockDirUnlessNodeRuns(dir: string): Lock | undefined {
   try {
     return acquireLock(dir);
   } catch (error) {
@@ -116,7 +116,7 @@ function findReplaceableProducer(
   const directory = ChainDirectory.open(dir);
   try {
     const found = directory.listProducers().find((each) => each.key === key);
-    const sets = directory.getNextSets();
+    const sets = directory.getNextProducerSets();
     const { current } = sets;
     if (other?.role === "next" && isMember(sets, other.key.publicKey) && !isForced)
       throw new Failure(

@@ -17,11 +17,11 @@ import {
   producerProposalMessage,
 } from "../../chain/producers/producerChange.ts";
 import { VERSION_MAX } from "../../chain/versions.ts";
-import { getGovernanceKey } from "../../consensus/replica/gossip/proposalBoard.ts";
+import { getGovernanceKey } from "../../consensus/replica/gossip/storedProposals.ts";
 import type { Signer } from "../../consensus/replica/gossip/signedProposal.ts";
 import { toValueIssue } from "../directory/zodIssue.ts";
 import { Failure } from "../system/failure.ts";
-import { verifySignature } from "../system/signatures.ts";
+import { verifySignature } from "../system/signatureThreadPool.ts";
 import { describeReadError, describeWriteError } from "../system/systemError.ts";
 import { describeJsonSyntaxError, readText } from "../system/textFile.ts";
 import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
@@ -173,7 +173,7 @@ export function readProposal(file: string): ProposalFile {
 /**
  * Throws a Failure if the file holds anything but a proposal, so that a mistyped `--out` overwrites no key or setting.
  */
-export function requireReplaceable(file: string): void {
+export function requireSafeToOverwrite(file: string): void {
   const stats = existsSync(file) ? statSync(file) : undefined;
   if (stats?.isFile() !== true || stats.size === 0) return;
   try {

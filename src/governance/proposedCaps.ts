@@ -1,10 +1,10 @@
 /** Computes a proposal's per-member quotas (caps) from `--cap-rate` and `--cap-bytes`. */
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
-import { type Cap, CAP_MAX, readCaps } from "../../chain/producers/caps.ts";
+import { type Cap, CAP_MAX, readCaps } from "../../chain/producers/usageCaps.ts";
 import { CAP_RULES } from "../../chain/versions.ts";
 import type { Producers } from "../client/responseGuards.ts";
 import { Failure } from "../system/failure.ts";
-import { parseAssignment, resolveProducer, type ProposedEntry } from "./proposedSet.ts";
+import { parseAssignment, resolveProducer, type ProposedEntry } from "./proposedProducerSet.ts";
 
 export interface CapChanges {
   /** Quotas to set, each as `PRODUCER=AMOUNT` or `PRODUCER=none`. */
@@ -25,7 +25,11 @@ const UNIT_FACTORS: Readonly<Record<string, number>> = { k: 1e3, M: 1e6, G: 1e9 
  * Computes the quota of each proposed producer, by key. A replacement key inherits the old key's quota and usage.
  * Throws a Failure.
  */
-export function proposeCaps(now: Producers, set: readonly ProposedEntry[], changes: CapChanges): Map<string, Cap> {
+export function computeProposedCaps(
+  now: Producers,
+  set: readonly ProposedEntry[],
+  changes: CapChanges,
+): Map<string, Cap> {
   const before = readCaps(now.terms.clauses);
   const caps = new Map<string, Cap>();
   for (const { key, name, replaces } of set) {
@@ -39,7 +43,7 @@ export function proposeCaps(now: Producers, set: readonly ProposedEntry[], chang
     for (const text of changes[field] ?? []) {
       const [producer, given] = parseAssignment(text, flag, "PRODUCER=AMOUNT or PRODUCER=none");
       const { key } = resolveProducer(set, producer, flag);
-      const amount = given === "none" ? null : parseAmount(given);
+      const amount = given === "none" ? null : parseNumberWithSiSuffix(given);
       if (amount !== null && !(amount <= CAP_MAX))
         throw new Failure(
           "invalid",
@@ -59,7 +63,7 @@ export function proposeCaps(now: Producers, set: readonly ProposedEntry[], chang
   return caps;
 }
 
-function parseAmount(text: string): number {
+function parseNumberWithSiSuffix(text: string): number {
   const [, digits, prefix = ""] = /^(\d{1,16})([kMG]?)$/.exec(text) ?? [];
   return Number(digits) * (UNIT_FACTORS[prefix] ?? 1);
 }

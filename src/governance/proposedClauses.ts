@@ -3,7 +3,7 @@
  * keys and banned nodes.
  */
 import { isUsableKey } from "../../chain/block/ed25519.ts";
-import { encodeCap } from "../../chain/producers/caps.ts";
+import { encodeCap } from "../../chain/producers/usageCaps.ts";
 import { findClausesError } from "../../chain/producers/clauseRules.ts";
 import {
   CLAUSE,
@@ -20,8 +20,8 @@ import { resolvePublicKey } from "../directory/signing/publicKey.ts";
 import { parseDuration } from "../system/duration.ts";
 import { Failure } from "../system/failure.ts";
 import { normalizeHex, toPrintable } from "../system/displayText.ts";
-import { type CapChanges, proposeCaps } from "./proposedCaps.ts";
-import { parseAssignment, resolveProducer, type ProposedEntry } from "./proposedSet.ts";
+import { type CapChanges, computeProposedCaps } from "./proposedCaps.ts";
+import { parseAssignment, resolveProducer, type ProposedEntry } from "./proposedProducerSet.ts";
 
 export interface ClauseChanges extends CapChanges {
   /** Chain limits to change, each as `NAME=VALUE`. */
@@ -53,7 +53,8 @@ export function buildProposedClauses(
   for (const { key, governanceKey } of governed)
     if (governanceKey !== undefined) clauses.set(CLAUSE.governanceKey + key, governanceKey);
   for (const [producer] of listClausesByPrefix(clauses, CLAUSE.cap)) clauses.delete(CLAUSE.cap + producer);
-  for (const [producer, cap] of proposeCaps(now, set, changes)) clauses.set(CLAUSE.cap + producer, encodeCap(cap));
+  for (const [producer, cap] of computeProposedCaps(now, set, changes))
+    clauses.set(CLAUSE.cap + producer, encodeCap(cap));
   for (const text of changes.limit ?? []) {
     const [name, given] = parseAssignment(text, "--limit", "NAME=VALUE, such as signaturesRequired=true");
     const value = parseLimitValue(name, given);

@@ -8,7 +8,7 @@ import {
   type ProposalView,
   type SignedProposal,
 } from "../api/proposals.ts";
-import { callRoute } from "../client/call.ts";
+import { callRoute } from "../client/callRoute.ts";
 import type { CairnClient } from "../client/index.ts";
 import {
   encodeProposalText,
@@ -57,7 +57,7 @@ export async function findProposal(
  * Sends a proposal with its signatures to a node.
  * @returns the node's updated view of the proposal
  */
-export function publish(client: CairnClient, signed: SignedProposal): Promise<ProposalView> {
+export function publishProposal(client: CairnClient, signed: SignedProposal): Promise<ProposalView> {
   return callRoute(client, publishProposalRoute, { json: signed });
 }
 

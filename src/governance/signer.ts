@@ -1,6 +1,6 @@
 /** Loads the keys that sign proposals, and the genesis, from a producer's directory. */
 import { join } from "node:path";
-import { NODE_FILES } from "../directory/directory.ts";
+import { NODE_FILES } from "../directory/nodeDirectory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { type NodeKey, readNodeKey, readPublicKey } from "../directory/keys.ts";
 import { Failure, unwrapOrFail } from "../system/failure.ts";
@@ -8,7 +8,7 @@ import { parseClauses, getGovernanceKey } from "../../chain/producers/clauses.ts
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { formatShortName } from "../../chain/producers/producerDifference.ts";
 import type { Signer as PromptSigner } from "../../consensus/replica/gossip/signedProposal.ts";
-import type { Terms } from "../../chain/producers/terms.ts";
+import type { Terms } from "../../chain/producers/chainTerms.ts";
 import { openSigner, type Signer } from "../directory/signing/signer.ts";
 import { toPrintable } from "../system/displayText.ts";
 
@@ -41,7 +41,7 @@ export function findNodePublicKey(dir: string): string | undefined {
 export type ProducersAndTerms = { readonly producers: readonly ProducerEntry[]; readonly terms?: Terms | undefined };
 
 /** The producers in force, each with its governance key if it has one. */
-export function listGovernedProducers({
+export function listProducersWithGovernanceKeys({
   producers,
   terms,
 }: ProducersAndTerms): (ProducerEntry & { governanceKey?: string })[] {
@@ -54,7 +54,7 @@ export function listGovernedProducers({
 
 /** Throws a Failure if a producer signs with its node key although it has a governance key. */
 export function requireGovernanceKeys(keys: readonly Pick<Signer, "publicKey">[], now: ProducersAndTerms): void {
-  for (const producer of listGovernedProducers(now)) {
+  for (const producer of listProducersWithGovernanceKeys(now)) {
     if (producer.governanceKey === undefined || !keys.some(({ publicKey }) => publicKey === producer.key)) continue;
     const why = `${formatShortName(producer)} decides by its governance key ${producer.governanceKey}, not by its node key`;
     throw new Failure("refused", `${toPrintable(why)}\nName that key with --key (docs/guides/signing.md)`);
@@ -73,6 +73,6 @@ export async function signWithAsyncSigner<T>(signer: Signer, make: (key: PromptS
   return make({ publicKey, sign: () => signature });
 }
 
-export function readDirectoryKey(dir: string): NodeKey {
+export function readNodeKeyFromDirectory(dir: string): NodeKey {
   return unwrapOrFail(readNodeKey(join(dir, NODE_FILES.key)));
 }

@@ -35,21 +35,21 @@ const IDEMPOTENCY_SCHEMAS = {
 };
 
 /** Replaces the generic schemas of transactions and queries by the application's own schemas. */
-export function describeApplication(document: OpenApiDocument, application: ApplicationDescription): void {
+export function addApplicationSchemas(document: OpenApiDocument, application: ApplicationDescription): void {
   const submit = document.paths?.["/v1/transactions"]?.["post"];
   if (submit !== undefined) {
-    describeSubmission(document, submit, application.operations);
-    describeOutcome(document, submit, application);
-    describeStoredOperations(document.paths);
+    addSubmissionSchema(document, submit, application.operations);
+    addOutcomeSchemas(document, submit, application);
+    replaceOperationSchemas(document.paths);
   }
-  describeQueries(document, application.queries);
+  addQueryPaths(document, application.queries);
 }
 
 /**
  * Builds one schema per name for objects such as `{"open": input}`. Each input schema becomes a component, such as
  * `operation.open`.
  */
-function buildVariants(document: OpenApiDocument, kind: string, schemas: Readonly<Json>) {
+function buildUnionVariants(document: OpenApiDocument, kind: string, schemas: Readonly<Json>) {
   return Object.entries(schemas).map(([name, schema]) => ({
     type: "object",
     title: name,
@@ -67,8 +67,8 @@ function addComponent(document: OpenApiDocument, name: string, schema: Json): Js
   return { $ref: `#/components/schemas/${name}` };
 }
 
-function describeSubmission(document: OpenApiDocument, submit: Operation, operations: Readonly<Json>): void {
-  const variants = buildVariants(document, "operation", operations);
+function addSubmissionSchema(document: OpenApiDocument, submit: Operation, operations: Readonly<Json>): void {
+  const variants = buildUnionVariants(document, "operation", operations);
   const operation = addComponent(document, "Operation", anyOf(variants));
   const list = { type: "array", items: operation };
   const whole = { type: "object", properties: { operations: list, ...IDEMPOTENCY_SCHEMAS }, required: ["operations"] };
@@ -102,20 +102,20 @@ function describeSubmission(document: OpenApiDocument, submit: Operation, operat
 /**
  * Replaces the built-in operation schema with the application's, in every response schema that contains a transaction.
  */
-function describeStoredOperations(part: unknown): void {
+function replaceOperationSchemas(part: unknown): void {
   if (typeof part !== "object" || part === null) return;
   const { payload, operations } = Object(getSchemaProperties(part)) as Json;
-  if (payload === undefined || operations === undefined) return Object.values(part).forEach(describeStoredOperations);
+  if (payload === undefined || operations === undefined) return Object.values(part).forEach(replaceOperationSchemas);
   const other = { type: "object", description: "an operation that this version of the application does not accept" };
   (operations as Json)["items"] = { anyOf: [{ $ref: "#/components/schemas/Operation" }, other] };
 }
 
-function describeOutcome(
+function addOutcomeSchemas(
   document: OpenApiDocument,
   submit: Operation,
   { events = {}, failures = [] }: ApplicationDescription,
 ): void {
-  const event = addComponent(document, "Event", anyOf(buildVariants(document, "event", events)));
+  const event = addComponent(document, "Event", anyOf(buildUnionVariants(document, "event", events)));
   const text = { type: "string" };
   // Allow any string as a code too, so that clients accept undeclared codes and codes that later versions add.
   const code =
@@ -146,7 +146,7 @@ function getSchemaProperties(schema: unknown): Json {
 }
 
 /** Gives each query a path, so that a generated client has a typed method for it. */
-function describeQueries(document: OpenApiDocument, queries: Readonly<Json>): void {
+function addQueryPaths(document: OpenApiDocument, queries: Readonly<Json>): void {
   const { paths = {} } = document;
   const { get, post } = paths["/v1/query/{name}"] ?? {};
   if (get === undefined || post === undefined) return;

@@ -4,7 +4,7 @@ import { serializerCompiler, validatorCompiler } from "fastify-type-provider-zod
 import type { z } from "zod";
 import type { ParsedRequestPart, Route } from "../api/route.ts";
 import { noQuery } from "../api/schemas.ts";
-import { requireContentType } from "./negotiation.ts";
+import { requireContentType } from "./contentNegotiation.ts";
 
 declare module "fastify" {
   interface FastifyContextConfig {

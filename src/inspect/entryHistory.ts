@@ -6,10 +6,10 @@ import { equalBytes } from "../../base/bytes.ts";
 import type { Block } from "../../chain/block/block.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import type { Genesis } from "../../chain/genesis.ts";
-import { FaultFound, formatFault } from "./report.ts";
+import { FaultFound, formatFault } from "./verificationReport.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { withReplayBase } from "./replay/replayBase.ts";
-import { type Replay, replay } from "./replay/replay.ts";
+import { withReplayStartState } from "./replay/replayStartState.ts";
+import { type ChainReplay, replay } from "./replay/replay.ts";
 
 export interface EntryChange {
   readonly block: Block;
@@ -41,7 +41,7 @@ export async function traceEntryChanges(
   changed: (change: EntryChange) => void,
 ): Promise<Result<undefined, string>> {
   let last: Uint8Array | undefined;
-  const onTransaction = ({ verifier, execution }: Replay, index?: number): void => {
+  const onTransaction = ({ verifier, execution }: ChainReplay, index?: number): void => {
     const value = execution?.read(key);
     if (value === undefined || last === undefined ? value === last : equalBytes(value, last)) return;
     last = value;
@@ -51,7 +51,7 @@ export async function traceEntryChanges(
     for await (const block of blocks) yield { block, certificate: undefined };
   };
   try {
-    await withReplayBase(chain, (base) =>
+    await withReplayStartState(chain, (base) =>
       replay(base, read, { ignoresSignatures: true, onStart: onTransaction, onTransaction }),
     );
     return ok(undefined);

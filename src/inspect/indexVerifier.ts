@@ -5,7 +5,7 @@
 import { toHex } from "../../base/bytes.ts";
 import { decodePosition, WORDS_PER_ENTRY } from "../storage/derived/indexEntries.ts";
 import type { IndexPage, IndexReader } from "../storage/derived/indexReader.ts";
-import { FaultFound, type FaultKind, type FaultLocation } from "./report.ts";
+import { FaultFound, type FaultKind, type FaultLocation } from "./verificationReport.ts";
 
 /** Finds the ids of the transactions of the irreversible block at a height, 32 bytes each. */
 export type TransactionIdLookup = (height: number) => Uint8Array | undefined;
@@ -51,7 +51,7 @@ export class IndexVerifier {
     this.#reader = reader;
     const segments = new Map<number, { found: number; entries: number }>();
     const range = reader.scan((page) => {
-      checkPage(page, reader.file);
+      checkIndexPage(page, reader.file);
       const { words } = page;
       for (let at = 0; at < words.length; at += WORDS_PER_ENTRY) {
         this.#stored.add(words[at]!, words[at + 1]!, words[at + 2]!, words[at + 3]!);
@@ -96,7 +96,7 @@ export class IndexVerifier {
       return ids;
     };
     this.#reader.scan((page) => this.#checkEntries(page, cached));
-    this.#findMissing(idsAt);
+    this.#checkNoMissingTransactions(idsAt);
     throw this.#createFault("index", "its entries are not those of the chain", {
       expected: `${this.#chain.count} entries`,
       found: `${this.#stored.count} entries, some of them more than once`,
@@ -122,7 +122,7 @@ export class IndexVerifier {
     }
   }
 
-  #findMissing(idsAt: TransactionIdLookup): void {
+  #checkNoMissingTransactions(idsAt: TransactionIdLookup): void {
     for (let height = this.from; height <= this.height; height++) {
       const ids = idsAt(height) ?? new Uint8Array(0);
       for (let index = 0; index < ids.length / 32; index++) {
@@ -140,7 +140,7 @@ export class IndexVerifier {
 }
 
 /** Checks that an index page is sorted, and that its first word equals its fence (the page's lookup key). */
-function checkPage({ segment, page, fence, words }: IndexPage, file: string): void {
+function checkIndexPage({ segment, page, fence, words }: IndexPage, file: string): void {
   const where = `segment ${segment}, page ${page}`;
   const fail = (detail: string, values: FaultLocation = {}): never => {
     throw new FaultFound("index", detail, { file, ...values });

@@ -13,10 +13,10 @@ import type { Genesis } from "../../chain/genesis.ts";
 import type { ProvableState } from "../../chain/ledger.ts";
 import { getSetsAt, type SetsFrom } from "../../chain/producers/producerSets.ts";
 import { LeafCache } from "../../chain/state/tree/leafCache.ts";
-import { replayBlock, restore, RestoreError } from "../../consensus/replica/restore.ts";
+import { replayBlock, restoreState, RestoreError } from "../../consensus/replica/restoreState.ts";
 import { computeLeafCacheBytes } from "../node/disk/restoreFromDisk.ts";
 import { toCoreStateReader } from "../storage/derived/stateDatabase.ts";
-import { readTreeFile } from "../node/disk/treeFile.ts";
+import { readTreeFile } from "../node/disk/legacyStateTreeFile.ts";
 import type { StateReader } from "../storage/derived/stateDatabase.ts";
 
 /** Maximum number of transactions to re-execute in memory. state.db lags by more only while it is being rebuilt. */
@@ -66,7 +66,7 @@ export class LatestState {
     if (height < this.#height)
       return err("the certificate of the newest state has not arrived here yet; ask a running node");
     this.#executeUpTo(height);
-    const setting = this.#fault === undefined ? this.#restoreExecution() : undefined;
+    const setting = this.#fault === undefined ? this.#restoreExecutionEnvironment() : undefined;
     if (setting === undefined) return err(this.#fault ?? START_NODE_HINT);
     const { state } = setting;
     return ok({
@@ -81,7 +81,7 @@ export class LatestState {
     if (this.#height >= height) return;
     const history = producerSets();
     this.#runUnlessFailed(() => {
-      const setting = this.#restoreExecution();
+      const setting = this.#restoreExecutionEnvironment();
       for (let at = this.#height + 1; setting !== undefined && at <= height; this.#height = at++) {
         const block = blockAt(at);
         this.#transactions += block.transactions.count;
@@ -94,12 +94,12 @@ export class LatestState {
   }
 
   /** Prepares execution at the height of state.db. That reads the whole state, unless its tree is stored. */
-  #restoreExecution(): ExecutionEnvironment | undefined {
+  #restoreExecutionEnvironment(): ExecutionEnvironment | undefined {
     if (this.#setting !== undefined) return this.#setting;
     if (this.#state === undefined || this.#height < 0)
       return void (this.#fault = `there is no state; ${START_NODE_HINT}`);
     const { dir, readProducerSets: producerSets, getBlock, ...chain } = this.#chain;
-    const steps = restore({
+    const steps = restoreState({
       ...chain,
       readBlock: getBlock,
       producerSets: producerSets(),

@@ -2,9 +2,9 @@
 // oxlint-disable-next-line no-restricted-imports -- The header of a database is binary.
 import { closeSync, openSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { NODE_FILES } from "../directory/directory.ts";
+import { NODE_FILES } from "../directory/nodeDirectory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
-import { describeNestedNode } from "../directory/nestedNodeHint.ts";
+import { formatNodeSubdirectoryHint } from "../directory/nestedNodeHint.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { replayJournalIfPossible } from "../storage/chain/journalReplay.ts";
 import { getRecoveryAdvice } from "../storage/errors.ts";
@@ -16,7 +16,7 @@ export function readNodeGenesis(dir: string): GenesisFile {
   const file = join(dir, NODE_FILES.genesis);
   const genesis = readGenesisFile(file);
   if (genesis.ok) return genesis.value;
-  throw new StorageError("CANNOT_OPEN", file, genesis.error.message + (describeNestedNode(dir) ?? ""));
+  throw new StorageError("CANNOT_OPEN", file, genesis.error.message + (formatNodeSubdirectoryHint(dir) ?? ""));
 }
 
 /** Opens chain.db, after replaying any journal left by a crash. Throws the same errors as `ChainReader.open`. */
@@ -27,7 +27,7 @@ export function openChain(dir: string, chainId: string, mode?: "salvage"): Chain
 }
 
 /** Explains that restored history is still being copied into the databases; undefined if no page files are left. */
-export function explainPageFiles(dir: string): string | undefined {
+export function explainPendingHistoryImport(dir: string): string | undefined {
   const folder = join(dir, HISTORY_FOLDER);
   if (listPageFiles(dir).length === 0) return undefined;
   return `not here yet: the node copies its history from ${folder} while it runs; start it if it is stopped and try again later, or ask another node`;

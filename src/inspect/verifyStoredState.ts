@@ -5,7 +5,7 @@ import { getElement, decodeList } from "../../chain/block/byteList.ts";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import type { SnapshotEntry } from "../../chain/snapshot.ts";
 import type { StateReader } from "../storage/derived/stateDatabase.ts";
-import { FaultFound, type FaultLocation, type VerificationReport } from "./report.ts";
+import { FaultFound, type FaultLocation, type VerificationReport } from "./verificationReport.ts";
 import { hashReceipts } from "../../chain/history/historyPage.ts";
 import { decodeEntries } from "../snapshot/snapshotFile.ts";
 import { StateVerifier } from "../snapshot/stateVerifier.ts";
@@ -46,7 +46,7 @@ export function checkReceipts(state: StateReader, { id, header }: Block, expecte
 }
 
 /** Throws FaultFound unless this block is the last one applied to state.db. */
-export function checkApplied(state: StateReader, { id, header: { height } }: Block): void {
+export function checkLastAppliedBlock(state: StateReader, { id, header: { height } }: Block): void {
   const found = state.readAppliedBlock()?.id;
   if (found === id) return;
   const place = { file: state.file, height, expected: id, ...(found !== undefined && { found }) };
@@ -60,7 +60,7 @@ export function checkStateRoot(
   { genesis, producerSets }: ChainVerifier,
 ): Pick<VerificationReport, "stateHeight" | "stateRows" | "stateCheck"> {
   const { height } = block.header;
-  checkApplied(state, block);
+  checkLastAppliedBlock(state, block);
   const check = new StateVerifier(genesis, () => producerSets, height);
   let stateRows = 0;
   for (const encoded of state.readEncodedEntries()) {
@@ -81,8 +81,8 @@ export function compareState(state: StateReader, height: number, expected: State
   let rows = 0;
   let start: Uint8Array = new Uint8Array(0);
   for (;;) {
-    const want = expected.readRangeText(start, PAGE_ROWS);
-    const have = state.readRangeText(start, PAGE_ROWS);
+    const want = expected.readRangeAsString(start, PAGE_ROWS);
+    const have = state.readRangeAsString(start, PAGE_ROWS);
     if (want.text !== have.text || want.last === null) break;
     rows += want.count;
     if (want.count < PAGE_ROWS) return rows;

@@ -4,7 +4,7 @@
  */
 import { getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";
-import { getAvailableMemoryBytes } from "../system/processLimits.ts";
+import { getAvailableMemoryBytes } from "../system/memoryLimits.ts";
 import { getErrorMessage, getSystemErrorCode } from "../system/systemError.ts";
 import type { UpgradeReport, UpgradeTask } from "./upgradeWorker.ts";
 

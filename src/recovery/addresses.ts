@@ -6,8 +6,8 @@ import { getSupportedVersions } from "../../chain/versions.ts";
 import { isAddress, parseAddress } from "../../net/link/address.ts";
 import { findReachableNodes } from "../diagnosis/probePeers.ts";
 import { findAddressFault, parseHostAndPort } from "../directory/publicAddress.ts";
-import type { NewProducer, Recovery } from "./newChain.ts";
-import type { SurveyedNode } from "./safety.ts";
+import type { NewProducer, Recovery } from "./successorChain.ts";
+import type { SurveyedNode } from "./recoverySafetyChecks.ts";
 
 export interface UpdatedAddresses {
   readonly producers: readonly NewProducer[];

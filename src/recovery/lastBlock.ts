@@ -14,16 +14,16 @@ import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { ProducerLookup, ProducerSets } from "../../chain/producers/producerSets.ts";
 import type { StateChange } from "../../chain/state/state.ts";
 import type { Versions } from "../../chain/versions.ts";
-import { decodeRecord, findEraAbove } from "../../consensus/engineChange.ts";
-import { isFarAhead } from "../../consensus/replica/blocks/blockQuota.ts";
-import { createEngineKit, getFirstEra } from "../../consensus/engines.ts";
+import { decodeVoteRecord, findEngineAboveHeight } from "../../consensus/engineChange.ts";
+import { isTimestampFarAhead } from "../../consensus/replica/blocks/uncommittedBlockQuota.ts";
+import { createEngineAdapter, getGenesisEngineEra } from "../../consensus/engineAdapters.ts";
 import { getRecordStatus } from "../../consensus/record/recordStatus.ts";
-import { RestoreError } from "../../consensus/replica/restore.ts";
-import type { NodeDirectory } from "../directory/directory.ts";
+import { RestoreError } from "../../consensus/replica/restoreState.ts";
+import type { NodeDirectory } from "../directory/nodeDirectory.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
-import { OperatorList, REJECTED_BLOCKS } from "../directory/operatorList.ts";
+import { OperatorBlocklist, REJECTED_BLOCKS } from "../directory/operatorBlocklist.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
-import { NodeDisk } from "../node/disk/disk.ts";
+import { NodeDatabases } from "../node/disk/nodeDatabases.ts";
 import { rebuildState } from "../node/disk/rebuildState.ts";
 import { type RestoredState, restoreFromDisk } from "../node/disk/restoreFromDisk.ts";
 import { decodeStoredBlock } from "../storage/chain/storedBlocks.ts";
@@ -55,9 +55,9 @@ export interface LastBlock {
  */
 export async function readLastBlock(node: NodeDirectory, application: Application): Promise<LastBlock | undefined> {
   const directory = ChainDirectory.open(node.dir);
-  const [sets, producers] = [directory.getNextSets(), directory.listProducers()];
+  const [sets, producers] = [directory.getNextProducerSets(), directory.listProducers()];
   directory.close();
-  return withLastState(node, application, ({ last, versions, uncommitted, leftOut, damaged }) => {
+  return withStateAfterLastBlock(node, application, ({ last, versions, uncommitted, leftOut, damaged }) => {
     const { height, view, id } = last;
     if (height === 0) return undefined;
     const { time } = last.block.header;
@@ -92,7 +92,7 @@ export interface LastState {
 }
 
 /** Runs `use` while the databases are open. The caller holds the directory's lock. Rejects with a StorageError or RestoreError. */
-export async function withLastState<T>(
+export async function withStateAfterLastBlock<T>(
   { dir, genesis: file }: Pick<NodeDirectory, "dir" | "genesis">,
   application: Application,
   use: (state: LastState) => T,
@@ -101,7 +101,11 @@ export async function withLastState<T>(
   await rebuildState(dir, genesis, application, SILENT);
   let failure: StorageError | undefined;
   const failed = (error: StorageError): void => void (failure ??= error);
-  const disk = await NodeDisk.open({ dir, chainId: genesis.chainId, index: false }, { onFatalError: failed }, SILENT);
+  const disk = await NodeDatabases.open(
+    { dir, chainId: genesis.chainId, index: false },
+    { onFatalError: failed },
+    SILENT,
+  );
   try {
     const { chain, derived } = disk;
     const damaged: string[] = [];
@@ -124,16 +128,16 @@ export async function withLastState<T>(
       const stored = chain.reader.readBlockAt(at);
       return stored && toBlockRef({ ...decodeStoredBlock(chain.reader.file, stored).header, id: stored.id });
     };
-    const kit = createEngineKit(
+    const kit = createEngineAdapter(
       genesis,
       genesisId,
       lookup,
-      findEraAbove(height, getFirstEra(genesis, genesisId), producerSets, refAt),
+      findEngineAboveHeight(height, getGenesisEngineEra(genesis, genesisId), producerSets, refAt),
     );
-    const rejected = OperatorList.open(REJECTED_BLOCKS, dir).ids;
+    const rejected = OperatorBlocklist.open(REJECTED_BLOCKS, dir).ids;
     const ledger: Ledger = new Ledger(restored.execution, restored.oldest, kit.headerRule, rejected);
-    for (const block of restored.blocks) ledger.add(block, isFarAhead);
-    const certified = kit.trustsProducers ? undefined : findGreatestCertified(ledger, restored);
+    for (const block of restored.blocks) ledger.add(block, isTimestampFarAhead);
+    const certified = kit.trustsProducers ? undefined : findHighestCertifiedBlock(ledger, restored);
     if (certified !== undefined) ledger.restrictForkChoice(certified, true);
     while (ledger.executeBlocks(Number.POSITIVE_INFINITY).more);
     const last = ledger.head;
@@ -177,8 +181,8 @@ function assertNoDivergentResult(nodes: readonly BlockNode[], last: BlockNode): 
  * Returns the block of the highest quorum certificate in the BFT vote record. All irreversible blocks are on its
  * branch.
  */
-function findGreatestCertified(ledger: Ledger, { record }: RestoredState): BlockNode | undefined {
-  const decoded = record && decodeRecord(record);
+function findHighestCertifiedBlock(ledger: Ledger, { record }: RestoredState): BlockNode | undefined {
+  const decoded = record && decodeVoteRecord(record);
   const content = decoded?.ok && decoded.value.engine === "bft" ? decoded.value.content : undefined;
   // A vote record that replaced a lost record may lack the highest certificate. Returns undefined then, so that the
   // caller uses the best block.

@@ -18,8 +18,8 @@ import {
 import { basename, dirname, join } from "node:path";
 import type { HeightRange } from "../../chain/history/heightRanges.ts";
 import { CODE_FOLDER } from "../directory/codeFiles.ts";
-import { NODE_FILES } from "../directory/directory.ts";
-import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
+import { NODE_FILES } from "../directory/nodeDirectory.ts";
+import { FIRST_STATE_FILE } from "../directory/genesisStateFile.ts";
 import { getSegmentDir } from "../storage/archive.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { CHAIN_WRITER_SETTINGS, getChainDbPath } from "../storage/chain/chainSchema.ts";

@@ -6,7 +6,7 @@ import { DerivedStore } from "../storage/derived/derivedStore.ts";
 import { getIndexDbPath } from "../storage/derived/indexSegments.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
 import { LocalBackfill } from "../storage/history/localBackfill.ts";
-import { findFirstIndexed, StoredHistory } from "../storage/history/storedHistory.ts";
+import { findFirstIndexedBlock, BackfillWriter } from "../storage/history/backfillWriter.ts";
 import { finishDatabaseSwap } from "./swapDatabases.ts";
 
 export interface CopiedHistory {
@@ -36,19 +36,22 @@ export async function copyHistory(
   StateReader.open(dir, chainId).close();
   const faults: string[] = [];
   const onFault = (message: string): void => void faults.push(message);
-  const events = { onError: ({ message }: Error) => onFault(message), onPersisted: () => {}, onApplied: () => {} };
+  const events = { onError: ({ message }: Error) => onFault(message), onPersisted: () => {}, onStateApplied: () => {} };
   const archive = new Archive(dir, chainId);
   const chain = await ChainStore.open(dir, events, { chainId });
   let derived: DerivedStore | undefined;
   try {
-    const index = { index: makesIndex || existsSync(getIndexDbPath(dir)), indexFrom: findFirstIndexed(chain.reader) };
+    const index = {
+      index: makesIndex || existsSync(getIndexDbPath(dir)),
+      indexFrom: findFirstIndexedBlock(chain.reader),
+    };
     derived = await DerivedStore.open(dir, events, { chainId, ...index });
-    const history = new StoredHistory({ chain, derived });
+    const history = new BackfillWriter({ chain, derived });
     const local = new LocalBackfill(history, { dir, chainId, archive, takesSpoiled: true, onFault });
     await local.pages.refresh();
     while (await local.copyPage(() => true)) onProgress(history.firstBlock);
-    while (await history.fillIndex());
-    await local.removeCopied(chain.reader.readMeta().irreversible?.height ?? 0);
+    while (await history.fillTransactionIndex());
+    await local.removeCopiedSources(chain.reader.readMeta().irreversible?.height ?? 0);
     return { firstHeight: history.firstBlock, firstReceiptHeight: history.firstWithReceipts, faults };
   } finally {
     archive.close();

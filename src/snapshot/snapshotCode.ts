@@ -8,7 +8,7 @@ import { ChainReader } from "../storage/chain/chainReader.ts";
 import type { SnapshotRecord } from "./snapshotFile.ts";
 
 /** Lists the code hashes that a snapshot references after the genesis. @param first its first record, unverified */
-export function listUpgradeCodes(first: SnapshotRecord): Set<string> {
+export function listUpgradeCodeHashes(first: SnapshotRecord): Set<string> {
   const offer = first.kind === "offer" ? snapshotOfferMessage.decode(first.offer.offer) : undefined;
   const steps = first.kind === "offer" && offer?.ok === true ? (first.offer.steps ?? offer.value.steps) : [];
   const stored = first.kind === "head" ? first.head.producerSets : [];
@@ -23,7 +23,7 @@ export function listUpgradeCodes(first: SnapshotRecord): Set<string> {
  * Lists the code hashes that the chain in a directory references. Reads chain.db, because a manifest's list is
  * unsigned.
  */
-export function listNamedCode(dir: string, { terms }: Pick<Genesis, "terms">): Set<string> {
+export function listReferencedCodeHashes(dir: string, { terms }: Pick<Genesis, "terms">): Set<string> {
   const chain = ChainReader.open(dir);
   try {
     const later = chain.readProducerSets().map(({ sets }) => decodeProducerSets(sets)?.current.code);
@@ -35,5 +35,5 @@ export function listNamedCode(dir: string, { terms }: Pick<Genesis, "terms">): S
 
 /** Lists the code hashes that the chain references but for which the node's directory has no intact file. */
 export function listMissingCode(dir: string, genesis: Pick<Genesis, "terms">): string[] {
-  return [...listNamedCode(dir, genesis)].filter((hash) => findCode(dir, hash) === undefined);
+  return [...listReferencedCodeHashes(dir, genesis)].filter((hash) => findCode(dir, hash) === undefined);
 }

@@ -1,7 +1,7 @@
 /** The node's handle on a thread that makes a snapshot, or builds databases from one. */
 import { Worker } from "node:worker_threads";
 import type { SnapshotRoot } from "../../chain/snapshot.ts";
-import { fromPlain } from "../storage/errors.ts";
+import { deserializeStorageError } from "../storage/errors.ts";
 import type { FromSnapshotWorker, SnapshotTask, SnapshotWorkerData } from "./snapshotWorker.ts";
 
 const WORKER = new URL(
@@ -39,7 +39,7 @@ export class SnapshotThread {
         else if (message.kind === "done") end = () => resolve(message);
         else if (message.kind === "false")
           end = () => resolve({ isWhole: false, root: undefined, falseBecause: message.why });
-        else end = () => reject(fromPlain(message.error));
+        else end = () => reject(deserializeStorageError(message.error));
       });
       this.#worker.on("error", (error) => (end = () => reject(error as Error)));
       this.#worker.on("exit", () => {

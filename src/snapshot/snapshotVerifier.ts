@@ -8,16 +8,16 @@ import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import type { Header } from "../../chain/block/header.ts";
 import { computeFrontierRoot } from "../../chain/history/merkle.ts";
 import { type ProducerEntry, producerSetRecordMessage } from "../../chain/producers/producerChange.ts";
-import { isMember, createStaticLookup, getSetsAt, type SetsFrom } from "../../chain/producers/producerSets.ts";
+import { isMember, createStaticProducerLookup, getSetsAt, type SetsFrom } from "../../chain/producers/producerSets.ts";
 import { matchesSnapshotRoot, hashSnapshotPart, SnapshotReader } from "../../chain/snapshot.ts";
-import { hasInvalidSignature } from "../../chain/validity.ts";
+import { hasInvalidSignature } from "../../chain/blockValidity.ts";
 import { toHex } from "../../base/bytes.ts";
-import { createEngineKit } from "../../consensus/engines.ts";
+import { createEngineAdapter } from "../../consensus/engineAdapters.ts";
 import type { SignedRoot } from "../../consensus/snapshotProof.ts";
 import { decodeOffer, type SnapshotOffer } from "../../consensus/sync/bulk/snapshotMessages.ts";
 import { type GenesisFile, parseGenesis, toGenesis } from "../directory/genesisFile.ts";
-import { verifySignature } from "../system/signatures.ts";
-import { decodeStoredSets } from "../storage/chain/storedBlocks.ts";
+import { verifySignature } from "../system/signatureThreadPool.ts";
+import { decodeStoredProducerSets } from "../storage/chain/storedBlocks.ts";
 import type { AppliedBlock } from "../storage/types.ts";
 import type { SnapshotEntry } from "../../chain/snapshot.ts";
 import { StateVerifier } from "./stateVerifier.ts";
@@ -112,10 +112,10 @@ export class SignedSnapshotVerifier extends RecordVerifier {
     // If the application is not available, uses a placeholder for the id of block 0. No certificate in the snapshot's
     // proof refers to that block.
     const genesisId = applicationOf ? makeGenesisBlock(chain, applicationOf(this.genesis)).block.id : chainId;
-    const kit = createEngineKit(chain, genesisId, createStaticLookup(chain.configuration));
+    const kit = createEngineAdapter(chain, genesisId, createStaticProducerLookup(chain.configuration));
     const opened = decodeOffer(offer, {
       ...kit,
-      proveProducers: (own) => kit.proveProducers(steps ?? own),
+      verifyProducerChanges: (own) => kit.verifyProducerChanges(steps ?? own),
       chainId,
       rootHeight: 0,
     });
@@ -124,7 +124,7 @@ export class SignedSnapshotVerifier extends RecordVerifier {
       throw new SnapshotError("its proof is wrong: a signature does not hold");
     this.#offer = opened.value.offer;
     this.signerKeys = this.signed.signatures.map(({ signer }) => signer);
-    const history = () => decodeStoredSets("the snapshot", chain, this.#reader.anchor?.producerSets ?? []);
+    const history = () => decodeStoredProducerSets("the snapshot", chain, this.#reader.anchor?.producerSets ?? []);
     this.#state = new StateVerifier(chain, history, this.height);
   }
 
@@ -192,7 +192,7 @@ export class UnsignedSnapshotVerifier extends RecordVerifier {
     super(head.genesis);
     this.head = head;
     const chain = toGenesis(this.genesis);
-    this.#sets = decodeStoredSets("the snapshot", chain, head.producerSets);
+    this.#sets = decodeStoredProducerSets("the snapshot", chain, head.producerSets);
     this.#state = new StateVerifier(chain, () => this.#sets, head.state.height);
   }
 
@@ -277,7 +277,7 @@ export class UnsignedSnapshotVerifier extends RecordVerifier {
     if (this.#header !== undefined && !this.#state.matchesHeader(this.#header))
       throw new SnapshotError(WRONG_STATE_MESSAGE);
     const genesis = toGenesis(this.genesis);
-    const kit = createEngineKit(genesis, makeGenesisBlock(genesis, application).block.id, {
+    const kit = createEngineAdapter(genesis, makeGenesisBlock(genesis, application).block.id, {
       findProducerSets: (hash, height) => {
         const sets = getSetsAt(this.#sets, height);
         return sets.hash === hash ? sets : undefined;

@@ -5,7 +5,12 @@
 import { toBinaryString } from "../../base/bytes.ts";
 import type { Genesis } from "../../chain/genesis.ts";
 import type { Header } from "../../chain/block/header.ts";
-import { type ProducerSets, type SetsFrom, getSetsAt, getSetVersions } from "../../chain/producers/producerSets.ts";
+import {
+  type ProducerSets,
+  type SetsFrom,
+  getSetsAt,
+  getProducerSetVersions,
+} from "../../chain/producers/producerSets.ts";
 import type { SnapshotEntry } from "../../chain/snapshot.ts";
 import { LeafCache } from "../../chain/state/tree/leafCache.ts";
 import { TREE_RULES } from "../../chain/state/stateRoot.ts";
@@ -36,7 +41,7 @@ export class StateVerifier {
   }
 
   /** Returns the state tree's rows for a new state.db. Call it once, after the last entry. */
-  saveTree(): TreeRow[] {
+  buildTreeRows(): TreeRow[] {
     const tree = this.#finishTree();
     return tree !== undefined && isWorthStoring(tree) ? listChangedRows(undefined, tree.root, this.#leaves) : [];
   }
@@ -63,6 +68,6 @@ export class StateVerifier {
 
   /** Whether the header has a hash of the whole state. */
   get hasRoot(): boolean {
-    return getSetVersions(this.#ofBlock, this.#first).rules >= TREE_RULES;
+    return getProducerSetVersions(this.#ofBlock, this.#first).rules >= TREE_RULES;
   }
 }

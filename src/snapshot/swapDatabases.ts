@@ -17,7 +17,7 @@ import { getSnapshotDir } from "../storage/storedSnapshot.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { archiveDatabases } from "./archiveDatabases.ts";
 
-function getJoinedDir(dir: string): string {
+function getStagedDatabasesDir(dir: string): string {
   return join(dir, "joined");
 }
 
@@ -27,7 +27,7 @@ function getJoinedDir(dir: string): string {
  */
 export function swapDatabases(dir: string, from: string, chainId: string): void {
   copyVoteRecordAndEvidence(dir, getChainDbPath(from), chainId);
-  renameSync(from, getJoinedDir(dir));
+  renameSync(from, getStagedDatabasesDir(dir));
   syncDirectory(dir);
   finishDatabaseSwap(dir);
 }
@@ -50,7 +50,7 @@ function copyVoteRecordAndEvidence(dir: string, newChain: string, chainId: strin
 
 /** Completes an interrupted replacement, if there is one. It must run before a node opens its databases. */
 export function finishDatabaseSwap(dir: string): void {
-  const joined = getJoinedDir(dir);
+  const joined = getStagedDatabasesDir(dir);
   if (!existsSync(joined)) return;
   const archived = join(joined, "archived");
   if (existsSync(getChainDbPath(joined)) && !existsSync(archived)) {

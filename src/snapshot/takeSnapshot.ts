@@ -7,14 +7,14 @@ import { encodeBlockParts } from "../../chain/block/block.ts";
 import type { SignedRoot } from "../../consensus/snapshotProof.ts";
 import { encodeOffer, toProofStep } from "../../consensus/replica/catchUp/snapshotServer.ts";
 import { snapshotOfferMessage } from "../../consensus/sync/bulk/snapshotMessages.ts";
-import { NODE_FILES } from "../directory/directory.ts";
+import { NODE_FILES } from "../directory/nodeDirectory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { listProducerChangeSpans, findFirstNeededHeight, decodeStoredBlock } from "../storage/chain/storedBlocks.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
 import type { StoredIrreversible } from "../../chain/storedRecords.ts";
 import { readHistoryBelow } from "./makeSnapshot.ts";
-import { openNewestProven } from "./snapshotFolder.ts";
+import { openNewestSignedSnapshot } from "./snapshotFolder.ts";
 import type { StoredSnapshot } from "../storage/storedSnapshot.ts";
 import { StorageError } from "../storage/types.ts";
 import { decodeEntries, type FileOffer, SnapshotError, type SnapshotRecord, writeSnapshot } from "./snapshotFile.ts";
@@ -23,12 +23,12 @@ import { decodeEntries, type FileOffer, SnapshotError, type SnapshotRecord, writ
  * Reads the newest snapshot that producers have signed or, if there is none, the present state.
  * @throws SnapshotError for a node that has no state yet, StorageError
  */
-export async function* readBestSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
-  const proven = openProven(dir);
+export async function* readSignedOrCurrentSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
+  const proven = openSignedSnapshot(dir);
   if (proven === undefined) return yield* takeSnapshot(dir);
   const { file, signed, genesis } = proven;
   try {
-    yield { kind: "offer", offer: makeFileOffer(proven) };
+    yield { kind: "offer", offer: makeSnapshotOfferRecord(proven) };
     // The blocks come first, because the node may delete them while a client reads the state slowly.
     const chain = ChainReader.open(dir, genesis.chainId);
     try {
@@ -50,12 +50,12 @@ export async function* readBestSnapshot(dir: string): AsyncGenerator<SnapshotRec
  * otherwise the current state. An idle chain signs no new snapshots, so the signed one can stay out of date.
  * @throws SnapshotError, StorageError
  */
-export async function* readCompleteSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
-  const proven = openProven(dir);
+export async function* readUpToDateSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
+  const proven = openSignedSnapshot(dir);
   proven?.file.close();
   const isComplete =
     proven !== undefined && !hasTransactionsAbove(dir, proven.genesis.chainId, proven.signed.root.height);
-  yield* isComplete ? readBestSnapshot(dir) : takeSnapshot(dir);
+  yield* isComplete ? readSignedOrCurrentSnapshot(dir) : takeSnapshot(dir);
 }
 
 function hasTransactionsAbove(dir: string, chainId: string, height: number): boolean {
@@ -85,13 +85,13 @@ interface ProvenSnapshot {
 }
 
 /** Opens the newest snapshot signed by a quorum; undefined if there is none. */
-function openProven(dir: string): ProvenSnapshot | undefined {
+function openSignedSnapshot(dir: string): ProvenSnapshot | undefined {
   const genesis = readNodeGenesis(dir);
-  const found = openNewestProven(dir);
+  const found = openNewestSignedSnapshot(dir);
   return found && { genesis, file: found.file, signed: found.signed };
 }
 
-function makeFileOffer({ genesis: { value }, file: { anchor }, signed }: ProvenSnapshot): FileOffer {
+function makeSnapshotOfferRecord({ genesis: { value }, file: { anchor }, signed }: ProvenSnapshot): FileOffer {
   const genesis = value as never;
   const offer = encodeOffer(signed, anchor, 0);
   if (offer !== undefined) return { genesis, offer };
@@ -168,14 +168,14 @@ function findSnapshotFirstHeight(chain: ChainReader, stateHeight: number, { limi
 
 /** Encodes the newest signed snapshot, or else the current state, for a reader that supports formats up to `format`. */
 export function exportSnapshot(dir: string, format: number): AsyncGenerator<Uint8Array, void, undefined> {
-  if (format >= 4) return writeSnapshot(readBestSnapshot(dir));
+  if (format >= 4) return writeSnapshot(readSignedOrCurrentSnapshot(dir));
   const records = readLegacySnapshot(dir);
   return writeSnapshot(format === 3 ? records : withoutHistory(records), false);
 }
 
 /** Reads the newest signed snapshot, or the current state if there is none or its proof requires format 4. */
 async function* readLegacySnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
-  for await (const record of readBestSnapshot(dir)) {
+  for await (const record of readSignedOrCurrentSnapshot(dir)) {
     if (record.kind === "offer" && record.offer.steps !== undefined) return yield* takeSnapshot(dir);
     yield record;
   }

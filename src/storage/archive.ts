@@ -7,7 +7,7 @@ import { existsSync, lstatSync, readdirSync } from "node:fs";
 import { realpath, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate as eventLoop } from "node:timers/promises";
-import { type HeightRange, findRange } from "../../chain/history/heightRanges.ts";
+import { type HeightRange, findRangeContaining } from "../../chain/history/heightRanges.ts";
 import type { HistoryPage } from "../../chain/history/historyPage.ts";
 import type { HistoryTree } from "../../chain/history/historyTree.ts";
 import { type PageSource, readEntries } from "../../consensus/sync/bulk/historyServer.ts";
@@ -46,7 +46,7 @@ export function listSegments(dir: string): HeightRange[] {
 }
 
 /** A file or folder of old blocks in the node's directory, which the backfill copies and then deletes. */
-export interface LocalSource extends HeightRange {
+export interface LocalHistorySource extends HeightRange {
   /** The file or folder. */
   readonly path: string;
   /**
@@ -68,7 +68,7 @@ export interface LocalSource extends HeightRange {
  * One archive folder. Each database is opened on first use, so that a damaged database does not prevent the node from
  * starting.
  */
-class Segment implements LocalSource {
+class ArchiveSegment implements LocalHistorySource {
   readonly from: number;
   readonly to: number;
   readonly path: string;
@@ -149,17 +149,17 @@ class Segment implements LocalSource {
 
 /** Reads all archive segments of a node. Reads by height throw StorageError for a damaged segment. */
 export class Archive {
-  readonly #all: readonly Segment[];
+  readonly #all: readonly ArchiveSegment[];
 
   constructor(dir: string, chainId: string) {
-    this.#all = listSegments(dir).map((range) => new Segment(dir, chainId, range));
+    this.#all = listSegments(dir).map((range) => new ArchiveSegment(dir, chainId, range));
   }
 
-  get #segments(): Segment[] {
+  get #segments(): ArchiveSegment[] {
     return this.#all.filter(({ isRemoved }) => !isRemoved);
   }
 
-  get sources(): readonly LocalSource[] {
+  get sources(): readonly LocalHistorySource[] {
     return this.#segments;
   }
 
@@ -168,7 +168,7 @@ export class Archive {
   }
 
   readBlockAt(height: number): StoredBlock | undefined {
-    const chain = findRange(this.#segments, height)?.chain;
+    const chain = findRangeContaining(this.#segments, height)?.chain;
     const block = chain?.readBlockAt(height);
     if (chain === undefined || block !== undefined) return block;
     const message = `${chain.file}: block ${height} is missing; ask another node, and restore that folder from a copy`;
@@ -177,11 +177,11 @@ export class Archive {
 
   /** The first certificate at or above a height, within its segment. */
   findCertificate(height: number): StoredCertificate | undefined {
-    return findRange(this.#segments, height)?.chain.findCertificate(height);
+    return findRangeContaining(this.#segments, height)?.chain.findCertificate(height);
   }
 
   readReceipts(height: number): Uint8Array | undefined {
-    return findRange(this.#segments, height)?.state?.readReceipts(height);
+    return findRangeContaining(this.#segments, height)?.state?.readReceipts(height);
   }
 
   /** Finds the height of an irreversible block. */
@@ -197,7 +197,7 @@ export class Archive {
   }
 
   /** Finds the candidate positions of a transaction in all segments, like `DerivedStore.lookup`. */
-  lookup(id: string): TransactionPlace[] {
+  lookupTransaction(id: string): TransactionPlace[] {
     return this.#search(({ index }) => index?.lookup(id) ?? []);
   }
 
@@ -215,7 +215,7 @@ export class Archive {
    * Searches all segments, and skips damaged ones so that they do not fail every lookup. Skipping is safe, because a
    * node never claims that an id is absent from blocks older than its current chain.db.
    */
-  #search<T>(find: (segment: Segment) => T | T[]): T[] {
+  #search<T>(find: (segment: ArchiveSegment) => T | T[]): T[] {
     return this.#segments.flatMap((segment) => {
       try {
         return find(segment);

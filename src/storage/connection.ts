@@ -19,7 +19,7 @@ export interface WriterSettings {
   /** Page size of a new file. */
   readonly pageBytes: number;
   readonly cacheBytes: number;
-  /** Whether a new file uses incremental vacuum, so that `Shrinker` can free the space of deleted rows. */
+  /** Whether a new file uses incremental vacuum, so that `IncrementalVacuum` can free the space of deleted rows. */
   readonly shrinks?: boolean;
 }
 

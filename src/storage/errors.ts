@@ -112,11 +112,11 @@ export interface PlainStorageError {
   readonly message: string;
 }
 
-export function toPlain(error: StorageError): PlainStorageError {
+export function serializeStorageError(error: StorageError): PlainStorageError {
   return { code: error.code, file: error.file, message: error.message };
 }
 
-export function fromPlain(plain: PlainStorageError): StorageError {
+export function deserializeStorageError(plain: PlainStorageError): StorageError {
   return new StorageError(plain.code, plain.file, plain.message);
 }
 

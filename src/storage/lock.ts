@@ -44,14 +44,14 @@ export function acquireLock(dir: string, http?: HttpAddress): Lock {
   const connection = openLockFile(file);
   try {
     beginWriteTransaction(connection);
-    writeHolder(connection, http);
+    writeLockHolder(connection, http);
     connection.exec("COMMIT");
     // Takes the lock again after committing the holder's row. If another process got the lock in between, this
     // correctly fails with LOCKED.
     beginWriteTransaction(connection);
   } catch (error) {
     const refused = isBusy(error)
-      ? createLockedError(file, dir, readHolder(connection))
+      ? createLockedError(file, dir, readLockHolder(connection))
       : toStorageError(error, file, "lock");
     connection.close();
     throw refused;
@@ -65,7 +65,7 @@ export function acquireLock(dir: string, http?: HttpAddress): Lock {
  * Reads the HTTP address of the process that has locked a directory, without writing. Returns undefined if no lock is
  * detected.
  */
-export function findHolder(dir: string): { readonly http?: HttpAddress } | undefined {
+export function findLockHolder(dir: string): { readonly http?: HttpAddress } | undefined {
   let connection: Database.Database | undefined;
   try {
     connection = new Database(join(dir, "lock"), { fileMustExist: true, timeout: 0 });
@@ -73,7 +73,7 @@ export function findHolder(dir: string): { readonly http?: HttpAddress } | undef
     return undefined;
   } catch (error) {
     if (connection === undefined || !isBusy(error)) return undefined;
-    const { httpHost: host, httpPort: port } = readHolder(connection) ?? {};
+    const { httpHost: host, httpPort: port } = readLockHolder(connection) ?? {};
     return host && port ? { http: { host, port } } : {};
   } finally {
     connection?.close();
@@ -104,7 +104,7 @@ function isBusy(error: unknown): boolean {
   return error instanceof Database.SqliteError && error.code.startsWith("SQLITE_BUSY");
 }
 
-function getOwnIdentity(): LockHolder {
+function getProcessIdentity(): LockHolder {
   return { pid: process.pid, host: hostname(), processes: readPidNamespace() };
 }
 
@@ -117,16 +117,16 @@ function readPidNamespace(): string {
 }
 
 /** Records this process as the lock holder. Also writes its id to `user_version`, where earlier releases read it. */
-function writeHolder(connection: Database.Database, http: HttpAddress | undefined): void {
+function writeLockHolder(connection: Database.Database, http: HttpAddress | undefined): void {
   connection.pragma(`user_version = ${process.pid}`);
   connection.exec("DROP TABLE IF EXISTS holder");
   connection.exec("CREATE TABLE holder (pid INTEGER, host TEXT, processes TEXT, httpHost TEXT, httpPort INTEGER)");
   connection
     .prepare("INSERT INTO holder VALUES (:pid, :host, :processes, :httpHost, :httpPort)")
-    .run({ ...getOwnIdentity(), httpHost: http?.host ?? null, httpPort: http?.port ?? null });
+    .run({ ...getProcessIdentity(), httpHost: http?.host ?? null, httpPort: http?.port ?? null });
 }
 
-function readHolder(connection: Database.Database): HolderRow | undefined {
+function readLockHolder(connection: Database.Database): HolderRow | undefined {
   try {
     return connection.prepare<[], HolderRow>("SELECT * FROM holder").get();
   } catch {
@@ -138,13 +138,13 @@ function createLockedError(file: string, dir: string, holder: LockHolder | undef
   return new StorageError(
     "LOCKED",
     file,
-    `${dir} is in use by ${describeHolder(holder)} (it holds ${file}); stop that node, or give this one its own directory`,
+    `${dir} is in use by ${describeLockHolder(holder)} (it holds ${file}); stop that node, or give this one its own directory`,
   );
 }
 
-function describeHolder(holder: LockHolder | undefined): string {
+function describeLockHolder(holder: LockHolder | undefined): string {
   if (holder === undefined) return "another process";
-  const { pid, host, processes } = getOwnIdentity();
+  const { pid, host, processes } = getProcessIdentity();
   if (holder.host !== host) return `a node on ${holder.host} (process ${holder.pid} there)`;
   if (holder.processes !== processes) return `a node in another container (process ${holder.pid} there)`;
   return holder.pid === pid ? "this process" : `process ${holder.pid}`;

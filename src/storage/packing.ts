@@ -23,7 +23,7 @@ export class Packer {
     this.#offset = this.#bytes.writeUInt32LE(value, this.#offset);
   }
 
-  putNone(): void {
+  putAbsentMarker(): void {
     this.putLength(NONE_LENGTH);
   }
 
@@ -82,7 +82,7 @@ export class Unpacker {
     return value;
   }
 
-  /** Reads a length; undefined where `putNone` was called. */
+  /** Reads a length; undefined where `putAbsentMarker` was called. */
   readOptionalLength(): number | undefined {
     const value = this.readLength();
     return value === NONE_LENGTH ? undefined : value;

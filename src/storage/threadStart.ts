@@ -20,7 +20,7 @@ const preparedThreads = new Map<URL, Thread>();
  * Starts a thread in advance for the next {@link startThread}. A failure is ignored, since `startThread` tries again
  * and reports the error.
  */
-export function prepareThread(module: URL): void {
+export function prespawnThread(module: URL): void {
   try {
     const thread = spawnThread(module);
     thread.worker.on("error", () => preparedThreads.delete(module)).unref();

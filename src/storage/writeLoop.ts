@@ -10,7 +10,7 @@ import { readFileSync } from "node:fs";
 import { type MessagePort, parentPort, receiveMessageOnPort } from "node:worker_threads";
 import { Backoff } from "../../base/backoff.ts";
 import { checkpointWhenDue, type Connection } from "./connection.ts";
-import { type FileKind, isRetryable, type PlainStorageError, toPlain, toStorageError } from "./errors.ts";
+import { type FileKind, isRetryable, type PlainStorageError, serializeStorageError, toStorageError } from "./errors.ts";
 
 /** Maximum bytes of a database transaction, which bounds the delay of an acknowledgement. */
 const BATCH_BYTES = 16 * 1024 * 1024;
@@ -112,7 +112,7 @@ class WriteLoop<W> {
     try {
       this.#post({ kind: "answer", request, body: this.#writer.onRequest(body) });
     } catch (error) {
-      this.#post({ kind: "requestFailed", request, error: toPlain(this.#asStorageError(error)) });
+      this.#post({ kind: "requestFailed", request, error: serializeStorageError(this.#toStorageError(error)) });
     }
   }
 
@@ -142,7 +142,7 @@ class WriteLoop<W> {
       for (const write of batch) this.#writer.write(write);
       written = performance.now();
       this.#writer.finishBatch?.(batch);
-      diskMs = measureBlockedMs(() => this.#commit.run());
+      diskMs = measureMsExcludingCpuWait(() => this.#commit.run());
     } catch (error) {
       if (this.#writer.connection.inTransaction) this.#writer.connection.exec("ROLLBACK");
       return this.#fail(error);
@@ -201,16 +201,16 @@ class WriteLoop<W> {
   }
 
   #fail(thrown: unknown): void {
-    const error = this.#asStorageError(thrown);
+    const error = this.#toStorageError(thrown);
     const retrying = isRetryable(error) && !this.#closing;
-    this.#post({ kind: "failed", error: toPlain(error), retrying });
+    this.#post({ kind: "failed", error: serializeStorageError(error), retrying });
     if (!retrying) {
       this.#state = "stopped";
       return;
     }
     this.#isFailing = true;
     this.#state = "waitingToRetry";
-    this.#retryTimer = setTimeout(() => this.#retry(), this.#backoff.advance());
+    this.#retryTimer = setTimeout(() => this.#retry(), this.#backoff.getDelayAndDouble());
   }
 
   #retry(): void {
@@ -230,13 +230,13 @@ class WriteLoop<W> {
       this.#writer.connection.close();
       this.#writer.close();
     } catch (error) {
-      this.#post({ kind: "failed", error: toPlain(this.#asStorageError(error)), retrying: false });
+      this.#post({ kind: "failed", error: serializeStorageError(this.#toStorageError(error)), retrying: false });
     }
     this.#post({ kind: "closed", unwrittenBytes });
     this.#port.close();
   }
 
-  #asStorageError(error: unknown) {
+  #toStorageError(error: unknown) {
     return toStorageError(error, this.#writer.connection.name, this.#kind);
   }
 
@@ -249,7 +249,7 @@ class WriteLoop<W> {
  * Measures a call's duration minus this thread's waits for the CPU, in whole ms, so that a busy machine does not look
  * like a slow disk.
  */
-function measureBlockedMs(run: () => void): number {
+function measureMsExcludingCpuWait(run: () => void): number {
   const waitedMs = readCpuWaitMs();
   const began = performance.now();
   run();
@@ -309,7 +309,10 @@ export function runWriter<W>(file: string, kind: FileKind, open: (wake: () => vo
     loop = new WriteLoop(port, kind, writer);
     port.postMessage({ kind: "ready", info: writer.info } satisfies FromWriter);
   } catch (error) {
-    port.postMessage({ kind: "cannotOpen", error: toPlain(toStorageError(error, file, kind)) } satisfies FromWriter);
+    port.postMessage({
+      kind: "cannotOpen",
+      error: serializeStorageError(toStorageError(error, file, kind)),
+    } satisfies FromWriter);
     port.close();
   }
 }

@@ -1,21 +1,21 @@
 /** A store's handle on its writer thread, with a bounded queue, requests and a clean shutdown. */
 import type { Worker } from "node:worker_threads";
-import { scaleToMemory } from "../system/processLimits.ts";
-import { fromPlain } from "./errors.ts";
+import { scaleToMemoryLimit } from "../system/memoryLimits.ts";
+import { deserializeStorageError } from "./errors.ts";
 import { startThread } from "./threadStart.ts";
 import { StorageError } from "./types.ts";
 import type { WriterEvents } from "./types.ts";
 import type { FromWriter, ToWriter } from "./writeLoop.ts";
 
 /** Queued bytes above which the caller should accept no more work (`hasCapacity`). */
-export const SOFT_LIMIT_BYTES = scaleToMemory(128 * 1024 * 1024);
+export const SOFT_LIMIT_BYTES = scaleToMemoryLimit(128 * 1024 * 1024);
 /** Hard limit on queued bytes, above which writes are refused. Only a caller that ignores `hasCapacity` reaches it. */
 const HARD_LIMIT_BYTES = 1024 * 1024 * 1024;
 /** Maximum number of requests without an answer. */
 const REQUEST_LIMIT = 4_096;
 
 interface ThreadEvents extends WriterEvents {
-  onIndexLost?(error: StorageError): void;
+  onIndexDamaged?(error: StorageError): void;
 }
 
 interface PendingRequest {
@@ -145,7 +145,7 @@ export class WriterThread {
         return;
       case "cannotOpen":
         this.#state = "closing"; // it ends by itself
-        this.#opened.reject(fromPlain(message.error));
+        this.#opened.reject(deserializeStorageError(message.error));
         return;
       case "committed": {
         const { writes, bytes, writeMs, syncMs } = message;
@@ -158,7 +158,7 @@ export class WriterThread {
         this.#events.onCheckpoint?.(message.durationMs);
         return;
       case "failed":
-        this.#lastError = fromPlain(message.error);
+        this.#lastError = deserializeStorageError(message.error);
         if (!message.retrying && this.#state === "open") this.#state = "failed";
         this.#events.onError(this.#lastError, message.retrying);
         return;
@@ -167,13 +167,13 @@ export class WriterThread {
         this.#events.onRecovered?.();
         return;
       case "partLost":
-        this.#events.onIndexLost?.(fromPlain(message.error));
+        this.#events.onIndexDamaged?.(deserializeStorageError(message.error));
         return;
       case "answer":
         this.#removeRequest(message.request)?.resolve(message.body);
         return;
       case "requestFailed":
-        this.#removeRequest(message.request)?.reject(fromPlain(message.error));
+        this.#removeRequest(message.request)?.reject(deserializeStorageError(message.error));
         return;
       case "closed":
         this.#state = "closing";

@@ -68,7 +68,7 @@ export function writeAtomically(file: string, content: string | Uint8Array): voi
     replaceFile(target, content, before);
   } catch (error) {
     if (before === undefined || !RENAME_REFUSED_CODES.has(getSystemErrorCode(error))) throw error;
-    overwrite(target, content);
+    overwriteInPlace(target, content);
   }
 }
 
@@ -111,7 +111,7 @@ function copyOwnerAndMode(descriptor: number, { mode, uid, gid }: Stats): void {
 /**
  * Overwrites a file in place. Restores the old content after an error, but a crash may leave the file partly written.
  */
-function overwrite(file: string, content: string | Uint8Array): void {
+function overwriteInPlace(file: string, content: string | Uint8Array): void {
   const old = readFileSync(file);
   const put = (bytes: Uint8Array | string): void => {
     const descriptor = openSync(file, "r+");

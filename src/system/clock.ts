@@ -6,10 +6,10 @@ export interface Clock {
   /** Returns monotonic time: the wall clock's time at startup plus the time elapsed since, in whole ms. */
   now(): number;
   /** The time of the wall clock, in whole milliseconds since the epoch. */
-  wall(): number;
+  getWallTime(): number;
 }
 
 export function makeClock(wall: () => number = Date.now, monotonic: () => number = () => performance.now()): Clock {
   const origin = wall() - monotonic();
-  return { now: () => Math.floor(origin + monotonic()), wall: () => Math.floor(wall()) };
+  return { now: () => Math.floor(origin + monotonic()), getWallTime: () => Math.floor(wall()) };
 }

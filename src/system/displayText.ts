@@ -19,11 +19,11 @@ export function toPrintable(text: string): string {
  * Returns the text as one line, with characters that are unsafe for a terminal escaped as in JSON, so that JSON input
  * keeps its meaning.
  */
-export function escapeLine(text: string): string {
+export function escapeForSingleLine(text: string): string {
   return text.replace(UNSAFE_CHARACTERS, escapeCharacter);
 }
 
-/** Like {@link escapeLine}, for text that may have several lines. */
+/** Like {@link escapeForSingleLine}, for text that may have several lines. */
 export function escapeMultiline(text: string): string {
   return text.replace(UNSAFE_IN_MULTILINE, escapeCharacter);
 }

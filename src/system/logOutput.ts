@@ -71,11 +71,11 @@ export class LogOutput {
 
 /** Makes a stream's errors harmless to the process, and its writes to a terminal non-blocking. */
 export function ignoreStreamErrors(stream: NodeJS.WriteStream): void {
-  if (!stream.listeners("error").includes(ignore)) stream.on("error", ignore);
+  if (!stream.listeners("error").includes(noop)) stream.on("error", noop);
   // Makes terminal writes non-blocking, so that Ctrl-S cannot freeze the process. Only Node's internal handle offers
   // that setting.
   const { _handle: handle } = stream as { readonly _handle?: { setBlocking?(isBlocking: boolean): number } };
   if (stream.isTTY) handle?.setBlocking?.(false);
 }
 
-function ignore(): void {}
+function noop(): void {}

@@ -7,7 +7,7 @@
  */
 import { pino } from "pino";
 import { LogOutput, type StandardStream } from "./logOutput.ts";
-import { escapeLine } from "./displayText.ts";
+import { escapeForSingleLine } from "./displayText.ts";
 
 export const LOG_LEVELS = ["debug", "info", "warn", "error"] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -101,12 +101,12 @@ function formatTextLine(json: string, colours: boolean): string {
   const { time, level, layer, message, ...fields } = JSON.parse(json) as Record<string, unknown>;
   const padded = String(level).padEnd(5);
   const shown = colours ? `${COLOURS[String(level)] ?? ""}${padded}${COLOUR_RESET}` : padded;
-  let line = `${String(time)} ${shown} [${escapeLine(String(layer))}] ${escapeLine(String(message))}`;
+  let line = `${String(time)} ${shown} [${escapeForSingleLine(String(layer))}] ${escapeForSingleLine(String(message))}`;
   for (const [name, value] of Object.entries(fields)) line += ` ${name}=${formatFieldValue(value)}`;
   return `${line}\n`;
 }
 
 function formatFieldValue(value: unknown): string {
-  if (typeof value !== "string") return escapeLine(JSON.stringify(value) ?? "null");
-  return /^[^\s"=\p{C}]+$/u.test(value) ? value : escapeLine(JSON.stringify(value));
+  if (typeof value !== "string") return escapeForSingleLine(JSON.stringify(value) ?? "null");
+  return /^[^\s"=\p{C}]+$/u.test(value) ? value : escapeForSingleLine(JSON.stringify(value));
 }

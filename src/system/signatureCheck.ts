@@ -7,10 +7,10 @@ const LENGTH_BYTES = 4;
 
 /** Whether `claim.signature` is a valid signature of `claim.digest` by `claim.key`. */
 export function verifySignature(claim: SignatureClaim): boolean {
-  return verifyWith(getEd25519Library(), claim);
+  return verifyWithLibrary(getEd25519Library(), claim);
 }
 
-export function verifyWith(library: Ed25519Library, { key, digest, signature }: SignatureClaim): boolean {
+export function verifyWithLibrary(library: Ed25519Library, { key, digest, signature }: SignatureClaim): boolean {
   return isUsableKey(key) && isUsableSignature(signature) && library.verify(key, digest, signature);
 }
 
@@ -18,7 +18,7 @@ export function verifyWith(library: Ed25519Library, { key, digest, signature }: 
  * Packs the key, digest and signature of each check into one buffer, with length prefixes. Posting the views to a
  * thread would copy their whole backing buffers.
  */
-export function packClaims(claims: readonly SignatureClaim[]): ArrayBuffer {
+export function packSignatureClaims(claims: readonly SignatureClaim[]): ArrayBuffer {
   let size = 0;
   for (const { key, digest, signature } of claims)
     size += 3 * LENGTH_BYTES + Buffer.byteLength(key) + digest.length + signature.length;
@@ -37,7 +37,7 @@ export function packClaims(claims: readonly SignatureClaim[]): ArrayBuffer {
   return packed.buffer;
 }
 
-export function* unpackClaims(buffer: ArrayBuffer): Generator<SignatureClaim, void, undefined> {
+export function* unpackSignatureClaims(buffer: ArrayBuffer): Generator<SignatureClaim, void, undefined> {
   const packed = Buffer.from(buffer);
   let at = 0;
   const take = (): Buffer => packed.subarray(at + LENGTH_BYTES, (at += LENGTH_BYTES + packed.readUInt32LE(at)));

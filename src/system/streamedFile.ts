@@ -16,7 +16,7 @@ export type Sink = (chunk: Uint8Array) => Promise<void>;
  * @param options.unfinished the temporary name. Only `kill -9` or a power loss leaves that file behind
  * @param options.syncEveryBytes spreads the syncs, because one large sync stalls a node that shares the disk
  */
-export async function writeNewFile<T>(
+export async function streamToNewFile<T>(
   file: string,
   write: (sink: Sink) => Promise<T>,
   { isPrivate = false, syncEveryBytes = Infinity, unfinished = `${file}.${process.pid}.unfinished` } = {},

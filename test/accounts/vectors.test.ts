@@ -12,7 +12,7 @@ import { encodeTransaction, computeTransactionId } from "../../chain/block/trans
 import type { Application } from "../../chain/execution/application.ts";
 import { DuplicateWindow } from "../../chain/execution/duplicateWindow.ts";
 import { BlockExecution } from "../../chain/execution/execution.ts";
-import { decodeFailure } from "../../chain/execution/failure.ts";
+import { decodeFailure } from "../../chain/execution/failureReceipt.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import { makeSingleSet } from "../../chain/producers/producerSets.ts";
 import { State } from "../../chain/state/state.ts";

@@ -8,9 +8,9 @@ const REPOSITORY = join(import.meta.dirname, "..", "..");
 /** Files whose codes are plain strings, or unions that `src/api` may not import. */
 const SOURCES = [
   "src/{application,accounts,kv,http}/**/*.ts",
-  "chain/execution/{execution,executionBudget,failure}.ts",
+  "chain/execution/{execution,executionBudget,failureReceipt}.ts",
   "consensus/replica/requests/*.ts",
-  "src/client/{errors,documents/errors,light/errors,light/question,sealed/index}.ts",
+  "src/client/{errors,documents/errors,light/errors,light/expectedSubject,sealed/index}.ts",
   "src/node/{nodeApi,pendingSubmissions}.ts",
 ];
 const CODE =
@@ -28,8 +28,8 @@ test("The table has every code of refused or failed transactions and queries, an
 test("The table has every code of invalid blocks, and of the exported functions that embed a node", () => {
   const files = [
     "chain/{forkDatabase,headerRules}.ts",
-    "consensus/{leading/headerRules,bft/headerRule,bft/rules}.ts",
-    "src/directory/{config,directory,genesisFile,keys}.ts",
+    "consensus/{leading/headerRules,bft/headerRule,bft/safetyRules}.ts",
+    "src/directory/{config,nodeDirectory,genesisFile,keys}.ts",
     "src/node/startTypes.ts",
   ];
   const sources = globSync(files, { cwd: REPOSITORY }).map((file) => readFileSync(join(REPOSITORY, file), "utf8"));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
 import type { Application } from "../../chain/execution/application.ts";
-import { decodeFailure } from "../../chain/execution/failure.ts";
+import { decodeFailure } from "../../chain/execution/failureReceipt.ts";
 import { DuplicateWindow } from "../../chain/execution/duplicateWindow.ts";
 import { BlockExecution } from "../../chain/execution/execution.ts";
 import { makeSingleSet } from "../../chain/producers/producerSets.ts";
@@ -55,7 +55,7 @@ class Chain {
     const time = ++this.height;
     const execution = new BlockExecution(setting, { height: this.height, time, view: 1, sets: makeSingleSet(set) });
     let parts = 1;
-    while (!execution.prepare()) parts++;
+    while (!execution.runMigrationStep()) parts++;
     const receipts = transactions.map(([author, json]) => {
       const nonce = new Uint8Array(16).fill(++this.#nonce);
       const signed = author === undefined ? {} : { author, signature: new Uint8Array(64) };

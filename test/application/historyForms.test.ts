@@ -6,7 +6,7 @@ import { EntryVersions } from "../../src/application/history/entryVersions.ts";
 import { application, collection, type DefinedApplication } from "../../src/application/index.ts";
 import { encodePayload } from "../../src/application/json.ts";
 import { encodeKey } from "../../src/application/key.ts";
-import { markUnconverted } from "../../src/http/history/versionForms.ts";
+import { markUnmigratedVersions } from "../../src/http/history/entryVersionReader.ts";
 import { testChain } from "../../tools/sim/testChain.ts";
 import { contextOf } from "../fixtures/naiveChain.ts";
 
@@ -155,7 +155,7 @@ describe("A history that was written under version 6 of the rules", () => {
   test("is marked by the node if the chain's file cannot convert it", () => {
     const listMarks = (next: DefinedApplication<{}, {}, {}>, key: string) => {
       const versions = new EntryVersions(migrate(next).state, "debts", encodeKey(key));
-      return markUnconverted([...versions.newestFirst({})], versions, next.version).map(
+      return markUnmigratedVersions([...versions.newestFirst({})], versions, next.version).map(
         (each) => "unconverted" in each,
       );
     };

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { compareBytes, utf8 } from "../../base/bytes.ts";
-import { decodeKey, encodeKey, encodeParts, type Key, encodeTextPrefix } from "../../src/application/key.ts";
+import { decodeKey, encodeKey, encodeKeyParts, type Key, encodeTextPrefix } from "../../src/application/key.ts";
 
 const part = fc.oneof(
   fc.string({ unit: "binary" }),
@@ -39,8 +39,8 @@ it("decodeKey reverses encodeKey, and encoded keys sort like their values", () =
 });
 
 it("The bytes of a list begin with those of its first elements, and no other list begins with them", () => {
-  expect(encodeKey(["ann", "1"]).startsWith(encodeParts(["ann"]))).toBe(true);
-  expect(encodeKey(["anna", "1"]).startsWith(encodeParts(["ann"]))).toBe(false);
+  expect(encodeKey(["ann", "1"]).startsWith(encodeKeyParts(["ann"]))).toBe(true);
+  expect(encodeKey(["anna", "1"]).startsWith(encodeKeyParts(["ann"]))).toBe(false);
 });
 
 it.each([

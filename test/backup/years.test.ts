@@ -8,11 +8,11 @@ import { type BackupSource, openBackupSource } from "../../src/backup/backupSour
 import { createBackup } from "../../src/backup/createBackup.ts";
 import { DEFAULT_SIZES } from "../../src/backup/backupRun.ts";
 import { startHttp } from "../../src/http/server.ts";
-import type { Check } from "../../src/inspect/report.ts";
+import type { Check } from "../../src/inspect/verificationReport.ts";
 import { copyHistory } from "../../src/snapshot/copyHistory.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { SnapshotFolder } from "../../src/snapshot/snapshotFolder.ts";
-import { readBestSnapshot } from "../../src/snapshot/takeSnapshot.ts";
+import { readSignedOrCurrentSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
@@ -142,7 +142,7 @@ describe("The snapshot of a backup", () => {
     }));
     expect(problems).toEqual([expect.stringContaining("was not saved")]);
     await expect(
-      create("node28", folder, () => ({ readSnapshot: () => readBestSnapshot(at("fork")) })),
+      create("node28", folder, () => ({ readSnapshot: () => readSignedOrCurrentSnapshot(at("fork")) })),
     ).rejects.toThrow("different forks");
     expect(await listChecks(`backup verify ${folder}`)).toBe("executed 1-28, snapshot 12-12");
   });

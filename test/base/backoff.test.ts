@@ -3,9 +3,9 @@ import { Backoff, computeBackoffMs } from "../../base/backoff.ts";
 
 it("A backoff doubles its delay up to the maximum, and starts over after a reset", () => {
   const backoff = new Backoff(50, 300);
-  expect(Array.from({ length: 5 }, () => backoff.advance())).toEqual([50, 100, 200, 300, 300]);
+  expect(Array.from({ length: 5 }, () => backoff.getDelayAndDouble())).toEqual([50, 100, 200, 300, 300]);
   backoff.reset();
-  expect([backoff.delayMs, backoff.advance(), backoff.delayMs]).toEqual([50, 50, 100]);
+  expect([backoff.delayMs, backoff.getDelayAndDouble(), backoff.delayMs]).toEqual([50, 50, 100]);
 });
 
 it("The delay stays at the maximum when the power of two overflows", () => {

@@ -42,7 +42,7 @@ it("A profile's time counts for the file that asked for it, and idle time for no
 it.each([
   "base/hash.ts",
   "chain/block/signing.ts",
-  "src/system/signatures.ts",
+  "src/system/signatureThreadPool.ts",
   "src/system/ed25519Libraries.ts",
   "node_modules/sodium-native/index.js",
 ])("Time in %s counts for hashes and signatures", (path) => {

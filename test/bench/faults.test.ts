@@ -1,7 +1,7 @@
 /** The faulty producer of `cairn bench faults` does what its rows say, and the report names the worst one. */
 import { describe, expect, it, vi } from "vitest";
 import type { Payload } from "../../consensus/messages.ts";
-import { type Row, run, findWorstRow } from "../../tools/bench/faults/command.ts";
+import { type Row, run, findWorstByzantineScenario } from "../../tools/bench/faults/command.ts";
 import { FaultyProducer, STRATEGIES, type StrategyName } from "../../tools/bench/faults/strategies.ts";
 import { reservePorts } from "../fixtures/resources.ts";
 
@@ -37,7 +37,7 @@ describe("A faulty producer", () => {
     const withheldBy = (name: StrategyName): boolean[] => {
       const faulty = new FaultyProducer(STRATEGIES[name], 500);
       blocksOf(name, 1, faulty);
-      return payloads.map((payload) => faulty.withholds(payload));
+      return payloads.map((payload) => faulty.shouldDropOutgoing(payload));
     };
     expect(withheldBy("late")).toEqual([false, false, true, false]);
     expect(withheldBy("late-no-votes")).toEqual([false, true, true, false]);
@@ -50,7 +50,10 @@ it("The worst row is the slowest Byzantine one", () => {
     { name: "open", transactionsPerSecond: 30 },
     { name: "late", transactionsPerSecond: 20 },
   ] as const;
-  expect([findWorstRow(rows)?.name, findWorstRow(rows.slice(0, 1))]).toEqual(["late", undefined]);
+  expect([findWorstByzantineScenario(rows)?.name, findWorstByzantineScenario(rows.slice(0, 1))]).toEqual([
+    "late",
+    undefined,
+  ]);
 });
 
 it("On real nodes the honest producer includes transactions in its turns, and the Byzantine one none", async () => {

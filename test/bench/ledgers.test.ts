@@ -1,15 +1,15 @@
 /** The judgement of the benchmark, on ledgers in memory. test/installed/commands.test.ts runs it on real nodes. */
 import { expect, test, vi } from "vitest";
 import { measureLoad } from "../../tools/bench/comparison/load.ts";
-import { type Column, measureInTurns } from "../../tools/bench/comparison/turns.ts";
-import { Bank } from "../../tools/bench/ledgers/bank.ts";
-import type { Member } from "../../tools/bench/ledgers/ledger.ts";
+import { type ComparedSystem, measureInterleaved } from "../../tools/bench/comparison/interleavedRuns.ts";
+import { BankWorkload } from "../../tools/bench/ledgers/bank.ts";
+import type { LedgerMember } from "../../tools/bench/ledgers/ledger.ts";
 import { measureLedger } from "../../tools/bench/ledgers/measurements.ts";
 
 type Balances = Map<string, number>;
 
 /** Makes two members. `onRestart` may change the balances of a member. */
-function makeMembers(onRestart?: (balances: Balances) => unknown): Member[] {
+function makeMembers(onRestart?: (balances: Balances) => unknown): LedgerMember[] {
   const states: Balances[] = [new Map(), new Map()];
   return states.map((own) => ({
     servers: [],
@@ -49,7 +49,7 @@ test.each<[string, (balances: Balances) => unknown, string]>([
 
 test("New queries never repeat an input, repeated ones do, and a wrong answer fails both", async () => {
   const members = makeMembers();
-  const bank = new Bank(members, 2);
+  const bank = new BankWorkload(members, 2);
   await bank.openAccounts();
   const countInputs = async (kind: "queryNew" | "queryRepeated"): Promise<number> => {
     const query = vi.spyOn(members[0]!, "query").mockClear();
@@ -64,23 +64,23 @@ test("New queries never repeat an input, repeated ones do, and a wrong answer fa
 
 test("A conflict is no success, and changes no balance in the books", async () => {
   const members = makeMembers();
-  const bank = new Bank(members, 2);
+  const bank = new BankWorkload(members, 2);
   await bank.openAccounts();
   vi.spyOn(members[0]!, "submit").mockResolvedValueOnce("conflict");
   const figures = await measureLoad({ servers: [], call: () => bank.transfer(0), inFlight: 1, end: { calls: 4 } });
   expect(figures.conflictPercent).toBe(25);
-  await bank.checkState();
+  await bank.checkAllBalances();
 });
 
 test("An abort keeps only the turns that every system has finished", async () => {
   const stop = new AbortController();
   let count = 0;
-  const measure: Column["measure"] = async (report) => {
+  const measure: ComparedSystem["measure"] = async (report) => {
     if (++count === 4) stop.abort();
     stop.signal.throwIfAborted();
     report("row", { count });
   };
   const columns = ["a", "b"].map((name) => ({ name, version: "1", measure }));
   const samples = [{ figures: { count: 1 } }, { figures: { count: 2 } }];
-  expect(await measureInTurns(columns, 3, stop.signal)).toMatchObject({ turns: 1, samples, failures: [] });
+  expect(await measureInterleaved(columns, 3, stop.signal)).toMatchObject({ turns: 1, samples, failures: [] });
 });

@@ -2,11 +2,11 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { formatTable, summarise } from "../../tools/bench/comparison/report.ts";
-import type { Sample } from "../../tools/bench/comparison/turns.ts";
+import { formatTable, computeMediansAndRatios } from "../../tools/bench/comparison/report.ts";
+import type { Sample } from "../../tools/bench/comparison/interleavedRuns.ts";
 import { run } from "../../tools/bench/peers/command.ts";
-import { makeLayout } from "../../tools/bench/peers/layout.ts";
-import { measureWrites, measureTurn } from "../../tools/bench/peers/measurements.ts";
+import { makeReportLayout } from "../../tools/bench/peers/reportLayout.ts";
+import { measureWrites, measureSystemOnce } from "../../tools/bench/peers/measurements.ts";
 import type { Server, System } from "../../tools/bench/peers/system.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
@@ -17,8 +17,12 @@ test("The report has the median of each system's turns, and a ratio only where b
     ["cairn", "etcd"],
     ["cairn", "nats"],
   ] as const;
-  const layout = makeLayout({ warmUp: 1, entries: 1 });
-  const lines = summarise(layout, [...samples("cairn", 9, 0.1, 0.5), ...samples("etcd", 1, 4, 2)], ratios);
+  const layout = makeReportLayout({ warmUp: 1, entries: 1 });
+  const lines = computeMediansAndRatios(
+    layout,
+    [...samples("cairn", 9, 0.1, 0.5), ...samples("etcd", 1, 4, 2)],
+    ratios,
+  );
   expect(lines.map(({ medians, ratios: quotients }) => [medians, quotients])).toEqual([
     [{ cairn: 0.5, etcd: 2 }, { "cairn / etcd": 0.25 }],
   ]);
@@ -52,7 +56,7 @@ test("No server is started or asked if another program has one of its ports", as
     prepare: async () => ({ servers, findLeader: async () => servers[0] }),
   };
   const settings = { rows: ["warm"], seconds: 1, warmUp: 1, entries: 1, basePort } as const;
-  await expect(measureTurn(system, settings, () => undefined)).rejects.toThrow(`port ${basePort + 1} is in use`);
+  await expect(measureSystemOnce(system, settings, () => undefined)).rejects.toThrow(`port ${basePort + 1} is in use`);
 });
 
 test("Programs that are not on the PATH are named, and a run without any measurement fails", async () => {

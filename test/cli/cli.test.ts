@@ -12,7 +12,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { encodeTransaction } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { fetchStallReason } from "../../src/cli/operate/operator.ts";
+import { fetchStallReason } from "../../src/cli/operate/nodeCommands.ts";
 import type { CairnClient } from "../../src/client/index.ts";
 import { findFreeBasePort } from "../../src/devnet/ports.ts";
 import { mergeNodeReports } from "../../src/diagnosis/mergeReports.ts";

@@ -8,7 +8,7 @@ import { parseTime } from "../../src/cli/input.ts";
 import { isDevChain } from "../../src/node/devClock.ts";
 import { openDirectory } from "../../tools/network/offlineChain.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
-import { replayChain, undoKilledReplay } from "../../tools/network/replayChain.ts";
+import { replayChain, rollBackInterruptedReplay } from "../../tools/network/replayChain.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
@@ -67,7 +67,7 @@ it("A chain comes back after a replay was killed between its two renames", async
   const node = join(makeChain("killed"), "node0");
   renameSync(node, `${node}.cairn-old`);
   mkdirSync(`${node}.cairn-new`);
-  undoKilledReplay(node);
+  rollBackInterruptedReplay(node);
   await replayChain(node);
   expect(readdirSync(dirname(node))).toEqual(["node0"]);
 });

@@ -6,9 +6,9 @@ import type { EngineName } from "../../chain/genesis.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import { EXAMPLE_EVIDENCE } from "../../src/api/evidence.ts";
 import { EXIT } from "../../src/cli/error.ts";
-import { createNodeDirectory } from "../../src/directory/directory.ts";
+import { createNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
-import { describeTolerance } from "../../src/governance/faultTolerance.ts";
+import { describeFaultTolerance } from "../../src/governance/faultTolerance.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { type Answer, answerOf } from "../fixtures/commandLine.ts";
@@ -28,7 +28,7 @@ it.each([
   ["bft", 7, "under bft, 2 of 7 producers can crash or be Byzantine"],
 ] as const)("The tolerated failures of %s with %d producers are described as: %s", (engine, producers, text) => {
   const set = Array.from({ length: producers }, () => SET[0] as (typeof SET)[number]);
-  expect(describeTolerance(set, engine)).toBe(text);
+  expect(describeFaultTolerance(set, engine)).toBe(text);
 });
 
 describe("A proposal of another engine", () => {

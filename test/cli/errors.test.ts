@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
-import { RestoreError } from "../../consensus/replica/restore.ts";
+import { RestoreError } from "../../consensus/replica/restoreState.ts";
 import { LinkError } from "../../net/link/error.ts";
 import { FileDamaged } from "../../src/backup/backupFolder.ts";
 import { toCliError } from "../../src/cli/error.ts";
 import { CairnClient } from "../../src/client/index.ts";
-import { AuditError } from "../../src/inspect/replay/audit.ts";
+import { AuditError } from "../../src/inspect/replay/resumableAudit.ts";
 import { SourceError } from "../../src/inspect/source/error.ts";
 import { SnapshotError } from "../../src/snapshot/snapshotFile.ts";
 import { StorageError } from "../../src/storage/types.ts";

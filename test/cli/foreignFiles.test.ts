@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { generateNodeKey } from "../../src/directory/keys.ts";
-import { makeRestoredNode } from "../../src/directory/restoredNode.ts";
+import { createRestoredNodeDirectory } from "../../src/directory/restoredNode.ts";
 import { writeAtomically } from "../../src/system/atomicFile.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
@@ -34,7 +34,7 @@ test("Replacing a file leaves a draft with the suffix .new alone", async () => {
 
 test("A failed restore keeps what others have put into its new parent folder", async () => {
   const node = { genesis: directoryOf(join(root, "node")).genesis, key: generateNodeKey(), settings: {} };
-  const restored = makeRestoredNode(join(root, "nodes", "first"), node, async () => {
+  const restored = createRestoredNodeDirectory(join(root, "nodes", "first"), node, async () => {
     writeFileSync(join(root, "nodes", "second"), "kept");
     throw new Error("damaged");
   });

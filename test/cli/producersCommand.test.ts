@@ -7,12 +7,12 @@ import { decodeTransaction } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { CliError, EXIT, toCliError } from "../../src/cli/error.ts";
 import { producersApproveCommand } from "../../src/cli/producers/approve.ts";
-import { createNodeDirectory } from "../../src/directory/directory.ts";
+import { createNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { readGenesisFile } from "../../src/directory/genesisFile.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
-import { createNetwork } from "../../src/directory/network.ts";
+import { createNetwork } from "../../src/directory/testnetDirectories.ts";
 import { parseProposal, formatProposalFile } from "../../src/governance/proposalFile.ts";
-import { listUnfitProducers } from "../../src/governance/readiness.ts";
+import { describeMissingVoteRecords } from "../../src/governance/producerReadiness.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
@@ -176,5 +176,7 @@ test("The checks of a proposal report a new producer that has no vote record", (
     ["a".repeat(64), ["DISK_SLOW"]],
     ["b".repeat(64), ["NO_VOTE_RECORD"]],
   ]);
-  expect(listUnfitProducers(set, problems)).toEqual(["b (bbbbbbbbbbbb) has no vote record, and could not vote"]);
+  expect(describeMissingVoteRecords(set, problems)).toEqual([
+    "b (bbbbbbbbbbbb) has no vote record, and could not vote",
+  ]);
 });

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { makeNetwork, parseNetworkPlan } from "../../src/cli/setup/init.ts";
 import {
-  prepareForGenesis,
+  expandKeyNamesForGenesis,
   resolveKeyFile,
   openNamedSigner,
   resolveNamedPublicKey,
@@ -134,7 +134,7 @@ it("Key names declared in package.json become keys in the initial state, and mis
   const initialState = { "@ann": ["@bob", "@eve", "to @ann", 'say "@ann', "@constructor"] };
   describe({ application: "./src/application.ts", initialState, devKeys: ["ann"], keys: { bob } });
   openNamedSigner("eve");
-  const made = prepareForGenesis(resolveApplicationChoice(undefined), "development")?.initialState;
+  const made = expandKeyNamesForGenesis(resolveApplicationChoice(undefined), "development")?.initialState;
   expect(readdirSync(folder)).toContain("ann.key");
   expect(made).toEqual({ [resolveNamedPublicKey("ann")]: [bob, ...initialState["@ann"].slice(1)] });
   describe({ application: "./src/application.ts", devKeys: ["bob"], keys: { bob } });
@@ -143,7 +143,7 @@ it("Key names declared in package.json become keys in the initial state, and mis
 
 it("Digits in package.json that are no public key reach no transaction, member file or real genesis", () => {
   describe({ application: "./src/application.ts", initialState: "@bob", keys: { bob: "02".repeat(32) } });
-  const found = () => prepareForGenesis(resolveApplicationChoice(undefined), "production");
+  const found = () => expandKeyNamesForGenesis(resolveApplicationChoice(undefined), "production");
   for (const use of [() => expandKeyNames("@bob"), () => resolveNamedPublicKey("bob"), found])
     expect(use).toThrow("cairn.keys.bob in package.json is not a public key");
 });

@@ -4,20 +4,20 @@ import { join } from "node:path";
 import { afterEach, beforeAll, describe, expect, test } from "vitest";
 import { encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { buildRecoveryGenesis } from "../../src/recovery/newChain.ts";
+import { buildRecoveryGenesis } from "../../src/recovery/successorChain.ts";
 import { toHex, utf8 } from "../../base/bytes.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
-import { createNodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";
+import { createNodeDirectory, readNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { getInitialVersions, type GenesisFile } from "../../src/directory/genesisFile.ts";
 import type { NodeKey } from "../../src/directory/keys.ts";
-import { createNetwork } from "../../src/directory/network.ts";
+import { createNetwork } from "../../src/directory/testnetDirectories.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { startNode } from "../../src/node/startNode.ts";
 import type { RunningNode } from "../../src/node/startTypes.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { writeStoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { chainGenesis, makeChain, PRODUCER_KEYS } from "../fixtures/makeChain.ts";
-import { ChainFiller } from "../../tools/network/chainFiller.ts";
+import { OfflineChainBuilder } from "../../tools/network/offlineChainBuilder.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { withSettings } from "../../src/directory/config.ts";
@@ -40,10 +40,10 @@ const transactionOf = (key: string, time: number) =>
     expiresAt: time + 1_000,
   });
 
-function fillerOf(name: string, producers: readonly string[]): Promise<ChainFiller> {
+function fillerOf(name: string, producers: readonly string[]): Promise<OfflineChainBuilder> {
   const { genesis } = directoryOf(name);
   const keys = producers.map((each) => directoryOf(each).key);
-  return ChainFiller.open({ dir: join(root, name), genesis, keys, view: 1, transaction: transactionOf });
+  return OfflineChainBuilder.open({ dir: join(root, name), genesis, keys, view: 1, makeTransaction: transactionOf });
 }
 
 async function fill(name: string, blocks: number, uncommitted: number): Promise<void> {
@@ -53,7 +53,7 @@ async function fill(name: string, blocks: number, uncommitted: number): Promise<
   );
   const run = Array.from({ length: blocks }, () => filler.makeBlock(2));
   await filler.commitBlocks(run, true);
-  if (uncommitted > 0) filler.persistReversible(Array.from({ length: uncommitted }, () => filler.makeBlock(2)));
+  if (uncommitted > 0) filler.persistUncommittedBlocks(Array.from({ length: uncommitted }, () => filler.makeBlock(2)));
   await filler.close();
 }
 
@@ -325,8 +325,8 @@ test("Under BFT a new chain continues the greatest certified block, since it may
     true,
   );
   const [certified, above] = [filler.makeBlock(1), filler.makeBlock(1)];
-  filler.persistReversible([above]);
-  filler.persistReversible([certified]); // the vote record names it
+  filler.persistUncommittedBlocks([above]);
+  filler.persistUncommittedBlocks([certified]); // the vote record names it
   await filler.close();
   const lost = [1, 2, 3].flatMap((index) => ["--lost", `node${index}`]);
   const answer = await answerOf(

@@ -9,9 +9,9 @@ import { utf8 } from "../../base/bytes.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
-import { readNodeDirectory } from "../../src/directory/directory.ts";
-import { createNetwork } from "../../src/directory/network.ts";
-import { ChainFiller } from "../../tools/network/chainFiller.ts";
+import { readNodeDirectory } from "../../src/directory/nodeDirectory.ts";
+import { createNetwork } from "../../src/directory/testnetDirectories.ts";
+import { OfflineChainBuilder } from "../../tools/network/offlineChainBuilder.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
@@ -47,12 +47,12 @@ const found = async (dir: string) => {
   return { err: answer.err, status: answer.status, ...(answer.out === "" ? {} : JSON.parse(answer.out)) };
 };
 const open = (dir: string, application = kv) =>
-  ChainFiller.open({
+  OfflineChainBuilder.open({
     dir: join(root, dir),
     genesis: directoryOf(dir).genesis,
     keys: [0, 1, 2].map((i) => directoryOf(`net/node${i}`).key),
     view: 1,
-    transaction: transactionOf,
+    makeTransaction: transactionOf,
     application,
   });
 
@@ -76,7 +76,7 @@ test("recover refuses a directory without its journal, which may be the only fil
     Array.from({ length: 20 }, () => filler.makeBlock(2)),
     true,
   );
-  filler.persistReversible(Array.from({ length: 5 }, () => filler.makeBlock(2)));
+  filler.persistUncommittedBlocks(Array.from({ length: 5 }, () => filler.makeBlock(2)));
   let copies = 0;
   const whole = async () => {
     copy("a", `a-whole${++copies}`);
@@ -121,7 +121,7 @@ test("recover refuses a node that has another result for a block that may be irr
     true,
   );
   differs = true;
-  filler.persistReversible(Array.from({ length: 5 }, () => filler.makeBlock(2)));
+  filler.persistUncommittedBlocks(Array.from({ length: 5 }, () => filler.makeBlock(2)));
   differs = false;
   await filler.close();
   expect(await found("d")).toMatchObject({ err: expect.stringMatching(/block 21 .* has another result here/) });
@@ -137,18 +137,18 @@ test("recover takes the best block under BFT if no vote record says what was cer
     hosts: ["127.0.0.1"],
   };
   expect(createNetwork(join(root, "bft"), { ...plan, engine: "bft", time: TIME })).toMatchObject({ ok: true });
-  const filler = await ChainFiller.open({
+  const filler = await OfflineChainBuilder.open({
     dir: join(root, "bft/node0"),
     genesis: directoryOf("bft/node0").genesis,
     keys: [0, 1, 2, 3].map((i) => directoryOf(`bft/node${i}`).key),
     view: 1,
-    transaction: transactionOf,
+    makeTransaction: transactionOf,
   });
   await filler.commitBlocks(
     Array.from({ length: 10 }, () => filler.makeBlock(1)),
     true,
   );
-  filler.persistReversible([filler.makeBlock(1)]); // the vote record names it: it may have been committed
+  filler.persistUncommittedBlocks([filler.makeBlock(1)]); // the vote record names it: it may have been committed
   await filler.close();
   const flags = ["--lost", "node1", "--lost", "node2", "--lost", "node3", "--producer", "node0"];
   const whole = await answerOf(["recover", "bft/node0", ...flags, "--json"], root);
@@ -166,7 +166,7 @@ test("recover names a damaged block above the irreversible one", async () => {
     Array.from({ length: 20 }, () => filler.makeBlock(2)),
     true,
   );
-  filler.persistReversible(Array.from({ length: 5 }, () => filler.makeBlock(2)));
+  filler.persistUncommittedBlocks(Array.from({ length: 5 }, () => filler.makeBlock(2)));
   await filler.close();
   const database = new Database(join(root, "e/chain.db"));
   expect(database.prepare("UPDATE blocks SET body = zeroblob(length(body)) WHERE height = 21").run().changes).toBe(1);

@@ -8,8 +8,8 @@ import { encodeTransaction } from "../../chain/block/transaction.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
-import { createNetwork } from "../../src/directory/network.ts";
-import { ChainFiller } from "../../tools/network/chainFiller.ts";
+import { createNetwork } from "../../src/directory/testnetDirectories.ts";
+import { OfflineChainBuilder } from "../../tools/network/offlineChainBuilder.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { directoryOf, startIn } from "../node/filledNode.ts";
 import { reserveAddress, reservePorts, scratchDirectory } from "../fixtures/resources.ts";
@@ -51,12 +51,12 @@ test(
     };
     expect(createNetwork(join(root, "net"), { ...plan, time: 1_700_000_000_000 })).toMatchObject({ ok: true });
     const producerKeys = [0, 1, 2].map((i) => directoryOf(join(root, `net/node${i}`)).key);
-    const filler = await ChainFiller.open({
+    const filler = await OfflineChainBuilder.open({
       dir: join(root, "net/node0"),
       genesis: directoryOf(join(root, "net/node0")).genesis,
       keys: producerKeys,
       view: 1,
-      transaction: put,
+      makeTransaction: put,
     });
     await filler.commitBlocks(
       Array.from({ length: 20 }, () => filler.makeBlock(2)),

@@ -3,11 +3,11 @@ import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { expect, it, test, vi } from "vitest";
 import { toHex } from "../../base/bytes.ts";
-import { scanVarint } from "../../chain/block/scan.ts";
+import { scanVarint } from "../../chain/block/protobufScan.ts";
 import { computeTransactionId } from "../../chain/block/transaction.ts";
 import { kvPutCommand } from "../../src/cli/transactions/kv.ts";
 import { withApplicationCode } from "../../src/application/failureCode.ts";
-import { ApplicationClient, type ApplicationHost } from "../../src/client/application.ts";
+import { ApplicationClient, type ApplicationClientBackend } from "../../src/client/application.ts";
 import type { tickets } from "../application/tickets.ts";
 import { json, VirtualNodes } from "./virtual.ts";
 
@@ -18,7 +18,7 @@ function clientOf(outcome: object) {
     identity: async () => ({ chainId: "aa".repeat(32), application: "tickets" }),
     submit: async () => ({ id: "1", height: 2, index: 0, ...outcome }),
     prepare: async () => ({}),
-  } as unknown as ApplicationHost;
+  } as unknown as ApplicationClientBackend;
   return new ApplicationClient<typeof tickets>("tickets", host, {});
 }
 

@@ -6,7 +6,7 @@ import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
 import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { HttpCaller, type HttpRequest } from "../../src/client/request/httpRequest.ts";
 import { NodePool } from "../../src/client/request/nodePool.ts";
-import { canSendDirectly, type Platform, WEB_PLATFORM } from "../../src/client/request/platform.ts";
+import { canBypassFetch, type Platform, WEB_PLATFORM } from "../../src/client/request/platform.ts";
 
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 
@@ -101,12 +101,12 @@ test("No request bypasses a wrapper of fetch that shows the source of the origin
   const original = fetch;
   onTestFinished(() => void (globalThis.fetch = original));
   globalThis.fetch = Object.assign((url) => original(url), { toString: () => String(original) });
-  expect(canSendDirectly(WEB_PLATFORM)).toBe(false);
+  expect(canBypassFetch(WEB_PLATFORM)).toBe(false);
 });
 
 test("No request bypasses a dispatcher that an older release of undici has set", () => {
   const original = globalThis[DISPATCHER];
   onTestFinished(() => void (globalThis[DISPATCHER] = original));
   globalThis[DISPATCHER] = { dispatch: () => true };
-  expect(canSendDirectly(WEB_PLATFORM)).toBe(false);
+  expect(canBypassFetch(WEB_PLATFORM)).toBe(false);
 });

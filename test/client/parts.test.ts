@@ -6,14 +6,14 @@ import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { toHex } from "../../base/bytes.ts";
 import * as nodeHash from "../../base/hash.ts";
-import { scanVarint } from "../../chain/block/scan.ts";
+import { scanVarint } from "../../chain/block/protobufScan.ts";
 import { computeTransactionId } from "../../chain/block/transaction.ts";
 import { CircuitBreaker } from "../../src/client/request/circuitBreaker.ts";
 import * as browserHash from "../../src/client/browser/hash.ts";
 import { CairnClient, ClientError, newSigner } from "../../src/client/index.ts";
 import { areSignaturesValid } from "../../src/client/light/signatures.ts";
 import { backoffMs, WEB_PLATFORM } from "../../src/client/request/platform.ts";
-import { EventParser, EventTooLargeError } from "../../src/client/stream/sse.ts";
+import { SseParser, EventTooLargeError } from "../../src/client/stream/sse.ts";
 import { block, event, idOf, status, streamed } from "./streamedBlocks.ts";
 import { failure, type Handler, json, START, VirtualNodes } from "./virtual.ts";
 
@@ -45,7 +45,7 @@ describe("server-sent events", () => {
   test("The parser of server-sent events gives the same events however the text is split", () => {
     fc.assert(
       fc.property(fc.uniqueArray(fc.nat(text.length), { maxLength: 20 }), (cuts) => {
-        const parser = new EventParser(100);
+        const parser = new SseParser(100);
         const places = [0, ...cuts.sort((a, b) => a - b), text.length];
         const pieces = places.slice(1).map((end, i) => text.slice(places[i], end));
         expect(pieces.flatMap((piece) => [...parser.push(piece)])).toEqual(whole);
@@ -54,12 +54,12 @@ describe("server-sent events", () => {
   });
 
   test("The size limit of a server-sent event applies whether it arrives in one piece or in many", () => {
-    const parser = new EventParser(50);
+    const parser = new SseParser(50);
     for (let i = 0; i < 10; i++) expect([...parser.push("id: 1\ndata: 0123456789\n\n")]).toHaveLength(1);
     expect(() => {
       for (let i = 0; i < 10; i++) expect([...parser.push("data: 0123456789\n")]).toEqual([]);
     }).toThrow(EventTooLargeError);
-    expect(() => [...new EventParser(50).push("x".repeat(51))]).toThrow(EventTooLargeError);
+    expect(() => [...new SseParser(50).push("x".repeat(51))]).toThrow(EventTooLargeError);
   });
 });
 

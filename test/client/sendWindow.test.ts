@@ -5,7 +5,7 @@ import { decodeTransaction, computeTransactionId } from "../../chain/block/trans
 import { PLAIN_FORM } from "../../src/application/json.ts";
 import type { SubmitOptions } from "../../src/client/index.ts";
 import type { CallOptions } from "../../src/client/submit/outbox.ts";
-import { parseBinaryBatch } from "../../src/http/json/batchLines.ts";
+import { parseBinaryBatch } from "../../src/http/json/batchParser.ts";
 import { type Asked, failure, type Handler, START, VirtualNodes } from "./virtual.ts";
 
 function readBatch({ body }: Asked) {
@@ -40,7 +40,7 @@ function makeBusyNode(room: number, instead: (asked: Asked) => ReturnType<Handle
   const sign = (): Uint8Array => new Uint8Array(64).fill(seen.signatures++);
   const identify = async () => ({ chainId: "0".repeat(64), application: "notes", isRecovered: false });
   const signAs = (digit: string): CallOptions => ({
-    drafting: { form: PLAIN_FORM, signer: { publicKey: digit.repeat(64), sign }, identify },
+    drafting: { form: PLAIN_FORM, signer: { publicKey: digit.repeat(64), sign }, fetchChainIdentity: identify },
   });
   const submit = (n: number, options: SubmitOptions = {}, author = "a") =>
     client.submit({ add: { n } } as never, { ...signAs(author), ...options });

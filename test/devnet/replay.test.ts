@@ -7,11 +7,11 @@ import { application, collection, onlyScheduled } from "../../src/application/in
 import { encodePayload } from "../../src/application/json.ts";
 import { CALL_BLOCKS_MAX } from "../../src/node/devClock.ts";
 import { makeProject, signPayload } from "../../tools/bench/project.ts";
-import { ChainFiller } from "../../tools/network/chainFiller.ts";
+import { OfflineChainBuilder } from "../../tools/network/offlineChainBuilder.ts";
 import { openDirectory } from "../../tools/network/offlineChain.ts";
 import { NetworkProcesses } from "../../tools/network/processes.ts";
 import { BlockReplay } from "../../tools/network/replayBlocks.ts";
-import { readIrreversibleBlocks } from "../../tools/network/stoppedNodes.ts";
+import { readIrreversibleBlocks } from "../../tools/network/compareStoppedNodes.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const START = 1_700_000_000_000;
@@ -42,7 +42,7 @@ async function replay(blocks: readonly Block[] | undefined, { afterMs = HOUR_MS,
   const { dir, genesis, key } = openDirectory(join(root, "node0"));
   const sign = (name: string, time: number) =>
     signPayload(genesis.chainId, key, encodePayload({ [name]: {} }), time + 30_000).bytes;
-  const filler = await ChainFiller.open({ dir, genesis, application: code, keys: [key], view: 1 });
+  const filler = await OfflineChainBuilder.open({ dir, genesis, application: code, keys: [key], view: 1 });
   try {
     if (blocks === undefined) {
       const made = FIRST_BLOCKS.map(([time, ...names]) => filler.makeBlock(0, () => names.map((name) => sign(name, time)), time));

@@ -10,7 +10,7 @@ import {
   readNodeKey,
   writeNodeKey,
 } from "../../src/directory/keys.ts";
-import { verifySignature, verifySignatures } from "../../src/system/signatures.ts";
+import { verifySignature, verifySignatures } from "../../src/system/signatureThreadPool.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const dir = scratchDirectory();

@@ -7,7 +7,7 @@ import { makeAddressRecord } from "../../net/transport/addressMessages.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { KNOWN_PEERS_FILE, KnownPeers } from "../../src/directory/knownPeers.ts";
 import type { Logger } from "../../src/system/logging.ts";
-import { listOwnAddresses } from "../../src/node/nodeLinks.ts";
+import { listOwnAddresses } from "../../src/node/peerConnections.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const dir = scratchDirectory();

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
 import { findAddressFault } from "../../src/directory/publicAddress.ts";
-import { buildProposedSet } from "../../src/governance/proposedSet.ts";
+import { buildProposedProducerSet } from "../../src/governance/proposedProducerSet.ts";
 
 const setOf = (...addresses: string[]) =>
   addresses.map((address, i) => ({
@@ -39,7 +39,7 @@ test("Producers may share a machine, or be all on loopback", () => {
 test("A proposal is judged by its new producers only, which may take the address of a producer that leaves", () => {
   const all = setOf("0.0.0.0:1", "10.0.0.2:1", "");
   const [current, key] = [all.slice(0, 2), all[2]?.key];
-  expect(buildProposedSet(current, { replace: [`n1=${key},n1,10.0.0.2:1`] })).toHaveLength(2);
-  expect(() => buildProposedSet(current, { add: [`${key},n2,10.0.0.2:1`] })).toThrow("also the address of n1");
-  expect(() => buildProposedSet(current, { add: [`${key},n2,0.0.0.0:2`] })).toThrow("every interface");
+  expect(buildProposedProducerSet(current, { replace: [`n1=${key},n1,10.0.0.2:1`] })).toHaveLength(2);
+  expect(() => buildProposedProducerSet(current, { add: [`${key},n2,10.0.0.2:1`] })).toThrow("also the address of n1");
+  expect(() => buildProposedProducerSet(current, { add: [`${key},n2,0.0.0.0:2`] })).toThrow("every interface");
 });

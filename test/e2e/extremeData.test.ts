@@ -8,9 +8,9 @@ import { toBase64Url } from "../../base/base64url.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { checkSaved, LightClient } from "../../src/client/light/index.ts";
-import { filterByTopic } from "../../src/client/stream/watch.ts";
-import { buildEntryAddress } from "../../src/explorer/application/values.ts";
-import { buildKeyAddress } from "../../src/explorer/operations.ts";
+import { filterByTopic } from "../../src/client/stream/kvWatch.ts";
+import { buildEntryRoute } from "../../src/explorer/application/values.ts";
+import { buildKeyRoute } from "../../src/explorer/operations.ts";
 import { readExport } from "../../src/inspect/exportChain.ts";
 import { SeededRandom } from "../../tools/sim/world/seededRandom.ts";
 import { CHROMIUM, openBrowser } from "../explorer/browser.ts";
@@ -214,8 +214,8 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
     for (const view of isKv ? ["keys"] : ["collections/notes", "requests"]) await show(`#/${view}`);
     await show("#/transactions");
     for (const { key } of (await getEntries()).slice(-3))
-      await show(isKv ? buildKeyAddress(key) : buildEntryAddress(name, key));
-    if (isKv) expect((await show(buildKeyAddress(".."))).includes("U+0000")).toBe(true);
+      await show(isKv ? buildKeyRoute(key) : buildEntryRoute(name, key));
+    if (isKv) expect((await show(buildKeyRoute(".."))).includes("U+0000")).toBe(true);
   });
 
   test("inspect shows, verifies and exports the directory of the stopped node", async () => {

@@ -7,7 +7,7 @@ import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { type BlockAnswer, CairnClient, type TransactionInput } from "../../src/client/index.ts";
-import { createNodeDirectory } from "../../src/directory/directory.ts";
+import { createNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { parseGenesis } from "../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { CAIRN, NodeProcess, poll } from "../../tools/network/processes.ts";

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { LoadClient, makeTransaction } from "../../tools/network/load.ts";
+import { LoadClient, makeTransaction } from "../../tools/network/loadClient.ts";
 import { NetworkProcesses, type NodeProcess } from "../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { CairnClient } from "../../src/client/index.ts";
-import { Buyers } from "../../tools/consortium/buyers.ts";
+import { OrderWorkload } from "../../tools/consortium/orderWorkload.ts";
 import { withConsortium } from "../../tools/consortium/consortium.ts";
 import { previousRelease, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
 import { reservePorts } from "../fixtures/resources.ts";
@@ -18,11 +18,11 @@ test("A consortium of the previous release commits orders with an upgraded membe
   await withConsortium(options, async (consortium) => {
     const [old, upgraded] = consortium.nodes;
     await Promise.all([old.start(["--with-parent"], previous), upgraded.start()]);
-    const buyers = await Buyers.register(consortium);
+    const buyers = await OrderWorkload.register(consortium);
     for (const { url } of consortium.nodes) {
       const orders = Array.from({ length: 10 }, () => buyers.signOrder());
       await new CairnClient(url).submitMany(orders, { timeoutMs: 60_000 });
     }
-    expect(await buyers.findFaults(consortium.nodes, 20)).toEqual([]);
+    expect(await buyers.findStateMismatches(consortium.nodes, 20)).toEqual([]);
   });
 });

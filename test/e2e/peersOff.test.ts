@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
-import { LoadClient, makeTransaction } from "../../tools/network/load.ts";
+import { LoadClient, makeTransaction } from "../../tools/network/loadClient.ts";
 import { CAIRN, type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
 import { reservePorts } from "../fixtures/resources.ts";
 

@@ -5,7 +5,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { beforeAll, describe, expect, test, vi } from "vitest";
-import { LoadClient, makeTransaction } from "../../tools/network/load.ts";
+import { LoadClient, makeTransaction } from "../../tools/network/loadClient.ts";
 import { CAIRN, NetworkProcesses, type NodeProcess, poll } from "../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 

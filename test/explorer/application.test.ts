@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { computeColumns, formatCsv } from "../../src/explorer/application/columns.ts";
 import { listChangedFields } from "../../src/explorer/application/values.ts";
-import { listAwaitedParties } from "../../src/explorer/application/pendingRequests.ts";
+import { listPartiesYetToApprove } from "../../src/explorer/application/pendingRequests.ts";
 
 test("CSV has a column for each element of the key and each field, and keeps values that have no fields", () => {
   const entries = [
@@ -72,6 +72,6 @@ test("A party that has approved is not awaited, unless its approval may count fo
     count: 1,
   }));
   const approvedBy = ["north/ann"];
-  expect(listAwaitedParties({ parties: [north!, south!], approvedBy })).toEqual([south]);
-  expect(listAwaitedParties({ parties: [north!, either!], approvedBy })).toContainEqual(either);
+  expect(listPartiesYetToApprove({ parties: [north!, south!], approvedBy })).toEqual([south]);
+  expect(listPartiesYetToApprove({ parties: [north!, either!], approvedBy })).toContainEqual(either);
 });

@@ -1,16 +1,16 @@
 /** Functions of the explorer page that need no browser. */
 import { describe, expect, test } from "vitest";
 import { describeProducerChange } from "../../src/application/producerChangeJson.ts";
-import { buildPageAddress, parsePageAddress } from "../../src/explorer/address.ts";
+import { buildPageRoute, parsePageRoute } from "../../src/explorer/pageRoutes.ts";
 import { type GraphBlock, computeGraphRows } from "../../src/explorer/forks.ts";
 import {
   groupIntoIntervals,
   computeLatency,
   findOutage,
-  groupIntoRuns,
+  groupConsecutiveByKind,
   computeThroughput,
-} from "../../src/explorer/lastHour.ts";
-import { findMaxWithoutPeaks, computeTimeTicks, computeValueTicks } from "../../src/explorer/overview/axes.ts";
+} from "../../src/explorer/lastHourSamples.ts";
+import { findMaxIgnoringOutliers, computeTimeTicks, computeValueTicks } from "../../src/explorer/overview/axes.ts";
 import { hasWholeWords } from "../../src/explorer/transactions.ts";
 
 test.each([
@@ -19,7 +19,7 @@ test.each([
   ["block", "5", {}],
   ["", "", {}],
 ])("An address of a page is parsed to what was encoded: %s %s", (view, target, query) => {
-  expect(parsePageAddress(buildPageAddress(view, target, query))).toEqual({ view, target, query });
+  expect(parsePageRoute(buildPageRoute(view, target, query))).toEqual({ view, target, query });
 });
 
 describe("intervals of a chart", () => {
@@ -47,7 +47,9 @@ describe("intervals of a chart", () => {
       ...sample(at * 5_000, 0),
       ...(seen && { seen }),
     }));
-    expect(groupIntoRuns(groupIntoIntervals(samples, 5_000), (interval) => findOutage(interval)?.kind)).toEqual([
+    expect(
+      groupConsecutiveByKind(groupIntoIntervals(samples, 5_000), (interval) => findOutage(interval)?.kind),
+    ).toEqual([
       { kind: "degraded", from: 1, to: 2 },
       { kind: "stalled", from: 2, to: 4 },
       { kind: "stalled", from: 5, to: 6 },
@@ -105,9 +107,9 @@ describe("axes of a chart", () => {
   });
 
   test("a rare peak does not determine the scale, and a lasting rise does", () => {
-    expect(findMaxWithoutPeaks([15_000, 4, 5, 30, 6])).toBe(30);
-    expect(findMaxWithoutPeaks([4, 5, 900, 800, 6])).toBe(900);
-    expect(findMaxWithoutPeaks([])).toBe(0);
+    expect(findMaxIgnoringOutliers([15_000, 4, 5, 30, 6])).toBe(30);
+    expect(findMaxIgnoringOutliers([4, 5, 900, 800, 6])).toBe(900);
+    expect(findMaxIgnoringOutliers([])).toBe(0);
   });
 });
 

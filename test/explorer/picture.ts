@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { CairnClient } from "../../src/client/index.ts";
-import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratch.ts";
+import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratchDirs.ts";
 import { CAIRN, poll, runProgram } from "../../tools/network/processes.ts";
 import { reservePorts } from "../fixtures/resources.ts";
 import { copyTradeProject } from "../fixtures/tradeProject.ts";

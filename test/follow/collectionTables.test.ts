@@ -12,7 +12,7 @@ import { groupByCollection, computeColumns, defineTable } from "../../src/follow
 import { openPostgres } from "../../src/follow/postgres.ts";
 import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
-import { Batch, type Target } from "../../src/follow/tables.ts";
+import { RowBatch, type TargetDatabase } from "../../src/follow/tables.ts";
 import { POSTGRES, PostgresServer, WITHOUT_POSTGRES } from "../fixtures/postgres.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
@@ -25,7 +25,7 @@ interface Entry {
 }
 
 interface Databases {
-  open(name: string): Promise<Target>;
+  open(name: string): Promise<TargetDatabase>;
   query(name: string, text: string): Promise<readonly Record<string, unknown>[]>;
   url?(name: string): string;
   end(): Promise<void>;
@@ -161,7 +161,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       ].map((each, index) => ({ ...each, index, bytes: "AAAA" }));
       const header = { parent: CHAIN, view: 1, producer: "p", time: 1 };
       const target = await databases.open("calls");
-      const batch = new Batch(target.position, false);
+      const batch = new RowBatch(target.position, false);
       const receipts = [{ ok: true }, ended("a"), ended("b")];
       batch.add({ height: 0, id: "block", header, transactionCount: 3, transactions, receipts } as never);
       await target.write(batch);
@@ -237,7 +237,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     let run = 0;
     const property = fc.asyncProperty(fc.array(anyValue, { minLength: 1, maxLength: 20 }), async (values) => {
       const target = await databases.open(`blocks${run}`);
-      const batch = new Batch(target.position, false);
+      const batch = new RowBatch(target.position, false);
       const transactions = values.map((input, index) => ({
         id: sha256Hex(utf8(`${index}`)),
         index,
@@ -303,7 +303,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
   test.skipIf(!isThere)("Keys are deleted only for the run that the position names", async () => {
     const target = await databases.open("claims");
     try {
-      const batch = new Batch(target.position, true, { height: -1, id: "a run" });
+      const batch = new RowBatch(target.position, true, { height: -1, id: "a run" });
       batch.putKey({ key: "a", value: "b", version: 1 });
       await target.write(batch);
       await target.clearKeys({ height: -1, id: "another run" });

@@ -11,7 +11,7 @@ import { groupByCollection } from "../../src/follow/collectionTables.ts";
 import { toDatabaseJson } from "../../src/follow/databaseJson.ts";
 import { openPostgres } from "../../src/follow/postgres.ts";
 import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
-import { Batch, TargetError, type Target } from "../../src/follow/tables.ts";
+import { RowBatch, TargetError, type TargetDatabase } from "../../src/follow/tables.ts";
 import { followChain, type FollowEvent } from "../../src/follow/follow.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
@@ -77,7 +77,7 @@ const rows = (file: string, text: string): unknown[] => {
   }
 };
 
-async function run(client: unknown, open: (chainId: string) => Promise<Target>, options = {}) {
+async function run(client: unknown, open: (chainId: string) => Promise<TargetDatabase>, options = {}) {
   const events: FollowEvent[] = [];
   const signal = new AbortController().signal;
   await followChain({ client, open, signal, once: true, onEvent: (event) => events.push(event), ...options } as never);
@@ -91,8 +91,8 @@ describe("Rows of the tables", () => {
     receipts,
     transactionCount: transactions.length,
   });
-  const batchOf = (block: unknown, isKv = true): Batch => {
-    const batch = new Batch({ height: -1, id: CHAIN }, isKv);
+  const batchOf = (block: unknown, isKv = true): RowBatch => {
+    const batch = new RowBatch({ height: -1, id: CHAIN }, isKv);
     batch.add(block as never);
     return batch;
   };
@@ -164,15 +164,15 @@ describe("Rows of the tables", () => {
       [{ ok: true }],
     ],
   ])("A block %s does not change the batch", (_, transactions, receipts) => {
-    const batch = new Batch({ height: -1, id: CHAIN }, true);
+    const batch = new RowBatch({ height: -1, id: CHAIN }, true);
     expect(() => batch.add(blockWith(transactions, receipts) as never)).toThrow(ClientError);
-    expect(batch).toEqual(new Batch({ height: -1, id: CHAIN }, true));
+    expect(batch).toEqual(new RowBatch({ height: -1, id: CHAIN }, true));
   });
 });
 
 describe("Following a chain", () => {
   const file = (): string => join(dir, "a.sqlite");
-  const open = (chainId: string): Promise<Target> => openSqlite(file(), chainId);
+  const open = (chainId: string): Promise<TargetDatabase> => openSqlite(file(), chainId);
 
   test("A run continues where the tables end, and writes the keys of the genesis", async () => {
     const chain = chainOf("a", 40);
@@ -221,7 +221,7 @@ describe("Following a chain", () => {
     };
     const stop = new AbortController();
     const seen: unknown[] = [];
-    const watched = async (chainId: string): Promise<Target> => {
+    const watched = async (chainId: string): Promise<TargetDatabase> => {
       const target = await open(chainId);
       const tables = await target.openCollections();
       const commit = async (at: number): Promise<void> => {
@@ -292,7 +292,7 @@ describe("Following a chain", () => {
       "new tables begin behind it, say so, and have all keys of a chain of %i blocks",
       async (length) => {
         const target = await open(CHAIN);
-        const leftOver = new Batch(target.position, true);
+        const leftOver = new RowBatch(target.position, true);
         leftOver.putKey({ key: "deleted since an interrupted run", value: "", version: 1 });
         await target.write(leftOver);
         await target.close();
@@ -342,7 +342,7 @@ describe("Following a chain", () => {
   });
 
   test("A failure that does not pass ends the work when the time to give up is over", async () => {
-    const failing = async (chainId: string): Promise<Target> => ({
+    const failing = async (chainId: string): Promise<TargetDatabase> => ({
       ...(await open(chainId)),
       write: () => Promise.reject(new TargetError("the disk is full", true)),
     });
@@ -484,9 +484,9 @@ describe("Following a chain", () => {
     const chain = chainOf("a", 60);
     const stop = new AbortController();
     let writes = 0;
-    const failing = async (chainId: string): Promise<Target> => {
+    const failing = async (chainId: string): Promise<TargetDatabase> => {
       const target = await open(chainId);
-      const write = async (batch: Batch): Promise<void> => {
+      const write = async (batch: RowBatch): Promise<void> => {
         writes++;
         if (writes === 1) throw new TargetError("the connection broke before", true);
         await target.write(batch);

@@ -3,7 +3,7 @@ import { chmodSync, rmSync, writeFileSync } from "node:fs";
 import { userInfo } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { isPostgres, readPostgresUrl } from "../../src/follow/postgresUrl.ts";
+import { isPostgresConnectionString, readPostgresUrl } from "../../src/follow/postgresUrl.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const wayOf = (text: string, env = {}) => readPostgresUrl(text, env).ways[0];
@@ -16,7 +16,7 @@ test.each([
   "connect_timeout = 5 application_name=copy host=db port=6000 dbname=ledger user=me password='s e'",
   "  host = db port = 6000 dbname = ledger user = me password = s\\ e application_name = copy ",
 ])("%s names host, port, database, user and password", (text) => {
-  expect(isPostgres(text)).toBe(true);
+  expect(isPostgresConnectionString(text)).toBe(true);
   const expected = {
     host: "db",
     port: 6000,
@@ -78,7 +78,7 @@ test("With a file of authorities, sslmode=require checks who has signed the cert
 });
 
 test("A file with an equals sign in its name is not a database of PostgreSQL", () => {
-  expect(isPostgres("year=2026.sqlite")).toBe(false);
+  expect(isPostgresConnectionString("year=2026.sqlite")).toBe(false);
 });
 
 test.each([
@@ -91,7 +91,7 @@ test.each([
   ["postgres:///x?host=/run&sslmode=verifyfull", {}, "must be disable"],
   ["postgres://db/x?sslrootcert=system&sslmode=require", {}, "needs sslmode=verify-full"],
 ])("%s with %j is refused, because it would be less safe than it asks", (text, env, message) => {
-  expect(isPostgres(text)).toBe(true);
+  expect(isPostgresConnectionString(text)).toBe(true);
   expect(() => readPostgresUrl(text, env)).toThrow(message);
 });
 

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { findCodeConcerns } from "../../src/governance/codeChecks.ts";
-import { forbidsSigning } from "../../src/governance/concern.ts";
+import { forbidsSigning } from "../../src/governance/safetyConcern.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 import { startSoleNode } from "../fixtures/soleNode.ts";
 

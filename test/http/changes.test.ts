@@ -4,7 +4,7 @@ import { fromBinaryString, utf8 } from "../../base/bytes.ts";
 import { application, collection } from "../../src/application/index.ts";
 import { encodeKey } from "../../src/application/key.ts";
 import type { ChangesPlace } from "../../src/storage/types.ts";
-import { packChanges } from "../../src/storage/derived/derivedMessage.ts";
+import { packChanges } from "../../src/storage/derived/derivedWritePacking.ts";
 import { appOf, FakeNode, testGenesis } from "./fakeNode.ts";
 
 const TICKETS = application("tickets", { byId: collection<object>(), byOwner: collection<number, [string, number]>() });

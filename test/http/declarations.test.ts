@@ -19,7 +19,7 @@ test("The server has a handler for every route that src/api declares", async () 
 });
 
 test("The example of every route passes the check of its answer", () => {
-  expect(ROUTES.filter(({ isAnswer, example }) => !isAnswer(example))).toEqual([]);
+  expect(ROUTES.filter(({ isValidResponse: isAnswer, example }) => !isAnswer(example))).toEqual([]);
 });
 
 test("Every route accepts exactly the tokens that have its declared right", async () => {

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
-import { encodeFailure } from "../../chain/execution/failure.ts";
+import { encodeFailure } from "../../chain/execution/failureReceipt.ts";
 import { decodeTransaction, encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { fromUtf8, toHex, utf8 } from "../../base/bytes.ts";
 import type { SubmitResult } from "../../src/node/api.ts";
 import { decodeKvPayload, encodeKvPayload, encodeKvReceipt } from "../../src/kv/kvPayload.ts";
-import { SINGLE_BODY_BYTES } from "../../src/directory/limits.ts";
+import { SINGLE_BODY_BYTES } from "../../src/directory/httpLimits.ts";
 import { makeHttpApp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { appOf, FakeNode, JSON_HEADERS, NOW, testGenesis } from "./fakeNode.ts";

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fromBinaryString } from "../../base/bytes.ts";
 import { application, collection, type Key } from "../../src/application/index.ts";
-import { toDeferralKey } from "../../src/application/history/pendingVersions.ts";
+import { toDeferredVersionsKey } from "../../src/application/history/pendingVersions.ts";
 import { toHistoryStartKey } from "../../src/application/history/entryVersions.ts";
 import { VERSION_KEY } from "../../src/application/indexes.ts";
 import { encodeKey } from "../../src/application/key.ts";
@@ -144,7 +144,7 @@ describe("A collection as it was", () => {
 
   test("The application is asked for an entry whose first version a migration has yet to write", async () => {
     const node = commit(nodeWith([["assets", "a", 1]]), 1);
-    put(node, toDeferralKey("assets"), "{}");
+    put(node, toDeferredVersionsKey("assets"), "{}");
     put(node, `assets\0${encodeKey("b")}`, "2");
     Object.assign(node, {
       ask: () => ({ ok: true, value: { versions: [{ number: 1, value: 1, converted: { value: 100 } }], count: 1 } }),

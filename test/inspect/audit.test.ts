@@ -7,13 +7,13 @@ import type { Application } from "../../chain/execution/application.ts";
 import { type ReplayableLog, replayLog } from "../../src/backup/replayLog.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
 import type { LoadedBlock } from "../../src/inspect/exportChain.ts";
-import { withReplayBase } from "../../src/inspect/replay/replayBase.ts";
-import { Reexecution } from "../../src/inspect/replay/reexecution.ts";
+import { withReplayStartState } from "../../src/inspect/replay/replayStartState.ts";
+import { BlockReexecutor } from "../../src/inspect/replay/blockReexecutor.ts";
 import { replay } from "../../src/inspect/replay/replay.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
-import { readBestSnapshot } from "../../src/snapshot/takeSnapshot.ts";
+import { readSignedOrCurrentSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
 import { getProofPath, getSnapshotDir, getSnapshotPath } from "../../src/storage/storedSnapshot.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
@@ -90,8 +90,8 @@ describe("An audit", () => {
 
   test("An audit that continues knows the transactions that must not come again", async () => {
     let first: number | undefined;
-    await withReplayBase({ genesis: chainOf(at("node")).genesis, application, audit: copy("audit") }, (base) =>
-      replay(base, () => blocks, { onStart: ({ execution }) => void (first = execution?.trimWindow()) }),
+    await withReplayStartState({ genesis: chainOf(at("node")).genesis, application, audit: copy("audit") }, (base) =>
+      replay(base, () => blocks, { onStart: ({ execution }) => void (first = execution?.trimDuplicateWindow()) }),
     );
     expect(first).toBe(9);
   });
@@ -117,7 +117,7 @@ describe("An audit", () => {
 
   test("After a crash between a checkpoint and its state, an audit continues from the checkpoint before", async () => {
     const audit = copy("audit");
-    vi.spyOn(Reexecution.prototype, "makeDurable").mockRejectedValueOnce(new Error("crash"));
+    vi.spyOn(BlockReexecutor.prototype, "makeDurable").mockRejectedValueOnce(new Error("crash"));
     await expect(verifyNode(at("node"), audit)).rejects.toThrow(audit);
     expect((await verifyNode(at("node"), audit)).checks).toEqual([check("audited", 1, 12), check("executed", 13, 20)]);
   });
@@ -168,7 +168,7 @@ describe("An audit", () => {
   test("After a gap in a backup, an audit begins at the snapshot, and keeps its old checkpoint", async () => {
     await cairn("inspect node verify --audit gap --to 4");
     const after = (to: number) => {
-      const base = { height: 12, bytes: writeSnapshot(readBestSnapshot(at("pruned"))) };
+      const base = { height: 12, bytes: writeSnapshot(readSignedOrCurrentSnapshot(at("pruned"))) };
       return replayBlocks({ audit: at("gap"), base, blocks: () => blocks.slice(12, to) });
     };
     for (let night = 0; night < 2; night++) expect((await after(12)).checks).toEqual([check("snapshot", 12)]);
@@ -224,8 +224,12 @@ describe("Blocks that are not executed", () => {
     const dir = copy("node");
     rmSync(join(dir, "index.db"));
     const options = { chainId: genesis.chainId, index: true, indexFrom: { height: 9, time: undefined } };
-    const derived = await DerivedStore.open(dir, { onApplied: () => undefined, onError: () => undefined }, options);
-    derived.fillIndex(blocks.map(({ block }) => ({ ...block, height: block.header.height })));
+    const derived = await DerivedStore.open(
+      dir,
+      { onStateApplied: () => undefined, onError: () => undefined },
+      options,
+    );
+    derived.queueBlocksForIndex(blocks.map(({ block }) => ({ ...block, height: block.header.height })));
     await derived.close();
     expect(await verifyNode(dir)).toMatchObject({ ok: true, firstIndexHeight: 9, indexEntries: 60 });
   });

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Block } from "../../chain/block/block.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
-import { raftRecordMessage } from "../../consensus/raft/record.ts";
+import { raftRecordMessage } from "../../consensus/raft/raftVoteRecord.ts";
 import { drawForks } from "../../src/cli/inspect/inspectForks.ts";
 import type { BlockView } from "../../src/node/api.ts";
 import type { ForkView } from "../../src/api/chain.ts";
@@ -98,7 +98,7 @@ describe("a chain that forks above its irreversible block", () => {
       onBestChain,
       children.map(shape),
     ];
-    expect(shape(chain.getForkView())).toEqual([
+    expect(shape(chain.getForkTreeJson())).toEqual([
       two.id,
       false,
       true,
@@ -111,7 +111,11 @@ describe("a chain that forks above its irreversible block", () => {
 
   test("A directory without state.db and index.db shows its vote record, and no heights for these databases", () => {
     expect(chain.readVoteRecord()).toMatchObject({ verdict: "ok", record: { engine: "raft", content: { view: 3 } } });
-    expect([chain.getAppliedBlock(), chain.getIndexedHeight(), chain.firstHeight()]).toEqual([undefined, undefined, 0]);
+    expect([chain.getLastAppliedBlock(), chain.getIndexedHeight(), chain.firstHeight()]).toEqual([
+      undefined,
+      undefined,
+      0,
+    ]);
     expect(chain.listDatabaseFiles().map(({ name }) => name)).toEqual(["chain.db"]);
   });
 });
@@ -119,7 +123,7 @@ describe("a chain that forks above its irreversible block", () => {
 test("A new directory shows only its genesis block, which is in no database", () => {
   const chain = ChainDirectory.open(make("new", []));
   expect(chain.block("head")).toMatchObject({ status: "irreversible", block: { id: genesisBlock.id } });
-  expect(chain.getForkView()).toMatchObject({ height: 0, isHead: true, children: [] });
+  expect(chain.getForkTreeJson()).toMatchObject({ height: 0, isHead: true, children: [] });
   chain.close();
 });
 

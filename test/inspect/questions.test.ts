@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { inspectHistory } from "../../src/cli/inspect/inspectState.ts";
-import { openSource } from "../../src/cli/inspect/openSource.ts";
-import { createNodeDirectory } from "../../src/directory/directory.ts";
+import { openChainSource } from "../../src/cli/inspect/openChainSource.ts";
+import { createNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { ProducerHistory } from "../../src/http/history/producerHistory.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
@@ -255,7 +255,7 @@ test("The history of an entry has its changes, and not those of the same key in 
         await node.client.preparePayload(utf8(JSON.stringify({ set: { to, entries: [["ann", value]] } }))),
       );
     const out = join(dir, "history.json");
-    const source = { ...(await openSource(node.url)), directory: { dir, application: SHOP } };
+    const source = { ...(await openChainSource(node.url)), directory: { dir, application: SHOP } };
     expect(await inspectHistory(source, "ann", { collection: "debts", json: true, out })).toBe(0);
     expect(JSON.parse(readFileSync(out, "utf8"))).toMatchObject({
       complete: true,

@@ -5,7 +5,7 @@ import Database from "better-sqlite3";
 import { beforeAll, describe, expect, test } from "vitest";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { runBitFlips } from "../soak/bitFlips.ts";
-import type { FaultKind, VerificationReport } from "../../src/inspect/report.ts";
+import type { FaultKind, VerificationReport } from "../../src/inspect/verificationReport.ts";
 import { flipBit, type Table } from "../fixtures/flip.ts";
 import { chainGenesis, makeChain, PRODUCER_KEYS, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";

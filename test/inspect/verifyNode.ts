@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { orThrow } from "../../src/cli/error.ts";
 import { readGenesisFile } from "../../src/directory/genesisFile.ts";
-import type { OnProgress, VerificationReport } from "../../src/inspect/report.ts";
+import type { OnProgress, VerificationReport } from "../../src/inspect/verificationReport.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 

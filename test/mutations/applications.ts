@@ -11,7 +11,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "accounts",
     name: "a failed approval of a list keeps its writes",
-    file: "src/application/running/runEach.ts",
+    file: "src/application/running/runBatchItems.ts",
     find: "savepoint.rollBack();",
     replace: "",
     tests: INBOX,
@@ -19,7 +19,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "accounts",
     name: "a failed approval of a list keeps the numbers of its versions",
-    file: "src/application/running/runEach.ts",
+    file: "src/application/running/runBatchItems.ts",
     find: "forgetVersions();",
     replace: "",
     tests: INBOX,
@@ -43,7 +43,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "accounts",
     name: "calls of different organisations meet",
-    file: "src/accounts/v2/requests.ts",
+    file: "src/accounts/v2/approvalRequests.ts",
     find: "[operation, organisation, terms",
     replace: "[operation, terms",
     tests: INBOX,
@@ -51,7 +51,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "accounts",
     name: "a request outlasts the role of its requester",
-    file: "src/accounts/v2/requests.ts",
+    file: "src/accounts/v2/approvalRequests.ts",
     find: "hasInbox(state) && !revalidateApproval(",
     replace: "false && !revalidateApproval(",
     tests: INBOX,
@@ -91,7 +91,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "jobs",
     name: "a piece that fails is not attempted with one entry",
-    file: "chain/execution/pieceSize.ts",
+    file: "chain/execution/jobBatchLimiter.ts",
     find: "receipt = attemptWith(1);",
     replace: "void 0;",
     tests: ["test/application/jobs/jobs.test.ts"],
@@ -131,7 +131,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "inputs",
     name: "forwarded transactions are not screened",
-    file: "consensus/replica/requests/submissions.ts",
+    file: "consensus/replica/requests/transactionIntake.ts",
     find: "start.application.screen !== undefined;",
     replace: "false;",
     tests: SCREENING,
@@ -139,7 +139,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "inputs",
     name: "a producer suspects the leader for a transaction that the application has come to refuse",
-    file: "consensus/replica/requests/screening.ts",
+    file: "consensus/replica/requests/mempoolRecheck.ts",
     find: "!this.#isRefused(first)",
     replace: "refused.length === 0",
     tests: SCREENING,
@@ -147,7 +147,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "inputs",
     name: "under BFT nobody replaces the dead leader of an idle chain",
-    file: "consensus/bft/views.ts",
+    file: "consensus/bft/viewManager.ts",
     find: " || this.#lacksIdleBlock;",
     replace: ";",
     tests: IDLE,
@@ -187,7 +187,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "accounts",
     name: "an upgrade revives requests that the one before has ended",
-    file: "src/accounts/v2/requests.ts",
+    file: "src/accounts/v2/approvalRequests.ts",
     find: "version = kept.from;",
     replace: "version = 0;",
     tests: ["test/accounts/v2/upgrades.test.ts"],
@@ -203,7 +203,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "accounts",
     name: "a request returns with a role that is given back",
-    file: "src/accounts/v2/requests.ts",
+    file: "src/accounts/v2/approvalRequests.ts",
     find: "(before.demotions ?? 0) + 1",
     replace: "before.demotions ?? 0",
     tests: MODEL,
@@ -212,8 +212,8 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tag: "accounts",
     name: "a nested call runs for the approver",
     file: "src/accounts/v2/guards.ts",
-    find: "new Identity(signers, consent));",
-    replace: "new Identity(signers.toReversed(), consent));",
+    find: "new AuthorizingAccounts(signers, consent));",
+    replace: "new AuthorizingAccounts(signers.toReversed(), consent));",
     tests: MODEL,
   },
   {
@@ -227,7 +227,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "accounts",
     name: "the order of approvals decides whether they count",
-    file: "src/accounts/v2/parties.ts",
+    file: "src/accounts/v2/approvalParties.ts",
     find: "if (tried.has(party)) return false;",
     replace: "if (tried.size >= 0) return false;",
     tests: MODEL,
@@ -235,7 +235,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "accounts",
     name: "a vote outlives a change of the organisations",
-    file: "src/accounts/v2/requests.ts",
+    file: "src/accounts/v2/approvalRequests.ts",
     find: "isBeforeExpiry(request, change, state) || ",
     replace: "",
     tests: MODEL,

@@ -67,8 +67,8 @@ export const BACKUPS: readonly MutationSpec[] = [
     tag,
     name: "a restored directory lets the key of a producer vote with a first vote record",
     file: "src/node/disk/openStorage.ts",
-    find: "if (!hasForeignKey(dir, key.publicKey)) return;",
-    replace: "if (hasForeignKey(dir, key.publicKey) || dir !== undefined) return;",
+    find: "if (!wasKeyReplacedAfterRestore(dir, key.publicKey)) return;",
+    replace: "if (wasKeyReplacedAfterRestore(dir, key.publicKey) || dir !== undefined) return;",
     tests: BACKUP,
   },
   {

@@ -98,7 +98,7 @@ export const CODE: readonly MutationSpec[] = [
   {
     tag: "U5",
     name: "consent outlasts its proposal",
-    file: "src/node/code/nodeCode.ts",
+    file: "src/node/code/applicationCodeManager.ts",
     find: 'moveCode(dir, "received", code);',
     replace: "",
     tests: FETCHED,

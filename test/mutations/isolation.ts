@@ -4,7 +4,7 @@ import type { MutationSpec } from "./runner.ts";
 const FOLDER = "src/application/isolation";
 const BORDER = ["test/application/isolation/hostFunctions.test.ts"];
 const EXECUTION = ["test/chain/execution/execution.test.ts"];
-const SUBMISSIONS = ["test/consensus/replica/requests/submissions.test.ts"];
+const SUBMISSIONS = ["test/consensus/replica/requests/transactionIntake.test.ts"];
 
 export const ISOLATION: readonly MutationSpec[] = [
   {
@@ -50,10 +50,10 @@ export const ISOLATION: readonly MutationSpec[] = [
   {
     tag: "isolation",
     name: "a remembered call ignores a changed value",
-    file: "src/application/isolation/callMemo.ts",
+    file: "src/application/isolation/runtimeCallCache.ts",
     find: "equalBytes(answer, recorded.answer)",
     replace: "true",
-    tests: ["test/application/isolation/callMemo.test.ts"],
+    tests: ["test/application/isolation/runtimeCallCache.test.ts"],
   },
   {
     tag: "isolation",
@@ -76,7 +76,7 @@ export const ISOLATION: readonly MutationSpec[] = [
     name: "isolated code stores any key",
     file: `${FOLDER}/hostFunctions.ts`,
     find: "put(requireStorableKey(first, hasPieces)",
-    replace: "put(requireKey(first)",
+    replace: "put(requireStateKey(first)",
     tests: BORDER,
   },
   {
@@ -91,7 +91,7 @@ export const ISOLATION: readonly MutationSpec[] = [
     tag: "isolation",
     name: "isolated code gives any receipt",
     file: `${FOLDER}/isolatedApplication.ts`,
-    find: "      requireReceipt(receipt);\n",
+    find: "      requireSuccessReceipt(receipt);\n",
     replace: "",
     tests: BORDER,
   },
@@ -106,7 +106,7 @@ export const ISOLATION: readonly MutationSpec[] = [
   {
     tag: "isolation",
     name: "a node takes more transactions than isolated code can execute",
-    file: "consensus/replica/requests/submissions.ts",
+    file: "consensus/replica/requests/transactionIntake.ts",
     find: "if (retryAfterMs > 0)",
     replace: "if (retryAfterMs < 0)",
     tests: SUBMISSIONS,
@@ -115,7 +115,7 @@ export const ISOLATION: readonly MutationSpec[] = [
     tag: "isolation",
     name: "a neighbour has a node check transactions without end",
     file: "consensus/replica/blocks/nextTransaction.ts",
-    find: 'charge(core, entry, ms, isSlow() ? "slow" : "quick");',
+    find: 'chargePayer(core, entry, ms, isSlow() ? "slow" : "quick");',
     replace: "",
     tests: SUBMISSIONS,
   },

@@ -1,8 +1,8 @@
 /** Faults by which a node that is not admitted gets a link, or an admitted node gets none (docs/design/network.md). */
 import type { MutationSpec } from "./runner.ts";
 
-const GATE = "consensus/replica/membership/memberGate.ts";
-const MEMBERS = "consensus/replica/membership/members.ts";
+const GATE = "consensus/replica/membership/memberAdmission.ts";
+const MEMBERS = "consensus/replica/membership/membership.ts";
 const LATER = "consensus/replica/membership/producerChangeTree.ts";
 const tag = "private";
 const tests = ["test/sim/scenarios/network/privateChains.test.ts"];
@@ -118,7 +118,7 @@ export const PRIVATE_CHAINS: readonly MutationSpec[] = [
   {
     tag,
     name: "the links of a node have no gate",
-    file: "src/node/nodeLinks.ts",
+    file: "src/node/peerConnections.ts",
     find: "gate: host.gate,",
     replace: "",
     tests: REAL_NODES,
@@ -150,7 +150,7 @@ export const PRIVATE_CHAINS: readonly MutationSpec[] = [
   {
     tag,
     name: "a node dials the producers only with the keys that it knows",
-    file: "src/node/nodeLinks.ts",
+    file: "src/node/peerConnections.ts",
     find: "this.layer.dialWithAnyKey(address);",
     replace: "void address;",
     tests: REAL_NODES,

@@ -6,7 +6,7 @@ const IN_CHAIN = {
   tests: ["test/chain/producers/producerChangeExecution.test.ts"],
 };
 const tests = ["test/consensus/replica/gossip/openProposals.test.ts"];
-const ON_BOARD = { tag: "change", file: "consensus/replica/gossip/proposalBoard.ts", tests };
+const ON_BOARD = { tag: "change", file: "consensus/replica/gossip/storedProposals.ts", tests };
 const GOSSIP = "consensus/replica/gossip";
 /** The oracles of the simulator must find these faults. Runs have gossip only if their producers change. */
 const SWEPT = { tag: "gossip", changes: "on" } as const;
@@ -51,7 +51,7 @@ export const PROPOSALS: readonly MutationSpec[] = [
     tag: "change",
     name: "nodes submit a proposal while the chain stands still",
     file: "consensus/replica/gossip/openProposals.ts",
-    find: " && host.canCommit()",
+    find: " && host.canChainCommit()",
     replace: "",
     tests,
   },
@@ -59,13 +59,13 @@ export const PROPOSALS: readonly MutationSpec[] = [
     ...SWEPT,
     name: "only the node that is handed the last approval submits a proposal",
     file: `${GOSSIP}/openProposals.ts`,
-    find: "this.#host.now() >= this.#dueSince + this.#getSubmitSlot() * SUBMIT_STAGGER_MS",
+    find: "this.#host.now() >= this.#dueSince + this.#getSubmissionOrder() * SUBMIT_STAGGER_MS",
     replace: "false",
   },
   {
     ...SWEPT,
     name: "a node submits a proposal that its proposer has withdrawn",
-    file: `${GOSSIP}/proposalBoard.ts`,
+    file: `${GOSSIP}/storedProposals.ts`,
     find: "withdrawnBy.some((each) => getGovernanceKey(each) === signed.proposer)",
     replace: "false",
   },
@@ -87,14 +87,14 @@ export const PROPOSALS: readonly MutationSpec[] = [
   {
     ...SWEPT,
     name: "the transaction of a proposal outlives the proposal",
-    file: `${GOSSIP}/changeSubmitter.ts`,
+    file: `${GOSSIP}/producerChangeSubmitter.ts`,
     find: "Math.min(latest, Math.floor(time() + lifetimeMs))",
     replace: "Math.floor(time() + lifetimeMs)",
   },
   {
     ...SWEPT,
     name: "all producers share the places for proposals",
-    file: `${GOSSIP}/proposalBoard.ts`,
+    file: `${GOSSIP}/storedProposals.ts`,
     find: " && each.signed.proposer === signed.proposer",
     replace: "",
   },
@@ -147,8 +147,8 @@ export const PROPOSALS: readonly MutationSpec[] = [
   {
     ...SCENARIOS,
     name: "a node submits a stored approval without checking it",
-    file: `${GOSSIP}/changeSubmitter.ts`,
-    find: "!listTransactionClaims(chainId, bytes).every(start.verify)",
+    file: `${GOSSIP}/producerChangeSubmitter.ts`,
+    find: "!listTransactionSignatures(chainId, bytes).every(start.verify)",
     replace: "false",
   },
 ];

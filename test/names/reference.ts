@@ -8,7 +8,7 @@ import { makeProgram } from "../../src/cli/program.ts";
 import { toEnvironmentName, SETTINGS } from "../../src/directory/settings.ts";
 import { Metrics, type MetricSources } from "../../src/node/health/metrics.ts";
 import { ALIASES as BENCH_ALIASES } from "../../tools/bench/rates/command.ts";
-import * as limits from "../../src/directory/limits.ts";
+import * as limits from "../../src/directory/httpLimits.ts";
 
 const read = (file: string): string => readFileSync(join(import.meta.dirname, "..", "..", file), "utf8");
 const code = (text: unknown): string => `\`${String(text)}\``;
@@ -112,7 +112,7 @@ export function errorsPage(): string[] {
 
 export function limitsPage(): string[] {
   const values = new Map(Object.entries(limits));
-  const sections = read("src/directory/limits.ts")
+  const sections = read("src/directory/httpLimits.ts")
     .split(/^\/\/ (.+)\.\n/m)
     .slice(1);
   const parts = sections.map((text, at) => {

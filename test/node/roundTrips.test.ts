@@ -1,7 +1,7 @@
 /** The replica learns the round-trip time of each link, by which it chooses routes (docs/design/network.md, "Links"). */
 import { expect, it } from "vitest";
 import type { PeerInfo } from "../../net/link/types.ts";
-import { RoundTripReporter } from "../../src/node/nodeLinks.ts";
+import { RoundTripReporter } from "../../src/node/peerConnections.ts";
 
 it("the replica hears of a round trip when it changes, and of a slow one while nothing answers", () => {
   let link = { key: "a", rttMs: undefined, unansweredMs: 0, connectedAtMs: 1 } as unknown as PeerInfo;

@@ -1,6 +1,6 @@
 /** Exports of the playground: tests and pictures that repeat a run exactly. */
 import { expect, it } from "vitest";
-import { type Description, readDescription, writeDescription } from "../../tools/playground/run/description.ts";
+import { type Description, readDescription, writeDescription } from "../../tools/playground/run/runDescription.ts";
 import { exportScenarioTest, exportSvg } from "../../tools/playground/run/export.ts";
 import { PlaygroundRun } from "../../tools/playground/run/playgroundRun.ts";
 import { calmNetwork, Cluster } from "../../tools/sim/scenarios/cluster.ts";

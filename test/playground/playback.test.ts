@@ -2,9 +2,9 @@
 import { describe, expect, it } from "vitest";
 import { type Caption, WORDS_PER_MINUTE } from "../../tools/playground/page/captions.ts";
 import { Playback } from "../../tools/playground/page/playback.ts";
-import { computeStartMs, Story } from "../../tools/playground/page/story.ts";
-import { readDescription } from "../../tools/playground/run/description.ts";
-import { type Situation, SITUATIONS } from "../../tools/playground/run/situations.ts";
+import { computeNarrationStartMs, NarratedRun } from "../../tools/playground/page/narratedRun.ts";
+import { readDescription } from "../../tools/playground/run/runDescription.ts";
+import { type Situation, SITUATIONS } from "../../tools/playground/run/examples.ts";
 
 const FRAME_MS = 16;
 const DURATION_MAX_MS = 300_000;
@@ -20,7 +20,11 @@ interface Shown {
 function open({ beginMs, point, question }: Situation, run: string): Playback {
   const read = readDescription(run);
   if (!read.ok) throw new Error(read.error);
-  const story = new Story({ ...read.value, lengthMs: 60_000 }, beginMs ?? computeStartMs(read.value), point);
+  const story = new NarratedRun(
+    { ...read.value, lengthMs: 60_000 },
+    beginMs ?? computeNarrationStartMs(read.value),
+    point,
+  );
   return new Playback([story], read.value.lengthMs, question);
 }
 
@@ -71,7 +75,7 @@ describe("the pace of the playground", () => {
       const { nowMs } = playback;
       playback.advanceFrame(1_000);
       expect(playback.nowMs).toBe(nowMs);
-      playback.answer(choice);
+      playback.answerQuiz(choice);
       const point = play(playback).find(({ caption }) => caption.isPoint);
       expect(point?.caption.text).toMatch(new RegExp(`^${verdict} A discards`));
     }
@@ -88,12 +92,12 @@ describe("the pace of the playground", () => {
       const text = captions?.shown.text as string;
       expect(told).not.toContain(text);
       told.push(text);
-      playback.next();
+      playback.showNextSentence();
     }
     expect(told).toContain("A is cut off from B, C, D and E.");
     expect(told.length).toBeGreaterThan(4);
     for (const text of [told.at(-1), told.at(-2)]) {
-      playback.previous();
+      playback.rewindToPreviousSentence();
       expect(captions?.shown.text).toBe(text);
     }
   });

@@ -4,9 +4,9 @@ import { pathToFileURL } from "node:url";
 import { rolldown } from "rolldown";
 import { beforeAll, describe, expect, it } from "vitest";
 import { switchedRules } from "../../scripts/switched-rules.mjs";
-import { type Description, readDescription, writeDescription } from "../../tools/playground/run/description.ts";
+import { type Description, readDescription, writeDescription } from "../../tools/playground/run/runDescription.ts";
 import { PlaygroundRun } from "../../tools/playground/run/playgroundRun.ts";
-import { RULES } from "../../tools/playground/run/rules.ts";
+import { RULES } from "../../tools/playground/run/switchableRules.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const dir = scratchDirectory();

@@ -1,10 +1,10 @@
 /** Examples of the playground: each run shows what the two sentences of its example say, under each engine. */
 import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../chain/genesis.ts";
-import { readDescription, writeDescription } from "../../tools/playground/run/description.ts";
+import { readDescription, writeDescription } from "../../tools/playground/run/runDescription.ts";
 import { PlaygroundRun } from "../../tools/playground/run/playgroundRun.ts";
-import { SITUATIONS } from "../../tools/playground/run/situations.ts";
-import type { BlockView, EventView, NodeView, View } from "../../tools/playground/run/view.ts";
+import { SITUATIONS } from "../../tools/playground/run/examples.ts";
+import type { BlockView, EventView, NodeView, View } from "../../tools/playground/run/runView.ts";
 
 /** A run that is observed at several times. */
 class Shown {

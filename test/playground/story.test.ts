@@ -2,9 +2,9 @@
 import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../chain/genesis.ts";
 import { Narrator } from "../../tools/playground/page/narrator.ts";
-import { readDescription } from "../../tools/playground/run/description.ts";
+import { readDescription } from "../../tools/playground/run/runDescription.ts";
 import { PlaygroundRun } from "../../tools/playground/run/playgroundRun.ts";
-import { SITUATIONS } from "../../tools/playground/run/situations.ts";
+import { SITUATIONS } from "../../tools/playground/run/examples.ts";
 
 function runOf(name: string, engine: EngineName): PlaygroundRun {
   const read = readDescription(SITUATIONS.find((each) => each.name === name)?.runs[engine] ?? "");
@@ -17,7 +17,7 @@ function restOf(run: PlaygroundRun, narrator: Narrator): string[] {
   const story: string[] = [];
   while (!run.isOver) {
     run.runUntil(run.nowMs + 8);
-    story.push(...narrator.next().map(({ text }) => text));
+    story.push(...narrator.describeChangesSinceLastCall().map(({ text }) => text));
   }
   return story;
 }

@@ -10,31 +10,35 @@ const DESTRUCTIVE =
 
 /** The modules of `src` behind each row. */
 const ROWS: Readonly<Record<string, readonly string[]>> = {
-  "old blocks": ["storage/chain/deletedBlocks", "storage/archive"],
-  "files in `history/`": ["storage/history/localPages"],
-  "uncommitted blocks": ["storage/chain/chainTables", "node/reads/lostBlocks"],
+  "old blocks": ["storage/chain/blockPruner", "storage/archive"],
+  "files in `history/`": ["storage/history/localHistorySources"],
+  "uncommitted blocks": ["storage/chain/chainTables", "node/reads/discardedBlockLog"],
   "spoiled copies": ["storage/chain/chainTables"],
   databases: ["snapshot/swapDatabases", "snapshot/archiveDatabases"],
   "state entries": ["storage/derived/stateDatabase"],
   "the vote record": ["storage/chain/journal", "storage/chain/journalReplay"],
   snapshots: ["snapshot/snapshotFolder"],
-  "received code": ["directory/codeFiles", "node/code/nodeCode"],
-  "private documents": ["storage/documents/heldFiles", "storage/documents/fileIndex", "backup/backupDocuments"],
+  "received code": ["directory/codeFiles", "node/code/applicationCodeManager"],
+  "private documents": [
+    "storage/documents/encryptedFileStore",
+    "storage/documents/documentFileIndex",
+    "backup/backupDocuments",
+  ],
   "lists of a node": [
     "directory/followersFile",
     "directory/knownPeers",
-    "directory/operatorList",
+    "directory/operatorBlocklist",
     "node/proposals/proposalsFile",
   ],
   keys: ["cli/setup/keyFiles", "directory/rotationKey", "governance/keyRotation"],
-  settings: ["directory/directory"],
+  settings: ["directory/nodeDirectory"],
   "files of a backup": [
     "backup/backupFolder",
     "backup/createBackup",
     "backup/repairBackup",
-    "backup/writeParts",
-    "backup/rereadFiles",
-    "backup/fillNode",
+    "backup/writeBlockFiles",
+    "backup/scrubFiles",
+    "backup/backfillNode",
   ],
   "mirrored rows": ["follow/postgres", "follow/postgresCollections", "follow/sqlite", "follow/sqliteCollections"],
   "packed applications": ["cli/code/packedOutput"],
@@ -47,11 +51,11 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
 
 /** These modules touch only temporary files, derived data, files that they have just made, or what their caller names. */
 const HARMLESS = `
-  application/packing/packProcess cli/founding/found cli/setup/new client/light/light diagnosis/machine directory/keys
-  directory/memberDirectory directory/network directory/restoredNode inspect/scratch node/disk/snapshots
-  node/disk/treeFile recovery/newChain snapshot/fillDatabases snapshot/genesisStateBuilder snapshot/installSnapshot
-  snapshot/snapshotJoiner storage/chain/chainSchema storage/derived/changedKeys storage/derived/indexSegments storage/errors
-  storage/derived/treeTable storage/derived/treeLog storage/chain/chunkRoots inspect/replay/audit application/isolation/imageCache
+  application/packing/packProcess cli/founding/found cli/setup/new client/light/light diagnosis/machineChecks directory/keys
+  directory/memberDirectory directory/testnetDirectories directory/restoredNode inspect/scratchDirs node/disk/snapshotManager
+  node/disk/legacyStateTreeFile recovery/successorChain snapshot/buildDatabases snapshot/genesisStateBuilder snapshot/installSnapshot
+  snapshot/snapshotDownloadStore storage/chain/chainSchema storage/derived/changedKeyLog storage/derived/indexSegments storage/errors
+  storage/derived/treeTable storage/derived/treeLog storage/chain/historyRootCache inspect/replay/resumableAudit application/isolation/memoryImageCache
   storage/lock system/removeOnExit system/streamedFile system/atomicFile directory/findApplication
 `.split(/\s+/);
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { listDifferences, type StoppedNode, TransactionIds } from "../../tools/network/stoppedNodes.ts";
+import { listDifferences, type StoppedNode, TransactionIds } from "../../tools/network/compareStoppedNodes.ts";
 
 function stopped(
   name: string,

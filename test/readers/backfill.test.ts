@@ -9,7 +9,7 @@ import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { decodeStoredBlock, makeHistoryTree } from "../../src/storage/chain/storedBlocks.ts";
 import { StateReader } from "../../src/storage/derived/stateDatabase.ts";
 import { packPage } from "../../src/storage/history/pageFile.ts";
-import { PAGE_FORGERIES } from "../../tools/sim/byzantine/falseHistory.ts";
+import { PAGE_FORGERIES } from "../../tools/sim/byzantine/forgedHistoryPages.ts";
 import { makeChain } from "../fixtures/makeChain.ts";
 import { reserveAddress, reservePorts } from "../fixtures/resources.ts";
 import { chainOf } from "../node/filledNode.ts";
@@ -140,7 +140,7 @@ test("Only a stopped node takes a spoiled copy, and it marks that copy for repai
   await stop("spoiled");
   expect(await copy("spoiled")).toMatchObject({ firstHeight: 1, faults: [expect.stringContaining("block 15")] });
   const chain = ChainReader.open(at("spoiled"));
-  expect(chain.readSignedHeight()).toBe(14);
+  expect(chain.readSignaturesVerifiedHeight()).toBe(14);
   chain.close();
 });
 

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { readBlocks } from "../../src/backup/readParts.ts";
+import { readBlocks } from "../../src/backup/readBlockFiles.ts";
 import { openBackup } from "../../src/backup/backupFolder.ts";
 import { CairnClient, ClientError } from "../../src/client/index.ts";
 import { checkSaved } from "../../src/client/light/savedProof.ts";

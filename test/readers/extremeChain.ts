@@ -5,18 +5,18 @@ import { toHex, utf8 } from "../../base/bytes.ts";
 import { computeTransactionId, prepareForSigning } from "../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import { encodeProducerChange, producerProposalMessage } from "../../chain/producers/producerChange.ts";
-import { findGivenApplication } from "../../src/directory/findApplication.ts";
+import { findApplicationFromArgument } from "../../src/directory/findApplication.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { unwrapOrFail } from "../../src/system/failure.ts";
-import { ChainFiller } from "../../tools/network/chainFiller.ts";
-import { drawExtreme, type FieldSource } from "../../tools/sim/extreme/fields.ts";
+import { OfflineChainBuilder } from "../../tools/network/offlineChainBuilder.ts";
+import { drawExtremeMessage, type PlausibleFieldSource } from "../../tools/sim/extreme/fields.ts";
 import {
   drawExtremeJson,
   drawExtremeKvPayload,
   drawExtremePayload,
   drawExtremeText,
-  drawKvImitation,
+  drawKvLookalikeJson,
 } from "../../tools/sim/extreme/payloads.ts";
 import type { SeededRandom } from "../../tools/sim/world/seededRandom.ts";
 import { reserveAddress } from "../fixtures/resources.ts";
@@ -62,11 +62,11 @@ export interface Sent {
 export async function makeExtremeChain(name: "notes" | "kv", dice: SeededRandom): Promise<Sent[]> {
   await foundChain(name);
   const { genesis, key } = directoryOf(at(name));
-  const application = unwrapOrFail(findGivenApplication(genesis, at(name)), "invalid");
+  const application = unwrapOrFail(findApplicationFromArgument(genesis, at(name)), "invalid");
   const sent: Sent[] = [];
   // A block that has used up its steps leaves out its last transactions.
   const onLeftOut = (): void => void sent.pop();
-  const filler = await ChainFiller.open({
+  const filler = await OfflineChainBuilder.open({
     dir: at(name),
     genesis,
     application,
@@ -125,7 +125,7 @@ function drawPayloads(name: string, dice: SeededRandom): Uint8Array[] {
   return [
     ...repeat(5, drawAny),
     ...repeat(5, () => utf8(`{"put":{${drawNote(PAYLOAD_BYTES)}}}`)),
-    ...repeat(2, () => utf8(drawKvImitation(dice))),
+    ...repeat(2, () => utf8(drawKvLookalikeJson(dice))),
     ...[0, 2 ** 48 - 1].map((time) => utf8(`{"plan":{"at":${time},${drawNote(300)}}}`)),
     utf8(`{"request":${drawExtremeJson(dice, 300)}}`),
     utf8(`{"refuse":${JSON.stringify(drawExtremeText(dice, 300))}}`),
@@ -135,16 +135,16 @@ function drawPayloads(name: string, dice: SeededRandom): Uint8Array[] {
 
 /** Draws a change of the producers that nobody has approved, and that may be cut short. */
 function drawChange(dice: SeededRandom): Uint8Array {
-  const source: FieldSource = {
+  const source: PlausibleFieldSource = {
     dice,
     maxBytes: PAYLOAD_BYTES,
     distances: [],
     hashes: [AUTHOR!.publicKey],
-    suggest: () => undefined,
+    getPlausibleValue: () => undefined,
     sign: (_, value) => value,
   };
-  let proposal = drawExtreme(source, producerProposalMessage);
-  for (let round = 0; round < 8; round++) proposal = drawExtreme(source, producerProposalMessage, proposal);
+  let proposal = drawExtremeMessage(source, producerProposalMessage);
+  for (let round = 0; round < 8; round++) proposal = drawExtremeMessage(source, producerProposalMessage, proposal);
   return encodeProducerChange({ proposal, approvals: [] }).slice(0, dice.chance(0.3) ? -1 : undefined);
 }
 

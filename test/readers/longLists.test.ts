@@ -1,8 +1,8 @@
 /** One member can fill a chain with transactions whose JSON exceeds the longest string together. */
 import { expect, test } from "vitest";
 import { formatJson } from "../../src/cli/terminal.ts";
-import { searchRange } from "../../src/inspect/source/search.ts";
-import type { ChainSource } from "../../src/inspect/source/source.ts";
+import { searchBlockRange } from "../../src/inspect/source/search.ts";
+import type { ChainSource } from "../../src/inspect/source/chainSource.ts";
 
 /** The JSON of the largest transaction is about this long. */
 const payload = "a".repeat(7_000_000);
@@ -14,7 +14,7 @@ test("A list of very large transactions ends after a whole block, and says where
     return { transactions, looked: { from: height, to: height }, next: String(height) };
   };
   const source = { search, getFirstHeight: async () => 0 } as unknown as ChainSource;
-  const { transactions, ...coverage } = await searchRange(source, {}, { from: undefined, to: 100, limit: 100 });
+  const { transactions, ...coverage } = await searchBlockRange(source, {}, { from: undefined, to: 100, limit: 100 });
   expect(transactions.length).toBe(21);
   expect(coverage).toEqual({ complete: false, more: true, searched: { from: 94, to: 100 } });
 });

@@ -5,8 +5,8 @@ import { expect, vi } from "vitest";
 import { hashSnapshotRoot, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { SILENT, startHttp } from "../../src/index.ts";
 import type { NodeApi } from "../../src/node/api.ts";
-import { NodeSnapshots } from "../../src/node/disk/snapshots.ts";
-import { NodeBackfill } from "../../src/node/disk/nodeBackfill.ts";
+import { SnapshotManager } from "../../src/node/disk/snapshotManager.ts";
+import { BackfillService } from "../../src/node/disk/backfillService.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { SnapshotFolder } from "../../src/snapshot/snapshotFolder.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
@@ -184,18 +184,18 @@ export const ROWS: readonly Row[] = [
 
 /** Lets no node of this process give history pages, like those of release 0.4.0. A backfill stalls at once. */
 export function withholdHistory(): void {
-  const facts = Object.getOwnPropertyDescriptor(NodeBackfill.prototype, "facts")!;
-  vi.spyOn(NodeBackfill.prototype, "facts", "get").mockImplementation(function (this: NodeBackfill) {
+  const facts = Object.getOwnPropertyDescriptor(BackfillService.prototype, "facts")!;
+  vi.spyOn(BackfillService.prototype, "facts", "get").mockImplementation(function (this: BackfillService) {
     const found = facts.get!.call(this);
     return found && { ...found, isStalled: true };
   });
-  vi.spyOn(NodeBackfill.prototype, "readReceipts").mockReturnValue(undefined);
+  vi.spyOn(BackfillService.prototype, "readReceipts").mockReturnValue(undefined);
 }
 
 /** Starts a node that takes a snapshot although the chain is short. */
 export async function startJoining(name: string): Promise<void> {
-  const open = NodeSnapshots.open.bind(NodeSnapshots);
-  const spy = vi.spyOn(NodeSnapshots, "open").mockImplementation((...given) => {
+  const open = SnapshotManager.open.bind(SnapshotManager);
+  const spy = vi.spyOn(SnapshotManager, "open").mockImplementation((...given) => {
     const snapshots = open(...given);
     if (snapshots !== undefined) snapshots.folder.joinBlocks = 10;
     return snapshots;

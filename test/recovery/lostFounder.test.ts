@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { initCommand } from "../../src/cli/setup/init.ts";
-import { createNetwork } from "../../src/directory/network.ts";
-import { confirmLostRecord } from "../../src/recovery/lostRecord.ts";
+import { createNetwork } from "../../src/directory/testnetDirectories.ts";
+import { replaceLostVoteRecord } from "../../src/recovery/lostVoteRecord.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 const BASE_PORT = await reservePorts();
@@ -32,7 +32,7 @@ test.each(["raft", "vsr", "bft"] as const)(
       json: true,
       voteRecord: "lost",
     });
-    expect(await confirmLostRecord(made, true, 0)).toMatchObject({ ok: false, error: { code: "SEEMS_ALONE" } });
-    expect(await confirmLostRecord(made, true, 0, true)).toMatchObject({ ok: true });
+    expect(await replaceLostVoteRecord(made, true, 0)).toMatchObject({ ok: false, error: { code: "SEEMS_ALONE" } });
+    expect(await replaceLostVoteRecord(made, true, 0, true)).toMatchObject({ ok: true });
   },
 );

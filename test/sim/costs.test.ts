@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { BLOCK_STEPS_MAX, STEPS_PER_MS } from "../../chain/execution/isolation.ts";
+import { BLOCK_STEPS_MAX, STEPS_PER_MS } from "../../chain/execution/isolationLimits.ts";
 import { Cluster } from "../../tools/sim/scenarios/cluster.ts";
-import { OPERATION_STEPS } from "../../tools/sim/world/costs.ts";
+import { OPERATION_STEPS } from "../../tools/sim/world/cpuCosts.ts";
 
 /** Submits equal transactions of one operation each. @returns the virtual time until all are irreversible, ms */
 function commitBatch(cluster: Cluster, count: number): number {

@@ -2,9 +2,9 @@
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { decodePacked } from "../../src/application/loading/packedFile.ts";
+import { decodePackedFile } from "../../src/application/loading/packedFile.ts";
 import { CairnClient } from "../../src/client/index.ts";
-import { Buyers } from "../../tools/consortium/buyers.ts";
+import { OrderWorkload } from "../../tools/consortium/orderWorkload.ts";
 import { withConsortium } from "../../tools/consortium/consortium.ts";
 import { reservePorts } from "../fixtures/resources.ts";
 
@@ -14,7 +14,7 @@ test("Two members found a consortium, both nodes execute signed orders, and both
   await withConsortium({ producers: 2, followers: 0, basePort: await reservePorts(), command }, async (consortium) => {
     const { nodes } = consortium;
     await Promise.all(nodes.map((node) => node.start(["--with-parent"], command)));
-    const buyers = await Buyers.register(consortium);
+    const buyers = await OrderWorkload.register(consortium);
     const client = new CairnClient(nodes.map(({ url }) => url));
 
     const genesis = await client.genesis();
@@ -26,12 +26,12 @@ test("Two members found a consortium, both nodes execute signed orders, and both
       producers: [governed, governed],
     });
     const { text } = await client.get(`/v1/code/${String(genesis.application.code)}`);
-    expect(decodePacked(Buffer.from(text)).value.isIsolated).toBe(true);
+    expect(decodePackedFile(Buffer.from(text)).value.isIsolated).toBe(true);
 
     const orders = Array.from({ length: 12 }, () => buyers.signOrder({ bytes: 400 }));
     for (const { bytes } of orders) expect(bytes.length).toBeCloseTo(400, -1);
     await client.submitMany(orders, { timeoutMs: 60_000 });
-    expect(await buyers.findFaults(nodes, orders.length)).toEqual([]);
+    expect(await buyers.findStateMismatches(nodes, orders.length)).toEqual([]);
     expect(await consortium.stopAll()).toEqual([0, 0]);
   });
 });

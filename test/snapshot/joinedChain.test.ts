@@ -9,7 +9,7 @@ import { makeInitialSetsHistory } from "../../chain/producers/producerSets.ts";
 import { signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { LightClient } from "../../src/client/light/index.ts";
 import { verifyNode } from "../inspect/verifyNode.ts";
-import { encodeBlocks, fillDatabases } from "../../src/snapshot/fillDatabases.ts";
+import { encodeBlocks, buildDatabasesFromSnapshot } from "../../src/snapshot/buildDatabases.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { StateVerifier } from "../../src/snapshot/stateVerifier.ts";
 import { StoredSnapshot } from "../../src/storage/storedSnapshot.ts";
@@ -61,7 +61,7 @@ function join_(file: string, from = whole): string {
   chain.close();
   const proof = signedRootMessage.encode({ root: signedRoot, signatures: [] });
   const { chainId, genesis } = chainOf(from);
-  expect(fillDatabases({ dir, chainId, genesis, parts, blocks, proof, hashes }, () => true)).toBe(true);
+  expect(buildDatabasesFromSnapshot({ dir, chainId, genesis, parts, blocks, proof, hashes }, () => true)).toBe(true);
   return dir;
 }
 

@@ -10,7 +10,7 @@ import { createSnapshotVerifier, installSnapshot } from "../../src/snapshot/inst
 import { SignedSnapshotVerifier } from "../../src/snapshot/snapshotVerifier.ts";
 import { readSnapshot, type SnapshotRecord, writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
 import { getProofPath, getSnapshotDir, getSnapshotPath } from "../../src/storage/storedSnapshot.ts";
-import { readBestSnapshot, readCompleteSnapshot, exportSnapshot } from "../../src/snapshot/takeSnapshot.ts";
+import { readSignedOrCurrentSnapshot, readUpToDateSnapshot, exportSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { chainOf, directoryOf, fillNode, proofOf, snapshotOf, startIn, transactionOf } from "../node/filledNode.ts";
 import { ALL_KEYS, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
@@ -34,7 +34,7 @@ beforeAll(async () => {
 
 async function recordsOf(dir = source): Promise<SnapshotRecord[]> {
   const records: SnapshotRecord[] = [];
-  for await (const record of readSnapshot(writeSnapshot(readBestSnapshot(dir)))) records.push(record);
+  for await (const record of readSnapshot(writeSnapshot(readSignedOrCurrentSnapshot(dir)))) records.push(record);
   return records;
 }
 
@@ -69,7 +69,7 @@ it("a node that is made of a proven snapshot continues the chain, and gives the 
 });
 
 it("a backup has writes after the proven snapshot, although their state is not signed", async () => {
-  const kindOf = async (dir: string) => (await readCompleteSnapshot(dir).next()).value?.kind;
+  const kindOf = async (dir: string) => (await readUpToDateSnapshot(dir).next()).value?.kind;
   expect(await kindOf(source)).toBe("offer");
   const dir = join(root, "later");
   cpSync(source, dir, { recursive: true });

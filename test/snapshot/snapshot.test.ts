@@ -13,7 +13,7 @@ import { readSnapshot, writeSnapshot } from "../../src/snapshot/snapshotFile.ts"
 import { takeSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { verifyNode } from "../inspect/verifyNode.ts";
 import { readFirstHeight } from "../../src/inspect/lastGoodBlock.ts";
-import { packChainWrite, unpackChainWrite } from "../../src/storage/chain/chainMessage.ts";
+import { packChainWrite, unpackChainWrite } from "../../src/storage/chain/chainWritePacking.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { CHAIN_WRITER_SETTINGS, getChainDbPath } from "../../src/storage/chain/chainSchema.ts";
 import { ChainTables } from "../../src/storage/chain/chainTables.ts";

@@ -5,8 +5,8 @@ import { beforeAll, expect, it } from "vitest";
 import type { Input } from "../../consensus/replica/types.ts";
 import { signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { SILENT } from "../../src/system/logging.ts";
-import { NodeSnapshots } from "../../src/node/disk/snapshots.ts";
-import { SnapshotJoiner } from "../../src/snapshot/snapshotJoiner.ts";
+import { SnapshotManager } from "../../src/node/disk/snapshotManager.ts";
+import { SnapshotDownloadStore } from "../../src/snapshot/snapshotDownloadStore.ts";
 import { StoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { chainOf, fillNode, snapshotOf } from "../node/filledNode.ts";
@@ -42,9 +42,14 @@ onDisk("a snapshot that has no room is left out, and leaves nothing; the next on
   cpSync(source, dir, { recursive: true });
   const { log, heard } = listen();
   const { promise, resolve } = Promise.withResolvers<unknown>();
-  const host = { step: resolve, getSyncTarget: () => BLOCKS, built: expect.unreachable, failed: expect.unreachable };
+  const host = {
+    step: resolve,
+    getSyncTargetHeight: () => BLOCKS,
+    built: expect.unreachable,
+    failed: expect.unreachable,
+  };
   const held = { first: 1, count: BLOCKS };
-  const snapshots = NodeSnapshots.open(chainOf(dir), { snapshotEveryMs: 1_000 }, held, log, host)!;
+  const snapshots = SnapshotManager.open(chainOf(dir), { snapshotEveryMs: 1_000 }, held, log, host)!;
   const flush = { height: BLOCKS, id: "", changes: [], blocks: [], isSnapshotDue: true as const };
   disk.fill();
   snapshots.onBeforeFlush(flush);
@@ -72,7 +77,7 @@ onDisk("a node that joins waits for room, and goes on by itself", async () => {
     if (input.kind === "partKept") kept.add(input.index);
   };
   const failed = (error: Error): never => expect.fail(error.message);
-  const joining = new SnapshotJoiner({ ...chainOf(source), dir }, log, {
+  const joining = new SnapshotDownloadStore({ ...chainOf(source), dir }, log, {
     step,
     onDatabasesBuilt: resolve,
     onFatalError: failed,

@@ -4,10 +4,10 @@ import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { hashSnapshotPart, SNAPSHOT_PART_BYTES, computeSnapshotRoot } from "../../chain/snapshot.ts";
-import { createNodeDirectory } from "../../src/directory/directory.ts";
+import { createNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { verifyNode } from "../inspect/verifyNode.ts";
-import { type JoinEffect, SnapshotJoiner } from "../../src/snapshot/snapshotJoiner.ts";
+import { type JoinEffect, SnapshotDownloadStore } from "../../src/snapshot/snapshotDownloadStore.ts";
 import { StoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { finishDatabaseSwap, swapDatabases } from "../../src/snapshot/swapDatabases.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
@@ -55,7 +55,11 @@ function joiningOf(dir: string) {
     return answers.shift();
   };
   return {
-    joining: new SnapshotJoiner(chainOf(dir), SILENT, { step: answer, onDatabasesBuilt: answer, onFatalError: answer }),
+    joining: new SnapshotDownloadStore(chainOf(dir), SILENT, {
+      step: answer,
+      onDatabasesBuilt: answer,
+      onFatalError: answer,
+    }),
     next,
   };
 }

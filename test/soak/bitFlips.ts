@@ -10,10 +10,15 @@ import { createKvApplication } from "../../src/kv/kv.ts";
 import { type GenesisFile, parseGenesis } from "../../src/directory/genesisFile.ts";
 import { decodePosition } from "../../src/storage/derived/indexEntries.ts";
 import { StorageError } from "../../src/storage/types.ts";
-import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratch.ts";
+import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratchDirs.ts";
 import { round } from "../../tools/bench/statistics.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
-import { type Fault, type FaultKind, formatFault, type VerificationReport } from "../../src/inspect/report.ts";
+import {
+  type Fault,
+  type FaultKind,
+  formatFault,
+  type VerificationReport,
+} from "../../src/inspect/verificationReport.ts";
 import { flipBit, type Flip, type Flipped } from "../fixtures/flip.ts";
 import { type ChainShape, makeChain } from "../fixtures/makeChain.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";

@@ -4,7 +4,7 @@ import { checkProducerEvidence, type ProducerEvidence } from "../../consensus/pr
 import { parseGenesis, toGenesis } from "../../src/directory/genesisFile.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
 import type { ProducerView } from "../../src/api/node.ts";
-import { verifySignature } from "../../src/system/signatures.ts";
+import { verifySignature } from "../../src/system/signatureThreadPool.ts";
 import { type NetworkProcesses, type NodeProcess, poll } from "../../tools/network/processes.ts";
 import { BEHAVIOUR_NAMES } from "../../tools/sim/byzantine/producer.ts";
 import { crashUnderLoad, type SoakOptions, type SoakReport } from "./underLoad.ts";

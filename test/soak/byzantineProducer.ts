@@ -5,7 +5,7 @@
  */
 import { performance } from "node:perf_hooks";
 import { parseArgs } from "node:util";
-import { LinkLayer } from "../../net/link/layer.ts";
+import { LinkLayer } from "../../net/link/linkLayer.ts";
 import type { Lane } from "../../net/types.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
@@ -66,7 +66,7 @@ const byzantine = new ByzantineProducer(
   new ByzantineToolkit(
     {
       sign: (digest) => key.sign(digest),
-      inventKey: () => {
+      createFakeKey: () => {
         const invented = generateNodeKey();
         return { key: invented.publicKey, sign: (digest) => invented.sign(digest) };
       },

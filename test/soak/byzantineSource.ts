@@ -2,7 +2,7 @@
  * `node byzantineSource.ts start DIR` runs a node as `cairn start DIR` does. In every range of blocks that it serves,
  * one byte of one block is wrong.
  */
-import { LinkLayer } from "../../net/link/layer.ts";
+import { LinkLayer } from "../../net/link/linkLayer.ts";
 import type { Lane } from "../../net/types.ts";
 import { decodeEnvelope } from "../../net/transport/envelope.ts";
 import { decodePayload } from "../../consensus/messages.ts";

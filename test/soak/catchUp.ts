@@ -3,15 +3,15 @@ import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { SYNC_LIMITS } from "../../consensus/sync/constants.ts";
-import { readNodeDirectory } from "../../src/directory/directory.ts";
-import { formatFault } from "../../src/inspect/report.ts";
+import { readNodeDirectory } from "../../src/directory/nodeDirectory.ts";
+import { formatFault } from "../../src/inspect/verificationReport.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { quantile, round } from "../../tools/bench/statistics.ts";
-import { BLOCK_INTERVAL_MS, fillOffline } from "../../tools/network/offlineChain.ts";
+import { BLOCK_INTERVAL_MS, generateChainOffline } from "../../tools/network/offlineChain.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
-import { listStateDifferences, hashState } from "../../tools/network/stoppedNodes.ts";
-import { readUsage } from "../../tools/network/usage.ts";
+import { listStateDifferences, hashState } from "../../tools/network/compareStoppedNodes.ts";
+import { readResourceUsage } from "../../tools/network/resourceUsage.ts";
 import { Load, type SoakOptions, type SoakReport, crashUnderLoad } from "./underLoad.ts";
 
 const BYZANTINE_SOURCE = fileURLToPath(new URL("./byzantineSource.ts", import.meta.url));
@@ -77,7 +77,7 @@ function withOldChain(
   return withNetwork({ producers, followers, basePort: port, time }, async (network) => {
     note("fills the directories of those that have the chain");
     const dirs = network.nodes.map(({ node }) => node.dir);
-    await fillOffline({
+    await generateChainOffline({
       producers: dirs.slice(0, producers),
       followers: dirs.slice(producers, filled),
       blocks,
@@ -187,7 +187,7 @@ export function pull(options: SoakOptions): Promise<SoakReport> {
     await follower.start(REPLAYS);
     await awaitSynced(follower, leader, { note, faults });
     const seconds = (performance.now() - began) / 1000;
-    const { processorSeconds, mostResidentMegabytes } = readUsage(follower);
+    const { processorSeconds, mostResidentMegabytes } = readResourceUsage(follower);
     faults.push(...(await stateFaults(network)));
     const figures = {
       seconds: round(seconds, 1),
@@ -261,8 +261,8 @@ export function join(bySnapshot: boolean, options: SoakOptions): Promise<SoakRep
         const { firstHeight } = await node.fetchStatus();
         if (bySnapshot && firstHeight === 1) faults.push(`${node.node.name} has replayed the chain`);
       }
-      figures["memory of a producer, MB"] = readUsage(first).mostResidentMegabytes;
-      figures["memory of a follower, MB"] = readUsage(joining.at(-1) as NodeProcess).mostResidentMegabytes;
+      figures["memory of a producer, MB"] = readResourceUsage(first).mostResidentMegabytes;
+      figures["memory of a follower, MB"] = readResourceUsage(joining.at(-1) as NodeProcess).mostResidentMegabytes;
       faults.push(...(await stateFaults(network)));
       return { figures, faults };
     } finally {

@@ -11,10 +11,10 @@ import {
 } from "../../src/client/index.ts";
 import { toHex } from "../../base/bytes.ts";
 import { quantile, round } from "../../tools/bench/statistics.ts";
-import { Buyers } from "../../tools/consortium/buyers.ts";
+import { OrderWorkload } from "../../tools/consortium/orderWorkload.ts";
 import { Consortium } from "../../tools/consortium/consortium.ts";
 import { type NodeProcess, poll } from "../../tools/network/processes.ts";
-import { readIrreversibleBlocks } from "../../tools/network/stoppedNodes.ts";
+import { readIrreversibleBlocks } from "../../tools/network/compareStoppedNodes.ts";
 import { type SoakOptions, type SoakReport, withCrashNetwork } from "./underLoad.ts";
 
 const STREAMS = 5;
@@ -38,7 +38,7 @@ export async function rideThroughKills(options: SoakOptions): Promise<SoakReport
       await network.startAll();
       const urls = network.nodes.slice(0, producers).map((node) => node.url);
       const rotated = (by: number): string[] => urls.map((_, i) => urls[(i + by) % urls.length] as string);
-      const buyers = network instanceof Consortium ? await Buyers.register(network) : undefined;
+      const buyers = network instanceof Consortium ? await OrderWorkload.register(network) : undefined;
       const ride = new Ride(urls, inFlight, stop.signal, buyers);
       const streams = Array.from({ length: STREAMS }, (_, i) => new StreamReader(rotated(i), stop.signal));
       for (let i = 0; i < times; i++) {
@@ -58,7 +58,7 @@ export async function rideThroughKills(options: SoakOptions): Promise<SoakReport
       );
       stop.abort();
       await Promise.all(streams.map((each) => each.ended));
-      const stateFaults = await buyers?.findFaults(network.nodes, ride.outcomes()["irreversible"] ?? 0);
+      const stateFaults = await buyers?.findStateMismatches(network.nodes, ride.outcomes()["irreversible"] ?? 0);
       await network.stopAll();
       const blocks = [...readIrreversibleBlocks((network.nodes[0] as NodeProcess).node.dir)].map((block) => ({
         id: block.id,
@@ -99,7 +99,7 @@ function idsOf(bytes: Uint8Array): string[] {
 class Ride {
   readonly latenciesMs: number[] = [];
   readonly #client: CairnClient;
-  readonly #buyers: Buyers | undefined;
+  readonly #buyers: OrderWorkload | undefined;
   readonly #told = new Map<string, Outcome | Unknown | undefined>();
   readonly #workers: readonly Promise<void>[];
   #settled = 0;
@@ -107,7 +107,7 @@ class Ride {
   #keys = 0;
   #isRunning = true;
 
-  constructor(urls: readonly string[], inFlight: number, signal: AbortSignal, buyers: Buyers | undefined) {
+  constructor(urls: readonly string[], inFlight: number, signal: AbortSignal, buyers: OrderWorkload | undefined) {
     this.#buyers = buyers;
     this.#client = new CairnClient(urls);
     signal.addEventListener("abort", () => (this.#isRunning = false));

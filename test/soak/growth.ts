@@ -3,11 +3,11 @@ import { encodeTransaction, computeTransactionId } from "../../chain/block/trans
 import { toHex, utf8 } from "../../base/bytes.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { quantile, round } from "../../tools/bench/statistics.ts";
-import { fillWithWrites, type LoadTransaction } from "../../tools/network/load.ts";
-import { BLOCK_INTERVAL_MS, fillOffline } from "../../tools/network/offlineChain.ts";
+import { submitBulkWrites, type LoadTransaction } from "../../tools/network/loadClient.ts";
+import { BLOCK_INTERVAL_MS, generateChainOffline } from "../../tools/network/offlineChain.ts";
 import { type NodeProcess, withNetwork } from "../../tools/network/processes.ts";
-import { listDifferences, readStoppedNode } from "../../tools/network/stoppedNodes.ts";
-import { readUsage, formatUsage } from "../../tools/network/usage.ts";
+import { listDifferences, readStoppedNode } from "../../tools/network/compareStoppedNodes.ts";
+import { readResourceUsage, formatResourceUsage } from "../../tools/network/resourceUsage.ts";
 import { Load, type SoakOptions, type SoakReport } from "./underLoad.ts";
 
 /** A network takes many transactions by batches. All chains have to hold each of them once. */
@@ -17,11 +17,11 @@ export function takeMany({ engine, producers, followers, transactions, port, not
     const leader = await network.awaitLeader();
     const began = performance.now();
     const rate = (done: number): number => Math.round((1000 * done) / (performance.now() - began));
-    const failed = await fillWithWrites(leader.url, transactions, "sequential", (done) =>
-      note(`${done} irreversible, ${rate(done)}/s; ${formatUsage(network.nodes.map(readUsage))}`),
+    const failed = await submitBulkWrites(leader.url, transactions, "sequential", (done) =>
+      note(`${done} irreversible, ${rate(done)}/s; ${formatResourceUsage(network.nodes.map(readResourceUsage))}`),
     );
     const perSecond = rate(transactions);
-    const memory = Math.max(...network.nodes.map((node) => readUsage(node).mostResidentMegabytes));
+    const memory = Math.max(...network.nodes.map((node) => readResourceUsage(node).mostResidentMegabytes));
     const { height } = await network.awaitConvergence();
     await network.stopAll();
     const stopped = network.nodes.map(({ node }) => readStoppedNode(node.name, node.dir));
@@ -60,7 +60,7 @@ export function prune({ times, port, note }: SoakOptions): Promise<SoakReport> {
   const size = { producers: 2, followers: 1, basePort: port, time, limits: { expiryAheadMs: EXPIRY_MS } };
   return withNetwork(size, async (network) => {
     const [archive, producer, follower] = network.nodes as readonly [NodeProcess, NodeProcess, NodeProcess];
-    await fillOffline({
+    await generateChainOffline({
       producers: [archive.node.dir, producer.node.dir],
       followers: [],
       blocks,
@@ -87,8 +87,8 @@ export function prune({ times, port, note }: SoakOptions): Promise<SoakReport> {
       const [before, after] = [mostMegabytes(true), mostMegabytes(false)];
       if (after > MAY_GROW * before) faults.push(`the follower's directory grows: ${before} MB, then ${after} MB`);
       const figures = {
-        "MB of a node that keeps all": readUsage(archive).diskMegabytes,
-        "MB of a producer that deletes": readUsage(producer).diskMegabytes,
+        "MB of a node that keeps all": readResourceUsage(archive).diskMegabytes,
+        "MB of a producer that deletes": readResourceUsage(producer).diskMegabytes,
         "MB of the follower in the first half": before,
         "MB of the follower in the second half": after,
         "ms for a transaction": round(quantile(load.latenciesMs, 0.5), 1),
@@ -118,7 +118,7 @@ async function watchDisks(
   let smallest = { megabytes: Number.POSITIVE_INFINITY, at: performance.now() };
   for (;;) {
     const { height } = (await follower.fetchStatus()).irreversible;
-    const [left, megabytes] = [readUsage(producer).diskMegabytes, readUsage(follower).diskMegabytes];
+    const [left, megabytes] = [readResourceUsage(producer).diskMegabytes, readResourceUsage(follower).diskMegabytes];
     sizes.push({ height, megabytes });
     if (sizes.length % 20 === 0) note(`block ${height} of ${blocks}: ${megabytes} MB, the producer has ${left} MB`);
     const now = performance.now();

@@ -10,7 +10,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { promisify } from "node:util";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import type { NodeStatus } from "../../src/api/node.ts";
-import { createNetwork, type NetworkNode, computeNodePorts } from "../../src/directory/network.ts";
+import { createNetwork, type NetworkNode, computeNodePorts } from "../../src/directory/testnetDirectories.ts";
 import { CAIRN, poll } from "../../tools/network/processes.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
 import { ip, type Kind, kindOfWires, makeWire, type Wire } from "./wires.ts";

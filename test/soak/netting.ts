@@ -11,7 +11,7 @@ import moment from "moment-timezone";
 import { CairnClient } from "../../src/client/index.ts";
 import { sumCpuSeconds } from "../../tools/bench/cluster.ts";
 import { type Consortium, readKey } from "../../tools/consortium/consortium.ts";
-import { hashState } from "../../tools/network/stoppedNodes.ts";
+import { hashState } from "../../tools/network/compareStoppedNodes.ts";
 import { testDocument } from "../../tools/sim/testDocument.ts";
 import { copyInvoicesProject, foundCompanies } from "../e2e/applications/invoicesProject.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";

@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CairnClient } from "../../src/client/index.ts";
 import { CONFIG_FILE, withSettings } from "../../src/directory/config.ts";
-import { computeNodePorts } from "../../src/directory/network.ts";
-import { Buyers } from "../../tools/consortium/buyers.ts";
+import { computeNodePorts } from "../../src/directory/testnetDirectories.ts";
+import { OrderWorkload } from "../../tools/consortium/orderWorkload.ts";
 import { type Consortium, withConsortium } from "../../tools/consortium/consortium.ts";
 import { CAIRN, killOnExit, type NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
@@ -37,7 +37,7 @@ export async function dialThroughProxy({ port, seconds, note }: SoakOptions): Pr
     assert.match(await diagnose(west, url), /2 of 2 other nodes can be reached/);
     assert.match(await diagnose(west, url.replace("cairn", "other")), /does not accept this user name and password/);
     await Promise.all([west.start(), east.start()]);
-    const buyers = await Buyers.register(consortium);
+    const buyers = await OrderWorkload.register(consortium);
     note("  the second site joins");
     await addProducer(consortium, east);
 
@@ -67,7 +67,7 @@ export async function dialThroughProxy({ port, seconds, note }: SoakOptions): Pr
     for (let second = 0; second < seconds; second++, await sleep(1_000))
       for (const node of consortium.nodes) assert.deepEqual(await readProblems(node), []);
     for (const node of consortium.nodes) checkSecrecy(node.stderr);
-    return { figures: { orders }, faults: await buyers.findFaults(consortium.nodes, orders) };
+    return { figures: { orders }, faults: await buyers.findStateMismatches(consortium.nodes, orders) };
   }).finally(() => void killProxy());
 }
 

@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CairnClient } from "../../src/client/index.ts";
-import { Buyers } from "../../tools/consortium/buyers.ts";
+import { OrderWorkload } from "../../tools/consortium/orderWorkload.ts";
 import { withConsortium } from "../../tools/consortium/consortium.ts";
 import { CAIRN, killOnExit, poll } from "../../tools/network/processes.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
@@ -16,7 +16,7 @@ export function countLogLines({ producers, followers, seconds, port }: SoakOptio
   return withConsortium({ producers, followers, basePort: port }, async (consortium) => {
     const { nodes } = consortium;
     await consortium.startAll(["--set", "storage.snapshotSeconds=2", "--set", "storage.keepBlocks=20"]);
-    const buyers = await Buyers.register(consortium);
+    const buyers = await OrderWorkload.register(consortium);
     for (const node of nodes)
       await poll(
         "all links",

@@ -3,9 +3,9 @@
  * `irreversible` has to be in every chain once.
  */
 import type { EngineName } from "../../chain/genesis.ts";
-import { Buyers } from "../../tools/consortium/buyers.ts";
+import { OrderWorkload } from "../../tools/consortium/orderWorkload.ts";
 import { Consortium, withConsortium } from "../../tools/consortium/consortium.ts";
-import { LoadClient, type LoadTransaction, makeTransaction } from "../../tools/network/load.ts";
+import { LoadClient, type LoadTransaction, makeTransaction } from "../../tools/network/loadClient.ts";
 import {
   type NetworkOptions,
   type NetworkProcesses,
@@ -13,7 +13,7 @@ import {
   poll,
   withNetwork,
 } from "../../tools/network/processes.ts";
-import { listDifferences, readStoppedNode } from "../../tools/network/stoppedNodes.ts";
+import { listDifferences, readStoppedNode } from "../../tools/network/compareStoppedNodes.ts";
 
 /** Options of all soaks. Each uses some of them. */
 export interface SoakOptions {
@@ -215,7 +215,7 @@ export async function loadAndHarm(
   harm: Harm,
 ): Promise<SoakReport> {
   await network.awaitLeader();
-  const buyers = network instanceof Consortium ? await Buyers.register(network, nodes) : undefined;
+  const buyers = network instanceof Consortium ? await OrderWorkload.register(network, nodes) : undefined;
   const load = new Load(nodes, { ...loadOptions, ...(buyers && { transaction: () => buyers.signOrder() }) });
   const scene: Scene = { network, nodes, load, figures: {}, faults: [] };
   try {
@@ -225,7 +225,7 @@ export async function loadAndHarm(
     await load.stop();
     const { height } = await network.awaitConvergence();
     Object.assign(scene.figures, { acknowledged: load.acknowledged.size, height });
-    if (buyers !== undefined) scene.faults.push(...(await buyers.findFaults(nodes, load.acknowledged.size)));
+    if (buyers !== undefined) scene.faults.push(...(await buyers.findStateMismatches(nodes, load.acknowledged.size)));
     scene.faults.push(...(await endFaults(nodes, load)));
     await checkFiles?.();
     return { figures: scene.figures, faults: scene.faults };

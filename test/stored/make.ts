@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { CONFIG_FILE, withSettings } from "../../src/directory/config.ts";
-import { computeNodePorts } from "../../src/directory/network.ts";
+import { computeNodePorts } from "../../src/directory/testnetDirectories.ts";
 import { parseArgs } from "node:util";
 import { NetworkProcesses, poll } from "../../tools/network/processes.ts";
 import { logProgress, runAsScript } from "../../tools/script.ts";

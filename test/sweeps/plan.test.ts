@@ -4,14 +4,14 @@ import { LIMIT_RANGES } from "../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import { CLAUSE } from "../../chain/producers/clauses.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { listProducedBlocks } from "../../tools/sim/byzantine/blocks.ts";
+import { listProducedBlocks } from "../../tools/sim/byzantine/blockBehaviours.ts";
 import { ByzantineProducer, TURN_BEHAVIOURS } from "../../tools/sim/byzantine/producer.ts";
-import { DEFAULT_WORKLOAD } from "../../tools/sim/profile.ts";
+import { DEFAULT_WORKLOAD } from "../../tools/sim/faultProfiles.ts";
 import { runSimulation } from "../../tools/sim/run.ts";
 import { Simulation } from "../../tools/sim/simulation.ts";
 import { Coverage, describeGaps } from "../../tools/sim/sweep/coverage.ts";
 import { drawRunOptions, planSweep, type SweepOptions } from "../../tools/sim/sweep/plan.ts";
-import { SWITCHES } from "../../tools/sim/sweep/switches.ts";
+import { SWITCHES } from "../../tools/sim/sweep/featureSwitches.ts";
 
 function plan(options: Partial<SweepOptions>) {
   const sizes = { producers: undefined, followers: undefined };
@@ -108,7 +108,7 @@ it("A relentless producer has a behaviour for every turn, from the start and for
 it.each(TURN_BEHAVIOURS)("The behaviour %s forges or withholds something in every turn of its producer", (how) => {
   const simulation = new Simulation({ ...BFT, seed: 1, settings: { tenureBlocks: 2 } });
   const [node] = simulation.byzantineNodes;
-  const toolkit = simulation.createToolkit(node);
+  const toolkit = simulation.createByzantineToolkit(node);
   // Whatever a behaviour does by chance or by its timer does not count.
   toolkit.dice.chance = () => false;
   const byzantine = new ByzantineProducer(toolkit, { now: 0, schedule: () => undefined });

@@ -9,11 +9,11 @@ it("The clock for timers does not change when somebody sets the wall clock", () 
     () => monotonic,
   );
   const start = clock.now();
-  expect([start, clock.wall()]).toEqual([1_000_000, 1_000_000]);
+  expect([start, clock.getWallTime()]).toEqual([1_000_000, 1_000_000]);
   for (const setBy of [0, 3_600_000, -7_200_000]) {
     wall += 250 + setBy;
     monotonic += 250;
-    expect(clock.wall()).toBe(Math.floor(wall));
+    expect(clock.getWallTime()).toBe(Math.floor(wall));
   }
   expect(clock.now() - start).toBe(750);
 });

@@ -2,14 +2,14 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
-import { checkDirectoryEmpty } from "../../src/directory/directory.ts";
+import { checkDirectoryEmpty } from "../../src/directory/nodeDirectory.ts";
 import { toStorageError } from "../../src/storage/errors.ts";
 import {
   readCgroupLimitBytes,
   getMemoryLimitBytes,
   getAvailableMemoryBytes,
-  scaleToMemory,
-} from "../../src/system/processLimits.ts";
+  scaleToMemoryLimit,
+} from "../../src/system/memoryLimits.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const MIB = 2 ** 20;
@@ -18,8 +18,12 @@ afterEach(() => void vi.restoreAllMocks());
 test("Sizes follow the limit of the process, and not the memory of the machine", () => {
   vi.spyOn(process, "constrainedMemory").mockReturnValue(256 * MIB);
   vi.spyOn(process.memoryUsage, "rss").mockReturnValue(200 * MIB);
-  expect([getMemoryLimitBytes(), getAvailableMemoryBytes(), scaleToMemory(100)]).toEqual([256 * MIB, 56 * MIB, 25]);
-  expect([1024, 2048, 65_536].map((limit) => scaleToMemory(100, limit * MIB))).toEqual([50, 100, 100]);
+  expect([getMemoryLimitBytes(), getAvailableMemoryBytes(), scaleToMemoryLimit(100)]).toEqual([
+    256 * MIB,
+    56 * MIB,
+    25,
+  ]);
+  expect([1024, 2048, 65_536].map((limit) => scaleToMemoryLimit(100, limit * MIB))).toEqual([50, 100, 100]);
 });
 
 test("A volume that has only lost+found is free for a node", () => {

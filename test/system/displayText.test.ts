@@ -1,6 +1,11 @@
 import { expect, test } from "vitest";
 import { isPrintable } from "../../base/printable.ts";
-import { escapeKeepingColours, escapeMultiline, escapeLine, toPrintable } from "../../src/system/displayText.ts";
+import {
+  escapeKeepingColours,
+  escapeMultiline,
+  escapeForSingleLine,
+  toPrintable,
+} from "../../src/system/displayText.ts";
 
 test.each(["می‌خواهم", "க்‌ஷ", "क्‍ष", "Zoë", "東京", "👩‍🚀", "a b"])("%s is a name", (name) => {
   expect(isPrintable(name)).toBe(true);
@@ -11,7 +16,7 @@ test.each(["\x1b[2J", "\u009b2J", "a\nb", "\u202egnp.exe", "\u2066a", "\u200fa",
   "%j is not a name, and is shown without its effect",
   (text) => {
     expect(isPrintable(text)).toBe(false);
-    for (const shown of [toPrintable(text), escapeLine(text)]) expect(isPrintable(shown)).toBe(true);
+    for (const shown of [toPrintable(text), escapeForSingleLine(text)]) expect(isPrintable(shown)).toBe(true);
   },
 );
 

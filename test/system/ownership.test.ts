@@ -3,7 +3,7 @@ import { chmodSync, chownSync, linkSync, mkdirSync, readFileSync, statSync, syml
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { createNodeDirectory } from "../../src/directory/directory.ts";
+import { createNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { createGenesisFile } from "../../src/directory/newGenesis.ts";
 import { acquireLock } from "../../src/storage/lock.ts";

@@ -12,7 +12,7 @@ import {
 import { parseJsonText } from "../../base/jsonText.ts";
 import { formatJsonFile } from "../../src/system/atomicFile.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
-import { encodePacked, isPackedFile, normalizeText, readPacked } from "../../src/application/loading/packedFile.ts";
+import { encodePackedFile, isPackedFile, normalizeText, readPacked } from "../../src/application/loading/packedFile.ts";
 import { unwrapOrFail } from "../../src/system/failure.ts";
 import { SAVED_FORMS } from "./savedText.ts";
 
@@ -94,7 +94,7 @@ test.each(SAVED_FORMS)("Source files and packed applications are read when they 
   writeFileSync(file, save(modules[0]!.text));
   expect(normalizeText(readLossyText(file))).toBe(modules[0]!.text);
   expect(isPackedFile(file)).toBe(false);
-  const packed = unwrapOrFail(encodePacked({ name: "a", version: 1, entry: "a.js", isIsolated: false, modules }));
+  const packed = unwrapOrFail(encodePackedFile({ name: "a", version: 1, entry: "a.js", isIsolated: false, modules }));
   writeFileSync(file, save(Buffer.from(packed.bytes).toString()));
   expect([isPackedFile(file), unwrapOrFail(readPacked(file)).code]).toEqual([true, packed.code]);
 });

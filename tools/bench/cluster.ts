@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import type { EngineName } from "../../chain/genesis.ts";
-import { NetworkProcesses, type NodeProcess, withNetworkFrom } from "../network/processes.ts";
-import { readUsage } from "../network/usage.ts";
+import { NetworkProcesses, type NodeProcess, withCustomNetwork } from "../network/processes.ts";
+import { readResourceUsage } from "../network/resourceUsage.ts";
 import { sumBy } from "./statistics.ts";
 import { makeProject } from "./project.ts";
 
@@ -31,7 +31,7 @@ export function withCluster<T>(
       ...project,
     });
   };
-  return withNetworkFrom(create, async (network) => {
+  return withCustomNetwork(create, async (network) => {
     // Raises the transaction size limit, because by default a node refuses transactions above 64 KiB.
     const limit = `production.transactionBytes=${HARD_LIMITS.transactionBytes}`;
     await network.startAll(["--log-level", "warn", "--set", limit]);
@@ -41,5 +41,5 @@ export function withCluster<T>(
 
 /** CPU time that all nodes have used, seconds. */
 export function sumCpuSeconds({ nodes }: NetworkProcesses): number {
-  return sumBy(nodes, (node) => readUsage(node).processorSeconds);
+  return sumBy(nodes, (node) => readResourceUsage(node).processorSeconds);
 }

@@ -7,11 +7,17 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
-import { readIoBytes } from "../network/usage.ts";
+import { readIoBytes } from "../network/resourceUsage.ts";
 import { round } from "./statistics.ts";
 import { duration, flag, integer } from "./flags.ts";
-import { defineBenchmark, formatCells } from "./runner.ts";
-import { createEmptyTimes, getPurposeLabel, listPurposes, type CpuTimes, computeCpuTimes } from "./cpuBreakdown.ts";
+import { defineBenchmark, formatMarkdownTable } from "./runner.ts";
+import {
+  createZeroCpuTimes,
+  getCpuCategoryLabel,
+  listCpuCategories,
+  type CpuTimes,
+  computeCpuTimes,
+} from "./cpuBreakdown.ts";
 import { measureThroughput, type ThroughputSettings } from "./throughput.ts";
 
 interface Counts {
@@ -59,7 +65,7 @@ function makeCommand() {
 export const run = defineBenchmark(makeCommand, ({ engine, producers, seconds, warmUp, basePort }) =>
   withNetwork({ producers, followers: 0, basePort, engine }, async (network) => {
     await Promise.all(network.nodes.map((node) => node.start([], PROFILED_NODE)));
-    const cost = await measure(network, seconds, warmUp);
+    const cost = await measureWriteCost(network, seconds, warmUp);
     return { json: { engine, ...cost }, isCompact: true, lines: formatCost(cost) };
   }),
 );
@@ -91,7 +97,7 @@ interface Cost {
   readonly writes: readonly WriteCost[];
 }
 
-async function measure(network: NetworkProcesses, seconds: number, warmUp: number): Promise<Cost> {
+async function measureWriteCost(network: NetworkProcesses, seconds: number, warmUp: number): Promise<Cost> {
   const leader = await network.awaitLeader();
   const load = (kind: WriteKind, during: number) =>
     measureThroughput(leader.url, { ...kind, seconds: during, shape: { bytes: 256, keys: "sequential" } });
@@ -102,21 +108,21 @@ async function measure(network: NetworkProcesses, seconds: number, warmUp: numbe
     await network.awaitConvergence();
     for (const node of network.nodes) node.signal("SIGUSR2");
     await sleep(SETTLE_MS);
-    const before = await Promise.all(network.nodes.map(readCounters));
+    const before = await Promise.all(network.nodes.map(fetchMetricCounters));
     const clientBefore = process.cpuUsage();
     const { irreversible, transactionsPerSecond, p50Ms } = await load(kind, seconds);
     const { user, system } = process.cpuUsage(clientBefore);
-    const after = await Promise.all(network.nodes.map(readCounters));
+    const after = await Promise.all(network.nodes.map(fetchMetricCounters));
     const profiles = await Promise.all(network.nodes.map(collectProfile));
     if (writes.length === 0)
       nodes = network.nodes.map((node, i) =>
         computeNodeCost(node, node === leader, before[i] as Counts, after[i] as Counts),
       );
-    const times = createEmptyTimes();
+    const times = createZeroCpuTimes();
     profiles.forEach((profile, i) => {
       const busy = 1_000 * ((after[i] as Counts).processorMs - (before[i] as Counts).processorMs);
       const main = Object.values(profile).reduce((sum, each) => sum + each, 0);
-      for (const purpose of listPurposes()) times[purpose] += profile[purpose] / irreversible;
+      for (const purpose of listCpuCategories()) times[purpose] += profile[purpose] / irreversible;
       times.threads += Math.max(0, busy - main) / irreversible;
     });
     const clientUs = (user + system) / irreversible;
@@ -149,7 +155,7 @@ function computeNodeCost(node: NodeProcess, leads: boolean, from: Counts, to: Co
   };
 }
 
-async function readCounters(node: NodeProcess): Promise<Counts> {
+async function fetchMetricCounters(node: NodeProcess): Promise<Counts> {
   const text = await (await fetch(`${node.url}/metrics`)).text();
   const sum = (name: string): number =>
     [...text.matchAll(new RegExp(`^${name} (\\S+)$`, "gm"))].reduce((total, [, value]) => total + Number(value), 0);
@@ -172,8 +178,8 @@ function formatCost({ medianMs, blocksPerSecond, nodes, writes }: Cost): string[
   const total = ({ nodesUs, clientUs }: WriteCost): number =>
     Object.values(nodesUs).reduce((sum, each) => sum + each, clientUs);
   const rows = [
-    ...listPurposes().map((purpose) =>
-      row(getPurposeLabel(purpose), ({ nodesUs }) => roundMicroseconds(nodesUs[purpose])),
+    ...listCpuCategories().map((purpose) =>
+      row(getCpuCategoryLabel(purpose), ({ nodesUs }) => roundMicroseconds(nodesUs[purpose])),
     ),
     row("client", ({ clientUs }) => roundMicroseconds(clientUs)),
     row("**all**", (write) => roundMicroseconds(total(write))),
@@ -184,7 +190,7 @@ function formatCost({ medianMs, blocksPerSecond, nodes, writes }: Cost): string[
     `one transaction at a time: median ${medianMs} ms, ${blocksPerSecond} per second; cost of each block:`,
     ...perNode,
     "\nCPU time of all nodes for one write of 256 B, µs:",
-    formatCells(["", ...writes.map(({ name }) => name)], rows),
+    formatMarkdownTable(["", ...writes.map(({ name }) => name)], rows),
   ];
 }
 

@@ -19,7 +19,10 @@ export type CpuTimes = Readonly<Record<Purpose, number>>;
 
 /** Maps source file paths to CPU time categories. The first match wins. */
 const PURPOSE_BY_PATH: readonly (readonly [RegExp, Purpose])[] = [
-  [/\/base\/hash\.|\/src\/system\/(signatures\.|ed25519)|\/chain\/block\/signing\.|\/sodium-native\//, "crypto"],
+  [
+    /\/base\/hash\.|\/src\/system\/(signatureThreadPool\.|ed25519)|\/chain\/block\/signing\.|\/sodium-native\//,
+    "crypto",
+  ],
   [/\/src\/storage\/|\/src\/snapshot\/|\/node_modules\/better-sqlite3\//, "storage"],
   [/\/src\/http\/|\/node_modules\/(@fastify|fastify|find-my-way|zod|pino|prom-client)|^node:_http/, "http"],
   [/\/net\/link\/|\/node_modules\//, "link"],
@@ -43,33 +46,33 @@ export function computeCpuTimes({ profile, mainThreadUs }: WrittenProfile): CpuT
   const own = new Map<number, number>();
   samples.forEach((id, index) => own.set(id, (own.get(id) ?? 0) + (timeDeltas[index] ?? 0)));
   const byId = new Map(nodes.map((node) => [node.id, node]));
-  const times = createEmptyTimes();
+  const times = createZeroCpuTimes();
   // Category that each function inherits from its caller. One pass suffices, since the profile lists callers first.
   const owners = new Map<number, Purpose>();
   for (const { id, callFrame, children = [] } of nodes) {
-    const owner = findPurpose(callFrame) ?? owners.get(id) ?? "runtime";
+    const owner = findCpuCategory(callFrame) ?? owners.get(id) ?? "runtime";
     for (const child of children) if (byId.has(child)) owners.set(child, owner);
     if (callFrame.functionName !== "(idle)") times[owner] += own.get(id) ?? 0;
   }
   // The profile measures wall time, so it is scaled to the thread's CPU time.
   const passed = Object.values(times).reduce((sum, each) => sum + each, 0);
-  for (const purpose of listPurposes()) times[purpose] *= mainThreadUs / Math.max(1, passed);
+  for (const purpose of listCpuCategories()) times[purpose] *= mainThreadUs / Math.max(1, passed);
   return times;
 }
 
-export function listPurposes(): Purpose[] {
+export function listCpuCategories(): Purpose[] {
   return Object.keys(PURPOSES) as Purpose[];
 }
 
-export function createEmptyTimes(): Record<Purpose, number> {
-  return Object.fromEntries(listPurposes().map((name) => [name, 0])) as Record<Purpose, number>;
+export function createZeroCpuTimes(): Record<Purpose, number> {
+  return Object.fromEntries(listCpuCategories().map((name) => [name, 0])) as Record<Purpose, number>;
 }
 
-export function getPurposeLabel(purpose: Purpose): string {
+export function getCpuCategoryLabel(purpose: Purpose): string {
   return PURPOSES[purpose];
 }
 
-function findPurpose({ functionName, url }: Profiler.Profile["nodes"][number]["callFrame"]): Purpose | undefined {
+function findCpuCategory({ functionName, url }: Profiler.Profile["nodes"][number]["callFrame"]): Purpose | undefined {
   if (functionName === "(garbage collector)") return "garbage";
   return PURPOSE_BY_PATH.find(([path]) => path.test(url))?.[1];
 }

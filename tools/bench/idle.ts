@@ -4,9 +4,9 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
-import { LoadClient, makeTransaction } from "../network/load.ts";
+import { LoadClient, makeTransaction } from "../network/loadClient.ts";
 import { type NetworkProcesses, withNetwork } from "../network/processes.ts";
-import { type Usage, readUsage } from "../network/usage.ts";
+import { type Usage, readResourceUsage } from "../network/resourceUsage.ts";
 import { quantile, round } from "./statistics.ts";
 import { duration, flag, integer } from "./flags.ts";
 import { defineBenchmark } from "./runner.ts";
@@ -64,17 +64,17 @@ async function measureStartup(network: NetworkProcesses): Promise<StartupTimes> 
   await client.submitOne(makeTransaction(WRITE, Date.now()), "irreversible", TIMEOUT_MS);
   const writesAfterMs = performance.now() - begun;
   client.close();
-  const used = network.nodes.reduce((sum, node) => sum + readUsage(node).processorSeconds, 0);
+  const used = network.nodes.reduce((sum, node) => sum + readResourceUsage(node).processorSeconds, 0);
   return { writesAfterMs, processorMs: (1_000 * used) / network.nodes.length };
 }
 
 /** Lets the nodes rest, and then measures each node's CPU time and memory while it is idle. */
 async function measureIdleUsage(network: NetworkProcesses, restSeconds: number, seconds: number): Promise<Usage[]> {
   await sleep(1_000 * restSeconds);
-  const before = network.nodes.map(readUsage);
+  const before = network.nodes.map(readResourceUsage);
   await sleep(1_000 * seconds);
   return network.nodes.map((node, index) => {
-    const usage = readUsage(node);
+    const usage = readResourceUsage(node);
     return { ...usage, processorSeconds: usage.processorSeconds - (before[index] as Usage).processorSeconds };
   });
 }

@@ -20,7 +20,7 @@ import {
 } from "../../net/link/index.ts";
 import { medianBy, quantile, round } from "./statistics.ts";
 import { duration, flag, type FlagsOf, integer } from "./flags.ts";
-import { defineBenchmark, formatRows, repeatInTurns } from "./runner.ts";
+import { defineBenchmark, formatRowsAsMarkdown, repeatInterleaved } from "./runner.ts";
 
 const FIGURES = ["p50Ms", "p90Ms", "p99Ms", "bulkMegabytesPerSecond"] as const;
 type Figure = (typeof FIGURES)[number];
@@ -66,8 +66,8 @@ type Flags = FlagsOf<typeof makeCommand>;
 
 export const run = defineBenchmark(makeCommand, async (flags) => {
   const modes = MODES.filter(({ name }) => flags.only?.includes(name) ?? true);
-  const measure = (mode: Mode): Promise<LanesRow> => measureLanes(mode, flags.seconds, flags.rtt);
-  const all = await repeatInTurns(modes, flags.repeat, ({ name }) => name, measure);
+  const measure = (mode: Mode): Promise<LanesRow> => measureBulkInterference(mode, flags.seconds, flags.rtt);
+  const all = await repeatInterleaved(modes, flags.repeat, ({ name }) => name, measure);
   const rows = [...all].map(([{ name, bulk }, runs]): ModeResult => {
     const medians = FIGURES.map((figure) => [figure, medianBy(runs, (run) => run[figure])]);
     return { mode: name, bulk, median: Object.fromEntries(medians) as ModeResult["median"], runs };
@@ -88,7 +88,7 @@ function formatReport({ seconds, repeat, rtt }: Flags, rows: readonly ModeResult
     runs.map(({ sender, receiver }) => Math.max(sender[pause], receiver[pause]));
   return [
     `${repeat} x ${seconds} s for each mode, round trip of the proxy ${rtt} ms; medians, with all values in parentheses`,
-    formatRows(rows, {
+    formatRowsAsMarkdown(rows, {
       mode: (row) => row.mode,
       "p50 ms": (row) => formatSpread(row, "p50Ms"),
       "p90 ms": (row) => formatSpread(row, "p90Ms"),
@@ -97,14 +97,14 @@ function formatReport({ seconds, repeat, rtt }: Flags, rows: readonly ModeResult
       "longest garbage collection ms": (row) => Math.max(...listPauses(row, "longestCollectionMs")),
       "event-loop delay p99 ms": (row) => round(quantile(listPauses(row, "loopDelayP99Ms"), 0.5)),
     }),
-    ...describeVerdict(rows),
+    ...describeGoalsMet(rows),
   ];
 }
 
 /**
  * Compares the results with the latency and throughput targets: urgent messages should hardly wait for bulk transfer.
  */
-function describeVerdict(rows: readonly ModeResult[]): string[] {
+function describeGoalsMet(rows: readonly ModeResult[]): string[] {
   const named = (mode: string): ModeResult["median"] | undefined => rows.find((row) => row.mode === mode)?.median;
   const [idle, unpaced, paced, limited] = ["idle", "unpaced", "paced", "paced, 100 MB/s"].map(named);
   if (idle === undefined || unpaced === undefined || paced === undefined || limited === undefined) return [];
@@ -167,7 +167,7 @@ interface LanesRow {
   readonly receiver: Pauses;
 }
 
-async function measureLanes(mode: Mode, seconds: number, roundTripMs: number): Promise<LanesRow> {
+async function measureBulkInterference(mode: Mode, seconds: number, roundTripMs: number): Promise<LanesRow> {
   const children: ChildProcess[] = [];
   const source = await TrafficSource.start(mode);
   try {
@@ -205,7 +205,7 @@ function waitForExit(child: ChildProcess): Promise<void> {
 
 class TrafficSource {
   readonly #mode: Mode;
-  readonly #pauses = watchPauses();
+  readonly #pauses = monitorProcessPauses();
   readonly #payload = new Uint8Array(BULK_FRAME_BYTES).fill(7);
   #links: LinkLayer | undefined;
   #peer: PeerKey | undefined;
@@ -225,7 +225,7 @@ class TrafficSource {
       {
         privateKeySeed: makeKeySeed(1),
         listen: "127.0.0.1:0",
-        getInit: () => makeInit("source"),
+        getInit: () => makeHandshakeMessage("source"),
         maxPeers: 4,
         log: () => {},
         limits: mode.limits,
@@ -250,10 +250,10 @@ class TrafficSource {
 
   async measure(seconds: number, roundTripMs: number): Promise<LanesRow> {
     const peer = this.#peer ?? (await this.#waitForLink());
-    const stopBulk = this.#startBulk(peer);
+    const stopBulk = this.#startBulkTransfer(peer);
     // Warms up first, because the flow-control window takes several round trips to grow to its full size.
     await this.#measureRoundTrips(peer, WARM_UP_MS + 40 * roundTripMs);
-    await this.#fetchPeerPauses(peer);
+    await this.#fetchPeerProcessPauses(peer);
     this.#pauses.drain();
     const waitsBefore = this.#layer.getStats().lanes.bulk.creditWaits;
     this.#sentBytes = 0;
@@ -271,7 +271,7 @@ class TrafficSource {
       bulkMegabytesPerSecond: round(megabytes / elapsedSeconds, 1),
       creditWaits,
       sender: this.#pauses.drain(),
-      receiver: await this.#fetchPeerPauses(peer),
+      receiver: await this.#fetchPeerProcessPauses(peer),
     };
   }
 
@@ -312,7 +312,7 @@ class TrafficSource {
    * Starts the load on the `bulk` channel.
    * @returns a function that stops a rate-limited load
    */
-  #startBulk(peer: PeerKey): () => void {
+  #startBulkTransfer(peer: PeerKey): () => void {
     const { bulk } = this.#mode;
     if (bulk === "none") return () => {};
     if (bulk === "full") {
@@ -361,7 +361,7 @@ class TrafficSource {
     return samples;
   }
 
-  async #fetchPeerPauses(peer: PeerKey): Promise<Pauses> {
+  async #fetchPeerProcessPauses(peer: PeerKey): Promise<Pauses> {
     const text = await new Promise<string>((resolve) => {
       this.#told = resolve;
       this.#layer.send(peer, "urgent", [new Uint8Array(0)]);
@@ -389,7 +389,7 @@ interface PauseMonitor {
 /** Interval of the timer whose delay is measured, ms. */
 const RESOLUTION_MS = 1;
 
-function watchPauses(): PauseMonitor {
+function monitorProcessPauses(): PauseMonitor {
   let collectionsMs: number[] = [];
   new PerformanceObserver((list) => {
     for (const { duration } of list.getEntries()) collectionsMs.push(duration);
@@ -418,7 +418,7 @@ function makeKeySeed(number: number): Uint8Array {
   return new Uint8Array(32).fill(number);
 }
 
-function makeInit(name: string): Init {
+function makeHandshakeMessage(name: string): Init {
   return {
     versionMajor: 1,
     versionMinor: 0,
@@ -441,12 +441,12 @@ function makeInit(name: string): Init {
 const PROXY_BYTES = 256 * 1024 * 1024;
 
 async function runEchoPeer(target: string, limits: object): Promise<void> {
-  const pauses = watchPauses();
+  const pauses = monitorProcessPauses();
   const links = await LinkLayer.start(
     {
       privateKeySeed: makeKeySeed(2),
       listen: "127.0.0.1:0",
-      getInit: () => makeInit("sink"),
+      getInit: () => makeHandshakeMessage("sink"),
       maxPeers: 4,
       log: () => {},
       limits,
@@ -464,7 +464,7 @@ async function runEchoPeer(target: string, limits: object): Promise<void> {
       onRefused: (_peer, reason, detail) => process.stderr.write(`refused: ${reason} ${detail}\n`),
     },
   );
-  links.setTarget(target);
+  links.setDialTarget(target);
 }
 
 /** Listens on a free port, and delays both directions by `oneWayMs`. */

@@ -5,9 +5,9 @@
 import { type ClientRequest, get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
-import { fillWithWrites, LoadClient, makeTransaction } from "../network/load.ts";
+import { submitBulkWrites, LoadClient, makeTransaction } from "../network/loadClient.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
-import { readUsage, formatUsage } from "../network/usage.ts";
+import { readResourceUsage, formatResourceUsage } from "../network/resourceUsage.ts";
 import { round } from "./statistics.ts";
 import { flag, type FlagsOf, integer } from "./flags.ts";
 import { defineBenchmark } from "./runner.ts";
@@ -39,14 +39,17 @@ type Flags = FlagsOf<typeof makeCommand>;
 export const run = defineBenchmark(makeCommand, (flags) =>
   withNetwork({ producers: 3, followers: 0, basePort: flags.basePort }, async (network) => {
     await network.startAll(["--log-level", "warn"]);
-    return { lines: [await measureStreams(network, flags), await measurePages(network, flags)] };
+    return { lines: [await measureEventStreamCost(network, flags), await measureKeyPagingCost(network, flags)] };
   }),
 );
 
-async function measureStreams(network: NetworkProcesses, { streamsLoad, streams, seconds }: Flags): Promise<string> {
-  const leader = await waitForSettledLeader(network);
+async function measureEventStreamCost(
+  network: NetworkProcesses,
+  { streamsLoad, streams, seconds }: Flags,
+): Promise<string> {
+  const leader = await waitForLeaderAndConvergence(network);
   const alone = await runUnderLoad(leader, streamsLoad, seconds, async () => undefined);
-  await waitForSettledLeader(network);
+  await waitForLeaderAndConvergence(network);
   const readers = Array.from({ length: streams }, () => new StreamReader(leader.url));
   await poll("streams", OPEN_MS, async () => readers.every(({ isOpen }) => isOpen) || undefined);
   let behind = 0;
@@ -69,10 +72,15 @@ async function measureStreams(network: NetworkProcesses, { streamsLoad, streams,
   );
 }
 
-async function measurePages(network: NetworkProcesses, { pagesLoad, seconds, keys }: Flags): Promise<string> {
-  if (keys > 0) await fillWithWrites((await waitForSettledLeader(network)).url, keys, "sequential");
-  const alone = await runUnderLoad(await waitForSettledLeader(network), pagesLoad, seconds, async () => undefined);
-  const leader = await waitForSettledLeader(network);
+async function measureKeyPagingCost(network: NetworkProcesses, { pagesLoad, seconds, keys }: Flags): Promise<string> {
+  if (keys > 0) await submitBulkWrites((await waitForLeaderAndConvergence(network)).url, keys, "sequential");
+  const alone = await runUnderLoad(
+    await waitForLeaderAndConvergence(network),
+    pagesLoad,
+    seconds,
+    async () => undefined,
+  );
+  const leader = await waitForLeaderAndConvergence(network);
   let pages = 0;
   let slowestMs = 0;
   const list = async (until: number): Promise<void> => {
@@ -90,12 +98,12 @@ async function measurePages(network: NetworkProcesses, { pagesLoad, seconds, key
   return (
     `pages of ${PAGE_KEYS} keys with ${read.taken} tx/s: ${pages} in ${round(read.seconds, 1)} s, ` +
     `${round(each * 1_000, 1)} ms of CPU time each, slowest ${round(slowestMs, 0)} ms, ` +
-    `${read.views} changes of the leader (${alone.views} without readers); ${formatUsage(network.nodes.map(readUsage))}`
+    `${read.views} changes of the leader (${alone.views} without readers); ${formatResourceUsage(network.nodes.map(readResourceUsage))}`
   );
 }
 
 /** Waits until all nodes have converged, and returns the leader. */
-async function waitForSettledLeader(network: NetworkProcesses): Promise<NodeProcess> {
+async function waitForLeaderAndConvergence(network: NetworkProcesses): Promise<NodeProcess> {
   await network.awaitConvergence();
   return network.awaitLeader();
 }

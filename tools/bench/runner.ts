@@ -1,8 +1,8 @@
 /** Common harness of the benchmarks: parses the flags, repeats the measurements, and prints the report. */
 import { availableParallelism, cpus } from "node:os";
 import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
-import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratch.ts";
-import { getMemoryLimitBytes } from "../../src/system/processLimits.ts";
+import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratchDirs.ts";
+import { getMemoryLimitBytes } from "../../src/system/memoryLimits.ts";
 import { logProgress } from "../script.ts";
 import type { FlagsOf } from "./flags.ts";
 
@@ -45,7 +45,7 @@ export function defineBenchmark<Declare extends () => CommandUnknownOpts>(
 }
 
 /** Measures each subject `repeat` times. The subjects alternate, so that a slow period of the machine affects them all. */
-export async function repeatInTurns<Subject, Run>(
+export async function repeatInterleaved<Subject, Run>(
   subjects: readonly Subject[],
   repeat: number,
   describe: (subject: Subject) => string,
@@ -61,7 +61,7 @@ export async function repeatInTurns<Subject, Run>(
 }
 
 /** Runs `work` with a temporary directory, and then removes the directory. */
-export async function withScratch<T>(work: (dir: string) => T | Promise<T>): Promise<T> {
+export async function withScratchDir<T>(work: (dir: string) => T | Promise<T>): Promise<T> {
   const dir = makeScratchDir("cairn-bench-");
   try {
     return await work(dir);
@@ -73,14 +73,14 @@ export async function withScratch<T>(work: (dir: string) => T | Promise<T>): Pro
 type Cell = string | number | undefined;
 
 /** Formats a Markdown table, preceded by an empty line. Right-aligns columns in which no cell begins with a letter. */
-export function formatCells(headings: readonly string[], rows: readonly (readonly Cell[])[]): string {
+export function formatMarkdownTable(headings: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const [head, ...body] = [headings, ...rows].map((cells) => `| ${cells.join(" | ")} |`);
   const rule = headings.map((_, at) => (rows.some((cells) => /^[a-z]/i.test(`${cells[at] ?? ""}`)) ? "---|" : "--:|"));
   return ["", head, `|${rule.join("")}`, ...body].join("\n");
 }
 
 /** Formats a Markdown table. `columns` maps each heading to the function that computes a row's cell. */
-export function formatRows<Row>(rows: readonly Row[], columns: Record<string, (row: Row) => Cell>): string {
+export function formatRowsAsMarkdown<Row>(rows: readonly Row[], columns: Record<string, (row: Row) => Cell>): string {
   const cells = rows.map((row) => Object.values(columns).map((toCell) => toCell(row)));
-  return formatCells(Object.keys(columns), cells);
+  return formatMarkdownTable(Object.keys(columns), cells);
 }

@@ -9,7 +9,7 @@ import type { NodeProcess } from "../network/processes.ts";
 import { withCluster } from "./cluster.ts";
 import { quantile, round } from "./statistics.ts";
 import { flag, type FlagsOf, integer } from "./flags.ts";
-import { defineBenchmark, formatCells } from "./runner.ts";
+import { defineBenchmark, formatMarkdownTable } from "./runner.ts";
 
 const OWNERS = 4;
 const LOTS = `
@@ -51,7 +51,13 @@ export const run = defineBenchmark(makeCommand, (flags) => {
   const plan = { engine: "raft", producers: 1, source: LOTS } as const;
   return withCluster({ ...plan, basePort: flags.basePort }, (small) =>
     withCluster({ ...plan, basePort: flags.basePort + 10 }, async (large) =>
-      measure([await fillNode(small, SMALL, SMALL), await fillNode(large, flags.entries, flags.versions)], flags),
+      measureTableRequests(
+        [
+          await fillNodeWithEntries(small, SMALL, SMALL),
+          await fillNodeWithEntries(large, flags.entries, flags.versions),
+        ],
+        flags,
+      ),
     ),
   );
 });
@@ -63,7 +69,7 @@ interface FilledNode {
   readonly to: number;
 }
 
-async function fillNode({ url }: NodeProcess, entries: number, versions: number): Promise<FilledNode> {
+async function fillNodeWithEntries({ url }: NodeProcess, entries: number, versions: number): Promise<FilledNode> {
   const app = new CairnClient(url).for("lots");
   const submit = async (count: number, inFlight: number, operationOf: (at: number) => object): Promise<void> => {
     for (let done = 0; done < count; done += inFlight) {
@@ -94,7 +100,10 @@ const REQUESTS: Readonly<Record<string, (node: FilledNode) => string>> = {
   "... as of a random time": ({ from, to }) => `prices/history?key="wheat"&time=${randomBetween(from, to)}`,
 };
 
-async function measure(nodes: readonly FilledNode[], { entries, versions, repeat }: FlagsOf<typeof makeCommand>) {
+async function measureTableRequests(
+  nodes: readonly FilledNode[],
+  { entries, versions, repeat }: FlagsOf<typeof makeCommand>,
+) {
   const rows: (string | number)[][] = [];
   for (const [name, pathOf] of Object.entries(REQUESTS)) {
     const times = nodes.map((): number[] => []);
@@ -106,7 +115,7 @@ async function measure(nodes: readonly FilledNode[], { entries, versions, repeat
     rows.push([name, ...times.map((each) => round(quantile(each, 0.5), 1))]);
   }
   const sizes = [`${SMALL} entries and versions`, `${entries} entries, ${versions} versions`];
-  return { lines: [formatCells([`median of ${repeat}, ms`, ...sizes], rows)] };
+  return { lines: [formatMarkdownTable([`median of ${repeat}, ms`, ...sizes], rows)] };
 }
 
 async function measureRequestMs(url: string): Promise<number> {

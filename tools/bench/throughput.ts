@@ -5,7 +5,7 @@ import {
   type LoadTransaction,
   makeTransaction,
   type TransactionShape,
-} from "../network/load.ts";
+} from "../network/loadClient.ts";
 import { medianBy, quantile, round, sumBy } from "./statistics.ts";
 
 export interface ThroughputSettings {
@@ -51,7 +51,7 @@ export function combineRuns(runs: readonly LoadResults[]): Omit<LoadResults, "ir
 }
 
 /** Accumulates the responses of a measurement, which begins when the tally is constructed. */
-export class Tally {
+export class ResponseTally {
   readonly #begunAt = performance.now();
   readonly #latencies: number[] = [];
   readonly #counts = { irreversible: 0, failed: 0, expired: 0 };
@@ -100,7 +100,7 @@ export async function measureThroughput(
   const most = requests === "single" ? 1 : Math.floor(REQUEST_BYTES / shape.bytes);
   const size = Math.min(most, Math.ceil(inFlight / Math.max(CONNECTIONS, 2 * clients.length)));
   const connections = Math.ceil(inFlight / size);
-  const tally = new Tally();
+  const tally = new ResponseTally();
   const until = performance.now() + seconds * 1000;
   const worker = async (connection: number): Promise<void> => {
     const client = clients[connection % clients.length] as LoadClient;

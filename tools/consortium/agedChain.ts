@@ -10,13 +10,13 @@ import { decodeChangeReceipt } from "../../chain/producers/producerChange.ts";
 import { decodeJson, encodePayload } from "../../src/application/json.ts";
 import { openInstalledCode } from "../../src/directory/findApplication.ts";
 import { generateNodeKey, type NodeKey, encodeNodeKeyPem } from "../../src/directory/keys.ts";
-import type { NetworkNode } from "../../src/directory/network.ts";
+import type { NetworkNode } from "../../src/directory/testnetDirectories.ts";
 import { makeOrder } from "../bench/orders.ts";
 import { signPayload } from "../bench/project.ts";
-import { ChainFiller } from "../network/chainFiller.ts";
+import { OfflineChainBuilder } from "../network/offlineChainBuilder.ts";
 import { openDirectory } from "../network/offlineChain.ts";
 import { Consortium, type ConsortiumOptions } from "./consortium.ts";
-import { OfflineChanges, type TransactionDraft } from "./offlineChanges.ts";
+import { GovernanceChangeGenerator, type TransactionDraft } from "./governanceChanges.ts";
 
 /** Minimum numbers of blocks, state entries and governance changes in the generated chain. */
 export interface AgedChainSize {
@@ -48,10 +48,10 @@ export async function createAgedChain(
   const consortium = await Consortium.bootstrap({ ...options, time: Date.now() - AGE_MS });
   const nodes = consortium.nodes.map(({ node }) => node);
   const { dir, genesis } = openDirectory((nodes[0] as NetworkNode).dir);
-  const changes = new OfflineChanges(genesis, nodes.slice(0, options.producers));
+  const changes = new GovernanceChangeGenerator(genesis, nodes.slice(0, options.producers));
   const { application } = openInstalledCode(genesis.application.name, undefined, dir);
   const { keys } = changes;
-  const filler = await ChainFiller.open({
+  const filler = await OfflineChainBuilder.open({
     dir,
     genesis,
     application,
@@ -66,19 +66,19 @@ export async function createAgedChain(
       ({ author, payload }) => signPayload(genesis.chainId, author, payload, time + EXPIRES_MS).bytes,
     );
     const block = filler.makeBlock(0, () => signed, ++time);
-    requireSuccess(block);
+    requireAllReceiptsOk(block);
     await filler.commitBlocks([block], isLast);
     onProgress(block.height);
     return block;
   };
   const organisations = consortium.readOrganisations().map((each) => ({ ...each, buyer: generateNodeKey() }));
   try {
-    await addBlock(organisations.map(addBuyer));
+    await addBlock(organisations.map(makeAddBuyerTransaction));
     for (let number = 1; number <= age.blocks; number++) {
       time = genesis.time + Math.floor((AGE_MS / age.blocks) * number);
       let head = await addBlock([makeBlockTransaction(organisations, age, number)]);
       while (changes.count < Math.floor((age.changes * number) / age.blocks)) {
-        for (const each of changes.propose(head.setsAfter.current)) head = await addBlock([each]);
+        for (const each of changes.makeNextChangeTransactions(head.setsAfter.current)) head = await addBlock([each]);
         head = await addBlock([], changes.count === age.changes);
       }
     }
@@ -92,14 +92,14 @@ export async function createAgedChain(
   });
 }
 
-function requireSuccess({ height, execution }: BlockNode): void {
+function requireAllReceiptsOk({ height, execution }: BlockNode): void {
   for (const bytes of listElements((execution as Execution).receipts)) {
     const receipt = decodeChangeReceipt(bytes) ?? (decodeJson(bytes) as { readonly ok: boolean });
     if (!receipt.ok) throw new Error(`a transaction of block ${height} has failed: ${JSON.stringify(receipt)}`);
   }
 }
 
-function addBuyer({ admin, buyer }: Organisation): TransactionDraft {
+function makeAddBuyerTransaction({ admin, buyer }: Organisation): TransactionDraft {
   return {
     author: admin,
     payload: encodePayload({ addAccount: { name: "buyer", roles: ["buyer"], key: buyer.publicKey } }),

@@ -5,10 +5,10 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type NodeKey, readNodeKey } from "../../src/directory/keys.ts";
-import { type NetworkNode, computeNodePorts } from "../../src/directory/network.ts";
+import { type NetworkNode, computeNodePorts } from "../../src/directory/testnetDirectories.ts";
 import { ORDERS_WITH_ACCOUNTS } from "../bench/orders.ts";
 import { PACKAGE, writeProject } from "../bench/project.ts";
-import { NetworkProcesses, NodeProcess, runProgram, withNetworkFrom } from "../network/processes.ts";
+import { NetworkProcesses, NodeProcess, runProgram, withCustomNetwork } from "../network/processes.ts";
 
 export interface ConsortiumOptions {
   /**
@@ -100,7 +100,7 @@ export function withConsortium<T>(
   options: Omit<ConsortiumOptions, "dir">,
   work: (consortium: Consortium) => Promise<T>,
 ): Promise<T> {
-  return withNetworkFrom((dir) => Consortium.bootstrap({ ...options, dir }), work);
+  return withCustomNetwork((dir) => Consortium.bootstrap({ ...options, dir }), work);
 }
 
 function backdateGenesis(file: string, time: number): void {

@@ -30,7 +30,7 @@ export function getKeyPath({ node }: NodeProcess, name: string): string {
 }
 
 /** Starts the nodes, and configures each to store its own organisation's private documents. */
-export async function startDocumentNodes(
+export async function startNodesWithDocumentStorage(
   consortium: Consortium,
   chooseFlags: (index: number) => readonly string[] = () => [],
 ): Promise<void> {
@@ -43,8 +43,8 @@ export async function startDocumentNodes(
   for (const member of consortium.nodes) {
     const { identity, encryptionKey } = await newEncryptionKey();
     writeFileSync(getKeyPath(member, "secret.agekey"), `${identity}\n`, { mode: 0o600 });
-    await submitApproved(member, { setEncryptionKey: { encryptionKey } });
-    await submitApproved(member, { setDocumentNodes: { nodes: [member.node.key] } });
+    await submitWithAdminApproval(member, { setEncryptionKey: { encryptionKey } });
+    await submitWithAdminApproval(member, { setDocumentNodes: { nodes: [member.node.key] } });
     await poll("a holder", timeoutMs, async () => (await member.fetchStatus()).documents?.current || undefined);
   }
   await consortium.awaitConvergence(timeoutMs);
@@ -53,11 +53,16 @@ export async function startDocumentNodes(
 /**
  * Submits an operation as a member's first administrator. If it needs approval, the second administrator approves it.
  */
-export async function submitApproved(member: NodeProcess, operation: object, signer = "ann.key"): Promise<void> {
+export async function submitWithAdminApproval(
+  member: NodeProcess,
+  operation: object,
+  signer = "ann.key",
+): Promise<void> {
   const { chainId } = await member.fetchStatus();
   const transaction = signOperations(chainId, readKey(getKeyPath(member, signer)), operation);
   const outcome = await new CairnClient(member.url).submit(transaction, { timeoutMs });
   if (outcome.status !== "irreversible") throw new Error(`an operation has failed: ${JSON.stringify(outcome)}`);
   const { result } = outcome.receipt as { readonly result?: { readonly status?: string; readonly request?: string } };
-  if (result?.status === "waiting") await submitApproved(member, { approve: { request: result.request } }, "bob.key");
+  if (result?.status === "waiting")
+    await submitWithAdminApproval(member, { approve: { request: result.request } }, "bob.key");
 }

@@ -14,8 +14,8 @@ import {
   type SubmitError,
 } from "@hyperledger/fabric-gateway";
 import protos from "@hyperledger/fabric-protos";
-import { eventually } from "../bench/comparison/programs.ts";
-import { type Member, TIMEOUT_MS } from "../bench/ledgers/ledger.ts";
+import { pollUntilDefined } from "../bench/comparison/serverProcesses.ts";
+import { type LedgerMember, TIMEOUT_MS } from "../bench/ledgers/ledger.ts";
 import type { Organisation } from "./configuration.ts";
 
 const P256_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
@@ -24,7 +24,7 @@ const RECONNECT_MS = 25;
 /** Time for which the ledger is asked for a transaction whose outcome is unknown, ms. */
 const LOOKUP_MS = 30_000;
 
-export function connectClerk(org: Organisation): Pick<Member, "submit" | "query"> {
+export function connectClerk(org: Organisation): Pick<LedgerMember, "submit" | "query"> {
   const network = connectGateway(org);
   const bank = network.getContract("bank");
   return {
@@ -86,6 +86,6 @@ async function findValidationCode(error: Error, network: Network): Promise<numbe
   const { transactionId } = error as SubmitError;
   const lookUp = (): Promise<Uint8Array> =>
     network.getContract("qscc").evaluateTransaction("GetTransactionByID", "bank", transactionId);
-  const found = await eventually("a transaction", LOOKUP_MS, lookUp, () => sleep(100)).catch(() => undefined);
+  const found = await pollUntilDefined("a transaction", LOOKUP_MS, lookUp, () => sleep(100)).catch(() => undefined);
   return found && protos.peer.ProcessedTransaction.deserializeBinary(found).getValidationcode();
 }

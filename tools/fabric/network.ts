@@ -3,8 +3,8 @@ import { hash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { eventually, ServerProcess } from "../bench/comparison/programs.ts";
-import { type Member, type Place, TIMEOUT_MS } from "../bench/ledgers/ledger.ts";
+import { pollUntilDefined, ServerProcess } from "../bench/comparison/serverProcesses.ts";
+import { type LedgerMember, type Place, TIMEOUT_MS } from "../bench/ledgers/ledger.ts";
 import { runProgram } from "../network/processes.ts";
 import { type Organisation, writeConfiguration } from "./configuration.ts";
 import { connectClerk } from "./gateway.ts";
@@ -12,7 +12,7 @@ import { connectClerk } from "./gateway.ts";
 /** Pause before a command runs again, ms. Without it the commands would take CPU from the servers that start. */
 const RETRY_MS = 75;
 
-export async function startFabric(binaries: string, place: Place): Promise<Member[]> {
+export async function startFabric(binaries: string, place: Place): Promise<LedgerMember[]> {
   const orgs = writeConfiguration(place);
   const [first] = orgs as [Organisation];
   /** Runs a command as the administrator of an organisation. Paths go into `more`, because they may have spaces. */
@@ -33,7 +33,7 @@ export async function startFabric(binaries: string, place: Place): Promise<Membe
     for (const server of servers) server.requireRunning();
   };
   const retry: typeof run = (org, line, ...more) =>
-    eventually(line, TIMEOUT_MS, () => run(org, line, ...more), onError);
+    pollUntilDefined(line, TIMEOUT_MS, () => run(org, line, ...more), onError);
   const atAll = (work: (org: Organisation) => Promise<unknown>) => Promise.all(orgs.map(work));
 
   await atAll((org) => {

@@ -5,9 +5,9 @@
 import { copyFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BlockNode } from "../../chain/forkDatabase.ts";
-import { readNodeDirectory, type NodeDirectory } from "../../src/directory/directory.ts";
-import { ChainFiller, type ChainFillerOptions } from "./chainFiller.ts";
-import { makeTransaction } from "./load.ts";
+import { readNodeDirectory, type NodeDirectory } from "../../src/directory/nodeDirectory.ts";
+import { OfflineChainBuilder, type ChainFillerOptions } from "./offlineChainBuilder.ts";
+import { makeTransaction } from "./loadClient.ts";
 
 export interface OfflineChainOptions {
   /** Directories of all producers, in their order. */
@@ -18,7 +18,7 @@ export interface OfflineChainOptions {
   readonly transactionsPerBlock: number;
   readonly transactionBytes: number;
   /** Makes a transaction for a block; the default puts a value under a new key. */
-  readonly transaction?: ChainFillerOptions["transaction"];
+  readonly transaction?: ChainFillerOptions["makeTransaction"];
   readonly onProgress: (text: string) => void;
 }
 
@@ -28,17 +28,17 @@ export const BLOCK_INTERVAL_MS = 2;
 const BATCH_BLOCKS = 250;
 
 /** Generates the chain, leaving each directory as if its node had been stopped at height `blocks`. */
-export async function fillOffline(options: OfflineChainOptions): Promise<void> {
+export async function generateChainOffline(options: OfflineChainOptions): Promise<void> {
   const directories = options.producers.map(openDirectory);
   const [first] = directories as [NodeDirectory, ...NodeDirectory[]];
   const { blocks, transactionsPerBlock, transactionBytes: bytes, onProgress: note } = options;
-  const filler = await ChainFiller.open({
+  const filler = await OfflineChainBuilder.open({
     dir: first.dir,
     genesis: first.genesis,
     keys: directories.map(({ key }) => key),
     view: 1,
     blockIntervalMs: BLOCK_INTERVAL_MS,
-    transaction: options.transaction ?? ((_, time) => makeTransaction({ bytes, keys: "sequential" }, time).bytes),
+    makeTransaction: options.transaction ?? ((_, time) => makeTransaction({ bytes, keys: "sequential" }, time).bytes),
   });
   const began = performance.now();
   for (let made = 0; made < blocks;) {

@@ -7,10 +7,10 @@ import { listElements } from "../../chain/block/byteList.ts";
 import { getScheduledTime } from "../../chain/block/scheduledCall.ts";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
 import type { TransactionRefusal } from "../../chain/execution/execution.ts";
-import { isFailure } from "../../chain/execution/failure.ts";
+import { isFailureReceipt } from "../../chain/execution/failureReceipt.ts";
 import type { BlockNode, Execution } from "../../chain/forkDatabase.ts";
 import { CALL_BLOCKS_MAX } from "../../src/node/devClock.ts";
-import type { ChainFiller } from "./chainFiller.ts";
+import type { OfflineChainBuilder } from "./offlineChainBuilder.ts";
 
 /** Number of blocks that are written together. */
 const BATCH_BLOCKS = 250;
@@ -24,12 +24,12 @@ const BLOCK_FULL_REFUSALS: readonly TransactionRefusal["code"][] = [
 export class BlockReplay {
   readonly submitted = { count: 0, failed: 0 };
   readonly calls = { count: 0, failed: 0 };
-  readonly #filler: ChainFiller;
+  readonly #filler: OfflineChainBuilder;
   /** The blocks that are not written yet. */
   #unwrittenBlocks: BlockNode[] = [];
   #addedBlocks = 0;
 
-  constructor(filler: ChainFiller) {
+  constructor(filler: OfflineChainBuilder) {
     this.#filler = filler;
   }
 
@@ -42,7 +42,9 @@ export class BlockReplay {
     const times = all.map(findScheduledTime);
     // Add extra blocks only for scheduled calls that are due before the old block and before the calls in it. Unchanged
     // code then reproduces the same block heights and times.
-    await this.#runCallsBefore(times.reduce<number>((first, time = first) => Math.min(first, time), header.time));
+    await this.#runScheduledCallsBefore(
+      times.reduce<number>((first, time = first) => Math.min(first, time), header.time),
+    );
     let waiting = all.filter((_, index) => times[index] === undefined);
     do waiting = await this.#addBlock(header.time, waiting);
     while (waiting.length > 0);
@@ -52,7 +54,7 @@ export class BlockReplay {
     if (this.#unwrittenBlocks.length > 0) await this.#filler.commitBlocks(this.#unwrittenBlocks, true);
   }
 
-  async #runCallsBefore(time: number): Promise<void> {
+  async #runScheduledCallsBefore(time: number): Promise<void> {
     for (; this.#addedBlocks < CALL_BLOCKS_MAX; this.#addedBlocks++) {
       const { head, nextCallTime } = this.#filler.ledger;
       if (isChangingProducers(head) || Math.max(nextCallTime, head.block.header.time + 1) >= time) return;
@@ -82,7 +84,7 @@ export class BlockReplay {
     for (const [index, receipt] of receipts.entries()) {
       const counts = index < receipts.length - taken ? this.calls : this.submitted;
       counts.count++;
-      if (isFailure(receipt)) counts.failed++;
+      if (isFailureReceipt(receipt)) counts.failed++;
     }
     return submitted.slice(taken);
   }

@@ -1,5 +1,5 @@
 /** Runs a node as `cairn start DIR` does, for processes that patch the node's behaviour. */
-import { type NodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";
+import { type NodeDirectory, readNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { startNode } from "../../src/node/startNode.ts";
 import { makeLogger } from "../../src/system/logging.ts";

@@ -3,9 +3,9 @@
  * drawn at random. Nodes are given by their index, and times in milliseconds.
  */
 import { BEHAVIOUR_NAMES, ByzantineProducer } from "./byzantine/producer.ts";
-import type { FaultProfile } from "./profile.ts";
+import type { FaultProfile } from "./faultProfiles.ts";
 import { type Codec, directions, exactMs, flag, node, nodeList, oneOf, type Value, wholeNumber } from "./urlCodecs.ts";
-import { type Damage, DAMAGES } from "./world/damage.ts";
+import { type Damage, DAMAGES } from "./world/diskDamage.ts";
 import type { SeededRandom } from "./world/seededRandom.ts";
 import type { EventQueue } from "./world/eventQueue.ts";
 import type { Network } from "./world/network.ts";
@@ -24,10 +24,10 @@ export interface FaultHost {
    * Returns whether a fault may make this node contradict its earlier votes, for example by erasing them while the only
    * nodes that know them are down.
    */
-  mayBreakPromises(node: SimulatedNode): boolean;
-  startDuplicate(node: SimulatedNode, durationMs: number): void;
+  mayContradictEarlierVotes(node: SimulatedNode): boolean;
+  startDuplicateProcess(node: SimulatedNode, durationMs: number): void;
   /** Submits, at this node, a proposal to upgrade to the next version of the block validity rules. */
-  upgrade(node: SimulatedNode): void;
+  proposeRulesUpgrade(node: SimulatedNode): void;
   /**
    * Called when a node's disk is lost or replaced by an older copy, so that the node has forgotten votes and responses.
    */
@@ -70,7 +70,7 @@ export interface FaultKind<Fields> {
   readonly sources: Readonly<Record<string, FaultSource<Fields>>>;
 }
 
-function defineKind<Fields extends Record<string, Value>>(
+function defineFaultKind<Fields extends Record<string, Value>>(
   fields: { readonly [Name in keyof Fields]: Codec<Fields[Name]> },
   row: Omit<FaultKind<NoInfer<Fields>>, "fields">,
 ): FaultKind<Readonly<Fields>> {
@@ -84,7 +84,7 @@ function defineTimedFault(
   inject: (node: SimulatedNode, durationMs: number, run: FaultTarget) => void,
   pick = pickVictim,
 ) {
-  return defineKind(
+  return defineFaultKind(
     { node, durationMs: exactMs },
     {
       describe: ({ node, durationMs }) => `${describe(node)} for ${formatMs(durationMs)}`,
@@ -95,7 +95,7 @@ function defineTimedFault(
           draw: (run, dice) =>
             pick(run, dice).map(({ index }) => ({
               node: index,
-              durationMs: dice.interval(run.profile[rate].durationMs),
+              durationMs: dice.drawInterval(run.profile[rate].durationMs),
             })),
         },
       },
@@ -122,7 +122,7 @@ export const OPERATOR_ACTIONS = {
 const OPERATOR_ACTION_NAMES = Object.keys(OPERATOR_ACTIONS) as OperatorAction[];
 
 export const FAULT_KINDS = {
-  crash: defineKind(
+  crash: defineFaultKind(
     {
       node,
       downMs: exactMs,
@@ -147,18 +147,18 @@ export const FAULT_KINDS = {
           .join(", "),
       inject(run, fault) {
         if (fault.aloneMs === 0) return crashNode(run, fault);
-        cutLinks(run, listNodeDirections(run, fault.node), fault.aloneMs + 500);
+        cutLinks(run, listDirectedLinks(run, fault.node), fault.aloneMs + 500);
         run.schedule(fault.aloneMs, () => crashNode(run, fault));
       },
       sources: {
         crash: { getMeanIntervalMs: ({ crash }) => crash.everyMs, draw: drawCrash },
-        blackout: { getMeanIntervalMs: ({ blackout }) => blackout.everyMs, draw: drawBlackout },
-        restore: { getMeanIntervalMs: ({ restore }) => restore.everyMs, draw: drawRestore },
+        blackout: { getMeanIntervalMs: ({ blackout }) => blackout.everyMs, draw: drawCrashOfAllNodes },
+        restore: { getMeanIntervalMs: ({ restore }) => restore.everyMs, draw: drawRestoreFromBackup },
       },
     },
   ),
   /** Blocks links in one direction each, given as (sender, receiver) pairs. */
-  partition: defineKind(
+  partition: defineFaultKind(
     { pairs: directions, durationMs: exactMs },
     {
       describe: ({ pairs, durationMs }) =>
@@ -168,7 +168,7 @@ export const FAULT_KINDS = {
     },
   ),
   /** Closes a node's links to `peers`. Both ends detect this immediately. */
-  breakLinks: defineKind(
+  breakLinks: defineFaultKind(
     { node, peers: nodeList },
     {
       describe: ({ node, peers }) => `links of ${node} to ${peers.join(",")} break`,
@@ -197,7 +197,7 @@ export const FAULT_KINDS = {
   migrate: defineTimedFault(
     "migration",
     (node) => `the machine of node ${node} moves`,
-    (node, ms) => node.migrate(ms),
+    (node, ms) => node.simulateVmMigration(ms),
   ),
   /**
    * A second process starts from a copy of a producer's data directory. A run always picks the same producer for this.
@@ -205,10 +205,11 @@ export const FAULT_KINDS = {
   secondProcess: defineTimedFault(
     "secondProcess",
     (node) => `a second process with the key of node ${node} runs`,
-    (node, ms, run) => run.startDuplicate(node, ms),
-    (run) => run.nodes.filter((each) => each.isProducer && each.mayFail && run.mayBreakPromises(each)).slice(0, 1),
+    (node, ms, run) => run.startDuplicateProcess(node, ms),
+    (run) =>
+      run.nodes.filter((each) => each.isProducer && each.mayFail && run.mayContradictEarlierVotes(each)).slice(0, 1),
   ),
-  slow: defineKind(
+  slow: defineFaultKind(
     { node, durationMs: exactMs, stepMs: exactMs },
     {
       describe: ({ node, stepMs, durationMs }) =>
@@ -220,8 +221,8 @@ export const FAULT_KINDS = {
           draw: (run, dice) =>
             pickVictim(run, dice).map(({ index }) => ({
               node: index,
-              durationMs: dice.interval(run.profile.slow.durationMs),
-              stepMs: dice.interval(run.profile.slow.stepMs),
+              durationMs: dice.drawInterval(run.profile.slow.durationMs),
+              stepMs: dice.drawInterval(run.profile.slow.stepMs),
             })),
         },
       },
@@ -238,7 +239,7 @@ export const FAULT_KINDS = {
     (node) => `the disk of node ${node} does not read`,
     (node, ms) => node.failReads(ms),
   ),
-  clockJump: defineKind(
+  clockJump: defineFaultKind(
     { node, jumpMs: wholeNumber(-CLOCK_JUMP_MAX_MS, CLOCK_JUMP_MAX_MS) },
     {
       describe: ({ node, jumpMs }) => `the clock of node ${node} jumps by ${formatMs(jumpMs)}`,
@@ -247,7 +248,7 @@ export const FAULT_KINDS = {
     },
   ),
   /** Applies the operator action `how` to a running node. `durationMs` is the time until the action is undone. */
-  operate: defineKind(
+  operate: defineFaultKind(
     { node, how: oneOf(OPERATOR_ACTION_NAMES), durationMs: exactMs },
     {
       describe: ({ node, how, durationMs }) => `node ${node} ${OPERATOR_ACTIONS[how]} for ${formatMs(durationMs)}`,
@@ -259,7 +260,7 @@ export const FAULT_KINDS = {
             pickVictim(run, dice).map(({ index }) => ({
               node: index,
               how: dice.pick(OPERATOR_ACTION_NAMES),
-              durationMs: dice.interval(run.profile.operators?.durationMs ?? 0),
+              durationMs: dice.drawInterval(run.profile.operators?.durationMs ?? 0),
             })),
         },
       },
@@ -269,7 +270,7 @@ export const FAULT_KINDS = {
    * Starts a Byzantine behaviour on a producer. These faults are drawn independently of the profile, and continue after
    * the network heals.
    */
-  lie: defineKind(
+  lie: defineFaultKind(
     { node, how: oneOf(BEHAVIOUR_NAMES), durationMs: exactMs },
     {
       describe: ({ node, how, durationMs }) =>
@@ -302,13 +303,13 @@ function drawCrash(run: FaultTarget, dice: SeededRandom) {
   const { crash } = run.profile;
   return pickVictim(run, dice).map((node) => ({
     node: node.index,
-    downMs: dice.interval(crash.downMs),
+    downMs: dice.drawInterval(crash.downMs),
     silent: dice.chance(crash.silent),
     midStep: dice.chance(crash.midStep),
     aloneMs: dice.chance(crash.afterIsolation) ? dice.between(1, 1_500) : 0,
     // Never damage the disk of the producer that attacks in every view it leads: without its vote record it could not
     // lead.
-    damage: node === run.relentless ? "none" : drawDamage(node, run.profile, dice),
+    damage: node === run.relentless ? "none" : drawDiskDamage(node, run.profile, dice),
   }));
 }
 
@@ -316,7 +317,7 @@ function drawCrash(run: FaultTarget, dice: SeededRandom) {
  * Draws the disk damage of a crash. Only a minority of the producers may lose their votes, because no engine tolerates
  * more. Followers may lose everything.
  */
-function drawDamage(node: SimulatedNode, profile: FaultProfile, dice: SeededRandom): Damage {
+function drawDiskDamage(node: SimulatedNode, profile: FaultProfile, dice: SeededRandom): Damage {
   if (!node.mayFail) return "none";
   const { block, record, disk, journal = 0 } = profile.damage;
   if (dice.chance(block)) return "block";
@@ -326,13 +327,13 @@ function drawDamage(node: SimulatedNode, profile: FaultProfile, dice: SeededRand
   return dice.chance(journal) ? "journal" : "none";
 }
 
-function drawBlackout({ nodes, profile }: FaultTarget, dice: SeededRandom) {
+function drawCrashOfAllNodes({ nodes, profile }: FaultTarget, dice: SeededRandom) {
   return nodes
     .filter(({ isUp }) => isUp)
     .map(({ index }) => ({
       ...PLAIN_CRASH,
       node: index,
-      downMs: dice.interval(profile.blackout.downMs),
+      downMs: dice.drawInterval(profile.blackout.downMs),
       silent: true,
     }));
 }
@@ -341,9 +342,9 @@ function drawBlackout({ nodes, profile }: FaultTarget, dice: SeededRandom) {
  * Draws a crash after which a node restarts from a backup or another old state. Picks any follower, but only ever one
  * particular honest producer, because a restored producer stops voting.
  */
-function drawRestore(run: FaultTarget, dice: SeededRandom) {
+function drawRestoreFromBackup(run: FaultTarget, dice: SeededRandom) {
   const { amidFaults = false, damages = ["backup"] } = run.profile.restore;
-  const failing = run.nodes.filter((node) => node.mayFail && (!amidFaults || run.mayBreakPromises(node)));
+  const failing = run.nodes.filter((node) => node.mayFail && (!amidFaults || run.mayContradictEarlierVotes(node)));
   const producer = failing.find((node) => node.isProducer && node.hostile === undefined);
   const candidates = failing.filter((node) => node === producer || !node.isProducer);
   if (candidates.length === 0) return [];
@@ -364,14 +365,14 @@ function crashNode(run: FaultTarget, fault: ReturnType<typeof drawCrash>[number]
       node.damageDisk(damage);
       run.onDiskDamage(node, damage);
     }
-    startLater(run, node, downMs);
+    scheduleRestart(run, node, downMs);
   };
   if (!midStep) return die();
   node.dying = silent ? "silently" : "heard";
   run.schedule(CRASH_DEADLINE_MS, die);
 }
 
-function startLater(run: FaultTarget, node: SimulatedNode, ms: number): void {
+function scheduleRestart(run: FaultTarget, node: SimulatedNode, ms: number): void {
   run.schedule(ms, () => {
     if (!node.isUp) run.start(node);
   });
@@ -380,10 +381,10 @@ function startLater(run: FaultTarget, node: SimulatedNode, ms: number): void {
 function applyOperatorAction(run: FaultTarget, node: SimulatedNode, how: OperatorAction, durationMs: number): void {
   if (!node.isUp) return;
   if (how === "passLead") return node.step({ kind: "passLead" });
-  if (how === "upgrade") return run.upgrade(node);
+  if (how === "upgrade") return run.proposeRulesUpgrade(node);
   if (how === "reject") {
-    node.rejectHead();
-    return run.schedule(durationMs, () => acceptRejected(run, node));
+    node.rejectHeadBlock();
+    return run.schedule(durationMs, () => clearBlockRejections(run, node));
   }
   node.step({ kind: "handOver" });
   const { life } = node;
@@ -391,13 +392,13 @@ function applyOperatorAction(run: FaultTarget, node: SimulatedNode, how: Operato
   run.schedule(HANDOVER_MS, () => {
     if (node.life !== life) return;
     run.crash(node, false);
-    startLater(run, node, durationMs);
+    scheduleRestart(run, node, durationMs);
   });
 }
 
 /** Clears the operator's block rejections on a node, and restarts the node so that this takes effect. */
-export function acceptRejected(run: FaultHost, node: SimulatedNode): void {
-  if (!node.clearRejections() || !node.isUp) return;
+export function clearBlockRejections(run: FaultHost, node: SimulatedNode): void {
+  if (!node.clearBlockRejections() || !node.isUp) return;
   run.crash(node, false);
   run.start(node);
 }
@@ -421,15 +422,15 @@ function drawPartition(run: FaultTarget, dice: SeededRandom) {
   const victim = pickVictim(run, dice)[0]?.index ?? 0;
   const end = dice.below(2);
   const shapes = [
-    pairBothWays(order.slice(0, half), order.slice(half)),
-    listNodeDirections(run, victim),
+    listLinksBetweenGroups(order.slice(0, half), order.slice(half)),
+    listDirectedLinks(run, victim),
     // One-way partition: the node can either only receive or only send.
-    listNodeDirections(run, victim).filter((pair) => pair[end] === victim),
+    listDirectedLinks(run, victim).filter((pair) => pair[end] === victim),
     // Cuts the link between two neighbours only, so that both can still reach the other nodes.
-    pairBothWays([order[0]], dice.shuffled(listNeighbours(run, order[0])).slice(0, 1)),
+    listLinksBetweenGroups([order[0]], dice.shuffled(listNeighbours(run, order[0])).slice(0, 1)),
   ];
-  const pairs = dice.pick(shapes).filter(([from, to]) => run.network.isWired(from, to));
-  return [{ pairs, durationMs: dice.interval(run.profile.partition.durationMs) }];
+  const pairs = dice.pick(shapes).filter(([from, to]) => run.network.isLinkAllowed(from, to));
+  return [{ pairs, durationMs: dice.drawInterval(run.profile.partition.durationMs) }];
 }
 
 function drawBrokenLinks(run: FaultTarget, dice: SeededRandom) {
@@ -447,15 +448,15 @@ function cutLinks(run: FaultTarget, pairs: readonly Pair[], durationMs: number):
 }
 
 /** Returns both directions of all links of a node. */
-function listNodeDirections(run: FaultTarget, one: number): Pair[] {
-  return pairBothWays([one], listNeighbours(run, one));
+function listDirectedLinks(run: FaultTarget, one: number): Pair[] {
+  return listLinksBetweenGroups([one], listNeighbours(run, one));
 }
 
 function listNeighbours({ nodes, network }: FaultTarget, one: number): number[] {
-  return nodes.map(({ index }) => index).filter((index) => index !== one && network.isWired(one, index));
+  return nodes.map(({ index }) => index).filter((index) => index !== one && network.isLinkAllowed(one, index));
 }
 
-function pairBothWays(left: readonly number[], right: readonly number[]): Pair[] {
+function listLinksBetweenGroups(left: readonly number[], right: readonly number[]): Pair[] {
   return left.flatMap((a) =>
     right.flatMap((b): Pair[] => [
       [a, b],

@@ -29,13 +29,13 @@ const CHANGING_SHARE = 0.75;
 /** Injects a long fault. @returns a function that ends the fault */
 type FaultInjector = (simulation: Simulation, victims: readonly SimulatedNode[], durationMs: number) => () => void;
 
-const clogLinks: FaultInjector = ({ network }, victims) => {
+const stallBlockDelivery: FaultInjector = ({ network }, victims) => {
   for (const { index } of victims) network.clog(index);
   return () => victims.forEach(({ index }) => network.unclog(index));
 };
 
 const FAULT_INJECTORS: Readonly<Record<string, FaultInjector>> = {
-  "get only urgent messages": clogLinks,
+  "get only urgent messages": stallBlockDelivery,
   "are down": (simulation, victims) => {
     for (const { index } of victims) simulation.crash(index, true);
     return () => victims.forEach(({ index }) => simulation.start(index));
@@ -57,7 +57,7 @@ function cutLinks({ network, nodes }: Simulation, victims: readonly SimulatedNod
   const pairs = victims
     .flatMap((a) => nodes.filter((b) => !victims.includes(b)).map((b) => [a.index, b.index] as const))
     .flatMap(([a, b]) => (isBothWays ? [[a, b] as const, [b, a] as const] : [[a, b] as const]))
-    .filter(([from, to]) => network.isWired(from, to) && !network.isBlocked(from, to));
+    .filter(([from, to]) => network.isLinkAllowed(from, to) && !network.isBlocked(from, to));
   for (const [from, to] of pairs) network.block(from, to);
   return () => pairs.forEach(([from, to]) => network.unblock(from, to));
 }
@@ -67,11 +67,11 @@ function cutLinks({ network, nodes }: Simulation, victims: readonly SimulatedNod
  * accumulate during the fault.
  */
 export function* runLongFault(simulation: Simulation, core: readonly SimulatedNode[]): Coroutine<void> {
-  const dice = SeededRandom.stream(simulation.seed, "long fault");
+  const dice = SeededRandom.createNamedStream(simulation.seed, "long fault");
   const durationMs = Math.round(SHORTEST_MS * (LONGEST_MS / SHORTEST_MS) ** dice.between(0, 1));
   const kind = dice.pick(KINDS);
   const victims = dice.shuffled(core).slice(0, dice.integer(1, Math.max(1, core.length - 1)));
-  if (simulation.changes && dice.chance(CHANGING_SHARE)) yield* beginChange(simulation, core, dice);
+  if (simulation.changes && dice.chance(CHANGING_SHARE)) yield* beginProducerChange(simulation, core, dice);
   simulation.logEvent(`nodes ${victims.map(({ index }) => index).join(",")} ${kind} for ${durationMs} ms`);
   const end = (FAULT_INJECTORS[kind] as FaultInjector)(simulation, victims, durationMs);
   const began = simulation.nowMs;
@@ -79,7 +79,7 @@ export function* runLongFault(simulation: Simulation, core: readonly SimulatedNo
   const lastStep = simulation.oracles.steps + STEPS_MAX;
   // Check the backlog only in a full mesh, because a leader learns only from direct neighbours that they lack its
   // blocks (docs/limits.md).
-  const isMesh = core.every((a) => core.every((b) => a === b || simulation.network.isWired(a.index, b.index)));
+  const isMesh = core.every((a) => core.every((b) => a === b || simulation.network.isLinkAllowed(a.index, b.index)));
   let settled: readonly number[] | undefined;
   while (simulation.nowMs < endMs - 1) {
     const leftMs = endMs - simulation.nowMs;
@@ -90,7 +90,7 @@ export function* runLongFault(simulation: Simulation, core: readonly SimulatedNo
       continue;
     }
     const taking = core.filter((node) => node.isUp && node.replica.isTimeKnown);
-    if (taking.length > 0) simulation.workload.submitLongLived(dice.pick(taking));
+    if (taking.length > 0) simulation.workload.submitLongLivedTransaction(dice.pick(taking));
     yield* simulation.sleep(Math.min(leftMs, WRITE_EVERY_MS));
     if (isMesh && lastedMs >= SETTLED_MS) assertNoBacklogGrowth(core, (settled ??= core.map(countUncommittedBlocks)));
   }
@@ -99,10 +99,14 @@ export function* runLongFault(simulation: Simulation, core: readonly SimulatedNo
 }
 
 /** Proposes producer sets until a node has the block that begins a change. */
-function* beginChange(simulation: Simulation, core: readonly SimulatedNode[], dice: SeededRandom): Coroutine<void> {
+function* beginProducerChange(
+  simulation: Simulation,
+  core: readonly SimulatedNode[],
+  dice: SeededRandom,
+): Coroutine<void> {
   const hasBegun = (): boolean => core.some(({ replica }) => replica.ledger.head.setsAfter.next !== undefined);
   for (let tries = 0; tries < PROPOSAL_ATTEMPTS && !hasBegun(); tries++) {
-    simulation.proposeRandomChange(dice.pick(core));
+    simulation.proposeRandomProducerChange(dice.pick(core));
     const until = simulation.queue.now + 1000 * PROPOSAL_TIMEOUT_MS;
     while (!hasBegun() && (yield until));
   }

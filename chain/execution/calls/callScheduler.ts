@@ -3,15 +3,15 @@
  * must not change.
  */
 import { utf8 } from "../../../base/bytes.ts";
-import { SCHEDULED_TIME_MAX, encodeScheduledNonce, readNonceTime } from "../../block/scheduledCall.ts";
+import { SCHEDULED_TIME_MAX, encodeScheduledNonce, readDueTimeFromNonce } from "../../block/scheduledCall.ts";
 import type { ChainLimits } from "../../genesis.ts";
 import type { ApplicationRefusal, CallTerms, Scheduler, StateAccess } from "../application.ts";
 import { removeFailedCall } from "../failedCalls.ts";
 import { findCallByKey, CHAIN_PARTY, toRunningCall, isCallKind, type WaitingCall } from "../schedule.ts";
-import { placeByCredit } from "./creditPlacement.ts";
-import { dequeueCall, enqueueCall, type ScheduleChangeContext } from "./lanes.ts";
-import { ENVELOPE_BYTES, findPayloadBytesMax, SCHEDULE_LIMITS } from "./limits.ts";
-import { placeCall } from "./placement.ts";
+import { admitCallUnderRules6 } from "./legacyCallAdmission.ts";
+import { dequeueCall, enqueueCall, type ScheduleChangeContext } from "./roundRobinQueues.ts";
+import { ENVELOPE_BYTES, getMaxCallPayloadBytes, SCHEDULE_LIMITS } from "./limits.ts";
+import { admitScheduledCall } from "./callAdmission.ts";
 import { computeReservedSteps, releaseCapacity, reserveCapacity } from "./scheduleCapacity.ts";
 
 /** Number of state operations that each scheduler method charges to the transaction's budget. */
@@ -62,7 +62,7 @@ export class CallScheduler {
   #repetition: WaitingCall | undefined;
 
   /**
-   * The scheduler API given to the application. Until {@link begin} is called, calls are scheduled on behalf of the
+   * The scheduler API given to the application. Until {@link beginCaller} is called, calls are scheduled on behalf of the
    * chain.
    */
   readonly methods: Scheduler = {
@@ -75,7 +75,7 @@ export class CallScheduler {
     this.#setting = setting;
   }
 
-  begin(caller: Caller): void {
+  beginCaller(caller: Caller): void {
     this.#caller = caller;
     this.#ordinal = 0;
     this.#isScheduleUnchanged = true;
@@ -83,7 +83,7 @@ export class CallScheduler {
   }
 
   /** @returns a function that restores the caller's count of scheduled calls to its current value */
-  saveCallCount(): () => void {
+  checkpointCallCount(): () => void {
     const ordinal = this.#ordinal;
     return () => void (this.#ordinal = ordinal);
   }
@@ -117,21 +117,21 @@ export class CallScheduler {
     charge(OPERATIONS_PER_METHOD, key.length + payload.length);
     if (!runsCalls) return NOT_ISOLATED_REFUSAL;
     if (party !== "" && !isValidCallKey(party))
-      return makeInvalidRefusal(`its party must be text of at most ${keyBytes} bytes`);
+      return makeInvalidScheduleError(`its party must be text of at most ${keyBytes} bytes`);
     if (hasShares && party === CHAIN_PARTY && inherited === undefined)
-      return makeInvalidRefusal(`its party cannot be ${party}`);
+      return makeInvalidScheduleError(`its party cannot be ${party}`);
     if (hasShares && kind !== undefined && !isCallKind(kind))
-      return makeInvalidRefusal("its kind must be deadline, flexible or background");
+      return makeInvalidScheduleError("its kind must be deadline, flexible or background");
     if (!Number.isInteger(steps) || steps < stepsMin || steps > stepsMax)
-      return makeInvalidRefusal(`its steps must be a whole number from ${stepsMin} to ${stepsMax}`);
-    if (!isValidCallKey(key)) return makeInvalidRefusal(`its key must be text of 1 to ${keyBytes} bytes`);
-    if (!(at <= SCHEDULED_TIME_MAX)) return makeInvalidRefusal("its time must be milliseconds since the epoch");
+      return makeInvalidScheduleError(`its steps must be a whole number from ${stepsMin} to ${stepsMax}`);
+    if (!isValidCallKey(key)) return makeInvalidScheduleError(`its key must be text of 1 to ${keyBytes} bytes`);
+    if (!(at <= SCHEDULED_TIME_MAX)) return makeInvalidScheduleError("its time must be milliseconds since the epoch");
     // Accept only JSON objects. Any other payload could be a system transaction, such as a producer change.
-    if (!payload.startsWith("{")) return makeInvalidRefusal("it must be an operation");
-    const [bytes, bytesMax] = [utf8(payload).length, findPayloadBytesMax(limits)];
-    if (bytes > bytesMax) return makeInvalidRefusal(`it may have at most ${bytesMax} bytes`);
+    if (!payload.startsWith("{")) return makeInvalidScheduleError("it must be an operation");
+    const [bytes, bytesMax] = [utf8(payload).length, getMaxCallPayloadBytes(limits)];
+    if (bytes > bytesMax) return makeInvalidScheduleError(`it may have at most ${bytesMax} bytes`);
     if (this.#ordinal === transactionCalls)
-      return makeTooManyRefusal(`a transaction schedules at most ${transactionCalls} calls`);
+      return makeTooManyCallsError(`a transaction schedules at most ${transactionCalls} calls`);
     const replaced = findCallByKey(state, key);
     if (replaced !== undefined) releaseCapacity(state, replaced);
     const call = {
@@ -143,15 +143,20 @@ export class CallScheduler {
       party,
       account,
     };
-    const placed = (hasShares ? placeCall : placeByCredit)(state, { call, at, origin: this.#origin, parent });
+    const placed = (hasShares ? admitScheduledCall : admitCallUnderRules6)(state, {
+      call,
+      at,
+      origin: this.#origin,
+      parent,
+    });
     if (!placed.ok) {
       if (replaced !== undefined) reserveCapacity(state, replaced);
-      return makeTooManyRefusal(placed.error);
+      return makeTooManyCallsError(placed.error);
     }
     if (replaced !== undefined) dequeueCall(state, replaced, this.#origin);
     else if (hasShares) removeFailedCall(state, key);
     const plannedAt = Math.max(0, Math.ceil(at));
-    const isLate = placed.value.kind === "flexible" && plannedAt < readNonceTime(placed.value.nonce);
+    const isLate = placed.value.kind === "flexible" && plannedAt < readDueTimeFromNonce(placed.value.nonce);
     const added = isLate ? { ...placed.value, plannedAt } : placed.value;
     const repeats =
       terms.repeats === true && added.kind === "flexible" && key === parent?.key && this.#isScheduleUnchanged;
@@ -208,10 +213,10 @@ function isValidCallKey(key: string): boolean {
   return key !== "" && key.isWellFormed() && utf8(key).length <= SCHEDULE_LIMITS.keyBytes;
 }
 
-function makeInvalidRefusal(why: string): ApplicationRefusal {
+function makeInvalidScheduleError(why: string): ApplicationRefusal {
   return { code: "INVALID_SCHEDULE", message: `a scheduled call: ${why}` };
 }
 
-function makeTooManyRefusal(message: string): ApplicationRefusal {
+function makeTooManyCallsError(message: string): ApplicationRefusal {
   return { code: "TOO_MANY_SCHEDULED", message };
 }

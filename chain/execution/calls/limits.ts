@@ -1,6 +1,6 @@
 /** Limits of scheduled calls. Execution results depend on every value, so all are consensus rules. */
 import type { ChainLimits } from "../../genesis.ts";
-import { BLOCK_STEPS_MAX } from "../isolation.ts";
+import { BLOCK_STEPS_MAX } from "../isolationLimits.ts";
 
 export const SCHEDULE_LIMITS = {
   keyBytes: 256,
@@ -56,6 +56,6 @@ export const SCHEDULE_LIMITS = {
 /** Upper bound of a call's size in a block without its payload, bytes. */
 export const ENVELOPE_BYTES = 32;
 
-export function findPayloadBytesMax({ transactionBytes, blockBytes }: ChainLimits): number {
+export function getMaxCallPayloadBytes({ transactionBytes, blockBytes }: ChainLimits): number {
   return Math.min(SCHEDULE_LIMITS.payloadBytes, Math.min(transactionBytes, blockBytes) - ENVELOPE_BYTES);
 }

@@ -1,10 +1,10 @@
 /** Finds the scheduled calls that may run next: the first call of each tier [Q2]. */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
-import { readNonceTime } from "../../block/scheduledCall.ts";
+import { readDueTimeFromNonce } from "../../block/scheduledCall.ts";
 import type { StateView } from "../application.ts";
 import { countCalls, listQueue, type WaitingCall } from "../schedule.ts";
-import { type CallPace, findResumeTime, IDLE_PACE } from "./callPace.ts";
-import { findFirstTurn, type Tier, TIERS } from "./lanes.ts";
+import { type CallPace, computeNextCallAllowedAt, IDLE_PACE } from "./callRateLimit.ts";
+import { findNextRoundRobinCall, type Tier, TIERS } from "./roundRobinQueues.ts";
 
 export interface NextCall extends WaitingCall {
   readonly tier: Tier;
@@ -22,9 +22,11 @@ export function listNextCalls(state: StateView): NextCall[] {
     const queue = LANELESS_QUEUES[tier];
     const [call] = queue !== undefined && counts[queue] > 0 ? listQueue(state, queue, 1) : [];
     const plain = call && { call, start: toBinaryString(call.nonce) };
-    const turn = counts[2] > 0 ? findFirstTurn(state, tier) : undefined;
+    const turn = counts[2] > 0 ? findNextRoundRobinCall(state, tier) : undefined;
     const first = turn === undefined || (plain !== undefined && plain.start < turn.start) ? plain : turn;
-    return first === undefined ? [] : { ...first.call, tier, readyAt: readNonceTime(fromBinaryString(first.start)) };
+    return first === undefined
+      ? []
+      : { ...first.call, tier, readyAt: readDueTimeFromNonce(fromBinaryString(first.start)) };
   });
 }
 
@@ -43,6 +45,6 @@ export function findNextCallTime(state: StateView, pace?: CallPace): number {
 export function findFirstCallTime(calls: readonly NextCall[], pace = IDLE_PACE, chainRestMs = 0): number {
   let first = Number.POSITIVE_INFINITY;
   for (const { tier, readyAt } of calls)
-    first = Math.min(first, Math.max(readyAt, findResumeTime(pace, tier, chainRestMs)));
+    first = Math.min(first, Math.max(readyAt, computeNextCallAllowedAt(pace, tier, chainRestMs)));
   return first;
 }

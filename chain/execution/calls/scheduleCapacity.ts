@@ -7,12 +7,12 @@
  * - `PREFIX w`: number of calls without priority under rules version 6
  * - `POOL / PARTY`: one party's usage of a pool
  */
-import { readNonceTime } from "../../block/scheduledCall.ts";
+import { readDueTimeFromNonce } from "../../block/scheduledCall.ts";
 import type { ChainLimits } from "../../genesis.ts";
 import type { StateAccess, StateView } from "../application.ts";
 import { CHAIN_PARTY, PERIOD_SECONDS, getCallQueue, SCHEDULE_PREFIX, type WaitingCall } from "../schedule.ts";
 import { SCHEDULE_LIMITS } from "./limits.ts";
-import { addToCounter, encodeKeyPart, readCounter } from "./records.ts";
+import { addToCounter, encodeKeyPart, readCounter } from "./scheduleRecords.ts";
 
 const PERIOD_KEY_PREFIX = `${SCHEDULE_PREFIX}r`;
 /** Number of expired capacity counters that each running call deletes. A call adds at most two. */
@@ -42,7 +42,7 @@ function toPeriodKey(time: number, period = 1): string {
 }
 
 /** Lists the capacity pools that a call uses, each with its counters, its size and the call's amount. */
-function listCapacityClaims(call: WaitingCall) {
+function listRequiredCapacity(call: WaitingCall) {
   const { kind, booked, places = 0, party } = call;
   const { deadlineSteps, flexibleSteps, creditlessCalls } = SCHEDULE_LIMITS;
   const claim = (all: string, amount: number, size: number) => ({
@@ -52,7 +52,7 @@ function listCapacityClaims(call: WaitingCall) {
     size,
   });
   if (getCallQueue(call) === 1) return [claim(`${SCHEDULE_PREFIX}w`, Math.min(1, booked), creditlessCalls)];
-  const period = toPeriodKey(readNonceTime(call.nonce), kind === undefined ? 1 : PERIOD_SECONDS);
+  const period = toPeriodKey(readDueTimeFromNonce(call.nonce), kind === undefined ? 1 : PERIOD_SECONDS);
   return [
     kind === "flexible" ? claim(`${period}f`, booked, flexibleSteps) : claim(period, booked, deadlineSteps),
     claim(SCHEDULE_PREFIX + (party === CHAIN_PARTY ? "c" : "p"), places, SCHEDULE_LIMITS.places),
@@ -60,19 +60,19 @@ function listCapacityClaims(call: WaitingCall) {
 }
 
 export function hasCapacity(state: StateView, call: WaitingCall): boolean {
-  return listCapacityClaims(call).every(
+  return listRequiredCapacity(call).every(
     ({ all, own, amount, size }) => readCounter(state, own) + amount <= size - readCounter(state, all) - amount,
   );
 }
 
 export function reserveCapacity(state: StateAccess, call: WaitingCall): void {
-  for (const { all, own, amount } of listCapacityClaims(call))
+  for (const { all, own, amount } of listRequiredCapacity(call))
     for (const key of [all, own]) addToCounter(state, key, amount);
 }
 
 /** Frees the capacity reserved by a call that will not run. */
 export function releaseCapacity(state: StateAccess, call: WaitingCall): void {
-  for (const { all, own, amount } of listCapacityClaims(call))
+  for (const { all, own, amount } of listRequiredCapacity(call))
     for (const key of [all, own]) addToCounter(state, key, -amount);
 }
 

@@ -8,7 +8,7 @@ import { type BinaryBuffer, EMPTY_BYTES, makeBinaryBuffer } from "../../../base/
 import { HASH_BYTES, sha256Binary } from "../../../base/hash.ts";
 import type { StateView } from "../../execution/application.ts";
 import { formatRebuildAdvice } from "../rebuildAdvice.ts";
-import { HASH_PREFIX, TREE_WIDTH } from "./prunedTree.ts";
+import { HASH_PREFIX, TREE_WIDTH } from "./stateProofTree.ts";
 
 /** Default memory limit of the leaf cache, which is enough for two million entries with short keys. */
 const BYTES_MAX = 128 * 1024 * 1024;
@@ -108,14 +108,14 @@ export class LeafCache {
   find(place: number, hashes: string, from: number): number {
     if (!this.has(place, hashes, from)) return UNLOADED_LEAF;
     const isOld = 2 * this.#bytes > this.#limitBytes && 2 * this.#getChunkIndex(place) < this.#chunks.length - 1;
-    return isOld ? this.#copy(place, 0) : place;
+    return isOld ? this.#copyLeafToNewestChunk(place, 0) : place;
   }
 
   /**
    * Whether a leaf has no key equal to `start` and, if `end` is given, none in `[start, end)`.
    * @param shared length of the prefix that both bounds share with all keys of the leaf
    */
-  lacks(place: number, start: string, end: string | undefined, shared: number): boolean {
+  isKeyOrRangeAbsent(place: number, start: string, end: string | undefined, shared: number): boolean {
     const { bytes, start: leaf } = this.#locateLeaf(place);
     let at = findKeyOffset(bytes, leaf, 0);
     for (let left = bytes[leaf] as number; left > 0; left--, at += LENGTH_BYTES + readKeyLength(bytes, at)) {
@@ -126,7 +126,7 @@ export class LeafCache {
   }
 
   /** Copies a leaf into the newest chunk, with `more` spare bytes. */
-  #copy(place: number, more: number): number {
+  #copyLeafToNewestChunk(place: number, more: number): number {
     const { bytes, start } = this.#locateLeaf(place);
     const end = findKeyOffset(bytes, start, bytes[start] as number);
     const chunk = this.#reserveChunk(end - start + more);
@@ -211,7 +211,7 @@ export class LeafCache {
       if (hash === null) return place;
       const keyIn = at - start;
       const length = findKeyOffset(bytes, start, count) - start;
-      place = this.#enlarge(place, length, HASH_BYTES + LENGTH_BYTES + key.length);
+      place = this.#growLeaf(place, length, HASH_BYTES + LENGTH_BYTES + key.length);
       ({ bytes, start } = this.#locateLeaf(place));
       at = start + keyIn;
       const hashAt = start + ENTRY_HASHES_OFFSET + HASH_BYTES * index;
@@ -232,18 +232,18 @@ export class LeafCache {
   }
 
   /** Grows a leaf by `more` bytes, and moves it if necessary. @returns its current handle */
-  #enlarge(place: number, length: number, more: number): number {
+  #growLeaf(place: number, length: number, more: number): number {
     const chunk = this.#getChunk(place);
     const index = place & (CHUNK_LEAVES - 1);
     const start = chunk.starts[index] as number;
     const end = start + length + more;
     if (end <= (index + 1 < chunk.starts.length ? (chunk.starts[index + 1] as number) : chunk.end)) return place;
-    if (this.#isLast(chunk, index) && end <= chunk.bytes.length) {
+    if (this.#isNewestLeaf(chunk, index) && end <= chunk.bytes.length) {
       chunk.end = end;
       return place;
     }
     // Reserve spare capacity, because adjacent keys often follow and each would otherwise copy the leaf again.
-    const copy = this.#copy(place, more + (length >> 1));
+    const copy = this.#copyLeafToNewestChunk(place, more + (length >> 1));
     clearLeafHash(chunk.bytes, start);
     return copy;
   }
@@ -294,17 +294,17 @@ export class LeafCache {
     const index = place & (CHUNK_LEAVES - 1);
     const start = chunk.starts[index] as number;
     clearLeafHash(chunk.bytes, start);
-    if (!this.#isLast(chunk, index)) return;
+    if (!this.#isNewestLeaf(chunk, index)) return;
     chunk.end = start;
     chunk.starts.pop();
   }
 
-  #isLast(chunk: Chunk, index: number): boolean {
+  #isNewestLeaf(chunk: Chunk, index: number): boolean {
     return chunk === this.#chunks.at(-1) && index === chunk.starts.length - 1;
   }
 
   /** Rebuilds a leaf from the entries with `start <= key < end`. Throws if it lacks the expected hash. */
-  read(hash: string, start: string, end: string | undefined, range: ReadRange): number {
+  loadLeafFromState(hash: string, start: string, end: string | undefined, range: ReadRange): number {
     const found = range(start, end, TREE_WIDTH + 1);
     if (start === "" && found[0]?.key !== "") found.unshift({ key: "", value: EMPTY_BYTES });
     if (found.length <= TREE_WIDTH) {

@@ -10,7 +10,7 @@ export const ROOT_ID = 0;
  * Returns a key's radix digit at a depth, counted in pairs of bits: 0 if the key ends there, otherwise the two bits
  * plus 1. Keys sort like their digits.
  */
-export function getKeyDigit(key: string, depth: number): number {
+export function getRadixDigit(key: string, depth: number): number {
   if (depth === ROOT_DEPTH) return 0;
   const at = depth >> 2;
   return at === key.length ? 0 : 1 + ((key.charCodeAt(at) >> (6 - 2 * (depth & 3))) & 3);
@@ -179,7 +179,8 @@ export class Branch {
   /** Returns the handle of a leaf, which is read from the state if it is not in memory. */
   loadLeaf(digit: number, leaves: LeafCache, range: ReadRange): number {
     let place = leaves.find(this.loadChild(digit) as number, this.hashes, HASH_BYTES * this.#indexOf(digit));
-    if (place === UNLOADED_LEAF) place = leaves.read(this.getChildHash(digit), ...this.getChildKeyRange(digit), range);
+    if (place === UNLOADED_LEAF)
+      place = leaves.loadLeafFromState(this.getChildHash(digit), ...this.getChildKeyRange(digit), range);
     this.replace(digit, place);
     return place;
   }
@@ -188,17 +189,17 @@ export class Branch {
    * Whether a leaf is in memory and lacks a key, or all keys of a range. The key or range must lie within the leaf's
    * range.
    */
-  leafLacks(digit: number, leaves: LeafCache, start: string, end: string | undefined): boolean {
+  isAbsentFromLeaf(digit: number, leaves: LeafCache, start: string, end: string | undefined): boolean {
     const place = this.loadChild(digit) as number;
     if (!leaves.has(place, this.hashes, HASH_BYTES * this.#indexOf(digit))) return false;
-    return leaves.lacks(place, start, end, Math.max(0, this.depth >> 2));
+    return leaves.isKeyOrRangeAbsent(place, start, end, Math.max(0, this.depth >> 2));
   }
 
   /** Returns the key range of a child. The end is exclusive, and undefined if the range has no upper bound. */
   getChildKeyRange(digit: number): [start: string, end: string | undefined] {
     if (this.depth === ROOT_DEPTH) return ["", undefined];
     let [depth, last] = [this.depth, digit];
-    while (last === DIGIT_MAX && depth > 0) last = getKeyDigit(this.key, --depth);
+    while (last === DIGIT_MAX && depth > 0) last = getRadixDigit(this.key, --depth);
     const end = last === DIGIT_MAX ? undefined : computeLowestKey(this.key, depth, last + 1);
     return [computeLowestKey(this.key, this.depth, digit), end];
   }

@@ -1,7 +1,7 @@
 /** Builds the tree over entries that come in the order of their keys. Each entry and each branch is hashed once. */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
-import { TREE_WIDTH } from "./prunedTree.ts";
-import { Branch, getKeyDigit, findDivergenceDepth, createRootBranch } from "./stateBranch.ts";
+import { TREE_WIDTH } from "./stateProofTree.ts";
+import { Branch, getRadixDigit, findDivergenceDepth, createRootBranch } from "./stateBranch.ts";
 import { hashEntry, hashBranch, type LeafCache, UNLOADED_LEAF } from "./leafCache.ts";
 
 /** A branch, or entries that fit into a leaf, with their hashes. */
@@ -35,7 +35,7 @@ export class TreeBuilder {
     this.#isOrdered &&= key > last.key;
     if (!this.#isOrdered) return;
     const depth = findDivergenceDepth(last.key, key, 0);
-    const closed = this.#closeBelow(depth, last);
+    const closed = this.#finishBranchesBelowDepth(depth, last);
     const fork = this.#openBranches.at(-1);
     if (fork?.depth === depth) fork.parts.push(closed);
     else this.#openBranches.push({ depth, parts: [closed] });
@@ -47,13 +47,13 @@ export class TreeBuilder {
    */
   end(): Branch | undefined {
     if (this.#last === undefined || !this.#isOrdered) return undefined;
-    const all = (this.#last = this.#closeBelow(-1, this.#last));
+    const all = (this.#last = this.#finishBranchesBelowDepth(-1, this.#last));
     const root = createRootBranch(hashSubtree(all), all.size);
     if (all instanceof Branch) root.replace(0, all);
     return root;
   }
 
-  #closeBelow(depth: number, last: Subtree): Subtree {
+  #finishBranchesBelowDepth(depth: number, last: Subtree): Subtree {
     let closed = last;
     for (
       let fork = this.#openBranches.at(-1);
@@ -62,17 +62,17 @@ export class TreeBuilder {
     ) {
       this.#openBranches.pop();
       fork.parts.push(closed);
-      closed = this.#merge(fork, last.key);
+      closed = this.#mergeSubtrees(fork, last.key);
     }
     return closed;
   }
 
-  #merge({ depth, parts }: OpenBranch, key: string): Subtree {
+  #mergeSubtrees({ depth, parts }: OpenBranch, key: string): Subtree {
     const size = parts.reduce((sum, part) => sum + part.size, 0);
     if (size <= TREE_WIDTH) return { key, size, hashes: parts.reduce((all, part) => all + part.hashes, "") };
     const branch = new Branch(++this.#leaves.lastBranchId, key, depth, size);
     for (const part of parts)
-      branch.add(getKeyDigit(part.key, depth), part instanceof Branch ? part : UNLOADED_LEAF, hashSubtree(part));
+      branch.add(getRadixDigit(part.key, depth), part instanceof Branch ? part : UNLOADED_LEAF, hashSubtree(part));
     return branch;
   }
 }

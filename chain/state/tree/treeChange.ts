@@ -5,8 +5,8 @@
  * Uses no recursion: the tree has up to four levels per key byte, so maliciously long keys could overflow the stack.
  */
 import { HASH_BYTES } from "../../../base/hash.ts";
-import { TREE_WIDTH } from "./prunedTree.ts";
-import { Branch, getKeyDigit, DIGIT_MAX, findDivergenceDepth } from "./stateBranch.ts";
+import { TREE_WIDTH } from "./stateProofTree.ts";
+import { Branch, getRadixDigit, DIGIT_MAX, findDivergenceDepth } from "./stateBranch.ts";
 import { type LeafEntries, hashBranch, type LeafCache, type ReadRange } from "./leafCache.ts";
 
 /** Placeholder for a child's hash until the update is finished. */
@@ -32,14 +32,14 @@ export class TreeChange {
 
   /** Marks an entry as changed. Reads its leaf if that is not in memory. */
   add(key: string): void {
-    const branch = this.#copyPath(key, this.#root);
+    const branch = this.#copyBranchesToKey(key, this.#root);
     this.#keys.push(key);
     this.#branches.push(branch);
     this.#loadLeaf(key, branch);
   }
 
   #loadLeaf(key: string, branch: Branch): void {
-    branch.loadLeaf(getKeyDigit(key, branch.depth), this.#leaves, this.#range);
+    branch.loadLeaf(getRadixDigit(key, branch.depth), this.#leaves, this.#range);
   }
 
   /**
@@ -47,9 +47,9 @@ export class TreeChange {
    * @param from a branch whose range contains the key
    * @returns the parent branch of the key's leaf
    */
-  #copyPath(key: string, from: Branch): Branch {
+  #copyBranchesToKey(key: string, from: Branch): Branch {
     for (let branch = from; ;) {
-      const digit = getKeyDigit(key, branch.depth);
+      const digit = getRadixDigit(key, branch.depth);
       if (!branch.has(digit)) branch.add(digit, this.#leaves.add([], [], 0), NO_HASH);
       branch.changed |= 1 << digit;
       const part = branch.loadChild(digit);
@@ -63,7 +63,7 @@ export class TreeChange {
           findDivergenceDepth(key, part.key, branch.depth + 1),
           part.size,
         );
-        next.add(getKeyDigit(part.key, next.depth), part, branch.getChildHash(digit));
+        next.add(getRadixDigit(part.key, next.depth), part, branch.getChildHash(digit));
         if (part.changed !== 0) next.changed = next.digits;
       } else if (part.changed === 0) next = part.copy();
       if (next !== part) branch.replace(digit, next);
@@ -88,8 +88,8 @@ export class TreeChange {
    * since
    */
   #set(key: string, hash: string | null, above: Branch): void {
-    const branch = this.#copyPath(key, above);
-    const digit = getKeyDigit(key, branch.depth);
+    const branch = this.#copyBranchesToKey(key, above);
+    const digit = getRadixDigit(key, branch.depth);
     const leaf = this.#leaves.set(branch.loadChild(digit) as number, key, hash, Math.max(0, branch.depth >> 2));
     branch.replace(
       digit,
@@ -110,9 +110,9 @@ export class TreeChange {
       counted,
     );
     for (let at = 0; at < keys.length; counted = 0) {
-      const digit = getKeyDigit(keys[at] as string, branch.depth);
+      const digit = getRadixDigit(keys[at] as string, branch.depth);
       let end = at + 1;
-      while (end < keys.length && getKeyDigit(keys[end] as string, branch.depth) === digit) end++;
+      while (end < keys.length && getRadixDigit(keys[end] as string, branch.depth) === digit) end++;
       branch.add(digit, this.#leaves.add(keys.slice(at, end), hashes.slice(at, end), counted), NO_HASH);
       at = end;
     }

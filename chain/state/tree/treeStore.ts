@@ -10,7 +10,7 @@
  * id of the branch below, or 0. The hashes of the children follow, and then the key up to where the branch divides.
  */
 import { HASH_BYTES } from "../../../base/hash.ts";
-import { toSuccessorKey } from "./prunedTree.ts";
+import { toSuccessorKey } from "./stateProofTree.ts";
 import { Branch, DIGIT_MAX, ROOT_ID, StoredBranch } from "./stateBranch.ts";
 import { hashBranch, type LeafCache, makeDamageError, type ReadRange } from "./leafCache.ts";
 import { StateTree } from "./stateTree.ts";
@@ -82,13 +82,13 @@ export class TreeStore {
   readonly #load = (id: number, above: Branch, digit: number): Branch => {
     const branch = this.#read(id);
     if (branch !== undefined && hashBranch(branch.hashes) === above.getChildHash(digit)) return branch;
-    return this.#rebuild(id, above, digit);
+    return this.#rebuildDamagedBranch(id, above, digit);
   };
 
   #read(id: number): Branch | undefined {
     const content = this.#rows.read(id);
     if (content === undefined) return undefined;
-    const { numbers, hashesAt } = decodeNumbers(content);
+    const { numbers, hashesAt } = decodeRowHeaderVarints(content);
     const [level = 0, size = 0, digits = 0, lastId = 0, ...below] = numbers;
     const depth = level - 1;
     const keyAt = hashesAt + HASH_BYTES * below.filter((_, digit) => (digits & (1 << digit)) !== 0).length;
@@ -105,7 +105,7 @@ export class TreeStore {
   }
 
   /** Rebuilds a branch from the state's entries, because its stored row is damaged. */
-  #rebuild(id: number, above: Branch, digit: number): Branch {
+  #rebuildDamagedBranch(id: number, above: Branch, digit: number): Branch {
     const [start, end] = above.getChildKeyRange(digit);
     const builder = new TreeBuilder(this.#leaves, start);
     for (let from: string | undefined = start; from !== undefined;) {
@@ -128,7 +128,7 @@ export function isWorthStoring(tree: StateTree, entriesMin = ENTRIES_MIN): boole
 
 /** Lists the rows that turn one stored tree into another, and marks its branches as saved. Shared branches are skipped. */
 export function listChangedRows(before: Branch | undefined, after: Branch, { lastBranchId }: LeafCache): TreeRow[] {
-  const { copies, added, removed } = pairBranches(before, after);
+  const { copies, added, removed } = diffBranches(before, after);
   const shared = new Set<Branch>();
   const moved = collectBranches(added, (branch) => {
     if (branch.isSaved) shared.add(branch);
@@ -152,7 +152,7 @@ export function listChangedRows(before: Branch | undefined, after: Branch, { las
  * Compares two trees from the root down, as far as their shapes match.
  * @returns the changed branches in the matching part, and the roots of the added and removed subtrees
  */
-function pairBranches(before: Branch | undefined, after: Branch): Record<"copies" | "added" | "removed", Branch[]> {
+function diffBranches(before: Branch | undefined, after: Branch): Record<"copies" | "added" | "removed", Branch[]> {
   const [originals, copies, added, removed]: [Branch[], Branch[], Branch[], Branch[]] = [[], [], [], []];
   const pair = (old: unknown, part: unknown): void => {
     if (old === part) return;
@@ -188,7 +188,7 @@ function pushVarint(codes: number[], number: number): void {
   codes.push(rest & 0x7f);
 }
 
-function decodeNumbers(content: string): { readonly numbers: number[]; readonly hashesAt: number } {
+function decodeRowHeaderVarints(content: string): { readonly numbers: number[]; readonly hashesAt: number } {
   const numbers: number[] = [];
   let at = 0;
   while (numbers.length < ROW_NUMBERS) {

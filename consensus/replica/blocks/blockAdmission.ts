@@ -8,22 +8,22 @@ import { findAncestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
 import type { AddOutcome, CommitFault } from "../../../chain/ledger.ts";
 import type { Certificate } from "../../certificate.ts";
 import type { Engine } from "../../engine.ts";
-import type { Sync } from "../../sync/sync.ts";
+import type { BlockSync } from "../../sync/blockSync.ts";
 import { toBase64Url } from "../../../base/base64url.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { Result } from "../../../base/result.ts";
 import { HEAD_OVERDUE_MS, DEFERRED_BLOCKS_MAX } from "../constants.ts";
-import { isFarAhead, isOverQuota } from "./blockQuota.ts";
-import type { Core } from "../core.ts";
-import type { ReturnedPromises } from "../peers/returnedPromises.ts";
+import { isTimestampFarAhead, isOverQuota } from "./uncommittedBlockQuota.ts";
+import type { Core } from "../replicaContext.ts";
+import type { StaleVoteRecordDetector } from "../peers/staleVoteRecordDetector.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
-import { toInvalidBlockHalt, toRefusedBlockHalt } from "../../reasons.ts";
+import { toInvalidBlockHaltReason, toRefusedBlockHaltReason } from "../../reasonCodes.ts";
 import { LOG_MESSAGES } from "../logMessages.ts";
 
 /** Dependencies that are constructed later, and used only while the replica runs. */
 interface AdmissionDependencies {
   readonly getEngine: () => Engine;
-  readonly getSync: () => Sync;
+  readonly getSync: () => BlockSync;
   /** Whether blocks are ignored, because this node is about to restore a snapshot or is still choosing its chain. */
   readonly shouldIgnoreBlocks: () => boolean;
   /** Whether a block would raise this node's view further than a single producer is allowed to. */
@@ -35,7 +35,7 @@ const DEFERRED_OUTCOMES: ReadonlySet<AddOutcome["kind"]> = new Set(["surplus", "
 
 export class BlockAdmission {
   readonly #core: Core;
-  readonly #returned: Pick<ReturnedPromises, "onCertificate">;
+  readonly #returned: Pick<StaleVoteRecordDetector, "onCertificate">;
   readonly #later: AdmissionDependencies;
   readonly #senders = new BlockSenders();
   /** Certified blocks of the next consensus engine, which are added to the ledger once that engine starts. */
@@ -43,7 +43,7 @@ export class BlockAdmission {
   /** Hashes of former producer sets that have contradicted the chain. */
   readonly #byzantineFormerSets = new Set<string>();
 
-  constructor(core: Core, returned: Pick<ReturnedPromises, "onCertificate">, later: AdmissionDependencies) {
+  constructor(core: Core, returned: Pick<StaleVoteRecordDetector, "onCertificate">, later: AdmissionDependencies) {
     this.#core = core;
     this.#returned = returned;
     this.#later = later;
@@ -56,10 +56,10 @@ export class BlockAdmission {
 
   /** Loads the stored blocks into the ledger. They were verified before they were written. */
   restore(): void {
-    const { ledger, effects, finality, start, getEngineKit: kit, stepTime } = this.#core;
+    const { ledger, effects, finality, start, getEngineAdapter: kit, stepTime } = this.#core;
     for (const block of start.blocks) {
       // Exclude blocks dated far in the future, which releases up to 0.4.0 may have stored.
-      const outcome = ledger.add(block, isFarAhead);
+      const outcome = ledger.add(block, isTimestampFarAhead);
       if (outcome.kind === "rejected")
         effects.log("error", "storage", LOG_MESSAGES.invalidStoredBlock, { ...outcome.reason });
     }
@@ -78,12 +78,12 @@ export class BlockAdmission {
   accept(from: PeerKey, block: Block): AddOutcome {
     const isIgnored = this.#later.shouldIgnoreBlocks() || this.#later.isViewTooHigh(block.header);
     const outcome: AddOutcome = isIgnored ? { kind: "surplus" } : this.#core.ledger.add(block, this.#isSurplus);
-    if (outcome.kind === "ofNextEngine") this.#endEngine(block);
+    if (outcome.kind === "ofNextEngine") this.#finalizeLastBlockOfEngine(block);
     if (outcome.kind === "added") this.#onBlocksAdded(outcome.nodes);
     else if (outcome.kind === "rejected") this.#senders.remove(block.id);
     // The block may enter the ledger later.
     else if (DEFERRED_OUTCOMES.has(outcome.kind)) this.#senders.add(block.id, from);
-    else this.#reportEarlierSenders(block);
+    else this.#creditEarlierSenders(block);
     return outcome;
   }
 
@@ -102,29 +102,32 @@ export class BlockAdmission {
    */
   #onBlocksAdded(nodes: readonly BlockNode[]): void {
     for (const node of nodes) this.onBlockAdded(node);
-    for (const { block } of nodes) this.#reportEarlierSenders(block);
-    for (const node of nodes) for (const first of this.#core.ledger.listNextEngineBlocks(node)) this.#endEngine(first);
+    for (const { block } of nodes) this.#creditEarlierSenders(block);
+    for (const node of nodes)
+      for (const first of this.#core.ledger.listNextEngineBlocks(node)) this.#finalizeLastBlockOfEngine(first);
   }
 
-  #reportEarlierSenders(block: Block): void {
+  #creditEarlierSenders(block: Block): void {
     const before = this.#senders.remove(block.id);
-    if (before.length > 0) this.#later.getSync().onLateAccept(before, block);
+    if (before.length > 0) this.#later.getSync().onBlockAcceptedLate(before, block);
   }
 
   /** Adds and commits blocks with valid signatures that are ancestors of a certified block. */
-  acceptProven(blocks: readonly Block[]): void {
+  acceptCertifiedBlocks(blocks: readonly Block[]): void {
     const { ledger, effects } = this.#core;
     const proven = new Set(blocks.map(({ id }) => id));
     for (const [index, block] of blocks.entries()) {
       const outcome = ledger.add(block, (each, parent) => !proven.has(each.id) && this.#isSurplus(each, parent));
       if (outcome.kind === "ofNextEngine") {
         this.#nextEngineBlocks = blocks.slice(index);
-        return this.#endEngine(block);
+        return this.#finalizeLastBlockOfEngine(block);
       }
       if (outcome.kind === "added") this.#onBlocksAdded(outcome.nodes);
       else if (outcome.kind !== "known") {
         const unlinked = { code: "NOT_LINKED", detail: `it does not extend this node's chain (${outcome.kind})` };
-        return effects.halt(toRefusedBlockHalt(block.id, outcome.kind === "rejected" ? outcome.reason : unlinked));
+        return effects.halt(
+          toRefusedBlockHaltReason(block.id, outcome.kind === "rejected" ? outcome.reason : unlinked),
+        );
       }
     }
     const top = blocks.at(-1) as Block;
@@ -136,8 +139,8 @@ export class BlockAdmission {
    * Applies the certificate in the next engine's first block, which makes the current engine's last block irreversible
    * [E2].
    */
-  #endEngine(first: Block): void {
-    const { getEngineKit: kit, start } = this.#core;
+  #finalizeLastBlockOfEngine(first: Block): void {
+    const { getEngineAdapter: kit, start } = this.#core;
     const proof = kit().readBlockProof(first);
     // The signatures are verified here, because their producer set may have been unknown when the block arrived.
     if (proof?.id === first.header.parent && proof.claims.every(start.verify)) this.applyCertificate(proof);
@@ -148,7 +151,7 @@ export class BlockAdmission {
     this.#onBlocksAdded(this.#core.ledger.addNextEngineBlocks(this.#isSurplus));
     const proven = this.#nextEngineBlocks;
     this.#nextEngineBlocks = [];
-    if (proven.length > 0) this.acceptProven(proven);
+    if (proven.length > 0) this.acceptCertifiedBlocks(proven);
   }
 
   /**
@@ -158,7 +161,7 @@ export class BlockAdmission {
   onBlockAdded(node: BlockNode): void {
     this.#core.effects.persistBlock(toStoredBlock(node.block));
     this.#later.getEngine().onHeader(node.block.header, node);
-    const proof = this.#core.getEngineKit().readBlockProof(node.block);
+    const proof = this.#core.getEngineAdapter().readBlockProof(node.block);
     if (proof !== undefined) this.applyCertificate(proof);
     this.haltOnError(this.#core.finality.onBlockAdded(node));
   }
@@ -175,7 +178,7 @@ export class BlockAdmission {
       effects.halt({ code: "FINALITY_CONFLICT", own, other: id }, [...finality.certificates, bytes.slice()]);
       return false;
     }
-    if (this.#isNewFormerSetConflict(certificate)) this.#reportFormerSetConflict(certificate);
+    if (this.#isNewForkByFormerProducers(certificate)) this.#reportForkByFormerProducers(certificate);
     if (!finality.isNewCertificate(height, id)) return false;
     // Copy the bytes: a view would keep the whole frame in memory.
     const { view, historyRoot, configuration } = header;
@@ -190,8 +193,8 @@ export class BlockAdmission {
     if (this.#core.finality.isNewCertificate(certificate.height, certificate.id)) return true;
     // Raft and VSR assume no Byzantine producers, so they do not verify a certificate that contradicts the chain.
     return (
-      !this.#core.getEngineKit().trustsProducers &&
-      (this.contradictsChain(certificate) || this.#isNewFormerSetConflict(certificate))
+      !this.#core.getEngineAdapter().trustsProducers &&
+      (this.contradictsChain(certificate) || this.#isNewForkByFormerProducers(certificate))
     );
   }
 
@@ -209,7 +212,7 @@ export class BlockAdmission {
     if (outcome.ok) return;
     const { error } = outcome;
     this.#core.effects.halt(
-      error.code === "FINALITY_CONFLICT" ? error : toInvalidBlockHalt(error.node),
+      error.code === "FINALITY_CONFLICT" ? error : toInvalidBlockHaltReason(error.node),
       this.#core.finality.certificates,
     );
   }
@@ -229,23 +232,27 @@ export class BlockAdmission {
    * Certificates of former producers do not count [P2].
    */
   contradictsChain(certificate: Certificate): boolean {
-    return !this.#core.ledger.isFormerSet(certificate.header.configuration) && this.#isOfAnotherChain(certificate);
+    return (
+      !this.#core.ledger.isFormerProducerSet(certificate.header.configuration) &&
+      this.#certifiesConflictingBlock(certificate)
+    );
   }
 
-  #isOfAnotherChain({ height, id, isFinal }: Certificate): boolean {
+  #certifiesConflictingBlock({ height, id, isFinal }: Certificate): boolean {
     if (!isFinal || height > this.#core.ledger.committed.height) return false;
     const mine = this.getIrreversibleId(height);
     return mine !== undefined && mine !== id;
   }
 
   /** Whether this is the first certificate by which a former producer set contradicts the chain. */
-  #isNewFormerSetConflict(certificate: Certificate): boolean {
+  #isNewForkByFormerProducers(certificate: Certificate): boolean {
     const { configuration } = certificate.header;
-    const isFormer = this.#core.ledger.isFormerSet(configuration) && !this.#byzantineFormerSets.has(configuration);
-    return isFormer && this.#isOfAnotherChain(certificate);
+    const isFormer =
+      this.#core.ledger.isFormerProducerSet(configuration) && !this.#byzantineFormerSets.has(configuration);
+    return isFormer && this.#certifiesConflictingBlock(certificate);
   }
 
-  #reportFormerSetConflict({ height, id, header, bytes, claims }: Certificate): void {
+  #reportForkByFormerProducers({ height, id, header, bytes, claims }: Certificate): void {
     this.#byzantineFormerSets.add(header.configuration);
     this.#core.effects.log("warn", "consensus", LOG_MESSAGES.formerProducersBlock, {
       height,
@@ -258,7 +265,7 @@ export class BlockAdmission {
 
   readonly #isSurplus = (block: Block, parent: BlockNode): boolean => {
     const { bft } = this.#later.getEngine();
-    return bft === undefined ? isFarAhead(block, parent) : isOverQuota(this.#core, bft, block, parent);
+    return bft === undefined ? isTimestampFarAhead(block, parent) : isOverQuota(this.#core, bft, block, parent);
   };
 }
 

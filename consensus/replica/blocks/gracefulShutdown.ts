@@ -5,7 +5,7 @@
 import type { Engine } from "../../engine.ts";
 import type { CertificateBroadcast } from "./certificateBroadcast.ts";
 import { SHUTDOWN_TIMEOUTS } from "../constants.ts";
-import type { Core } from "../core.ts";
+import type { Core } from "../replicaContext.ts";
 import type { ProducerMonitor } from "../peers/producerMonitor.ts";
 
 export class GracefulShutdown {
@@ -47,12 +47,12 @@ export class GracefulShutdown {
   onStepEnd(): void {
     if (this.#forceStopAt === undefined) return;
     const { mempool, effects } = this.#core;
-    const isDone = !this.#engine().lead.isTransferring && !mempool.hasLocal();
+    const isDone = !this.#engine().lead.isTransferring && !mempool.hasLocalTransactions();
     if (!isDone && this.#core.now() < this.#forceStopAt) return;
     this.#forceStopAt = undefined;
     // Send any delayed certificate before stopping, because other nodes may still lack it.
     this.#certificates.flush();
     this.#watch.announceStop();
-    effects.add({ kind: "handedOver", uncommitted: mempool.listLocal().length });
+    effects.add({ kind: "handedOver", uncommitted: mempool.listLocalTransactions().length });
   }
 }

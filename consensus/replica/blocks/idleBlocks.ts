@@ -1,7 +1,7 @@
 /**
  * Schedules empty blocks that advance the time of an idle chain. They are ordinary blocks, which every release accepts.
  */
-import type { Core } from "../core.ts";
+import type { Core } from "../replicaContext.ts";
 
 /**
  * Time until an empty block is due, ms; 0 or less if it is due. Infinity if the settings ask for none, or while a block is

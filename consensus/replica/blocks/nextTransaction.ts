@@ -4,14 +4,14 @@
  */
 import type { BlockBuilder } from "../../../chain/blockBuilder.ts";
 import { computeFee } from "../../../chain/execution/cost.ts";
-import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
-import { getTermsInForce } from "../../../chain/producers/terms.ts";
+import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
+import { getTermsInForce } from "../../../chain/producers/chainTerms.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
 import { LONG_STEPS, SLOW_STEPS, ANONYMOUS_PAYER, type TransactionWork } from "../../mempool/fairScheduler.ts";
 import { STEP_BUDGET_MS } from "../constants.ts";
-import type { Core } from "../core.ts";
-import { countSteps, screenEntry } from "../requests/screening.ts";
-import { chooseVoucher, switchVoucher } from "../requests/vouchers.ts";
+import type { Core } from "../replicaContext.ts";
+import { getUsedApplicationSteps, runAdmissionCheck } from "../requests/mempoolRecheck.ts";
+import { chooseVoucher, switchToSpareVoucher } from "../requests/payerVouchers.ts";
 import type { TransactionPlace } from "../types.ts";
 
 /**
@@ -43,23 +43,23 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
   const [stopsAt, stopped] = grant.mayBeSlow ? [LONG_STEPS, "tooLong" as const] : [SLOW_STEPS, "stopped" as const];
   const stepsMax = grant.mayBeLong || core.start.application.usedSteps === undefined ? undefined : stopsAt;
   const began = stepTime.lastedMs;
-  let stepsBefore = countSteps(core);
+  let stepsBefore = getUsedApplicationSteps(core);
   let checked = began;
-  const isSlow = (): boolean => grant.mayBeSlow && countSteps(core) - stepsBefore >= SLOW_STEPS;
+  const isSlow = (): boolean => grant.mayBeSlow && getUsedApplicationSteps(core) - stepsBefore >= SLOW_STEPS;
   if (entry.needsCheck === true) {
-    const verdict = screenEntry(core, entry, block.template.time, stepsMax);
+    const verdict = runAdmissionCheck(core, entry, block.template.time, stepsMax);
     checked = stepTime.lastedMs;
     const ms = checked - began;
     if (verdict === "refused") {
-      charge(core, entry, ms, isSlow() ? "slow" : "quick");
+      chargePayer(core, entry, ms, isSlow() ? "slow" : "quick");
       mempool.markRefused(entry);
       return "passed";
     }
     if (verdict === "stopped" || isSlow()) {
-      charge(core, entry, ms, verdict === "stopped" ? stopped : "slowCheck");
+      chargePayer(core, entry, ms, verdict === "stopped" ? stopped : "slowCheck");
       return "passed";
     }
-    stepsBefore = countSteps(core);
+    stepsBefore = getUsedApplicationSteps(core);
   }
   if (mempool.reserveForBlock(entry) === undefined) return "full";
   const pushed = ledger.pushTransaction(entry.bytes, entry.idBytes, stepsMax, chooseVoucher(entry));
@@ -67,18 +67,24 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
   const kind = isSlow() ? "slow" : "quick";
   if (pushed?.ok === true) {
     // Execution time beyond STEP_BUDGET_MS is charged twice, because it also delays every other producer's votes.
-    charge(core, entry, ended - began + Math.max(0, ended - checked - STEP_BUDGET_MS), kind, block.parent.height + 1);
+    chargePayer(
+      core,
+      entry,
+      ended - began + Math.max(0, ended - checked - STEP_BUDGET_MS),
+      kind,
+      block.parent.height + 1,
+    );
     return entry;
   }
   const code = pushed?.error.code;
-  const result = handleRefusal(core, entry, code);
+  const result = onTransactionRefused(core, entry, code);
   if (result === "passed" || result === "aborted")
-    charge(core, entry, ended - began, code === "stopped" ? stopped : kind);
+    chargePayer(core, entry, ended - began, code === "stopped" ? stopped : kind);
   return result;
 }
 
 /** @param code why the block has refused the transaction; undefined after an exception */
-function handleRefusal({ mempool, ledger, now }: Core, entry: PoolEntry, code: string | undefined): SkipReason {
+function onTransactionRefused({ mempool, ledger, now }: Core, entry: PoolEntry, code: string | undefined): SkipReason {
   switch (code) {
     case "stopped":
     case "BLOCK_FULL":
@@ -91,8 +97,8 @@ function handleRefusal({ mempool, ledger, now }: Core, entry: PoolEntry, code: s
       return "passed";
     case "NOT_VOUCHED":
     case "CAP_REACHED":
-      if (switchVoucher(entry)) mempool.requeue(entry, now());
-      else mempool.holdUnpaid(entry);
+      if (switchToSpareVoucher(entry)) mempool.requeue(entry, now());
+      else mempool.holdOverQuota(entry);
       return "passed";
     case "DUPLICATE":
       // The transaction is already in the chain: it entered the pool while its block was briefly off the executed
@@ -111,18 +117,18 @@ export function isAnonymousOnPrivateChain({ ledger, start }: Core, payer: string
   return payer === ANONYMOUS_PAYER && getTermsInForce(ledger.head.setsAfter.current, start.genesis.terms).private;
 }
 
-function charge(core: Core, entry: PoolEntry, ms: number, kind: TransactionWork["kind"], height?: number): void {
+function chargePayer(core: Core, entry: PoolEntry, ms: number, kind: TransactionWork["kind"], height?: number): void {
   const work = {
     ms: ms + computeFee(entry.bytes) / STEPS_PER_MS,
     kind,
-    weight: computeWorkWeight(core, entry.payer, kind),
+    weight: computeCostMultiplier(core, entry.payer, kind),
   };
   core.mempool.shares.charge(entry, work, height);
 }
 
-function computeWorkWeight(core: Core, payer: string, kind: TransactionWork["kind"]): number {
+function computeCostMultiplier(core: Core, payer: string, kind: TransactionWork["kind"]): number {
   const weight = isAnonymousOnPrivateChain(core, payer) ? ANONYMOUS_WEIGHT : 1;
-  if (kind === "quick" || core.getEngineKit().trustsProducers) return weight;
+  if (kind === "quick" || core.getEngineAdapter().trustsProducers) return weight;
   // Under BFT a member's slow transactions run only while it leads, so divide their cost by the number of producers.
   if (payer === core.start.self) return 1 / core.ledger.head.setsAfter.members.length;
   return kind === "stopped" || kind === "tooLong" ? INTERRUPTED_WEIGHT * weight : weight;

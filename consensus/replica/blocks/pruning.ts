@@ -3,7 +3,7 @@
  * {@link computeRetainHeight} combines all reasons to retain old blocks.
  */
 import { type HeightAndTime, type Retention, shouldRetainBlock } from "../../../chain/history/retention.ts";
-import { findWindowExtensionAt } from "../../../chain/producers/producerSets.ts";
+import { findDedupExtensionAt } from "../../../chain/producers/producerSets.ts";
 
 export interface RetentionNeeds {
   /**
@@ -33,18 +33,18 @@ export function computeRetainHeight(wanted: number, { expired, asked, proven = 0
 export type BlockTimeLookup = (height: number) => number | undefined;
 
 /** Finds the newest block up to `high` that has left the duplicate window at `time`; `low` if there is none. */
-export function findNewestExpired(
+export function findLastBlockOutsideDedupWindow(
   timeAt: BlockTimeLookup,
   longerMs: (height: number) => number,
   time: number,
   low: number,
   high: number,
 ): number {
-  return findLast(low, high, (height) => (timeAt(height) ?? time) + longerMs(height) < time);
+  return findLastMatchingHeight(low, high, (height) => (timeAt(height) ?? time) + longerMs(height) < time);
 }
 
 /** Binary-searches for the last height up to `high` that satisfies `isOld`; `low` if no later height does. */
-function findLast(low: number, high: number, isOld: (height: number) => boolean): number {
+function findLastMatchingHeight(low: number, high: number, isOld: (height: number) => boolean): number {
   let [from, to] = [low, high];
   while (from < to) {
     const middle = Math.ceil((from + to) / 2);
@@ -58,12 +58,12 @@ export interface PruningHost extends Retention {
   readonly expiryAheadMs: number;
   readonly timeAt: BlockTimeLookup;
   /** Reads the stored history of producer sets, whose limits determine how long each block is needed. */
-  readonly readProducerSets: () => Parameters<typeof findWindowExtensionAt>[0];
+  readonly readProducerSets: () => Parameters<typeof findDedupExtensionAt>[0];
   /** Returns the height of the oldest stored block. */
   readonly getFirstHeight: () => number;
   /** See {@link RetentionNeeds}. */
-  readonly getLowestRequested: () => number;
-  readonly getLowestProven: () => number | undefined;
+  readonly getLowestRequestedHeight: () => number;
+  readonly getLowestProvenHeight: () => number | undefined;
 }
 
 export class Pruning {
@@ -85,21 +85,21 @@ export class Pruning {
    * Recomputes the height below which blocks may be deleted.
    * @param applied height of the durable state
    */
-  updateTarget(applied: number): void {
+  updatePruneHeight(applied: number): void {
     const {
       expiryAheadMs,
       timeAt,
       getFirstHeight: firstHeight,
-      getLowestRequested: lowestAsked,
-      getLowestProven: lowestProven,
+      getLowestRequestedHeight: lowestAsked,
+      getLowestProvenHeight: lowestProven,
     } = this.#host;
     const newest = timeAt(applied);
     if (newest === undefined) return;
     this.#first = firstHeight();
     const sets = this.#host.readProducerSets();
-    const expired = findNewestExpired(
+    const expired = findLastBlockOutsideDedupWindow(
       timeAt,
-      (height) => findWindowExtensionAt(sets, height),
+      (height) => findDedupExtensionAt(sets, height),
       newest - expiryAheadMs,
       this.#first,
       applied,
@@ -108,7 +108,8 @@ export class Pruning {
     const isOld = (height: number): boolean => !this.shouldRetain({ height, time: timeAt(height) ?? newest });
     // With `keepDays`, also retain the last block before the retention period. From its timestamp the backfill can tell
     // that no wanted block is missing.
-    const wanted = findLast(this.#first - 1, applied, isOld) + (this.#host.keepDays === undefined ? 1 : 0);
+    const wanted =
+      findLastMatchingHeight(this.#first - 1, applied, isOld) + (this.#host.keepDays === undefined ? 1 : 0);
     this.#target = computeRetainHeight(wanted, {
       expired,
       asked: lowestAsked(),

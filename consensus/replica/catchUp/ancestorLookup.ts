@@ -2,13 +2,13 @@
  * Asks neighbours for the ancestor of a known block at a given height. The response is a range of one block, which is
  * verified against the history root in the known block's header.
  */
-import { type Anchor, verifyRange, type RangeProof, type RangeResponse } from "../../sync/bulk/range.ts";
+import { type Anchor, verifyRange, type RangeProof, type RangeResponse } from "../../sync/bulk/blockRange.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { encodeRangeRequestPayload } from "../../messages.ts";
-import { RequestTable } from "../../sync/requests.ts";
-import type { Sync } from "../../sync/sync.ts";
+import { RequestTable } from "../../sync/requestTable.ts";
+import type { BlockSync } from "../../sync/blockSync.ts";
 import { ANCESTOR_LOOKUPS_MAX, ANCESTOR_RETRY_MS } from "../constants.ts";
-import type { Core } from "../core.ts";
+import type { Core } from "../replicaContext.ts";
 
 interface AncestorRequest {
   readonly name: string;
@@ -23,7 +23,7 @@ export class AncestorLookup {
   /** Ancestor lookups, keyed by the requested height and the known block's id; the most recently used is last. */
   readonly #lookups = new Map<string, AncestorRequest>();
 
-  constructor({ now }: Core, transport: Transport, sync: Sync) {
+  constructor({ now }: Core, transport: Transport, sync: BlockSync) {
     this.requests = new RequestTable({
       now,
       listPeers: () => sync.getConnections().keys(),

@@ -7,16 +7,16 @@ import { Backoff } from "../../../base/backoff.ts";
 import { concatBytes } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { sha256Hex } from "../../../base/hash.ts";
-import { toBlockClaim, splitBlock } from "../../../chain/block/block.ts";
+import { toBlockSignatureClaim, splitBlock } from "../../../chain/block/block.ts";
 import { historyPageMessage, verifyHistoryPageInSteps, PAGE_MAX_BYTES } from "../../../chain/history/historyPage.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { encodeHistoryRequest } from "../../messages.ts";
 import { HISTORY_FEATURE, type HistoryPiece } from "../../sync/bulk/historyMessages.ts";
 import { INVALID_DATA_PENALTY_MS, UNAVAILABLE_BACKOFF_MS } from "../../sync/constants.ts";
-import { RequestTable } from "../../sync/requests.ts";
-import type { Core } from "../core.ts";
+import { RequestTable } from "../../sync/requestTable.ts";
+import type { Core } from "../replicaContext.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
-import type { TrustedRef } from "../start.ts";
+import type { TrustedRef } from "../replicaOptions.ts";
 
 /**
  * Initial and maximum timeout for a page of history, ms. It doubles for a neighbour whenever that neighbour is late.
@@ -72,12 +72,12 @@ export class Backfill {
           .map(([peer]) => peer),
       send: (peer, { height }) => {
         this.#turn = { peer, beganAt: core.now(), pieces: [], bytes: 0 };
-        this.#requestPiece(this.#turn, height);
+        this.#requestChunk(this.#turn, height);
       },
       timeoutMs: (peer) => (this.#sources.get(peer) as Source).timeout.delayMs,
       pauseMs: UNAVAILABLE_BACKOFF_MS,
       onTimeout: (peer) => {
-        this.#sources.get(peer)?.timeout.advance();
+        this.#sources.get(peer)?.timeout.getDelayAndDouble();
         this.#endDownload(false);
       },
     });
@@ -116,15 +116,15 @@ export class Backfill {
     return this.#requests.wasRequested(String(to), peer);
   }
 
-  awaitsPiece(peer: PeerKey, { to, offset }: HistoryPiece): boolean {
+  awaitsChunk(peer: PeerKey, { to, offset }: HistoryPiece): boolean {
     return this.#requests.awaitsResponse(String(to), peer) && this.#turn?.bytes === offset;
   }
 
-  onPiece(peer: PeerKey, piece: HistoryPiece): void {
+  onChunk(peer: PeerKey, piece: HistoryPiece): void {
     const { to, pageBytes, content } = piece;
     const [turn, key] = [this.#turn, String(to)];
     const wanted = this.#requests.open.get(key)?.subject;
-    if (turn === undefined || wanted === undefined || !this.awaitsPiece(peer, piece)) return;
+    if (turn === undefined || wanted === undefined || !this.awaitsChunk(peer, piece)) return;
     turn.bytes += content.length;
     turn.pieces.push(content);
     const isWhole = turn.bytes === pageBytes;
@@ -133,7 +133,7 @@ export class Backfill {
       this.#endDownload(false);
       return this.#requests.onRefused(key, peer);
     }
-    if (!isWhole) return this.#requestPiece(turn, to);
+    if (!isWhole) return this.#requestChunk(turn, to);
     this.#requests.end(key);
     this.#check = this.#checkPage(peer, wanted, concatBytes(...turn.pieces.splice(0)));
   }
@@ -149,7 +149,7 @@ export class Backfill {
     this.#check = undefined;
     // Return first: the storage must receive the verified page before it can report the next missing block.
     if (wasChecking) return true;
-    const wanted = this.#core.start.history?.findNewestMissing();
+    const wanted = this.#core.start.history?.findNewestMissingBlock();
     for (const [key, { subject }] of this.#requests.open) {
       if (subject.height === wanted?.height) return false;
       this.#requests.end(key);
@@ -160,7 +160,7 @@ export class Backfill {
     return false;
   }
 
-  #requestPiece({ peer, bytes: offset }: PageDownload, to: number): void {
+  #requestChunk({ peer, bytes: offset }: PageDownload, to: number): void {
     this.#transport.sendToNeighbour(peer, "bulk", encodeHistoryRequest({ to, offset }));
   }
 
@@ -192,7 +192,7 @@ export class Backfill {
     const steps = verifyHistoryPageInSteps(page.value);
     let step = steps.next();
     for (let checked = 1; step.done !== true; step = steps.next(), checked++) {
-      if (!start.verify(toBlockClaim(start.genesis.chainId, step.value)))
+      if (!start.verify(toBlockSignatureClaim(start.genesis.chainId, step.value)))
         return refuse(`block ${step.value.header.height} has a wrong signature`);
       if (checked % CHECK_BATCH_BLOCKS === 0 || this.#core.stepTime.isLong()) yield;
     }

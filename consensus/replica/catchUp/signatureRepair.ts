@@ -7,13 +7,13 @@
 import { estimateBlockBytes } from "../../../chain/block/block.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
-import { hasInvalidSignature } from "../../../chain/validity.ts";
+import { hasInvalidSignature } from "../../../chain/blockValidity.ts";
 import type { RawBlock } from "../../sync/bestChain.ts";
-import type { Anchor } from "../../sync/bulk/range.ts";
+import type { Anchor } from "../../sync/bulk/blockRange.ts";
 import { RangePull, type RangePullHost } from "../../sync/bulk/rangePull.ts";
 import { UNAVAILABLE_BACKOFF_MS } from "../../sync/constants.ts";
-import type { Core } from "../core.ts";
-import { getHighestStoredHeight } from "../start.ts";
+import type { Core } from "../replicaContext.ts";
+import { getHighestStoredHeight } from "../replicaOptions.ts";
 
 /** Blocks that are checked in one step, which takes about 2 ms, and time between two such steps, ms. */
 const CHECK_BATCH_BLOCKS = 32;
@@ -45,9 +45,9 @@ export class SignatureRepair {
   #checksAt = 0;
   #pullsAt = 0;
 
-  constructor(core: Core, host: Omit<RangePullHost, "getAnchor">) {
+  constructor(core: Core, host: Omit<RangePullHost, "getNewestCertifiedBlock">) {
     this.#core = core;
-    this.pull = new RangePull({ ...host, getAnchor: () => this.#runs[0]?.anchor });
+    this.pull = new RangePull({ ...host, getNewestCertifiedBlock: () => this.#runs[0]?.anchor });
     this.#checkUpToHeight = getHighestStoredHeight(core.start);
     this.#checked = this.#recorded = core.start.signedUpTo ?? Number.POSITIVE_INFINITY;
   }
@@ -71,7 +71,7 @@ export class SignatureRepair {
     const good = this.#checked < this.#checkUpToHeight ? this.#checked : ledger.oldest.height;
     if (good < this.#recorded + PROGRESS_INTERVAL_BLOCKS) return;
     this.#recorded = good;
-    effects.persistSignedUpTo(good);
+    effects.persistVerifiedHeight(good);
   }
 
   /** Height of the last block that can be checked now. Reversible blocks are checked once they become irreversible. */
@@ -92,7 +92,7 @@ export class SignatureRepair {
       const block = start.blockLog.getBlockAt(++this.#checked);
       if (block === undefined) continue;
       bytes += estimateBlockBytes(block);
-      const anchor = hasInvalidSignature(start.genesis.chainId, block, start.verify) ? toAnchor(block) : undefined;
+      const anchor = hasInvalidSignature(start.genesis.chainId, block, start.verify) ? toRangeAnchor(block) : undefined;
       if (anchor === undefined) continue;
       const before = found.at(-1);
       if (before?.anchor.height === anchor.height - 1) before.anchor = anchor;
@@ -134,7 +134,7 @@ export class SignatureRepair {
   }
 }
 
-function toAnchor({ id, height, headerBytes }: RawBlock): Anchor | undefined {
+function toRangeAnchor({ id, height, headerBytes }: RawBlock): Anchor | undefined {
   const header = headerMessage.decode(headerBytes);
   return header.ok ? { height, id, historyRoot: header.value.historyRoot } : undefined;
 }

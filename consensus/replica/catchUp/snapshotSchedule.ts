@@ -52,7 +52,7 @@ export class SnapshotSchedule {
     this.#time = time;
     for (const [each, ms] of this.#workMs.entries()) this.#workMs[each] = ms + replayMs;
     if (level < 0) return "no";
-    const due = this.#decide(level, countParts());
+    const due = this.#decideSnapshot(level, countParts());
     this.#workMs.fill(0, 0, level + 1);
     this.#unknownLevel = Math.max(this.#unknownLevel, level + 1);
     this.#retryLevel = Math.max(this.#retryLevel, level + 1);
@@ -65,12 +65,12 @@ export class SnapshotSchedule {
     this.#retryLevel = 0;
   }
 
-  onProven(height: number): void {
+  onQuorumSigned(height: number): void {
     const awaited = this.#awaitedProof;
     this.#awaitedProof = awaited && awaited.height > height ? { ...awaited, since: this.#time } : undefined;
   }
 
-  #decide(level: number, parts: number): SnapshotDecision {
+  #decideSnapshot(level: number, parts: number): SnapshotDecision {
     if (level === this.#workMs.length - 1) return "yes";
     // Without an earlier snapshot the state's size is unknown, so this node cannot tell whether the others take one.
     if (parts === 0) return "maybe";

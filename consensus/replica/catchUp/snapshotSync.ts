@@ -21,22 +21,22 @@ import {
   PIECE_LOST_MS,
   PIECE_TIMEOUT_MS,
 } from "../../sync/constants.ts";
-import type { Anchor, RangeProof, RangeResponse } from "../../sync/bulk/range.ts";
+import type { Anchor, RangeProof, RangeResponse } from "../../sync/bulk/blockRange.ts";
 import { RangePull, type RangePullHost } from "../../sync/bulk/rangePull.ts";
 import type { OfferBase, SnapshotOffer, SnapshotPiece } from "../../sync/bulk/snapshotMessages.ts";
 import { SnapshotPull } from "../../sync/bulk/snapshotPull.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import type { Sync } from "../../sync/sync.ts";
-import type { Core } from "../core.ts";
+import type { BlockSync } from "../../sync/blockSync.ts";
+import type { Core } from "../replicaContext.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
-import type { SyncTarget } from "./syncTarget.ts";
+import type { SyncTargetSelector } from "./syncTarget.ts";
 import type { ReplicaStatus } from "../types.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
-import { hasInvalidSignature } from "../../../chain/validity.ts";
+import { hasInvalidSignature } from "../../../chain/blockValidity.ts";
 import type { HeightAndTime } from "../../../chain/history/retention.ts";
 import { estimateBackfillMs, PART_COST_MS, ReplaySpeedMeter } from "./catchUpCosts.ts";
-import { findExtraRetentionMs } from "../../sync/chainComparison.ts";
+import { findPeerDedupExtensionMs } from "../../sync/chainComparison.ts";
 
 /** Maximum number of remembered invalid snapshots. Each has cost this node a whole download. */
 const INVALID_ROOTS_MAX = 16;
@@ -45,7 +45,7 @@ const FUTILE_FETCHES_MAX = 2;
 
 export class SnapshotSync {
   readonly #core: Core;
-  readonly #chains: SyncTarget;
+  readonly #chains: SyncTargetSelector;
   readonly #snapshot: SnapshotPull;
   readonly #blocks: RangePull;
   /** The phase `snapshot` occurs twice: to choose an offer, and, after `blocks`, to download its parts. */
@@ -77,16 +77,16 @@ export class SnapshotSync {
   /** True while fetched blocks are being written to disk. Further blocks wait in the range pull. */
   #isWritingBlocks = false;
 
-  constructor(core: Core, peerScore: PeerScore, transport: Transport, sync: Sync, chains: SyncTarget) {
+  constructor(core: Core, peerScore: PeerScore, transport: Transport, sync: BlockSync, chains: SyncTargetSelector) {
     this.#core = core;
     this.#chains = chains;
     const { now, effects } = core;
     this.#snapshot = new SnapshotPull({
       now,
       listNeighbours: () => sync.getConnections().keys(),
-      expectOffer: (peer) => chains.expectOffer(peer),
+      expectOffer: (peer) => chains.expectSnapshotOffer(peer),
       isWorthFetching: (offer) => this.#isWorthFetching(offer),
-      isChainKnown: () => chains.anchor !== undefined,
+      isCanonicalChainKnown: () => chains.anchor !== undefined,
       request: (peer, request) => transport.sendToNeighbour(peer, "bulk", encodeSnapshotRequest(request)),
       reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
       prepareStore: ({ signed }, hashes) => {
@@ -97,8 +97,8 @@ export class SnapshotSync {
       storePart: (index, part) => effects.add({ kind: "keepPart", index, part }),
     });
     this.#blocks = new RangePull({
-      ...createPullHost(core, peerScore, transport, sync),
-      getAnchor: () => this.#anchor,
+      ...createRangePullHost(core, peerScore, transport, sync),
+      getNewestCertifiedBlock: () => this.#anchor,
     });
   }
 
@@ -149,7 +149,7 @@ export class SnapshotSync {
    * @param isDenied a neighbour reports that it lacks the next blocks, and no other has sent them
    * @param isStarved no neighbour is left to request them from
    */
-  startIfCheaper(height: number, isDenied: boolean, isStarved = false): void {
+  startIfFasterThanReplay(height: number, isDenied: boolean, isStarved = false): void {
     const { snapshots } = this.#core.start;
     if (this.isActive || snapshots === undefined || this.mustReplay || this.#chains.isProving) return;
     const [now, own] = [this.#core.now(), this.#core.ledger.committed.height];
@@ -166,28 +166,28 @@ export class SnapshotSync {
     this.#cannotReplay = cannotReplay;
     if (this.#acceptsAnySnapshot || cannotReplay || height - own >= (snapshots.joinBlocks ?? SNAPSHOT_SYNC_LAG_BLOCKS))
       this.#requestOffers(-SNAPSHOT_SYNC_MARGIN_MS);
-    else if (this.#canSaveTime(height)) this.#requestOffers(SNAPSHOT_SYNC_MIN_GAIN_MS);
+    else if (this.#canSnapshotSaveTime(height)) this.#requestOffers(SNAPSHOT_SYNC_MIN_GAIN_MS);
   }
 
   /** Measures a replay towards this height, and asks for offers if it turns out slow. */
-  onReplay(height: number): void {
+  onReplayProgress(height: number): void {
     const { ledger, now } = this.#core;
     this.#pace.sample(now(), ledger.head.height, !ledger.isCommittedExecuted);
-    if (this.isActive || !this.#canSaveTime(height)) return;
+    if (this.isActive || !this.#canSnapshotSaveTime(height)) return;
     this.#acceptsAnySnapshot = this.#cannotReplay = false;
     this.#requestOffers(SNAPSHOT_SYNC_MIN_GAIN_MS);
   }
 
-  #canSaveTime(height: number): boolean {
+  #canSnapshotSaveTime(height: number): boolean {
     const { start, getCommonTime: time } = this.#core;
     return (
       start.snapshots?.kept !== undefined &&
-      this.#estimateGainMs({ height, time: time() }, 0) >= SNAPSHOT_SYNC_MIN_GAIN_MS
+      this.#estimateTimeSavedMs({ height, time: time() }, 0) >= SNAPSHOT_SYNC_MIN_GAIN_MS
     );
   }
 
   /** Estimates the time that a snapshot saves against replay. */
-  #estimateGainMs(snapshot: HeightAndTime, parts: number): number {
+  #estimateTimeSavedMs(snapshot: HeightAndTime, parts: number): number {
     const { start, ledger } = this.#core;
     const kept = start.snapshots?.kept;
     if (kept === undefined) return 0;
@@ -224,23 +224,23 @@ export class SnapshotSync {
     this.#blocks.onPeerDown(peer);
   }
 
-  awaitsPiece(peer: PeerKey, request: Pick<SnapshotPiece, "height" | "piece">): boolean {
-    return this.#snapshot.awaitsPiece(peer, request);
+  awaitsResponse(peer: PeerKey, request: Pick<SnapshotPiece, "height" | "piece">): boolean {
+    return this.#snapshot.awaitsResponse(peer, request);
   }
   awaitsRange(peer: PeerKey, { from, anchorHeight }: Pick<RangeProof, "from" | "anchorHeight">): boolean {
     return this.#blocks.awaitsRange(peer, from, anchorHeight);
   }
 
-  findOfferBase(peer: PeerKey): OfferBase | undefined {
-    return this.#chains.findOfferBase(peer);
+  findOfferProofBase(peer: PeerKey): OfferBase | undefined {
+    return this.#chains.findOfferProofBase(peer);
   }
 
   /** @param offer undefined: the neighbour has none */
   onOffer(from: PeerKey, request: Pick<SnapshotPiece, "height" | "piece">, offer: SnapshotOffer | undefined): void {
     this.#snapshot.onOffer(from, request, offer);
   }
-  onPiece(from: PeerKey, piece: SnapshotPiece): void {
-    this.#snapshot.onPiece(from, piece);
+  onSnapshotResponse(from: PeerKey, piece: SnapshotPiece): void {
+    this.#snapshot.onSnapshotResponse(from, piece);
   }
   onRangeResponse(from: PeerKey, range: RangeResponse): void {
     this.#blocks.onResponse(from, range);
@@ -315,12 +315,13 @@ export class SnapshotSync {
     if (this.#invalidRoots.has(signed.root.root)) return false;
     // A snapshot signed by producers that this node knows as replaced is forged, unless a later change has brought them
     // back.
-    const isFormer = ledger.isFormerSet(header.configuration) && (chain.ends.at(-1)?.height ?? 0) <= committed.height;
-    if (height <= committed.height || isFormer || !this.#chains.isCompatible(chain)) return false;
+    const isFormer =
+      ledger.isFormerProducerSet(header.configuration) && (chain.ends.at(-1)?.height ?? 0) <= committed.height;
+    if (height <= committed.height || isFormer || !this.#chains.isCompatibleWithTarget(chain)) return false;
     if (this.#acceptsAnySnapshot) return true;
     if (this.#chains.hasReplacedProducers(chain)) return false;
     if (this.#cannotReplay) return true;
-    if (this.#estimateGainMs(header, parts) < this.#minGainMs) return false;
+    if (this.#estimateTimeSavedMs(header, parts) < this.#minGainMs) return false;
     return header.time - committed.block.header.time >= parts * SKIP_PER_PART_MIN_MS;
   }
 
@@ -355,7 +356,7 @@ export class SnapshotSync {
     while (!this.#isWritingBlocks) {
       const blocks = this.#blocks.pollBlocks();
       if (blocks === undefined) break;
-      const wrong = blocks.find(({ header }) => !this.#isNeeded(header));
+      const wrong = blocks.find(({ header }) => !this.#fitsOfferFirstHeight(header));
       if (wrong !== undefined) {
         const detail = `the blocks that it needs do not begin at ${firstHeight}: see block ${wrong.header.height}`;
         return this.#tryAnotherSnapshot(() => this.#snapshot.rejectOffer(detail));
@@ -372,13 +373,13 @@ export class SnapshotSync {
    * Checks a block against the offer's `firstHeight`, which is not signed. The blocks that come with a snapshot must
    * begin with the newest block outside the duplicate window, or with block 1.
    */
-  #isNeeded(block: Header): boolean {
+  #fitsOfferFirstHeight(block: Header): boolean {
     const { firstHeight, header, chain } = this.#snapshot.chosen as SnapshotOffer;
     const { ledger, start } = this.#core;
     // Try the local chain first: the offer proves only later producer changes, and the needed blocks may begin before
     // them.
     const longerMs =
-      ledger.findWindowExtensionMs(block) ?? findExtraRetentionMs(chain, ledger.irreversible.setsAfter, block);
+      ledger.findDedupExtensionMs(block) ?? findPeerDedupExtensionMs(chain, ledger.irreversible.setsAfter, block);
     const time = block.time + longerMs;
     const isOld = time < header.time - start.genesis.limits.expiryAheadMs;
     return block.height === firstHeight ? isOld || block.height === 1 : !isOld;
@@ -420,12 +421,12 @@ export class SnapshotSync {
 }
 
 /** Creates the host functions that all range downloads share. */
-export function createPullHost(
+export function createRangePullHost(
   { start, syncLimits, now, effects, ledger }: Core,
   peerScore: PeerScore,
   transport: Transport,
-  sync: Sync,
-): Omit<RangePullHost, "getAnchor"> {
+  sync: BlockSync,
+): Omit<RangePullHost, "getNewestCertifiedBlock"> {
   return {
     limits: syncLimits,
     now,
@@ -445,7 +446,7 @@ export function createPullHost(
  * Yields neighbours with their head heights, which may include uncommitted blocks. Producers come first, because any
  * number of followers may be silent on purpose.
  */
-function* listSourcePeers(sync: Sync, ledger: Core["ledger"]): Generator<readonly [PeerKey, number]> {
+function* listSourcePeers(sync: BlockSync, ledger: Core["ledger"]): Generator<readonly [PeerKey, number]> {
   for (const isVoter of [true, false])
     for (const [peer, { peerHeight }] of sync.getConnections())
       if (peerHeight !== undefined && ledger.isVoter(peer) === isVoter) yield [peer, peerHeight];

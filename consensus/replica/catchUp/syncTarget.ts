@@ -12,16 +12,16 @@ import { computeBackoffMs } from "../../../base/backoff.ts";
 import {
   type Conflict,
   findChainConflict,
-  explainsConflict,
-  hasLaterChange,
+  containsBothHandovers,
+  hasLaterProducerChange,
   type ProducerSetEnd,
   type ChainSummary,
 } from "../../sync/chainComparison.ts";
-import { isCertificate, type ProvenChain } from "../../sync/catchUpProof.ts";
+import { hasCertificateBytes, type ProvenChain } from "../../sync/catchUpProof.ts";
 import type { OfferBase } from "../../sync/bulk/snapshotMessages.ts";
-import { countBelow } from "../../proofs/nextSigners.ts";
-import type { KnownCertificate } from "../../finality.ts";
-import type { Anchor } from "../../sync/bulk/range.ts";
+import { countEntriesBelowHeight } from "../../proofs/signerTransitions.ts";
+import type { KnownCertificate } from "../../finalityTracker.ts";
+import type { Anchor } from "../../sync/bulk/blockRange.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Transport } from "../../../net/transport/types.ts";
@@ -37,7 +37,7 @@ import {
   UNFETCHABLE_PENALTY_MAX_MS,
   UNFETCHABLE_PENALTY_MS,
 } from "../constants.ts";
-import type { Core } from "../core.ts";
+import type { Core } from "../replicaContext.ts";
 import type { AncestorLookup } from "./ancestorLookup.ts";
 
 /**
@@ -93,7 +93,7 @@ interface Neighbour {
   offerBase?: OfferBase | undefined;
 }
 
-export class SyncTarget {
+export class SyncTargetSelector {
   readonly #core: Core;
   readonly #transport: Transport;
   readonly #admission: BlockAdmission;
@@ -149,26 +149,26 @@ export class SyncTarget {
     const { shown, oldest } = core.start;
     const sets = oldest.producerSets.findLast((each) => each.sets.next === undefined);
     this.#producersSince = Math.max(0, (sets?.from ?? 0) - 1);
-    this.#chosen = shown && this.#trimPassedChanges(shown);
+    this.#chosen = shown && this.#trimAppliedProducerChanges(shown);
   }
 
   /**
    * Records that a snapshot offer is requested from a neighbour.
    * @returns height above which the offer must prove the producer changes
    */
-  expectOffer(peer: PeerKey): number {
+  expectSnapshotOffer(peer: PeerKey): number {
     const neighbour = this.#neighbours.get(peer);
     // Base the offer on this neighbour's own chain proof. The chosen proof may skip producer changes, so an honest
     // offer might not fit between its checkpoints.
-    const own = neighbour === undefined || hasNextPage(neighbour) ? undefined : neighbour.chain;
+    const own = neighbour === undefined || hasNextProofPage(neighbour) ? undefined : neighbour.chain;
     const { ends = [], checkpoints: [, from] = [] } = own ?? this.#chosen ?? {};
     const isAhead = from !== undefined && from.height > this.#core.ledger.committed.height;
-    const base = isAhead ? { ...from, ends: ends.slice(0, countBelow(ends, from.height + 1)) } : undefined;
+    const base = isAhead ? { ...from, ends: ends.slice(0, countEntriesBelowHeight(ends, from.height + 1)) } : undefined;
     if (neighbour !== undefined) neighbour.offerBase = base;
     return base?.height ?? this.#producersSince;
   }
 
-  findOfferBase(peer: PeerKey): OfferBase | undefined {
+  findOfferProofBase(peer: PeerKey): OfferBase | undefined {
     return this.#neighbours.get(peer)?.offerBase;
   }
 
@@ -189,7 +189,7 @@ export class SyncTarget {
 
   /** Neighbours whose next proof page may still arrive. */
   get #paging(): Neighbour[] {
-    return this.#ahead.flatMap((peer) => this.#neighbours.get(peer) ?? []).filter(isPageAwaited);
+    return this.#ahead.flatMap((peer) => this.#neighbours.get(peer) ?? []).filter(isProofPageAwaited);
   }
 
   get chosen(): ProvenChain | undefined {
@@ -227,7 +227,7 @@ export class SyncTarget {
       asks: 0,
       askAt: Number.NEGATIVE_INFINITY,
       claimed: 0,
-      proof: beginProof(this.#core.now()),
+      proof: createProofProgress(this.#core.now()),
     });
   }
 
@@ -247,9 +247,9 @@ export class SyncTarget {
       // would be mistaken for a replacement of the new set.
       const passed = neighbour.chain?.ends.findLast(({ height }) => height <= since);
       const hasChange = passed?.next.hash === setsAfter.current.hash;
-      neighbour.chain = hasChange ? this.#trimPassedChanges(neighbour.chain as ProvenChain) : undefined;
+      neighbour.chain = hasChange ? this.#trimAppliedProducerChanges(neighbour.chain as ProvenChain) : undefined;
     }
-    this.#chosen &&= this.#trimPassedChanges(this.#chosen);
+    this.#chosen &&= this.#trimAppliedProducerChanges(this.#chosen);
   }
 
   /**
@@ -257,8 +257,8 @@ export class SyncTarget {
    * from the same producer set.
    * @returns undefined if one of those changes conflicts with the local chain
    */
-  #trimPassedChanges<T extends ChainSummary>(chain: T): T | undefined {
-    const passed = chain.ends.slice(0, countBelow(chain.ends, this.#producersSince + 1));
+  #trimAppliedProducerChanges<T extends ChainSummary>(chain: T): T | undefined {
+    const passed = chain.ends.slice(0, countEntriesBelowHeight(chain.ends, this.#producersSince + 1));
     if (!passed.every(({ height, id }) => this.#admission.getIrreversibleId(height) === id)) return undefined;
     return passed.length === 0 ? chain : { ...chain, ends: chain.ends.slice(passed.length) };
   }
@@ -282,11 +282,11 @@ export class SyncTarget {
     // proofs start from different producer sets. The proof is requested again later.
     const { committed, irreversible } = this.#core.ledger;
     if (committed.setsAfter !== irreversible.setsAfter) return;
-    neighbour.chain = this.#trimPassedChanges(chain);
+    neighbour.chain = this.#trimAppliedProducerChanges(chain);
     // Request the next proof page at once only if this page reached a higher block. Otherwise repeated pages could keep
     // this node verifying signatures.
     const { proof } = neighbour;
-    const goesOn = hasNextPage(neighbour) && chain.newest.height > proof.height;
+    const goesOn = hasNextProofPage(neighbour) && chain.newest.height > proof.height;
     proof.height = Math.max(proof.height, chain.newest.height);
     neighbour.askAt = this.#core.now() + (goesOn ? 0 : PROOF_RETRY_MS);
     // Comparing chains reads all their changes, so an unfinished proof is compared only each time its length has
@@ -295,7 +295,7 @@ export class SyncTarget {
       proof.compared = chain.ends.length;
       this.#hasNewProof = true;
     }
-    this.#compareWithOwn(chain);
+    this.#haltIfLocalChainRefuted(chain);
   }
 
   /**
@@ -321,14 +321,15 @@ export class SyncTarget {
       neighbour.claimed = height;
       const above = now < neighbour.askAt ? undefined : this.#findProofStartHeight(neighbour, planned);
       if (above === undefined) continue;
-      if (!hasNextPage(neighbour)) neighbour.proof = beginProof(now);
+      if (!hasNextProofPage(neighbour)) neighbour.proof = createProofProgress(now);
       else if (neighbour.asks > 0) this.#hasNewProof = true;
       neighbour.askAt = now + computeBackoffMs(PROOF_RETRY_MS, PROOF_RETRY_MAX_MS, neighbour.asks++);
       this.#transport.sendToNeighbour(peer, "bulk", encodeProofRequest(above));
     }
     if (now < this.#linkedAt + CHAIN_PROOF_WAIT_MS) this.#haveAllResponded ||= this.#hasAllResponses(isCompared);
     const isUsedUp = this.#chosen === undefined || this.#chosen.newest.height <= planned;
-    if ((this.#hasNewProof || isUsedUp || this.#dispute !== undefined) && this.#canChoose()) this.#choose(planned);
+    if ((this.#hasNewProof || isUsedUp || this.#dispute !== undefined) && this.#canChooseTarget())
+      this.#chooseTarget(planned);
   }
 
   /** Returns the height from which to request a neighbour's chain proof; undefined if no request is needed. */
@@ -336,7 +337,7 @@ export class SyncTarget {
     const { chain, claimed } = neighbour;
     if (chain === undefined) return this.#producersSince;
     const shown = chain.newest.height;
-    if (hasNextPage(neighbour)) return shown;
+    if (hasNextProofPage(neighbour)) return shown;
     const isUsedUp = shown <= planned && claimed > planned + this.#core.syncLimits.farBehindBlocks;
     // Request a new proof if the last one ends below the trusted block, because such a chain is never chosen.
     const isShort = shown < (this.#core.start.trusted?.height ?? 0) && claimed > shown;
@@ -365,13 +366,13 @@ export class SyncTarget {
   /**
    * Whether a snapshot offer's producer changes agree with the chosen chain, or show that the chosen chain is forged.
    */
-  isCompatible(offered: ChainSummary): boolean {
+  isCompatibleWithTarget(offered: ChainSummary): boolean {
     const chosen = this.#chosen;
-    const chain = this.#trimPassedChanges(offered);
+    const chain = this.#trimAppliedProducerChanges(offered);
     if (chain === undefined) return false;
     const conflict = chosen && this.#findConflict(chosen, chain);
     if (chosen === undefined || conflict === undefined) return true;
-    if (conflict.kind === "changes" && this.#awaitsPagesBelow(findLastEnd(chosen, chain))) return false;
+    if (conflict.kind === "changes" && this.#awaitsProofPagesBelow(findLastHandoverHeight(chosen, chain))) return false;
     if (conflict.kind === "changes") this.#haltOnConflict(conflict, chosen, chain);
     else if (conflict.wrong === "first") this.#dropRefutedChain(chosen, conflict.end);
     return this.#chosen !== chosen;
@@ -382,8 +383,8 @@ export class SyncTarget {
    * compromised, so its snapshot is not trusted.
    */
   hasReplacedProducers(chain: ChainSummary): boolean {
-    const ends = this.#trimPassedChanges(chain)?.ends ?? [];
-    return this.#chosen !== undefined && hasLaterChange(this.#chosen, ends);
+    const ends = this.#trimAppliedProducerChanges(chain)?.ends ?? [];
+    return this.#chosen !== undefined && hasLaterProducerChange(this.#chosen, ends);
   }
 
   /**
@@ -441,7 +442,7 @@ export class SyncTarget {
    */
   get isChoosing(): boolean {
     if (!this.isArriving || this.#ahead.length === 0) return false;
-    return this.#chosen !== undefined || !this.#canChoose();
+    return this.#chosen !== undefined || !this.#canChooseTarget();
   }
 
   /** Whether a newly connected node would start to choose a chain if a hello showed a neighbour ahead. */
@@ -455,7 +456,7 @@ export class SyncTarget {
       this.#chosen === undefined &&
       this.#trusted.isAwaited &&
       this.#ahead.length > this.#paging.length &&
-      this.#canChoose() &&
+      this.#canChooseTarget() &&
       this.#core.now() >= this.#pagesAwaitedUntil
     );
   }
@@ -478,13 +479,13 @@ export class SyncTarget {
    * Whether neighbours have had enough time to prove their chains. An honest one may connect later than a Byzantine
    * one.
    */
-  #canChoose(): boolean {
+  #canChooseTarget(): boolean {
     const now = this.#core.now();
     if (now >= this.#choosesAt) return true;
     if (now < this.#linkedAt + CHAIN_PROOF_WAIT_MS && !this.#haveAllResponded) return false;
     return this.#ahead.every((peer) => {
       const neighbour = this.#neighbours.get(peer);
-      return neighbour?.chain !== undefined && !isPageAwaited(neighbour);
+      return neighbour?.chain !== undefined && !isProofPageAwaited(neighbour);
     });
   }
 
@@ -509,12 +510,13 @@ export class SyncTarget {
    * Chooses the next sync target. The current one stays until it is reached or unavailable, so a neighbour cannot stall
    * sync with ever higher chains.
    */
-  #choose(planned: number): void {
+  #chooseTarget(planned: number): void {
     const dispute = this.#dispute;
     const isDue =
-      this.#hasNewProof || (dispute ? !this.#awaitsPagesBelow(dispute.height) : this.#findBest(planned) !== undefined);
+      this.#hasNewProof ||
+      (dispute ? !this.#awaitsProofPagesBelow(dispute.height) : this.#findBestChain(planned) !== undefined);
     if (!isDue) return;
-    const best = this.#compareChains() ? this.#findBest(planned) : undefined;
+    const best = this.#dropRefutedChains() ? this.#findBestChain(planned) : undefined;
     if (best === undefined) return;
     this.#chosen = best;
     // The chain may have grown meanwhile, so allow an immediate new proof request to neighbours that have answered.
@@ -537,7 +539,7 @@ export class SyncTarget {
    * Compares all chain proofs in pairs, and drops each chain that another proof shows to be forged.
    * @returns false if one producer set has signed two conflicting producer changes
    */
-  #compareChains(): boolean {
+  #dropRefutedChains(): boolean {
     this.#hasNewProof = false;
     const chains = [...(this.#chosen ? [this.#chosen] : []), ...this.#credibleChains];
     for (const [i, first] of chains.entries()) {
@@ -546,8 +548,11 @@ export class SyncTarget {
         if (conflict?.kind === "outlived")
           this.#dropRefutedChain(conflict.wrong === "first" ? first : second, conflict.end);
         if (conflict?.kind !== "changes") continue;
-        this.#dispute = { since: this.#dispute?.since ?? this.#core.now(), height: findLastEnd(first, second) };
-        if (!this.#awaitsPagesBelow(this.#dispute.height)) this.#haltOnConflict(conflict, first, second);
+        this.#dispute = {
+          since: this.#dispute?.since ?? this.#core.now(),
+          height: findLastHandoverHeight(first, second),
+        };
+        if (!this.#awaitsProofPagesBelow(this.#dispute.height)) this.#haltOnConflict(conflict, first, second);
         else if (first === this.#chosen) this.#chosen = undefined;
         return false;
       }
@@ -560,39 +565,43 @@ export class SyncTarget {
    * Finds the next chain to sync to; undefined if the chosen chain has blocks left, or pending proof pages may refute
    * the best one.
    */
-  #findBest(planned: number): ProvenChain | undefined {
+  #findBestChain(planned: number): ProvenChain | undefined {
     if (this.#chosen !== undefined && this.#chosen.newest.height > planned) return undefined;
     const doubts = new Map([...this.#neighbours].map(([peer, { chain }]) => [chain, this.#countFailures(peer)]));
     // An unfinished proof is no sync target, because pruning nodes may have deleted its last block long ago.
-    const unfinished = [...this.#neighbours.values()].filter(isPageAwaited).map(({ chain }) => chain);
+    const unfinished = [...this.#neighbours.values()].filter(isProofPageAwaited).map(({ chain }) => chain);
     const [best] = this.#credibleChains
       .filter((chain) => chain.newest.height > planned && !unfinished.includes(chain))
       .sort((a, b) => (doubts.get(a) ?? 0) - (doubts.get(b) ?? 0) || b.newest.height - a.newest.height);
     if (best === undefined) return undefined;
     // Wait longer for a proof with more producer changes, but only up to a limit, so that new connections or endless
     // changes cannot stall sync [J5].
-    const earned = this.#paging.map((each) => Math.min(countChanges(each), best.ends.length + PROOF_EXTRA_CHANGES_MAX));
-    return this.#awaitsPagesUntil(earned.map((changes) => this.#choosesAt + changes * PROOF_WAIT_PER_CHANGE_MS))
+    const earned = this.#paging.map((each) =>
+      Math.min(countProducerChanges(each), best.ends.length + PROOF_EXTRA_CHANGES_MAX),
+    );
+    return this.#awaitsProofPagesUntil(earned.map((changes) => this.#choosesAt + changes * PROOF_WAIT_PER_CHANGE_MS))
       ? undefined
       : best;
   }
 
   /** Whether to keep waiting for unfinished proofs that are still below a height. */
-  #awaitsPagesBelow(height: number): boolean {
+  #awaitsProofPagesBelow(height: number): boolean {
     const below = this.#paging.filter((each) => getProvenHeight(each) < height);
     // Count the wait from no later than shortly after the conflict was found, so that newly connected peers cannot
     // prolong it [J5].
     const latest = (this.#dispute?.since ?? Number.POSITIVE_INFINITY) + CHAIN_PROOF_WAIT_MS;
-    return this.#awaitsPagesUntil(
+    return this.#awaitsProofPagesUntil(
       below.map(
         (each) =>
-          Math.min(each.proof.askedAt, latest) + CHAIN_PROOF_WAIT_MS + countChanges(each) * PROOF_WAIT_PER_CHANGE_MS,
+          Math.min(each.proof.askedAt, latest) +
+          CHAIN_PROOF_WAIT_MS +
+          countProducerChanges(each) * PROOF_WAIT_PER_CHANGE_MS,
       ),
     );
   }
 
   /** Waits for proof pages until the latest of the given times. @returns whether that time is in the future */
-  #awaitsPagesUntil(times: readonly number[]): boolean {
+  #awaitsProofPagesUntil(times: readonly number[]): boolean {
     this.#pagesAwaitedUntil = Math.max(...times);
     return this.#core.now() < this.#pagesAwaitedUntil;
   }
@@ -606,7 +615,7 @@ export class SyncTarget {
     const others = [...this.#neighbours.values()].flatMap(({ chain }) => chain ?? []);
     const isExplained = (chain: ChainSummary): boolean =>
       conflict !== undefined &&
-      explainsConflict(chain, conflict) &&
+      containsBothHandovers(chain, conflict) &&
       [first, second].every((each) => findChainConflict(chain, each)?.kind !== "changes");
     return others.some(isExplained) ? undefined : conflict;
   }
@@ -624,7 +633,7 @@ export class SyncTarget {
     for (const neighbour of this.#neighbours.values()) {
       // Retain a proof whose next page is expected, because former producers can forge a producer change below any
       // page. The next page exposes the conflict.
-      if (neighbour.chain !== wrong || isPageAwaited(neighbour)) continue;
+      if (neighbour.chain !== wrong || isProofPageAwaited(neighbour)) continue;
       neighbour.chain = undefined;
       neighbour.askAt = this.#core.now() + PROOF_RETRY_MAX_MS;
       const { height, id } = wrong.newest;
@@ -652,7 +661,7 @@ export class SyncTarget {
     if (this.#trusted.isAwaited && chains.some(({ newest }) => this.#trusted.isInChain(newest) !== true)) return;
     this.#core.effects.halt(
       { code: "TWO_CHAINS", first, second },
-      chains.flatMap(({ newest }) => (isCertificate(newest) ? [newest.bytes] : [])),
+      chains.flatMap(({ newest }) => (hasCertificateBytes(newest) ? [newest.bytes] : [])),
     );
   }
 
@@ -660,7 +669,7 @@ export class SyncTarget {
    * Halts the node if a proof shows that its current producers were replaced at a committed height, by a block that is
    * not on the local chain.
    */
-  #compareWithOwn({ ends, newest }: ProvenChain): void {
+  #haltIfLocalChainRefuted({ ends, newest }: ProvenChain): void {
     const [end] = ends;
     const own =
       end && end.height <= this.#core.ledger.committed.height
@@ -671,11 +680,11 @@ export class SyncTarget {
   }
 }
 
-function beginProof(askedAt: number): Neighbour["proof"] {
+function createProofProgress(askedAt: number): Neighbour["proof"] {
   return { askedAt, height: 0, compared: 0 };
 }
 
-function countChanges({ chain }: Neighbour): number {
+function countProducerChanges({ chain }: Neighbour): number {
   return chain?.ends.length ?? 0;
 }
 
@@ -683,7 +692,7 @@ function countChanges({ chain }: Neighbour): number {
  * Returns the height of the last producer change in any of these chains. A proof that reaches it covers every change
  * that they may skip.
  */
-function findLastEnd(...chains: readonly ChainSummary[]): number {
+function findLastHandoverHeight(...chains: readonly ChainSummary[]): number {
   return Math.max(...chains.map(({ ends }) => ends.at(-1)?.height ?? 0));
 }
 
@@ -695,7 +704,7 @@ function getProvenHeight({ chain }: Neighbour): number {
  * Whether a neighbour's proof has another page: it stops at a producer change that this node lacks, below the
  * neighbour's claimed height.
  */
-function hasNextPage({ chain, claimed }: Neighbour): boolean {
+function hasNextProofPage({ chain, claimed }: Neighbour): boolean {
   return chain?.continuation !== undefined && chain.ends.length > 0 && claimed > chain.newest.height;
 }
 
@@ -703,6 +712,6 @@ function hasNextPage({ chain, claimed }: Neighbour): boolean {
  * Whether the next page of a neighbour's chain proof is still expected. After one request has timed out, only the pages
  * received so far count.
  */
-function isPageAwaited(neighbour: Neighbour): boolean {
-  return hasNextPage(neighbour) && neighbour.asks <= 1;
+function isProofPageAwaited(neighbour: Neighbour): boolean {
+  return hasNextProofPage(neighbour) && neighbour.asks <= 1;
 }

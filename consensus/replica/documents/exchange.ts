@@ -8,18 +8,18 @@ import type { PeerKey } from "../../../base/key.ts";
 import { type Random, createSeededRandom } from "../../../base/random.ts";
 import { RecentMap } from "../../../base/recentMap.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import type { Core } from "../core.ts";
+import type { Core } from "../replicaContext.ts";
 import { encodeGossip } from "../gossip/messages.ts";
 import { findPayer } from "../peers/payers.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
-import type { WorkAccounts } from "../peers/workAccounts.ts";
+import type { PeerWorkLimiter } from "../peers/peerWorkLimiter.ts";
 import {
   DOCUMENT_HOPS_MAX,
   type DocumentAnswer,
   type DocumentMessage,
   type DocumentQuery,
   type DocumentRequest,
-  hashQuery,
+  hashDocumentRequest,
 } from "./messages.ts";
 
 /** Time for which the requesting node and the relays wait for an answer, ms. */
@@ -46,7 +46,7 @@ const READ_BYTE_FEE = 0.15;
 export interface ExchangeDependencies {
   readonly transport: Pick<Transport, "findNextHop">;
   readonly peerScore: Pick<PeerScore, "reportFault">;
-  readonly accounts: Pick<WorkAccounts, "runAndCharge" | "charge" | "findFlow">;
+  readonly accounts: Pick<PeerWorkLimiter, "runAndCharge" | "charge" | "findFlow">;
 }
 
 /** Answers a request, at once or later. Empty data refuses it. */
@@ -148,13 +148,13 @@ export class DocumentExchange {
     if (isSlow) this.#paths.set(holder, { path: known, isSlow: false });
     // The routing table has no routes to followers, so send the request via a producer that may be connected to the
     // target node.
-    const [admitter] = path === 0 ? (start.findAdmitters?.(holder) ?? []) : [];
+    const [admitter] = path === 0 ? (start.findAdmittingProducers?.(holder) ?? []) : [];
     const via = admitter ?? pickPeer(ledger.head.setsAfter.members, path) ?? holder;
     const nonce = this.#random.below(2 ** 32);
     const query = { ...question.query, asker: start.self, via, path, time: Math.floor(time()), nonce };
-    const digest = hashQuery(start.genesis.chainId, query);
+    const digest = hashDocumentRequest(start.genesis.chainId, query);
     const request = toHex(digest);
-    const to = this.#findHop(query, undefined, DOCUMENT_HOPS_MAX + 1);
+    const to = this.#findNextHop(query, undefined, DOCUMENT_HOPS_MAX + 1);
     if (to !== undefined) {
       this.#asked.set(request, { question, to, path, askedAt: now() });
       this.#send(to, { kind: "documentRequest", query, signature: start.sign(digest), ttl: DOCUMENT_HOPS_MAX });
@@ -164,14 +164,14 @@ export class DocumentExchange {
 
   onRequest(from: PeerKey, { query, signature, ttl }: DocumentRequest): void {
     const { start, now, getCommonTime: time } = this.#core;
-    const digest = hashQuery(start.genesis.chainId, query);
+    const digest = hashDocumentRequest(start.genesis.chainId, query);
     if (!start.verify({ key: query.asker, digest, signature }))
       return this.#parts.peerScore.reportFault(from, "badSignature", "a request for a document");
     const request = toHex(digest);
-    const to = query.holder === start.self ? start.self : this.#findHop(query, from, ttl);
+    const to = query.holder === start.self ? start.self : this.#findNextHop(query, from, ttl);
     const isRecent = Math.abs(time() - query.time) <= REQUEST_AGE_MAX_MS;
     const isNew = query.asker !== start.self && !this.#received.has(request);
-    const member = to !== undefined && isRecent && isNew ? this.#findFreeSlot(from, to, query.asker) : undefined;
+    const member = to !== undefined && isRecent && isNew ? this.#findFreeRequestSlot(from, to, query.asker) : undefined;
     if (to === undefined || member === undefined)
       return this.#send(from, { kind: "documentAnswer", ...makeRefusal(request) });
     // A request that waits for the disk never expires, or disk reads could pile up.
@@ -200,7 +200,7 @@ export class DocumentExchange {
     const { question } = asked;
     const { holder } = question.query;
     const isValid = data.length > 0 && question.isValid(answer);
-    if (isValid) this.#recordPath(asked);
+    if (isValid) this.#recordWorkingRoute(asked);
     // Only the holder is penalized for a wrong answer, because a relay cannot verify it.
     else if (data.length > 0 && from === holder)
       this.#parts.peerScore.reportFault(from, "refusedMessage", "a wrong answer about a document");
@@ -211,7 +211,7 @@ export class DocumentExchange {
    * Remembers the path of a valid answer. A slow path replaces only a failed path, so that a relay cannot attract
    * requests and then answer them late.
    */
-  #recordPath({ question: { query, isDetour }, to, path, askedAt }: PendingRequest): void {
+  #recordWorkingRoute({ question: { query, isDetour }, to, path, askedAt }: PendingRequest): void {
     const isSlow = this.#core.now() > askedAt + SLOW_ANSWER_MS;
     if (isSlow && !isDetour && path !== (this.#paths.get(query.holder)?.path ?? 0)) return;
     this.#paths.set(query.holder, { path: to === query.holder ? 0 : path, isSlow });
@@ -221,7 +221,7 @@ export class DocumentExchange {
    * Drops expired requests, and checks a new request against OPEN_REQUEST_LIMITS.
    * @returns the member charged for the request; undefined if a limit is reached
    */
-  #findFreeSlot(from: PeerKey, to: PeerKey, asker: PeerKey): string | undefined {
+  #findFreeRequestSlot(from: PeerKey, to: PeerKey, asker: PeerKey): string | undefined {
     const now = this.#core.now();
     const taken: string[] = [];
     for (const [request, open] of this.#received) {
@@ -239,7 +239,11 @@ export class DocumentExchange {
    * Chooses a request's next hop.
    * @param from the previous hop; undefined on the requesting node, which follows the routing table only for path 0
    */
-  #findHop({ asker, holder, via, path }: DocumentQuery, from: PeerKey | undefined, ttl: number): PeerKey | undefined {
+  #findNextHop(
+    { asker, holder, via, path }: DocumentQuery,
+    from: PeerKey | undefined,
+    ttl: number,
+  ): PeerKey | undefined {
     if (ttl <= 1) return undefined;
     const peers = [...this.#peers].filter((peer) => peer !== from && peer !== asker);
     if (peers.includes(holder)) return holder;

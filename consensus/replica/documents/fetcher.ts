@@ -6,11 +6,11 @@
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { RecentMap } from "../../../base/recentMap.ts";
-import { countParts, isValidPiece } from "../../../chain/documents/pieces.ts";
+import { countFileParts, isValidFileChunk } from "../../../chain/documents/fileChunks.ts";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
-import { RequestTable } from "../../sync/requests.ts";
+import { RequestTable } from "../../sync/requestTable.ts";
 import { ANSWER_TIMEOUT_MS, type DocumentExchange, TRACKED_HOLDERS_MAX, SLOW_ANSWER_MS } from "./exchange.ts";
-import { DISK_RETRY_MS, type DocumentHolder } from "./holder.ts";
+import { DISK_RETRY_MS, type DocumentStorageManager } from "./documentStorageManager.ts";
 import { type DocumentTask, FILE_OVERHEAD_BYTES, type StoredFile } from "./types.ts";
 
 /**
@@ -59,7 +59,7 @@ interface Piece {
 export class DocumentFetcher {
   readonly #self: PeerKey;
   readonly #now: () => number;
-  readonly #holder: DocumentHolder;
+  readonly #holder: DocumentStorageManager;
   readonly #exchange: DocumentExchange;
   readonly #requests: RequestTable<Piece>;
   /**
@@ -72,7 +72,7 @@ export class DocumentFetcher {
   /** State of the retry rate limiter: the time up to which the budget is spent, ms. */
   #retriedUntil = 0;
 
-  constructor(self: PeerKey, now: () => number, holder: DocumentHolder, exchange: DocumentExchange) {
+  constructor(self: PeerKey, now: () => number, holder: DocumentStorageManager, exchange: DocumentExchange) {
     this.#self = self;
     this.#now = now;
     this.#holder = holder;
@@ -81,9 +81,9 @@ export class DocumentFetcher {
       now,
       timeoutMs: ANSWER_TIMEOUT_MS,
       listPeers: (piece) => this.#listSources(piece),
-      send: (source, piece) => this.#requestPiece(source, piece),
+      send: (source, piece) => this.#requestChunk(source, piece),
       onTimeout: (source) => this.#slowUntil.set(source, now() + SLOW_HOLDER_POLICY.forMs),
-      onUnanswered: (piece) => this.#onUnanswered(piece),
+      onUnanswered: (piece) => this.#onChunkUnanswered(piece),
     });
   }
 
@@ -94,13 +94,13 @@ export class DocumentFetcher {
   tick(): void {
     this.#requests.tick();
     for (const { pieces } of this.#transfers)
-      for (const piece of pieces) if (piece.retryAt <= this.#now()) this.#beginRound(piece);
+      for (const piece of pieces) if (piece.retryAt <= this.#now()) this.#startChunkRequest(piece);
     this.#beginTransfers();
   }
 
   #beginTransfers(): void {
     if (this.#transfers.size >= TRANSFER_LIMITS.all || this.#now() < this.#pausedUntil) return;
-    const payers = this.#holder.start.index.listPayers().toSorted();
+    const payers = this.#holder.start.index.listPayersOfMissingFiles().toSorted();
     if (payers.length === 0 || !this.#holder.isCurrent) return;
     const queue = [
       ...payers.filter((name) => name > this.#lastPayer),
@@ -108,7 +108,7 @@ export class DocumentFetcher {
     ];
     for (const payer of queue) {
       if (this.#transfers.size >= TRANSFER_LIMITS.all) return;
-      const due = this.#findDue(payer);
+      const due = this.#findNextDueFile(payer);
       if (due === undefined) continue;
       const { tries, ...file } = due;
       this.#lastPayer = payer;
@@ -121,32 +121,32 @@ export class DocumentFetcher {
    * Finds the next file to fetch for a paying organisation. Each gets only one multi-chunk transfer at a time, so that
    * its small files do not wait for large ones.
    */
-  #findDue(payer: string): (StoredFile & { readonly tries: number }) | undefined {
-    const running = this.#listRunning();
+  #findNextDueFile(payer: string): (StoredFile & { readonly tries: number }) | undefined {
+    const running = this.#listFilesInTransfer();
     const own = running.filter((file) => file.payer === payer);
     if (own.length >= TRANSFER_LIMITS.perPayer) return undefined;
     const mayBeLarge = own.every(({ bytes }) => bytes <= PART_BYTES);
     const mayRetry = this.#retriedUntil < this.#now() + 1_000;
     return this.#holder.start.index
-      .listDue(payer, this.#now(), DUE_FILES_SCAN_MAX)
+      .listFilesDueForFetch(payer, this.#now(), DUE_FILES_SCAN_MAX)
       .filter(({ id, root }) => !running.some((file) => file.id === id && file.root === root))
       .find(({ bytes, tries }) => (mayBeLarge || bytes <= PART_BYTES) && (mayRetry || tries === 0));
   }
 
-  #listRunning(): StoredFile[] {
+  #listFilesInTransfer(): StoredFile[] {
     return [...this.#transfers].map(({ file }) => file);
   }
 
   #beginTransfer(file: StoredFile, tries: number): void {
     if (tries > 0) this.#retriedUntil = Math.max(this.#retriedUntil, this.#now()) + 1_000 / RETRY_POLICY.perSecond;
-    const { record, organisation = "" } = this.#holder.findEntitlement(file.id) ?? {};
+    const { record, organisation = "" } = this.#holder.findAccessibleDocument(file.id) ?? {};
     const index = record?.files.findIndex(({ root }) => root === file.root) ?? -1;
     const nextPiece = file.bytes > PART_BYTES ? 0 : 1;
     const transfer: Transfer = { file, tries, begunAt: this.#now(), organisation, index, pieces: new Set(), nextPiece };
     this.#transfers.add(transfer);
-    if (index < 0) this.#defer(transfer);
-    else if (!this.#hasSpace(file)) this.#defer(transfer, "overQuota");
-    else this.#requestPieces(transfer);
+    if (index < 0) this.#deferTransfer(transfer);
+    else if (!this.#hasSpace(file)) this.#deferTransfer(transfer, "overQuota");
+    else this.#requestChunks(transfer);
   }
 
   /**
@@ -159,31 +159,33 @@ export class DocumentFetcher {
     const files = [file, ...fetched.map((transfer) => transfer.file)];
     if (!index.hasSpace(countBytes(files))) return false;
     if (this.#holder.holdsFor.includes(file.payer)) return true;
-    return index.countBytes(file.payer) + countBytes(files.filter(({ payer }) => payer === file.payer)) <= quotaBytes;
+    return (
+      index.countStoredBytes(file.payer) + countBytes(files.filter(({ payer }) => payer === file.payer)) <= quotaBytes
+    );
   }
 
   /**
    * Requests the file's next chunks. The first is requested alone, because it selects the source node and is needed to
    * verify the others.
    */
-  #requestPieces(transfer: Transfer): void {
+  #requestChunks(transfer: Transfer): void {
     const { file, pieces, source } = transfer;
     const limit = source === undefined ? 1 : TRANSFER_LIMITS.pieces;
-    while (pieces.size < limit && transfer.nextPiece <= countParts(file.bytes)) {
+    while (pieces.size < limit && transfer.nextPiece <= countFileParts(file.bytes)) {
       const number = transfer.nextPiece++;
       const piece = { transfer, number, key: `${file.id}/${file.root}/${number}`, round: 0, retryAt: 0 };
       pieces.add(piece);
-      this.#beginRound(piece);
+      this.#startChunkRequest(piece);
     }
   }
 
-  #beginRound(piece: Piece): void {
+  #startChunkRequest(piece: Piece): void {
     piece.retryAt = Number.POSITIVE_INFINITY;
     this.#requests.request(piece.key, piece);
   }
 
   #listSources({ transfer: { file, index, organisation, source, tries, begunAt }, round }: Piece): PeerKey[] {
-    const record = this.#holder.findEntitlement(file.id)?.record;
+    const record = this.#holder.findAccessibleDocument(file.id)?.record;
     if (record === undefined || !this.#exchange.hasPeers) return [];
     const state = this.#holder.readState();
     const names = [
@@ -208,7 +210,7 @@ export class DocumentFetcher {
     );
   }
 
-  #requestPiece(source: PeerKey, piece: Piece): void {
+  #requestChunk(source: PeerKey, piece: Piece): void {
     const { transfer, number, key, round } = piece;
     const { file, organisation, index } = transfer;
     const askedAt = this.#now();
@@ -218,46 +220,46 @@ export class DocumentFetcher {
     piece.cancel = this.#exchange.sendRequest({
       query: { holder: source, organisation, id: file.id, file: index, piece: number, isProbe: false },
       isDetour: round % PIECE_ROUNDS.atFirst > 0,
-      isValid: ({ data }) => isValidPiece(file, number, data, transfer.list),
+      isValid: ({ data }) => isValidFileChunk(file, number, data, transfer.list),
       onAnswer: (data) => {
         if (this.#now() > askedAt + SLOW_HOLDER_POLICY.afterMs)
           this.#slowUntil.set(source, this.#now() + SLOW_HOLDER_POLICY.forMs);
         if (data === undefined) return this.#requests.onRefused(key, source);
         this.#requests.end(key);
         transfer.source = source;
-        this.#write(piece, data);
+        this.#writeChunk(piece, data);
       },
     });
   }
 
-  #onUnanswered(piece: Piece): void {
+  #onChunkUnanswered(piece: Piece): void {
     const { transfer } = piece;
     const isBegun = transfer.source !== undefined;
     piece.cancel?.();
     const isOver = ++piece.round >= (isBegun ? PIECE_ROUNDS.whenBegun : PIECE_ROUNDS.atFirst);
-    if (isOver || !this.#isWanted(transfer)) this.#defer(transfer);
+    if (isOver || !this.#isWanted(transfer)) this.#deferTransfer(transfer);
     else if (isBegun) piece.retryAt = this.#now() + PIECE_ROUNDS.pauseMs;
-    else this.#beginRound(piece);
+    else this.#startChunkRequest(piece);
   }
 
   #isWanted({ file }: Transfer): boolean {
-    return this.#holder.findEntitlement(file.id) !== undefined;
+    return this.#holder.findAccessibleDocument(file.id) !== undefined;
   }
 
-  #write(piece: Piece, data: Uint8Array): void {
+  #writeChunk(piece: Piece, data: Uint8Array): void {
     const { transfer, number } = piece;
     const { file, pieces } = transfer;
-    if (!this.#isWanted(transfer)) return this.#defer(transfer);
+    if (!this.#isWanted(transfer)) return this.#deferTransfer(transfer);
     if (number === 0) transfer.list = new Uint8Array(data);
     this.#holder.runTask({ kind: "write", file, piece: number, data }, (ok) => {
       if (!pieces.delete(piece)) return;
-      if (!ok || !this.#isWanted(transfer)) this.#defer(transfer);
-      else if (transfer.nextPiece <= countParts(file.bytes)) this.#requestPieces(transfer);
-      else if (pieces.size === 0) this.#end(transfer, { kind: "finish", file });
+      if (!ok || !this.#isWanted(transfer)) this.#deferTransfer(transfer);
+      else if (transfer.nextPiece <= countFileParts(file.bytes)) this.#requestChunks(transfer);
+      else if (pieces.size === 0) this.#endTransfer(transfer, { kind: "finish", file });
     });
   }
 
-  #defer(transfer: Transfer, reason?: "overQuota"): void {
+  #deferTransfer(transfer: Transfer, reason?: "overQuota"): void {
     const { file, tries, pieces } = transfer;
     for (const { key, cancel: withdraw } of pieces) {
       this.#requests.end(key);
@@ -267,12 +269,12 @@ export class DocumentFetcher {
     transfer.nextPiece = Number.POSITIVE_INFINITY;
     const state = reason ?? (tries + 1 < RETRY_POLICY.untilMissing ? "fetching" : "missing");
     const dueAt = this.#now() + computeBackoffMs(RETRY_POLICY.firstMs, RETRY_POLICY.longestMs, tries);
-    this.#end(transfer, { kind: "defer", file, state, dueAt });
+    this.#endTransfer(transfer, { kind: "defer", file, state, dueAt });
   }
 
-  #end(transfer: Transfer, task: DocumentTask): void {
+  #endTransfer(transfer: Transfer, task: DocumentTask): void {
     this.#holder.runTask(task, (ok) => {
-      if (!ok && task.kind === "finish") return this.#defer(transfer);
+      if (!ok && task.kind === "finish") return this.#deferTransfer(transfer);
       if (!ok) this.#pausedUntil = this.#now() + DISK_RETRY_MS;
       this.#transfers.delete(transfer);
       this.#beginTransfers();

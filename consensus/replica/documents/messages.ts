@@ -42,12 +42,12 @@ export type DocumentMessage =
   ({ readonly kind: "documentRequest" } & DocumentRequest) | ({ readonly kind: "documentAnswer" } & DocumentAnswer);
 
 /** Computes the digest that the requester signs. The answer references the request by this digest. */
-export function hashQuery(chainId: string, query: DocumentQuery): Uint8Array {
+export function hashDocumentRequest(chainId: string, query: DocumentQuery): Uint8Array {
   return computeSigningDigest("documentRequest", chainId, documentQueryMessage.encode(query));
 }
 
 /** Computes the digest that a node signs when it reports whether it stores a copy of a document. */
-export function hashCopy(chainId: string, request: string, data: Uint8Array): Uint8Array {
+export function hashProbeResponse(chainId: string, request: string, data: Uint8Array): Uint8Array {
   return computeSigningDigest("documentCopy", chainId, concatBytes(fromTrustedHex(request), data));
 }
 

@@ -27,16 +27,16 @@ export interface DocumentIndex {
   /** Reads the change feed cursor of every organisation for which this node has ever held documents. */
   readCursors(): ReadonlyMap<string, number>;
   /** A file is "held" once it is synced to the disk. */
-  findState(id: string, root: string): FileState | undefined;
+  findFileState(id: string, root: string): FileState | undefined;
   /** Lists the organisations whose quota is charged for files that are not stored locally yet. */
-  listPayers(): string[];
+  listPayersOfMissingFiles(): string[];
   /**
    * Lists an organisation's files that are not stored yet and are due to be fetched at `time`, earliest first. New
    * files are due at 0.
    */
-  listDue(payer: string, time: number, limit: number): (StoredFile & { readonly tries: number })[];
+  listFilesDueForFetch(payer: string, time: number, limit: number): (StoredFile & { readonly tries: number })[];
   /** Returns the quota that an organisation's stored files use, including {@link FILE_OVERHEAD_BYTES} for each. */
-  countBytes(payer: string): number;
+  countStoredBytes(payer: string): number;
   /** Whether these bytes fit on the disk without using the space reserved for the chain. */
   hasSpace(bytes: number): boolean;
 }

@@ -6,7 +6,7 @@
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import { RequestTable } from "../../sync/requests.ts";
+import { RequestTable } from "../../sync/requestTable.ts";
 import type { GossipHost } from "./host.ts";
 import { encodeGossip, type GossipMessageByKind } from "./messages.ts";
 
@@ -23,14 +23,14 @@ export interface CodeStore {
   /** Whether the genesis or an irreversible configuration references a file by its hash. */
   isReferenced(code: string): boolean;
   /** Lists the hashes of code files of earlier blocks that the node also wants, newest first. */
-  listEarlierCodes?(): readonly string[];
+  listEarlierCodeHashes?(): readonly string[];
 }
 
 export interface CodeHost extends GossipHost {
   /** Undefined for a built-in application, in which case the node neither fetches nor serves files. */
   readonly store: CodeStore | undefined;
   /** Hashes of the code that is in force, committed or proposed, the most urgent first. */
-  listReferencedCodes(): readonly string[];
+  listReferencedCodeHashes(): readonly string[];
   /** Stores a file whose hash was checked. */
   storeCode(code: string, file: Uint8Array): void;
 }
@@ -109,13 +109,15 @@ export class CodeExchange {
   #listMissing(): string[] {
     const { store } = this.#host;
     if (store === undefined) return [];
-    const codes = new Set([...this.#host.listReferencedCodes(), ...(store.listEarlierCodes?.() ?? [])]);
+    const codes = new Set([...this.#host.listReferencedCodeHashes(), ...(store.listEarlierCodeHashes?.() ?? [])]);
     return [...codes].filter((code) => !store.has(code)).slice(0, CODE_FILES_MAX);
   }
 
   #readServableFile(code: string): Uint8Array | undefined {
     const { store } = this.#host;
     if (store?.has(code) !== true) return undefined;
-    return this.#host.listReferencedCodes().includes(code) || store.isReferenced(code) ? store.read(code) : undefined;
+    return this.#host.listReferencedCodeHashes().includes(code) || store.isReferenced(code)
+      ? store.read(code)
+      : undefined;
   }
 }

@@ -14,19 +14,19 @@ import {
 } from "../../../chain/producers/producerChange.ts";
 import { isMember, computeQuorumSize, hasQuorumInEachSet } from "../../../chain/producers/producerSets.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import { getMaxFaults } from "../../bft/rules.ts";
+import { getMaxFaults } from "../../bft/safetyRules.ts";
 import type { Engine } from "../../engine.ts";
-import type { Core } from "../core.ts";
-import type { Documents } from "../documents/documents.ts";
+import type { Core } from "../replicaContext.ts";
+import type { DocumentProtocol } from "../documents/documentProtocol.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
 import type { ProducerMonitor } from "../peers/producerMonitor.ts";
-import type { Submissions } from "../requests/submissions.ts";
-import { acceptedBy, ChangeSubmitter } from "./changeSubmitter.ts";
+import type { TransactionIntake } from "../requests/transactionIntake.ts";
+import { listChangesAcceptedIn, ProducerChangeSubmitter } from "./producerChangeSubmitter.ts";
 import { CODE_FILES_MAX, CodeExchange } from "./codeExchange.ts";
 import { GOSSIP_TICK_MS, type GossipHost } from "./host.ts";
 import { type Feature, GOSSIP_FEATURES, type GossipMessage } from "./messages.ts";
 import { OpenProposals } from "./openProposals.ts";
-import type { GovernanceState } from "./proposalBoard.ts";
+import type { GovernanceState } from "./storedProposals.ts";
 import { computeReportedHeight, HealthReports } from "./healthReports.ts";
 
 /** The parts of the replica that gossip uses. */
@@ -34,8 +34,8 @@ interface GossipDependencies {
   readonly peerScore: PeerScore;
   readonly transport: Transport;
   readonly watch: ProducerMonitor;
-  readonly submissions: Submissions;
-  readonly documents: Documents;
+  readonly submissions: TransactionIntake;
+  readonly documents: DocumentProtocol;
   readonly getEngine: () => Engine;
   readonly isSynced: () => boolean;
 }
@@ -54,7 +54,7 @@ export class Gossip {
   readonly #protocols: Readonly<Record<Feature, GossipProtocol>>;
   readonly #core: Core;
   readonly #around: GossipDependencies;
-  readonly #submitter: ChangeSubmitter;
+  readonly #submitter: ProducerChangeSubmitter;
   /** The gossip protocols that each neighbour supports. Neighbours that support none have no entry. */
   readonly #features = new Map<PeerKey, readonly Feature[]>();
   #tickAt = 0;
@@ -62,7 +62,7 @@ export class Gossip {
   constructor(core: Core, around: GossipDependencies) {
     this.#core = core;
     this.#around = around;
-    this.#submitter = new ChangeSubmitter(core, around.submissions);
+    this.#submitter = new ProducerChangeSubmitter(core, around.submissions);
     const { start, effects, ledger, now, getCommonTime: time } = core;
     const { self, verify } = start;
     const host: GossipHost = {
@@ -88,7 +88,7 @@ export class Gossip {
         verify,
         getCommonTime: time,
         getGovernanceState: () => readGovernanceState(core),
-        canCommit: () => this.#canCommit(),
+        canChainCommit: () => this.#canChainCommit(),
         submitter: this.#submitter,
         saveProposals: (board) => effects.add({ kind: "keepProposals", board }),
         log: (level, message, fields) => effects.log(level, "node", message, fields),
@@ -98,8 +98,8 @@ export class Gossip {
     this.#code = new CodeExchange({
       ...host,
       store: start.code,
-      listReferencedCodes: () => this.#listReferencedCodes(),
-      storeCode: (code, file) => effects.add({ kind: "keepCode", code, file, named: this.#listReferencedCodes() }),
+      listReferencedCodeHashes: () => this.#listReferencedCodeHashes(),
+      storeCode: (code, file) => effects.add({ kind: "keepCode", code, file, named: this.#listReferencedCodeHashes() }),
     });
     this.#protocols = {
       "reports/1": this.reports,
@@ -161,7 +161,7 @@ export class Gossip {
       case "codeResponse":
         return this.#code.onResponse(from, message);
       case "position":
-        return this.proposals.onPeerPosition(from, message.position);
+        return this.proposals.onPeerGovernanceEpoch(from, message.position);
       case "proposal":
         return this.proposals.onProposal(from, message.signed);
       case "documentRequest":
@@ -176,18 +176,18 @@ export class Gossip {
   onIrreversible(nodes: readonly BlockNode[]): void {
     if (!this.proposals.hasCurrent) return;
     this.#submitter.onIrreversible(nodes);
-    this.proposals.settleProposals(() => acceptedBy(nodes));
+    this.proposals.closeDecidedProposals(() => listChangesAcceptedIn(nodes));
   }
 
   /** Height of the newest irreversible block that this node has, or that producers have reported. */
   #getChainHeight(): number {
-    const { ledger, getEngineKit: kit } = this.#core;
+    const { ledger, getEngineAdapter: kit } = this.#core;
     const { members, current } = ledger.head.setsAfter;
     const byzantine = kit().trustsProducers ? 0 : getMaxFaults(current);
     return Math.max(ledger.irreversible.height, computeReportedHeight(this.reports.all, members, byzantine));
   }
 
-  #listReferencedCodes(): string[] {
+  #listReferencedCodeHashes(): string[] {
     const { ledger, start } = this.#core;
     const sets = ledger.head.setsAfter;
     const { waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "head"));
@@ -197,7 +197,7 @@ export class Gossip {
   }
 
   /** Whether this node is synced, knows the time, and sees enough voting producers for a commit. */
-  #canCommit(): boolean {
+  #canChainCommit(): boolean {
     const { ledger, start, effects, commonTime } = this.#core;
     const { transport, watch, getEngine: engine, isSynced } = this.#around;
     if (effects.halted !== undefined || commonTime.agreed === undefined || !isSynced()) return false;

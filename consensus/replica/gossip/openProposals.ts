@@ -8,7 +8,7 @@ import { err, ok, type Result } from "../../../base/result.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { encodeProducerChange, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { summarizeDifference } from "../../../chain/producers/producerDifference.ts";
-import type { ChangeSubmitter } from "./changeSubmitter.ts";
+import type { ProducerChangeSubmitter } from "./producerChangeSubmitter.ts";
 import type { GossipHost } from "./host.ts";
 import type { SignedProposal } from "./messages.ts";
 import {
@@ -20,12 +20,12 @@ import {
   type StoredProposal,
   type ProposalSnapshot,
   PROPOSALS_PER_PRODUCER,
-  getGovernancePosition,
+  getGovernanceEpoch,
   markProposalRefused,
   closeSettledProposals,
   mergeProposal,
   toProposalSnapshot,
-} from "./proposalBoard.ts";
+} from "./storedProposals.ts";
 import { ProposalExchange } from "./proposalExchange.ts";
 import { listActiveApprovals, isLive, decodeProposedChange } from "./signedProposal.ts";
 
@@ -48,9 +48,9 @@ export interface ProposalsHost extends GossipHost {
   getCommonTime(): number;
   getGovernanceState(): GovernanceState;
   /** Whether this node is synced, and sees enough producers for a commit. */
-  canCommit(): boolean;
+  canChainCommit(): boolean;
   readonly verify: (claim: SignatureClaim) => boolean;
-  readonly submitter: Pick<ChangeSubmitter, "isWaiting" | "submit">;
+  readonly submitter: Pick<ProducerChangeSubmitter, "isWaiting" | "submit">;
   /** Stores the proposals. If that fails, neighbours send them again after a restart. */
   saveProposals(board: ProposalBoard): void;
   log(level: "info" | "warn", message: string, fields: Readonly<Record<string, string>>): void;
@@ -92,12 +92,12 @@ export class OpenProposals {
 
   /** Lists the code hashes in open and approved proposals, round robin by proposer. */
   listCodeHashes(): string[] {
-    return interleaveByProposer(this.#listLive()).flatMap(({ difference }) => difference.code?.to ?? []);
+    return interleaveByProposer(this.#listLiveProposals()).flatMap(({ difference }) => difference.code?.to ?? []);
   }
 
   /** Lists the code hashes of proposals that have more than half of the approvals that they need. */
-  listExpectedCodes(): string[] {
-    const likely = this.#listLive().filter(({ approvedBy, missing }) => approvedBy.length > missing);
+  listNearlyApprovedCodeHashes(): string[] {
+    const likely = this.#listLiveProposals().filter(({ approvedBy, missing }) => approvedBy.length > missing);
     return likely.flatMap(({ difference }) => difference.code?.to ?? []);
   }
 
@@ -128,9 +128,9 @@ export class OpenProposals {
     const judged = this.validate(signed, this.#host.getCommonTime());
     const { board, view } = judged.ok ? judged.value : {};
     if (board === undefined || view === undefined) return;
-    const wasApproved = this.#listLive().some(({ state }) => state === "approved");
+    const wasApproved = this.#listLiveProposals().some(({ state }) => state === "approved");
     this.#savedBoard = board;
-    this.#setBoard(board);
+    this.#setProposals(board);
     this.#gossipProposals();
     // The node that received the last approval from an operator submits the change first.
     if (view.state === "approved" && !wasApproved && this.#canSubmit()) this.#submit(view);
@@ -146,8 +146,8 @@ export class OpenProposals {
   }
 
   /** Records which producer set a neighbour has reached. It gets that set's proposals with the next tick. */
-  onPeerPosition(from: PeerKey, position: string): void {
-    this.#exchange.onPeerPosition(from, position);
+  onPeerGovernanceEpoch(from: PeerKey, position: string): void {
+    this.#exchange.onPeerGovernanceEpoch(from, position);
   }
 
   /** Merges a proposal from a neighbour, and relays it if anything is new. */
@@ -156,7 +156,7 @@ export class OpenProposals {
     this.#exchange.onProposal(from, signed, (): StoredProposal | "forged" | undefined => {
       const took = mergeProposal(this.#board, signed, this.#host.getGovernanceState(), this.#host.verify);
       if (took.ok) {
-        this.#setBoard(took.value.board);
+        this.#setProposals(took.value.board);
         return took.value.held;
       }
       if (took.error.isForged !== true) return undefined;
@@ -172,7 +172,7 @@ export class OpenProposals {
    * longer find the accepting transaction.
    * @param accepted finds the changes in the blocks that have just become irreversible
    */
-  settleProposals(accepted: () => readonly AcceptedChange[]): void {
+  closeDecidedProposals(accepted: () => readonly AcceptedChange[]): void {
     const board = closeSettledProposals(
       this.#board,
       this.#host.getGovernanceState(),
@@ -180,7 +180,7 @@ export class OpenProposals {
       accepted,
     );
     if (board === this.#board) return;
-    this.#setBoard(board);
+    this.#setProposals(board);
     this.save();
   }
 
@@ -190,11 +190,11 @@ export class OpenProposals {
   tick(): void {
     this.#logLinesLeft = Math.min(LOG_LINES_MAX, this.#logLinesLeft + 1);
     // A node that has just started may hold proposals that its chain has already superseded.
-    this.settleProposals(() => []);
+    this.closeDecidedProposals(() => []);
     this.save();
     this.#exchange.tick();
     this.#gossipProposals();
-    const approved = this.#listLive().find(({ state }) => state === "approved");
+    const approved = this.#listLiveProposals().find(({ state }) => state === "approved");
     // Reset the submission delay while the chain cannot accept a change. Otherwise the transactions of all nodes would
     // pile up.
     if (approved === undefined || !this.#canSubmit()) {
@@ -202,7 +202,7 @@ export class OpenProposals {
       return;
     }
     this.#dueSince ??= this.#host.now();
-    if (this.#host.now() >= this.#dueSince + this.#getSubmitSlot() * SUBMIT_STAGGER_MS) this.#submit(approved);
+    if (this.#host.now() >= this.#dueSince + this.#getSubmissionOrder() * SUBMIT_STAGGER_MS) this.#submit(approved);
   }
 
   /** Stores the proposals if they have changed. */
@@ -213,20 +213,20 @@ export class OpenProposals {
   }
 
   #gossipProposals(): void {
-    this.#exchange.gossip(this.#board, getGovernancePosition(this.#host.getGovernanceState()));
+    this.#exchange.gossip(this.#board, getGovernanceEpoch(this.#host.getGovernanceState()));
   }
 
-  #listLive(): ProposalSnapshot[] {
+  #listLiveProposals(): ProposalSnapshot[] {
     const time = this.#host.getCommonTime();
     return this.#board.flatMap((held) => (held.end === undefined ? toProposalSnapshot(held, time) : [])).filter(isLive);
   }
 
   #canSubmit(): boolean {
     const host = this.#host;
-    return !host.submitter.isWaiting && !host.getGovernanceState().base.isUnderWay && host.canCommit();
+    return !host.submitter.isWaiting && !host.getGovernanceState().base.isUnderWay && host.canChainCommit();
   }
 
-  #getSubmitSlot(): number {
+  #getSubmissionOrder(): number {
     const { self } = this.#host;
     const { producers } = this.#host.getGovernanceState().base.configuration;
     const index = producers.indexOf(self);
@@ -239,12 +239,12 @@ export class OpenProposals {
     const proposal = decodeProposedChange(signed) as ProducerProposal;
     const payload = encodeProducerChange({ proposal, approvals: listActiveApprovals(signed) });
     this.#host.submitter.submit(payload, signed.expiresAt, (why) =>
-      this.#setBoard(markProposalRefused(this.#board, id, why)),
+      this.#setProposals(markProposalRefused(this.#board, id, why)),
     );
   }
 
   /** Replaces the list of proposals, and logs those that are new or whose state has changed. */
-  #setBoard(board: ProposalBoard): void {
+  #setProposals(board: ProposalBoard): void {
     const before = this.#board;
     this.#board = board;
     const time = this.#host.getCommonTime();

@@ -6,7 +6,7 @@ import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { GossipHost } from "./host.ts";
 import { encodeGossip, type SignedProposal } from "./messages.ts";
-import type { ProposalBoard, StoredProposal } from "./proposalBoard.ts";
+import type { ProposalBoard, StoredProposal } from "./storedProposals.ts";
 
 /**
  * Maximum bytes of proposals sent to a neighbour per tick. Limited because votes share the same channel, and the
@@ -125,7 +125,7 @@ export class ProposalExchange {
     }
   }
 
-  onPeerPosition(from: PeerKey, position: string): void {
+  onPeerGovernanceEpoch(from: PeerKey, position: string): void {
     const neighbour = this.#neighbours.get(from);
     if (neighbour === undefined) return;
     neighbour.position = position;

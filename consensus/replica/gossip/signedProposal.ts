@@ -42,7 +42,7 @@ export function encodeProposalText(proposal: ProducerProposal): string {
 
 /** Decodes the change that is proposed; undefined for invalid bytes. */
 export function decodeProposedChange({ proposal }: Pick<SignedProposal, "proposal">): ProducerProposal | undefined {
-  const decoded = producerProposalMessage.decode(decodeOrEmpty(proposal));
+  const decoded = producerProposalMessage.decode(decodeBase64UrlOrEmpty(proposal));
   return decoded.ok ? decoded.value : undefined;
 }
 
@@ -76,22 +76,22 @@ export function withWithdrawal(chainId: string, signed: SignedProposal, key: Sig
 export function listActiveApprovals({ approvals, withdrawals }: SignedProposal): Approval[] {
   return approvals
     .filter(({ producer }) => !withdrawals.some((each) => each.producer === producer))
-    .map(({ producer, signature }) => ({ producer, signature: decodeOrEmpty(signature) }));
+    .map(({ producer, signature }) => ({ producer, signature: decodeBase64UrlOrEmpty(signature) }));
 }
 
-export function toProposerClaim(id: string, { proposer, signature }: SignedProposal): SignatureClaim {
-  return { key: proposer, digest: fromTrustedHex(id), signature: decodeOrEmpty(signature) };
+export function toProposerSignatureClaim(id: string, { proposer, signature }: SignedProposal): SignatureClaim {
+  return { key: proposer, digest: fromTrustedHex(id), signature: decodeBase64UrlOrEmpty(signature) };
 }
 
 /** Lists the signatures to verify in a proposal's approvals and withdrawals. */
-export function listApprovalClaims(
+export function listApprovalSignatures(
   chainId: string,
   id: string,
   proposal: ProducerProposal,
   { approvals, withdrawals }: Pick<SignedProposal, "approvals" | "withdrawals">,
 ): SignatureClaim[] {
   const claims = (list: readonly SignatureJson[], digest: Uint8Array): SignatureClaim[] =>
-    list.map(({ producer, signature }) => ({ key: producer, digest, signature: decodeOrEmpty(signature) }));
+    list.map(({ producer, signature }) => ({ key: producer, digest, signature: decodeBase64UrlOrEmpty(signature) }));
   return [
     ...claims(approvals, computeApprovalDigest(chainId, proposal)),
     ...claims(withdrawals, hashWithdrawal(chainId, id)),
@@ -108,6 +108,6 @@ function hashWithdrawal(chainId: string, id: string): Uint8Array {
 }
 
 /** Decodes base64url. Invalid text gives an empty array, which is neither a valid proposal nor a signature. */
-function decodeOrEmpty(text: string): Uint8Array {
+function decodeBase64UrlOrEmpty(text: string): Uint8Array {
   return fromBase64Url(text) ?? new Uint8Array(0);
 }

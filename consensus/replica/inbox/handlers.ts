@@ -2,7 +2,7 @@
  * One handler for each kind of enveloped message. A handler decides whether to accept the message, which signatures to
  * verify first, and how to deliver it.
  */
-import { toVoucherClaim } from "../../../chain/block/bill.ts";
+import { toVoucherSignatureClaim } from "../../../chain/block/usageBill.ts";
 import { CAP_RULES } from "../../../chain/versions.ts";
 import { toHex } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -11,7 +11,7 @@ import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import type { Delivery } from "../../../net/transport/types.ts";
 import type { EvidenceError } from "../../bft/evidence.ts";
 import type { SignedVote } from "../../bft/messages.ts";
-import { type CertificateError, listCertificateClaims } from "../../certificate.ts";
+import { type CertificateError, listCertificateSignatures } from "../../certificate.ts";
 import {
   type ConsensusMessage,
   encodeCertificatePayload,
@@ -19,12 +19,17 @@ import {
   type SignedContentKind,
   type SyncMessage,
 } from "../../messages.ts";
-import { listRootClaims } from "../../snapshotProof.ts";
+import { listSnapshotRootSignatures } from "../../snapshotProof.ts";
 import { decodeOffer, PIECE_INDEX } from "../../sync/bulk/snapshotMessages.ts";
-import type { MessageKind } from "./access.ts";
-import { listForwardClaims, listRangeClaims, type VerifiedTransactions, type VoteDigests } from "./claims.ts";
+import type { MessageKind } from "./messageAccessTable.ts";
+import {
+  listForwardedSignatures,
+  listRangeSignatures,
+  type VerifiedTransactions,
+  type VoteDigestCache,
+} from "./signatureClaims.ts";
 import type { FaultClass } from "../peers/faults.ts";
-import type { ReplicaParts } from "../parts.ts";
+import type { ReplicaParts } from "../replicaComponents.ts";
 
 /** A valid frame, apart from the signatures in `claims`. */
 export interface ValidatedFrame {
@@ -32,14 +37,14 @@ export interface ValidatedFrame {
   /** Delivers the message, given its original sender. Absent if the message is not for this node. */
   readonly take?: ((source: PeerKey) => void) | undefined;
   /** Called in place of blaming the neighbour when a signature is not valid. */
-  readonly onForged?: (source: PeerKey) => void;
+  readonly onInvalidSignature?: (source: PeerKey) => void;
   /** Whether a message that skipped verification as a duplicate is still a duplicate when it is delivered. */
-  readonly isStillKnown?: () => boolean;
+  readonly isStillDuplicate?: () => boolean;
   /**
    * Whether this node is still waiting for this response, in which case it does not count against the sender's rate
    * limit.
    */
-  readonly isAwaited?: () => boolean;
+  readonly isResponseAwaited?: () => boolean;
   /** Ids of the forwarded transactions whose signatures are in `claims`. */
   readonly signedIds?: ReadonlySet<string> | undefined;
   /** True if the signatures will reappear in certificates, so that their verification is cached. */
@@ -81,7 +86,7 @@ export type Handlers = {
 
 /** Validation helpers that these handlers share with the validation of block sync messages. */
 interface SharedChecks {
-  readonly digests: VoteDigests;
+  readonly digests: VoteDigestCache;
   readonly transactions: Pick<VerifiedTransactions<unknown>, "has">;
   filterUnverified(claims: readonly SignatureClaim[]): SignatureClaim[];
   validateCertificate(from: PeerKey, bytes: Uint8Array): ValidatedFrame | RefusedFrame;
@@ -94,7 +99,7 @@ interface SharedChecks {
 const PROVEN_BY_LINK: ReadonlySet<MessageKind> = new Set(["ack", "heartbeat", "heartbeatReply", "commitNotice"]);
 
 export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handlers {
-  const { getEngineKit: kit, ledger, catchUp, snapshotRoots, reads, start } = parts;
+  const { getEngineAdapter: kit, ledger, catchUp, snapshotRoots, reads, start } = parts;
   const { chainId } = start.genesis;
   /** Refuses a producer's message unless its signer is the envelope's source. Any neighbour may relay the message. */
   const refuseIfNotSigner = (source: PeerKey, signer: PeerKey, kind: MessageKind): RefusedFrame | undefined => {
@@ -119,7 +124,7 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
     signed({ message, claim }, { from, source, isForOthers }) {
       const refused = refuseIfNotSigner(source, message.signer, message.kind);
       if (refused !== undefined) return refused;
-      const beside = kit().listMessageClaims(message);
+      const beside = kit().listEmbeddedSignatures(message);
       if (!beside.ok) return toRefusal(message.kind, beside.error);
       const isProven = message.signer === from && !isForOthers && PROVEN_BY_LINK.has(message.kind);
       const own = isProven && kit().trustsProducers ? [] : [claim];
@@ -134,7 +139,7 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       if (signer === from && last !== undefined) parts.sync.onVote(from, last.vote);
       const votes = isForOthers ? all : all.filter((vote) => parts.engine.bft?.isNewVote(signer, vote) === true);
       if (votes.length === 0) return "drop";
-      const isSurplus = (vote: SignedVote): boolean => parts.engine.bft?.isVoteSurplus(signer, vote) === true;
+      const isSurplus = (vote: SignedVote): boolean => parts.engine.bft?.isVoteBeyondQuorum(signer, vote) === true;
       const checked = new Set(signer === from && !isForOthers ? votes.filter((vote) => !isSurplus(vote)) : votes);
       const claims = Array.from(checked, (vote) => ({
         key: signer,
@@ -158,11 +163,12 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       // Drop transactions with vouchers until the chain's rules support usage caps, because a node on earlier rules
       // would penalize this node for relaying them.
       if (vouchers.length > 0 && parts.ledger.nextVersions.rules < CAP_RULES) return "drop";
-      const findClaims = () => listForwardClaims(chainId, transactions, isKnown, checks.transactions);
-      const take = (source: PeerKey): void => parts.submissions.onForward(source, transactions, from, vouchers);
+      const findClaims = () => listForwardedSignatures(chainId, transactions, isKnown, checks.transactions);
+      const take = (source: PeerKey): void =>
+        parts.submissions.onForwardedTransactions(source, transactions, from, vouchers);
       const found = findClaims();
-      for (const voucher of vouchers) found.claims.push(toVoucherClaim(chainId, voucher));
-      return { ...found, isStillKnown: () => findClaims().claims.length === 0, take };
+      for (const voucher of vouchers) found.claims.push(toVoucherSignatureClaim(chainId, voucher));
+      return { ...found, isStillDuplicate: () => findClaims().claims.length === 0, take };
     },
     readIndex: ({ number }) => ({ claims: [], take: (source) => reads.onReadIndexRequest(source, number) }),
     // The reply is signed and identifies its recipient, so it may arrive by any route.
@@ -185,10 +191,10 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
         catchUp.onChainProof(source, chain);
       };
       return {
-        claims: checks.filterUnverified(listCertificateClaims(certificates)),
+        claims: checks.filterUnverified(listCertificateSignatures(certificates)),
         isCertified: true,
         take,
-        isAwaited: () => catchUp.awaitsProof(source),
+        isResponseAwaited: () => catchUp.awaitsProof(source),
       };
     },
     rangeRequest: (request) => ({ claims: [], take: (source) => catchUp.onBulkRequest(source, request) }),
@@ -197,12 +203,12 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       const { proof } = response;
       if (!catchUp.awaitsRange(source, proof)) return { fault: "unrequested", detail: `a range from ${proof.from}` };
       return {
-        claims: listRangeClaims(chainId, response),
-        isAwaited: () => catchUp.awaitsRange(source, proof),
+        claims: listRangeSignatures(chainId, response),
+        isResponseAwaited: () => catchUp.awaitsRange(source, proof),
         take: () => catchUp.onRangeResponse(source, response),
         // Do not penalize the neighbour, which may be honest: releases up to 0.3.0 store and serve blocks with wrong
         // signatures.
-        onForged: () => catchUp.onRangeResponse(source, { ...response, hasSpoiled: true }),
+        onInvalidSignature: () => catchUp.onRangeResponse(source, { ...response, hasSpoiled: true }),
       };
     },
     historyRequest: (request) => ({ claims: [], take: (source) => catchUp.onBulkRequest(source, request) }),
@@ -211,29 +217,32 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       if (!backfill.wasRequested(source, piece)) return { fault: "unrequested", detail: `history up to ${piece.to}` };
       return {
         claims: [],
-        take: () => backfill.onPiece(source, piece),
-        isAwaited: () => backfill.awaitsPiece(source, piece),
+        take: () => backfill.onChunk(source, piece),
+        isResponseAwaited: () => backfill.awaitsChunk(source, piece),
       };
     },
     snapshotRoot(payload) {
       const signed = snapshotRoots.filterNewSignatures(payload.signed);
       if (signed === undefined) return "drop";
-      return { claims: listRootClaims(chainId, signed), take: (source) => snapshotRoots.onSignedRoot(signed, source) };
+      return {
+        claims: listSnapshotRootSignatures(chainId, signed),
+        take: (source) => snapshotRoots.onSignedRoot(signed, source),
+      };
     },
     snapshotRequest: (request) => ({ claims: [], take: (source) => catchUp.onBulkRequest(source, request) }),
     snapshotPiece({ piece }, { source }) {
       const { joining } = catchUp;
       const { difference } = snapshotRoots;
-      if (!joining.awaitsPiece(source, piece) && !difference.awaitsPiece(piece))
+      if (!joining.awaitsResponse(source, piece) && !difference.awaitsPartHashes(piece))
         return { fault: "unrequested", detail: `piece ${piece.piece}` };
       const take = (): void =>
-        difference.awaitsPiece(piece) ? difference.onPartHashes(piece) : joining.onPiece(source, piece);
+        difference.awaitsPartHashes(piece) ? difference.onPartHashes(piece) : joining.onSnapshotResponse(source, piece);
       if (piece.piece !== PIECE_INDEX.offer)
-        return { claims: [], take, isAwaited: () => joining.awaitsPiece(source, piece) };
+        return { claims: [], take, isResponseAwaited: () => joining.awaitsResponse(source, piece) };
       const request = { height: piece.height, piece: piece.piece };
       if (piece.content.length === 0) return { claims: [], take: () => joining.onOffer(source, request, undefined) };
       const rules = { ...kit(), chainId, rootHeight: ledger.committed.height };
-      const opened = decodeOffer(piece.content, rules, joining.findOfferBase(source));
+      const opened = decodeOffer(piece.content, rules, joining.findOfferProofBase(source));
       if (!opened.ok) return toRefusal("a snapshot's offer", opened.error);
       return {
         claims: checks.filterUnverified(opened.value.claims),
@@ -245,9 +254,9 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
 
 /** Delivers a signed message to the engine, and records its signer's liveness and clock. */
 function deliverToEngine(parts: ReplicaParts, message: ConsensusMessage, from: PeerKey): void {
-  if (message.signer === parts.start.self) return parts.returned.onMessage(message);
+  if (message.signer === parts.start.self) return parts.returned.onOwnVoteReturned(message);
   if (parts.catchUp.mayBeSuperseded || !isSignerAllowed(message, parts)) return;
-  if ("view" in message.content && ignoresView(parts, message.content.view)) return;
+  if ("view" in message.content && shouldIgnoreView(parts, message.content.view)) return;
   // A relayed message may be a replay, so only a direct one shows liveness. Other producers show theirs by periodic
   // announcements.
   if (from === message.signer) {
@@ -258,7 +267,7 @@ function deliverToEngine(parts: ReplicaParts, message: ConsensusMessage, from: P
   parts.engine.onMessage(message);
 }
 
-function ignoresView({ catchUp, effects, engine }: ReplicaParts, view: number): boolean {
+function shouldIgnoreView({ catchUp, effects, engine }: ReplicaParts, view: number): boolean {
   // Ignore higher views while the disk is behind. Each new view needs a write, and elections that wait for a full disk
   // would repeat forever.
   return catchUp.isViewTooHigh(view) || (effects.isDiskBehind && view > engine.state.view);

@@ -48,7 +48,7 @@ export type FollowerList = Decoded<typeof followerListMessage>;
 const UNSIGNED = new Uint8Array(SIGNATURE_BYTES);
 
 /** Digest that a producer signs for a decision, 32 bytes. */
-export function hashDecision(chainId: string, { key, name, at, admitted }: FollowerDecision): Uint8Array {
+export function hashFollowerDecision(chainId: string, { key, name, at, admitted }: FollowerDecision): Uint8Array {
   const content = followerDecisionMessage.encode({ key, name, at, admitted, signature: UNSIGNED });
   return computeSigningDigest("followerDecision", chainId, content);
 }
@@ -57,7 +57,7 @@ export function hashDecision(chainId: string, { key, name, at, admitted }: Follo
  * Merges decisions, retaining the newest per key, newest first. For equal decisions, the result has the object from
  * `held`.
  */
-export function mergeDecisions<T extends FollowerDecision>(held: readonly T[], others: readonly T[]): T[] {
+export function mergeFollowerDecisions<T extends FollowerDecision>(held: readonly T[], others: readonly T[]): T[] {
   const newest = new Map<PeerKey, T>();
   for (const decision of [...held, ...others].sort(compareNewestFirst))
     if (!newest.has(decision.key)) newest.set(decision.key, decision);

@@ -3,7 +3,7 @@
  * copy. It does not inherit their admissions, which a thief may have signed.
  */
 import type { PeerKey } from "../../../base/key.ts";
-import { type FollowerDecision, DECISIONS_MAX, mergeDecisions } from "./followerList.ts";
+import { type FollowerDecision, DECISIONS_MAX, mergeFollowerDecisions } from "./followerList.ts";
 
 /** Number of former producers whose last follower lists a node retains. */
 const FORMER_LISTS_MAX = 16;
@@ -33,7 +33,7 @@ export function listReplacedKeys(history: SetHistory, key: PeerKey): PeerKey[] {
  * Lists the earlier keys that may belong to a key's operator: those that it replaced, or else recently removed
  * producers.
  */
-export function listPredecessors(history: SetHistory, key: PeerKey): PeerKey[] {
+export function listPredecessorKeys(history: SetHistory, key: PeerKey): PeerKey[] {
   const replaced = listReplacedKeys(history, key);
   const joined = history.findIndex((set) => set.includes(key));
   return replaced.length > 0 ? replaced : listFormerProducers(history.slice(0, joined + 1), new Set(history[joined]));
@@ -45,7 +45,7 @@ export function listPredecessors(history: SetHistory, key: PeerKey): PeerKey[] {
  * @param earlier the lists of the earlier keys
  * @param time ms since the epoch
  */
-export function withRevocations(
+export function withInheritedRevocations(
   own: readonly FollowerDecision[],
   earlier: readonly (readonly FollowerDecision[])[],
   time: number,
@@ -66,5 +66,5 @@ export function withRevocations(
       if (each.admitted && each.at < oldestAt && !list.some(({ key }) => key === each.key))
         take({ ...each, at: oldestAt, admitted: false });
   }
-  return mergeDecisions([...all.values()], []);
+  return mergeFollowerDecisions([...all.values()], []);
 }

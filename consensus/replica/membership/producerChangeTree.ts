@@ -15,13 +15,13 @@ import { type Configuration, configurationMessage, toConfiguration } from "../..
 import { listConfigurations, type ProducerSets } from "../../../chain/producers/producerSets.ts";
 import { CERTIFICATE_MAX_BYTES, type CertificateDecoder } from "../../certificate.ts";
 import {
-  applyHandover,
-  checkHandoverStep,
-  countBelow,
-  findSigners,
+  applyProducerHandover,
+  checkHandoverCertificate,
+  countEntriesBelowHeight,
+  createSignerSetLookup,
   type KnownSigners,
-  trustSet,
-} from "../../proofs/nextSigners.ts";
+  createTrustedSigners,
+} from "../../proofs/signerTransitions.ts";
 
 /**
  * Size at which the tree of producer changes accepts no more proofs, since former producers can sign any number. Each
@@ -117,7 +117,7 @@ export class ProducerChangeTree {
     const isReached = (at: number): boolean => stages[at]?.sets.at(-1)?.hash === root.sets.at(-1)?.hash;
     // A producer change that has begun on the local chain may have its proof at a later height, so try the next tree
     // node too.
-    const passed = countBelow(stages, root.height + 1);
+    const passed = countEntriesBelowHeight(stages, root.height + 1);
     const at = isReached(passed - 1) ? passed - 1 : passed;
     if (this.#tips.length > 1 || !isReached(at) || at === stages.length - 1) return false;
     const { children, pathBytes } = stages[at] as ChangeNode;
@@ -133,16 +133,16 @@ export class ProducerChangeTree {
   add(step: ProducersStep, verify: (claim: SignatureClaim) => boolean): "new" | "useless" | "forged" {
     if (step.height <= this.#nodes[0].height) return "useless";
     const next = step.producers && toConfiguration(step.producers);
-    const stage = this.#findSigningNode(step, next);
-    const checked = stage && checkHandoverStep(stage.known, step.certificate, next, this.#decoderOf);
+    const stage = this.#findParentChange(step, next);
+    const checked = stage && checkHandoverCertificate(stage.known, step.certificate, next, this.#decoderOf);
     if (stage === undefined || !checked?.ok || checked.value.certificate.height !== step.height) return "useless";
     const {
       certificate: { header, claims },
       handover,
     } = checked.value;
     const isEnd = stage.end === undefined && header.configuration === stage.sets[1]?.hash;
-    if (handover === undefined ? !isEnd : !this.#canBranch(stage, handover.next)) return "useless";
-    const size = NODE_OVERHEAD_BYTES + measureStep(step);
+    if (handover === undefined ? !isEnd : !this.#canAddBranch(stage, handover.next)) return "useless";
+    const size = NODE_OVERHEAD_BYTES + measureChangeProofBytes(step);
     const hasShare =
       (handover !== undefined || stage.children.length === 0) &&
       stage.pathBytes - this.#nodes[0].pathBytes + size <= TREE_MAX_BYTES / BRANCHES_MAX;
@@ -157,26 +157,26 @@ export class ProducerChangeTree {
     const child = {
       height: step.height,
       sets: [handover.old, handover.next],
-      known: applyHandover(handover),
+      known: applyProducerHandover(handover),
       children: [],
       pathBytes: stage.pathBytes + size,
       begin: step,
     };
     stage.children.push(child);
-    this.#nodes.splice(countBelow(this.#nodes, step.height + 1), 0, child);
+    this.#nodes.splice(countEntriesBelowHeight(this.#nodes, step.height + 1), 0, child);
     this.#tips = [...this.#tips.filter((tip) => tip !== stage), child];
     return "new";
   }
 
   /** Finds the newest tree node below a proof's height whose producer sets may have signed that proof. */
-  #findSigningNode({ height, certificate }: ProducersStep, next: Configuration | undefined): ChangeNode | undefined {
+  #findParentChange({ height, certificate }: ProducersStep, next: Configuration | undefined): ChangeNode | undefined {
     let named: string | undefined;
     // The decoder runs only to capture the hash of the producer sets in the certified header.
     this.#decoderOf((hash) => void (named = hash))(certificate);
     if (named === undefined) return undefined;
-    for (let at = countBelow(this.#nodes, height) - 1; at >= 0; at--) {
+    for (let at = countEntriesBelowHeight(this.#nodes, height) - 1; at >= 0; at--) {
       const stage = this.#nodes[at] as ChangeNode;
-      if (findSigners(stage.known, next)(named, height) !== undefined) return stage;
+      if (createSignerSetLookup(stage.known, next)(named, height) !== undefined) return stage;
     }
     return undefined;
   }
@@ -185,19 +185,19 @@ export class ProducerChangeTree {
    * Whether a change to `next` after this tree node is new, and the tree has capacity for another branch if it needs
    * one.
    */
-  #canBranch({ children }: ChangeNode, next: Configuration): boolean {
+  #canAddBranch({ children }: ChangeNode, next: Configuration): boolean {
     if (children.some(({ sets }) => sets.at(-1)?.hash === next.hash)) return false;
     return children.length === 0 || this.#tips.length < BRANCHES_MAX;
   }
 }
 
 function makeRoot(height: number, own: ProducerSets): ChangeNode {
-  const known = trustSet(own.next?.configuration ?? own.current, height + 1);
+  const known = createTrustedSigners(own.next?.configuration ?? own.current, height + 1);
   return { height, sets: listConfigurations(own), known, children: [], pathBytes: 0 };
 }
 
 /** Size of the certificate, the keys and the clauses of a proof. */
-export function measureStep({ certificate, producers }: ProducersStep): number {
+export function measureChangeProofBytes({ certificate, producers }: ProducersStep): number {
   return certificate.length + HASH_BYTES * (producers?.producers.length ?? 0) + (producers?.clauses?.length ?? 0);
 }
 
@@ -205,7 +205,7 @@ export function measureStep({ certificate, producers }: ProducersStep): number {
  * Collects proofs up to a size or a count. Proofs of one height stay together, because the next page is requested by
  * height.
  */
-export function collectPage(
+export function collectProofPage(
   steps: Iterable<ProducersStep>,
   maxBytes: number,
   maxSteps = Number.POSITIVE_INFINITY,
@@ -216,7 +216,7 @@ export function collectPage(
     if ((size >= maxBytes || page.length >= maxSteps) && step.height !== page.at(-1)?.height)
       return { page, hasMore: true };
     page.push(step);
-    size += measureStep(step);
+    size += measureChangeProofBytes(step);
   }
   return { page, hasMore: false };
 }

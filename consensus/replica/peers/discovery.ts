@@ -21,8 +21,8 @@ import {
   DIAL_INTERVAL_MS,
   FOLLOWER_LINKS_MIN,
 } from "../../../net/transport/constants.ts";
-import { FollowerLinks } from "../../../net/transport/followerLinks.ts";
-import { OutboundLinks } from "../../../net/transport/outboundLinks.ts";
+import { FollowerLinkLimiter } from "../../../net/transport/followerLinkLimiter.ts";
+import { OutboundPeerSelector } from "../../../net/transport/outboundPeerSelector.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import {
   ADDRESS_SAVE_INTERVAL_MS,
@@ -33,7 +33,7 @@ import {
   ADDRESS_GOSSIP_RECORDS,
   NEW_ADDRESS_FANOUT,
 } from "../constants.ts";
-import type { Core } from "../core.ts";
+import type { Core } from "../replicaContext.ts";
 import type { ProducerMonitor } from "./producerMonitor.ts";
 
 interface Neighbour {
@@ -50,8 +50,8 @@ export class Discovery {
   readonly #transport: Transport;
   readonly #random: Random;
   readonly #book: AddressBook;
-  readonly #outbound: OutboundLinks;
-  readonly #followers: FollowerLinks;
+  readonly #outbound: OutboundPeerSelector;
+  readonly #followers: FollowerLinkLimiter;
   readonly #neighbours = new Map<PeerKey, Neighbour>();
   #own: AddressRecord | undefined;
   /** Time of the first change of the address book since it was saved, ms; undefined if there was none. */
@@ -71,7 +71,7 @@ export class Discovery {
     const isProducer = (node: PeerKey): boolean => this.#producers.includes(node);
     const isProtected = (node: PeerKey): boolean => isProducer(node) || this.#outbound.isLinked(node);
     this.#book = new AddressBook({ self, now, getClusterTime: time, isProtected }, start.addresses ?? []);
-    this.#outbound = new OutboundLinks({
+    this.#outbound = new OutboundPeerSelector({
       self,
       book: this.#book,
       random,
@@ -85,7 +85,7 @@ export class Discovery {
       suspendDialing: (peer) => effects.add({ kind: "spare", peer }),
       resumeDialing: (peer) => effects.add({ kind: "seek", peer }),
     });
-    this.#followers = new FollowerLinks({
+    this.#followers = new FollowerLinkLimiter({
       self,
       random,
       enough: outboundPeers,
@@ -125,7 +125,7 @@ export class Discovery {
   get deadline(): number {
     const isIdle = this.#own === undefined && this.#book.size === 0 && this.#outbound.spared === 0;
     if (isIdle) return Number.POSITIVE_INFINITY;
-    const keepsAt = this.#changedAt === undefined ? this.#tellsAt : this.#getSaveTime();
+    const keepsAt = this.#changedAt === undefined ? this.#tellsAt : this.#getNextSaveTime();
     return Math.min(this.#choosesAt, this.#tellsAt, keepsAt);
   }
 
@@ -151,7 +151,7 @@ export class Discovery {
   onPeerDown(peer: PeerKey, hasEnough: boolean): void {
     this.#neighbours.delete(peer);
     this.#outbound.onPeerDown(peer);
-    if (hasEnough && this.#producers.includes(peer)) this.#outbound.onEvicted(peer);
+    if (hasEnough && this.#producers.includes(peer)) this.#outbound.onEvictedByProducer(peer);
   }
 
   /** Returns the number of connection slots that this peer may not take, because they are reserved for others. */
@@ -182,7 +182,7 @@ export class Discovery {
   }
 
   /** Adds verified address records to the address book. */
-  onRecords(from: PeerKey, records: readonly AddressRecord[]): void {
+  onAddressRecords(from: PeerKey, records: readonly AddressRecord[]): void {
     const neighbour = this.#neighbours.get(from);
     if (neighbour === undefined) return;
     for (const record of records) {
@@ -193,7 +193,7 @@ export class Discovery {
 
   tick(): void {
     const now = this.#core.now();
-    if (this.#own !== undefined && !this.#isFresh(this.#own)) this.#announce(this.#own.addresses, 0);
+    if (this.#own !== undefined && !this.#isOwnRecordFresh(this.#own)) this.#announce(this.#own.addresses, 0);
     if (now >= this.#choosesAt) {
       this.#choosesAt = now + DIAL_INTERVAL_MS;
       this.#outbound.chooseDialTargets();
@@ -203,7 +203,7 @@ export class Discovery {
       this.#tellsAt = now + ADDRESS_GOSSIP_INTERVAL_MS * (0.5 + this.#random.next());
       this.#gossipToRandomPeer();
     }
-    if (this.#changedAt !== undefined && now >= this.#getSaveTime()) this.saveAddressBook();
+    if (this.#changedAt !== undefined && now >= this.#getNextSaveTime()) this.saveAddressBook();
   }
 
   /** Saves the address book if it has changed. */
@@ -241,7 +241,7 @@ export class Discovery {
   }
 
   /** Whether this node's own address record needs no renewal: it is neither too old nor dated in the future. */
-  #isFresh({ sequence }: AddressRecord): boolean {
+  #isOwnRecordFresh({ sequence }: AddressRecord): boolean {
     const time = this.#core.getCommonTime();
     return sequence > time - ADDRESS_RENEW_INTERVAL_MS && sequence <= time + ADDRESS_CLOCK_SKEW_MS;
   }
@@ -251,7 +251,7 @@ export class Discovery {
     const { start } = this.#core;
     // Ignore the previous sequence number if it is stale or dated far ahead. Peers drop a record from the future, so
     // the next one need not exceed it.
-    const before = this.#own !== undefined && this.#isFresh(this.#own) ? this.#own.sequence : 0;
+    const before = this.#own !== undefined && this.#isOwnRecordFresh(this.#own) ? this.#own.sequence : 0;
     const sequence = Math.max(Math.floor(this.#core.getCommonTime()), before + 1, above + 1);
     this.#own = makeAddressRecord(start.self, sequence, addresses, (content) =>
       start.sign(computeSigningDigest("addresses", start.genesis.chainId, content)),
@@ -303,7 +303,7 @@ export class Discovery {
     return all;
   }
 
-  #getSaveTime(): number {
+  #getNextSaveTime(): number {
     return Math.max(this.#changedAt as number, this.#keptAt) + ADDRESS_SAVE_INTERVAL_MS;
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { ANONYMOUS_PAYER } from "../../mempool/fairScheduler.ts";
-import type { Core } from "../core.ts";
+import type { Core } from "../replicaContext.ts";
 
 /**
  * Finds the member that is charged for a node's work.
@@ -16,7 +16,7 @@ export function findPayer(
   peer: PeerKey,
   countDebt: (payer: string) => number = () => 0,
 ): string {
-  const members = listMembers(core, peer);
+  const members = listMembersOwningPeer(core, peer);
   return members.reduce(
     (least, each) => (countDebt(each) < countDebt(least) ? each : least),
     members[0] ?? ANONYMOUS_PAYER,
@@ -30,13 +30,15 @@ export const NO_SOURCE: PeerKey = "0".repeat(64);
  * Lists the members that may be charged for a relayed message. Under BFT, the source that a neighbour claims is trusted
  * only if both belong to the same member.
  */
-export function listSourcePayers(
-  core: Pick<Core, "ledger" | "start" | "getEngineKit">,
+export function listPossiblePayers(
+  core: Pick<Core, "ledger" | "start" | "getEngineAdapter">,
   source: PeerKey,
   neighbour: PeerKey,
 ): readonly [string, ...string[]] {
-  const vouching = listMembers(core, core.getEngineKit().trustsProducers ? source : neighbour);
-  const [first = ANONYMOUS_PAYER, ...others] = listMembers(core, source).filter((member) => vouching.includes(member));
+  const vouching = listMembersOwningPeer(core, core.getEngineAdapter().trustsProducers ? source : neighbour);
+  const [first = ANONYMOUS_PAYER, ...others] = listMembersOwningPeer(core, source).filter((member) =>
+    vouching.includes(member),
+  );
   return [first, ...others];
 }
 
@@ -45,15 +47,17 @@ export function listSourcePayers(
  * neighbour claims a source within this node's member, so that this member is not charged.
  */
 export function chooseRelaySource(
-  core: Pick<Core, "ledger" | "start" | "getEngineKit">,
+  core: Pick<Core, "ledger" | "start" | "getEngineAdapter">,
   source: PeerKey,
   neighbour: PeerKey,
 ): PeerKey {
-  if (core.getEngineKit().trustsProducers) return source;
-  const [own, vouching] = [listMembers(core, core.start.self), listMembers(core, neighbour)];
-  return listMembers(core, source).some((each) => own.includes(each) && !vouching.includes(each)) ? NO_SOURCE : source;
+  if (core.getEngineAdapter().trustsProducers) return source;
+  const [own, vouching] = [listMembersOwningPeer(core, core.start.self), listMembersOwningPeer(core, neighbour)];
+  return listMembersOwningPeer(core, source).some((each) => own.includes(each) && !vouching.includes(each))
+    ? NO_SOURCE
+    : source;
 }
 
-function listMembers({ ledger, start }: Pick<Core, "ledger" | "start">, peer: PeerKey): readonly PeerKey[] {
-  return ledger.isVoter(peer) ? [peer] : (start.findAdmitters?.(peer) ?? []);
+function listMembersOwningPeer({ ledger, start }: Pick<Core, "ledger" | "start">, peer: PeerKey): readonly PeerKey[] {
+  return ledger.isVoter(peer) ? [peer] : (start.findAdmittingProducers?.(peer) ?? []);
 }

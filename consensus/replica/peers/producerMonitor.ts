@@ -3,9 +3,9 @@
  * three seconds, and counts as faulty after ten seconds without a signed message, until the next arrives. A producer
  * that announced its stop is stopped, not faulty. Time in which this node had no links or was suspended does not count.
  */
-import { encodeNotice } from "../../messages.ts";
-import type { Notice, NoticeKind } from "../../notice.ts";
-import type { Sync } from "../../sync/sync.ts";
+import { encodeLivenessNotice } from "../../messages.ts";
+import type { Notice, NoticeKind } from "../../livenessNotice.ts";
+import type { BlockSync } from "../../sync/blockSync.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import {
@@ -15,7 +15,7 @@ import {
   START_NOTICE_WINDOW_MS,
   SILENCE_CHECK_INTERVAL_MS,
 } from "../constants.ts";
-import type { Core } from "../core.ts";
+import type { Core } from "../replicaContext.ts";
 import type { ProducerState } from "../types.ts";
 
 interface MonitoredProducer {
@@ -36,7 +36,7 @@ interface MonitoredProducer {
 export class ProducerMonitor {
   readonly #core: Core;
   readonly #transport: Transport;
-  readonly #sync: Sync;
+  readonly #sync: BlockSync;
   readonly #watched = new Map<PeerKey, MonitoredProducer>();
   readonly #startedAt: number;
   #announces = false;
@@ -46,7 +46,7 @@ export class ProducerMonitor {
   #lastAt = 0;
   #isStopping = false;
 
-  constructor(core: Core, transport: Transport, sync: Sync) {
+  constructor(core: Core, transport: Transport, sync: BlockSync) {
     this.#core = core;
     this.#transport = transport;
     this.#sync = sync;
@@ -99,7 +99,7 @@ export class ProducerMonitor {
     if (!this.#announces || this.#isStopping || now > this.#startedAt + START_NOTICE_WINDOW_MS) return;
     if (now < this.#startingAt + SILENCE_CHECK_INTERVAL_MS) return;
     this.#startingAt = now;
-    this.#announce("nodeStarting");
+    this.#broadcastLivenessNotice("nodeStarting");
   }
 
   tick(): void {
@@ -115,7 +115,7 @@ export class ProducerMonitor {
     }
     if (!this.#announces || this.#isStopping || now < this.#presenceAt) return;
     this.#presenceAt = now + PRESENCE_INTERVAL_MS;
-    this.#announce("nodePresence");
+    this.#broadcastLivenessNotice("nodePresence");
   }
 
   /** Records that a producer is alive, because its signed message arrived over the direct connection. */
@@ -146,7 +146,7 @@ export class ProducerMonitor {
    * Updates a producer's state from its verified liveness announcement.
    * @returns whether the announcement was new
    */
-  onNotice(notice: Notice): boolean {
+  onLivenessNotice(notice: Notice): boolean {
     if (!this.isFreshLivenessNotice(notice)) return false;
     const { kind, signer, at } = notice;
     const watched = this.#watched.get(signer) as MonitoredProducer;
@@ -172,18 +172,18 @@ export class ProducerMonitor {
   /** Announces that this node is about to stop. */
   announceStop(): void {
     if (!this.#announces || this.#isStopping) return;
-    this.#announce("nodeStopping");
+    this.#broadcastLivenessNotice("nodeStopping");
     this.#isStopping = true;
   }
 
-  #announce(kind: NoticeKind): void {
+  #broadcastLivenessNotice(kind: NoticeKind): void {
     const { start, commonTime } = this.#core;
     const time = commonTime.now;
     // If the last announcement was dated far ahead, peers have dropped it, so restart from the current time.
     const isBelieved = this.#lastAt <= time + NOTICE_SKEW_MAX_MS;
     this.#lastAt = isBelieved ? Math.max(this.#lastAt + 1, time) : time;
     const notice = { kind, signer: start.self, at: this.#lastAt, clock: commonTime.reading };
-    this.#transport.broadcast("urgent", encodeNotice(start.genesis.chainId, notice, start.sign));
+    this.#transport.broadcast("urgent", encodeLivenessNotice(start.genesis.chainId, notice, start.sign));
   }
 
   #markFaulty(producer: PeerKey, watched: MonitoredProducer, evidence: string | undefined): void {

@@ -8,21 +8,21 @@ import { prepareForSigning } from "../../../chain/block/transaction.ts";
 import { NONCE_BYTES } from "../../../chain/constants.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import {
-  encodeConfirmation,
+  encodeJoinConfirmation,
   PRODUCER_SET_KEY,
   type ProducerSetRecord,
   readProducerSetRecord,
   getPendingConfiguration,
 } from "../../../chain/producers/producerChange.ts";
-import { isMember, makeSingleSet, getSetVersions } from "../../../chain/producers/producerSets.ts";
+import { isMember, makeSingleSet, getProducerSetVersions } from "../../../chain/producers/producerSets.ts";
 import { NEWCOMER_RULES } from "../../../chain/versions.ts";
 import type { Engine } from "../../engine.ts";
 import { UNCERTIFIED_VIEWS_MAX } from "../constants.ts";
-import type { Core } from "../core.ts";
+import type { Core } from "../replicaContext.ts";
 import type { KeyRotation } from "../keyRotation.ts";
-import type { SecondKey } from "../start.ts";
-import type { Submissions } from "./submissions.ts";
-import { findMissingVotingCode } from "../../../chain/execution/codeSelection.ts";
+import type { SecondKey } from "../replicaOptions.ts";
+import type { TransactionIntake } from "./transactionIntake.ts";
+import { findCodeMissingForVoting } from "../../../chain/execution/codeSelection.ts";
 
 /** Interval at which a proposed producer checks whether to submit its confirmation, ms. */
 const CHECK_INTERVAL_MS = 500;
@@ -39,7 +39,7 @@ interface Confirmation {
 
 export class JoinConfirmer {
   readonly #core: Core;
-  readonly #submissions: Submissions;
+  readonly #submissions: TransactionIntake;
   readonly #rotation: KeyRotation;
   readonly #engine: () => Engine;
   /** The irreversible block whose state was read last. */
@@ -53,7 +53,7 @@ export class JoinConfirmer {
   /** Transaction id of the last submitted confirmation. */
   #submittedId = "";
 
-  constructor(core: Core, submissions: Submissions, rotation: KeyRotation, engine: () => Engine) {
+  constructor(core: Core, submissions: TransactionIntake, rotation: KeyRotation, engine: () => Engine) {
     this.#core = core;
     this.#submissions = submissions;
     this.#rotation = rotation;
@@ -77,7 +77,9 @@ export class JoinConfirmer {
     if ((mempool.get(this.#submittedId)?.state ?? "early") !== "early") return;
     if (!this.#engine().knowsPromises || effects.isDiskBehind || !isSynced()) return; // [N1]
     if (this.#isAhead) return;
-    this.#submittedId = this.#submissions.submitOwn(this.#signConfirmation(this.#neededConfirmation)).id;
+    this.#submittedId = this.#submissions.submitInternalTransaction(
+      this.#signConfirmation(this.#neededConfirmation),
+    ).id;
   }
 
   /**
@@ -92,7 +94,7 @@ export class JoinConfirmer {
   #readNeededConfirmation(): Confirmation | undefined {
     const { ledger, start } = this.#core;
     const { setsAfter: sets } = ledger.irreversible;
-    if (getSetVersions(sets, start.genesis.versions).rules < NEWCOMER_RULES) return undefined;
+    if (getProducerSetVersions(sets, start.genesis.versions).rules < NEWCOMER_RULES) return undefined;
     const stored = ledger.read(PRODUCER_SET_KEY, "irreversible");
     // The decoded record is cached, because it is read for every block and rarely changes.
     if (this.#known === undefined || !equalBytes(this.#known.stored, stored ?? EMPTY_BYTES))
@@ -101,14 +103,14 @@ export class JoinConfirmer {
     const { waiting } = record;
     if (waiting === undefined) return undefined;
     const author = isMember(sets, start.self)
-      ? this.#rotation.findIncomingKey(sets.current, getPendingConfiguration(waiting))
+      ? this.#rotation.findNextKey(sets.current, getPendingConfiguration(waiting))
       : { key: start.self, sign: start.sign };
     if (author === undefined || !waiting.awaited.includes(author.key)) return undefined;
     const setsAfter = makeSingleSet(getPendingConfiguration(waiting));
     const isUnderstood =
-      ledger.findMissingForChildren({ setsAfter }) === undefined &&
-      findMissingVotingCode(start.application, setsAfter, start.genesis) === undefined;
-    return isUnderstood ? { payload: encodeConfirmation(sets.current, record), author } : undefined;
+      ledger.findCodeMissingForChildren({ setsAfter }) === undefined &&
+      findCodeMissingForVoting(start.application, setsAfter, start.genesis) === undefined;
+    return isUnderstood ? { payload: encodeJoinConfirmation(sets.current, record), author } : undefined;
   }
 
   #signConfirmation({ payload, author: { key: self, sign } }: Confirmation): Uint8Array {

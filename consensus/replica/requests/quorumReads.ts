@@ -6,11 +6,11 @@
  */
 import type { PeerKey } from "../../../base/key.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import { hasQuorum } from "../../bft/rules.ts";
+import { hasQuorum } from "../../bft/safetyRules.ts";
 import type { Engine } from "../../engine.ts";
 import { encodeReadIndex, QUORUM_READ_ID_BASE } from "../../messages.ts";
 import { READ_RETRY_MS, QUORUM_READ_INTERVAL_MS, QUORUM_READ_OVERLAP_MS } from "../constants.ts";
-import type { Core } from "../core.ts";
+import type { Core } from "../replicaContext.ts";
 import type { ReadRefusal } from "../types.ts";
 
 export interface Read {
@@ -113,10 +113,12 @@ export class QuorumReads {
 
   /** Whether a quorum confirms that nothing above the irreversible block was committed when the request was sent. */
   #isConfirmed(question: QuorumReadRequest): boolean {
-    return hasQuorum(this.#core.ledger.irreversible.setsAfter, (key) => this.#isReached(question, key));
+    return hasQuorum(this.#core.ledger.irreversible.setsAfter, (key) =>
+      this.#isReportedHeightIrreversible(question, key),
+    );
   }
 
-  #isReached({ heights }: QuorumReadRequest, producer: PeerKey): boolean {
+  #isReportedHeightIrreversible({ heights }: QuorumReadRequest, producer: PeerKey): boolean {
     return (heights.get(producer) ?? Number.POSITIVE_INFINITY) <= this.#core.ledger.irreversible.height;
   }
 
@@ -127,7 +129,9 @@ export class QuorumReads {
   #send(question: QuorumReadRequest): void {
     const { ledger, now } = this.#core;
     this.#againAt = now() + READ_RETRY_MS;
-    const awaited = ledger.irreversible.setsAfter.members.filter((key) => !this.#isReached(question, key));
+    const awaited = ledger.irreversible.setsAfter.members.filter(
+      (key) => !this.#isReportedHeightIrreversible(question, key),
+    );
     this.#transport.multicast(awaited, "urgent", encodeReadIndex(question.number), { durable: false });
   }
 }

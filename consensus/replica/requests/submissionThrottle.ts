@@ -7,13 +7,13 @@ import { addCount } from "../../../base/counts.ts";
 import type { Transaction } from "../../../chain/block/transaction.ts";
 import type { Cost } from "../../../chain/execution/capAccounts.ts";
 import { computeFee } from "../../../chain/execution/cost.ts";
-import { BLOCK_STEPS_MAX, STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
+import { BLOCK_STEPS_MAX, STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { INCLUSION_MAX_MS } from "../../bft/guarantees.ts";
 import type { LocalOutcome, PoolEntry } from "../../mempool/mempool.ts";
 import { SLOW_STEPS } from "../../mempool/fairScheduler.ts";
-import type { Core } from "../core.ts";
-import { StepEstimates } from "./stepEstimates.ts";
+import type { Core } from "../replicaContext.ts";
+import { TransactionCostEstimator } from "./transactionCostEstimator.ts";
 
 /** Steps of admission checks after which the rest of a batch is refused, so that votes are not delayed. */
 export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
@@ -58,7 +58,7 @@ export class SubmissionThrottle {
   #waitingCost = 0;
   #waitingBytes = 0;
   /** Estimates of the steps of operations; undefined unless the application counts steps. */
-  readonly #stepEstimates: StepEstimates | undefined;
+  readonly #stepEstimates: TransactionCostEstimator | undefined;
   /** This node's execution speed: the cost of checks and blocks over the time that they took. */
   readonly #speed = new DecayingRate(DECAY_MS);
   readonly #recentSpeed = new DecayingRate(DECAY_MS / 20);
@@ -76,11 +76,11 @@ export class SubmissionThrottle {
 
   constructor(core: Pick<Core, "start" | "now" | "getCommonTime">) {
     this.#core = core;
-    this.#stepEstimates = core.start.application.usedSteps && new StepEstimates();
+    this.#stepEstimates = core.start.application.usedSteps && new TransactionCostEstimator();
   }
 
   /** Estimates the time until a transaction would be accepted, ms; 0 if it can be accepted at once. */
-  findRetryMs({ author = "", payload, expiresAt }: Transaction, fee: number): number {
+  estimateRetryAfterMs({ author = "", payload, expiresAt }: Transaction, fee: number): number {
     if (this.#waitingCost < BACKLOG_MIN_STEPS) return 0;
     const rate = this.#rate;
     const room = Math.max(
@@ -107,11 +107,12 @@ export class SubmissionThrottle {
   get #rate(): number {
     const finished = this.#completionRate.cost / Math.max(NOMINAL_WEIGHT_MS, this.#completionRate.ms);
     if (this.#isCongested) return finished;
-    const speed = this.#speed.blendWith(STEPS_PER_MS);
+    const speed = this.#speed.estimateWithPrior(STEPS_PER_MS);
     if (this.#stepEstimates === undefined) return Math.max(finished, speed);
     // Scale by the recent speed, because a machine can lose most of its CPU faster than the long-term averages react.
     return (
-      Math.max(finished, ISOLATED_SPEED_SHARE * speed) * Math.min(1, (1.5 * this.#recentSpeed.blendWith(speed)) / speed)
+      Math.max(finished, ISOLATED_SPEED_SHARE * speed) *
+      Math.min(1, (1.5 * this.#recentSpeed.estimateWithPrior(speed)) / speed)
     );
   }
 
@@ -123,7 +124,7 @@ export class SubmissionThrottle {
     if (this.#waiting.size === 0) this.#countedAt = this.#core.now();
     const cost = computeFee(entry.bytes) + Math.max(checkSteps, this.#stepEstimates?.estimate(payload) ?? 0);
     this.#waiting.set(entry, { author, cost, payload: this.#stepEstimates && payload });
-    if (this.#stepEstimates?.isUntried(payload) === true) this.#untried.add(entry);
+    if (this.#stepEstimates?.hasNoSamples(payload) === true) this.#untried.add(entry);
     addCount(this.#costByAuthor, author, cost);
     this.#waitingBytes += entry.bytes.length;
     this.#waitingCost += cost;
@@ -147,7 +148,7 @@ export class SubmissionThrottle {
   }
 
   /** Samples this node's speed from an admission check, so that it is known before the first block. */
-  onChecked(steps: number, ms: number): void {
+  onAdmissionCheckTimed(steps: number, ms: number): void {
     if (steps > 0) this.#measureSpeed(steps, ms);
   }
 
@@ -156,7 +157,7 @@ export class SubmissionThrottle {
   }
 
   /** Adds execution time spent on the next block, for the speed estimate. */
-  onExecuting(ms: number): void {
+  addExecutionTime(ms: number): void {
     this.#executedMs += ms;
   }
 
@@ -197,7 +198,7 @@ class DecayingRate {
   }
 
   /** Returns the cost per millisecond, weighted towards `expected` while there are few samples. */
-  blendWith(expected: number): number {
+  estimateWithPrior(expected: number): number {
     return (this.cost + NOMINAL_WEIGHT_MS * expected) / (this.ms + NOMINAL_WEIGHT_MS);
   }
 

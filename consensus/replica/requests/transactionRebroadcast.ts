@@ -10,15 +10,15 @@
 import { listBlockAndChildVoters } from "../../../chain/producers/producerSets.ts";
 import { HOPS_MAX } from "../../../net/transport/constants.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import { REBROADCAST_DELAY_SHARE } from "../../bft/turn.ts";
+import { REBROADCAST_DELAY_SHARE } from "../../bft/leaderTurnTimer.ts";
 import { FORWARD_MAX_BYTES } from "../../constants.ts";
 import type { Engine } from "../../engine.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
 import { ANONYMOUS_PAYER } from "../../mempool/fairScheduler.ts";
-import type { Sync } from "../../sync/sync.ts";
+import type { BlockSync } from "../../sync/blockSync.ts";
 import type { CatchUp } from "../catchUp/catchUp.ts";
-import type { Core } from "../core.ts";
-import { encodeForward } from "./vouchers.ts";
+import type { Core } from "../replicaContext.ts";
+import { encodeForwardedBatch } from "./payerVouchers.ts";
 import { chooseRelaySource, NO_SOURCE } from "../peers/payers.ts";
 
 /** Size above which a rebroadcast of transactions is repeated only once they are overdue. */
@@ -27,7 +27,7 @@ const LARGE_BATCH_BYTES = FORWARD_MAX_BYTES / 16;
 export class TransactionRebroadcast {
   readonly #core: Core;
   readonly #transport: Transport;
-  readonly #sync: Sync;
+  readonly #sync: BlockSync;
   readonly #catchUp: CatchUp;
   readonly #engine: () => Engine;
   /** Time since which transactions wait and no block has come, ms; undefined while none waits. */
@@ -41,7 +41,7 @@ export class TransactionRebroadcast {
   #overdueAt = Number.POSITIVE_INFINITY;
   #wasLarge = false;
 
-  constructor(core: Core, transport: Transport, sync: Sync, catchUp: CatchUp, engine: () => Engine) {
+  constructor(core: Core, transport: Transport, sync: BlockSync, catchUp: CatchUp, engine: () => Engine) {
     this.#core = core;
     this.#transport = transport;
     this.#sync = sync;
@@ -144,5 +144,5 @@ function buildBatch(core: Core, entries: Iterable<PoolEntry>, arrivedBy: number,
       source === first.source && payer !== ANONYMOUS_PAYER && chooseRelaySource(core, source, payer) === source,
   );
   const source = first.source === undefined || isProven ? first.source : NO_SOURCE;
-  return { source, payload: encodeForward(core, batch) };
+  return { source, payload: encodeForwardedBatch(core, batch) };
 }

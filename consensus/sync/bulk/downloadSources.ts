@@ -66,7 +66,7 @@ export class DownloadSources {
     const now = this.#now();
     const request = this.#unanswered.get(peer)?.findLast((each) => each.name === name);
     if (request === undefined) return undefined;
-    const lostAt = this.#computeLostTime(peer, request);
+    const lostAt = this.#computeRequestLostAt(peer, request);
     return now < lostAt ? Math.min(lostAt, now + this.#getSource(peer).timeout.delayMs) : undefined;
   }
 
@@ -76,9 +76,11 @@ export class DownloadSources {
   }
 
   /** Whether a peer has no request in flight and no penalty. */
-  isFree(peer: PeerKey): boolean {
+  isPeerAvailable(peer: PeerKey): boolean {
     const requests = this.#unanswered.get(peer) ?? [];
-    return !this.isPenalized(peer) && requests.every((request) => this.#now() >= this.#computeLostTime(peer, request));
+    return (
+      !this.isPenalized(peer) && requests.every((request) => this.#now() >= this.#computeRequestLostAt(peer, request))
+    );
   }
 
   /** Whether the peer's timeout and its last transfer time are both within the minimum timeout. */
@@ -147,7 +149,7 @@ export class DownloadSources {
 
   /** Penalizes a peer that has not responded in time, and increases its timeout. */
   onTimeout(peer: PeerKey): void {
-    this.#getSource(peer).timeout.advance();
+    this.#getSource(peer).timeout.getDelayAndDouble();
     this.penalize(peer, LATE_PENALTY_MS);
   }
 
@@ -173,7 +175,7 @@ export class DownloadSources {
   }
 
   /** Time from which a request counts as lost, ms. */
-  #computeLostTime(peer: PeerKey, { dueSince }: Request): number {
+  #computeRequestLostAt(peer: PeerKey, { dueSince }: Request): number {
     const { slowestMs, largestMs } = this.#getSource(peer);
     const waitMs = Math.max(this.#minTimeoutMs, LOST_REQUEST_FACTOR * Math.max(slowestMs, largestMs));
     return dueSince + Math.min(this.#lostAfterMs, waitMs);

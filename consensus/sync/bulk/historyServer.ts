@@ -10,7 +10,7 @@ import {
 import type { HistoryTree } from "../../../chain/history/historyTree.ts";
 import { HISTORY_CHUNKS_PER_STEP, type SyncLimits } from "../constants.ts";
 import { HISTORY_PIECE_BYTES, type HistoryPiece, type HistoryRequest } from "./historyMessages.ts";
-import type { BlockParts } from "./range.ts";
+import type { BlockParts } from "./blockRange.ts";
 
 export interface PageSource {
   /** Reads an irreversible block; undefined if it is missing or damaged. */
@@ -42,7 +42,7 @@ export function readEntries(source: PageSource, to: number, limits: SyncLimits):
  * Reads the requested chunk of a page of old blocks.
  * @returns undefined if the Merkle tree of block ids must be extended first
  */
-export function readPiece(
+export function readHistoryChunk(
   source: PageSource,
   tree: HistoryTree,
   { to, offset }: HistoryRequest,

@@ -4,7 +4,7 @@ import { type PrunedIdsSummary, type FindChunkRoot, HistoryTree } from "../../..
 import type { BestChain } from "../bestChain.ts";
 import type { ServeResult } from "./bulkServer.ts";
 import { HISTORY_CHUNKS_PER_STEP, type SyncLimits } from "../constants.ts";
-import type { BlockParts, RangeProof, RangeRequest } from "./range.ts";
+import type { BlockParts, RangeProof, RangeRequest } from "./blockRange.ts";
 
 /** Reads irreversible blocks for ranges, synchronously. */
 export interface RangeLog {
@@ -12,7 +12,7 @@ export interface RangeLog {
   /** At most `count` ids from a height upwards, ending before the first missing one. */
   listIdsFrom(height: number, count: number): readonly string[];
   /** Summary of the deleted blocks; undefined if unknown. */
-  getDeletedIds(): PrunedIdsSummary | undefined;
+  getPrunedIdsSummary(): PrunedIdsSummary | undefined;
   readonly findChunkRoot?: FindChunkRoot;
   /** Blocks `from` to `to` in order, ending when they reach `maxBytes`. There is at least one, unless it is missing. */
   readRange(from: number, to: number, maxBytes: number): readonly BlockParts[];
@@ -34,14 +34,14 @@ export class RangeServer {
     this.#host = host;
     this.history = new HistoryTree(
       (height, count) => host.log.listIdsFrom(height, count),
-      () => host.log.getDeletedIds(),
+      () => host.log.getPrunedIdsSummary(),
       host.log.findChunkRoot,
     );
   }
 
   serve(peer: PeerKey, request: RangeRequest): ServeResult {
-    if (this.#isEarly(request)) return "early";
-    if (!this.#isKnown(request)) return this.#refuse(peer, request);
+    if (this.#isSlightlyAheadOfChain(request)) return "early";
+    if (!this.#canServeRange(request)) return this.#refuse(peer, request);
     if (!this.history.extend(request.anchorHeight, HISTORY_CHUNKS_PER_STEP, request.from)) return "begun";
     return this.#sendRange(peer, request);
   }
@@ -50,12 +50,12 @@ export class RangeServer {
    * Whether the certified block that the request refers to is slightly above the local irreversible height, so the
    * request can wait for it.
    */
-  #isEarly({ anchorHeight }: RangeRequest): boolean {
+  #isSlightlyAheadOfChain({ anchorHeight }: RangeRequest): boolean {
     const { irreversibleHeight } = this.#host.chain;
     return anchorHeight > irreversibleHeight && anchorHeight <= irreversibleHeight + this.#host.limits.farBehindBlocks;
   }
 
-  #isKnown({ from, to, anchorHeight, anchorId }: RangeRequest): boolean {
+  #canServeRange({ from, to, anchorHeight, anchorId }: RangeRequest): boolean {
     if (from < 1 || from > to || to > anchorHeight) return false;
     return anchorHeight <= this.#host.chain.irreversibleHeight && this.#host.log.getIdAt(anchorHeight) === anchorId;
   }

@@ -30,7 +30,7 @@ export interface SnapshotPullHost {
   /** Whether an offered snapshot belongs to the canonical chain, and is more useful than the locally stored blocks. */
   isWorthFetching(offer: SnapshotOffer): boolean;
   /** Whether the canonical chain has been determined, so that offers can be checked against it. */
-  isChainKnown(): boolean;
+  isCanonicalChainKnown(): boolean;
   request(peer: PeerKey, request: SnapshotRequest): void;
   reportFault(peer: PeerKey, what: "invalidSnapshot" | "unrequested", detail: string): void;
   /** Prepares the storage for a snapshot's chunks. The host then calls {@link SnapshotPull.onStoreReady}. */
@@ -150,7 +150,7 @@ export class SnapshotPull {
 
   /** Penalizes the sender of the chosen offer, which has turned out invalid, and searches for another snapshot. */
   rejectOffer(detail: string): void {
-    this.#onInvalidPiece(this.#teller as PeerKey, detail);
+    this.#onInvalidResponse(this.#teller as PeerKey, detail);
     this.begin();
   }
 
@@ -163,7 +163,7 @@ export class SnapshotPull {
     this.#state = { kind: "asking", until: this.#host.now() + OFFER_WAIT_MS, asked, offers: new Map() };
     for (const peer of this.#host.listNeighbours()) {
       asked.add(peer);
-      this.#requestPiece(peer, 0, PIECE_INDEX.offer);
+      this.#sendRequest(peer, 0, PIECE_INDEX.offer);
     }
   }
 
@@ -173,7 +173,7 @@ export class SnapshotPull {
     if (state.kind === "hashes" && state.asked !== undefined && now >= state.asked.deadline) {
       this.#sources.onTimeout(state.asked.peer);
       state.asked = undefined;
-      this.#requestOtherOffers();
+      this.#requestOffersFromOtherPeers();
     } else if (state.kind === "parts") {
       const late = [...state.asked].filter(([, { deadline }]) => now >= deadline);
       for (const [, { peer }] of late) this.#sources.onTimeout(peer);
@@ -185,7 +185,7 @@ export class SnapshotPull {
         if (deadline === undefined) this.#requeuePart(state, index);
         else state.asked.set(index, { peer, deadline });
       }
-      if (late.length > 0) this.#requestOtherOffers();
+      if (late.length > 0) this.#requestOffersFromOtherPeers();
     }
     this.scheduleRequests();
   }
@@ -194,7 +194,7 @@ export class SnapshotPull {
     const state = this.#state;
     if (state.kind === "idle" || state.kind === "done") return;
     if (state.kind === "asking") state.asked.add(peer);
-    this.#requestPiece(peer, state.kind === "asking" ? 0 : this.#height, PIECE_INDEX.offer);
+    this.#sendRequest(peer, state.kind === "asking" ? 0 : this.#height, PIECE_INDEX.offer);
   }
 
   onPeerDown(peer: PeerKey): void {
@@ -206,7 +206,7 @@ export class SnapshotPull {
   }
 
   /** Whether a request to this neighbour for this snapshot offer, hash list or chunk is unanswered. */
-  awaitsPiece(peer: PeerKey, { height, piece }: PieceKey): boolean {
+  awaitsResponse(peer: PeerKey, { height, piece }: PieceKey): boolean {
     return this.#sources.awaitsResponse(peer, toRequestKey(height, piece));
   }
 
@@ -221,13 +221,13 @@ export class SnapshotPull {
     this.scheduleRequests();
   }
 
-  onPiece(peer: PeerKey, { height, piece, content }: SnapshotPiece): void {
+  onSnapshotResponse(peer: PeerKey, { height, piece, content }: SnapshotPiece): void {
     if (!this.#sources.onResponse(peer, toRequestKey(height, piece)))
       return this.#host.reportFault(peer, "unrequested", `piece ${piece}`);
     const state = this.#state;
     if (height !== this.#offer?.signed.root.height) return;
     if (content.length === 0) this.#onSnapshotDeleted(peer);
-    else if (state.kind === "hashes" && piece === PIECE_INDEX.hashes) this.#onHashes(peer, content);
+    else if (state.kind === "hashes" && piece === PIECE_INDEX.hashes) this.#onPartHashes(peer, content);
     else if (state.kind === "parts" && piece >= PIECE_INDEX.parts)
       this.#onPart(state, peer, piece - PIECE_INDEX.parts, content);
     this.scheduleRequests();
@@ -262,7 +262,7 @@ export class SnapshotPull {
     if (state.kind === "hashes" && state.asked === undefined) {
       const peer = this.#sources.pickPeer(this.#holders, () => 0, 1);
       if (peer === undefined) return this.begin();
-      state.asked = this.#requestPiece(peer, this.#height, PIECE_INDEX.hashes);
+      state.asked = this.#sendRequest(peer, this.#height, PIECE_INDEX.hashes);
     }
     if (state.kind !== "parts") return;
     if (state.held === state.parts.length) {
@@ -285,7 +285,7 @@ export class SnapshotPull {
       }
       busy.set(peer, (busy.get(peer) ?? 0) + 1);
       state.parts[state.next] = PART_IN_FLIGHT;
-      state.asked.set(state.next, this.#requestPiece(peer, this.#height, PIECE_INDEX.parts + state.next));
+      state.asked.set(state.next, this.#sendRequest(peer, this.#height, PIECE_INDEX.parts + state.next));
     }
   }
 
@@ -319,7 +319,7 @@ export class SnapshotPull {
    */
   #canChooseOffer({ until, asked, offers }: Extract<PullState, { kind: "asking" }>): boolean {
     if (this.#host.now() >= until) return true;
-    if (asked.size > 0 || !this.#host.isChainKnown()) return false;
+    if (asked.size > 0 || !this.#host.isCanonicalChainKnown()) return false;
     return [...offers].some(([peer, offer]) => !this.#sources.isPenalized(peer) && this.#host.isWorthFetching(offer));
   }
 
@@ -330,15 +330,15 @@ export class SnapshotPull {
   }
 
   /** Requests offers from neighbours not known to have the snapshot, since they may have obtained it meanwhile. */
-  #requestOtherOffers(): void {
+  #requestOffersFromOtherPeers(): void {
     for (const peer of this.#host.listNeighbours())
-      if (!this.#holders.has(peer)) this.#requestPiece(peer, this.#height, PIECE_INDEX.offer);
+      if (!this.#holders.has(peer)) this.#sendRequest(peer, this.#height, PIECE_INDEX.offer);
   }
 
-  #onHashes(peer: PeerKey, hashes: Uint8Array): void {
+  #onPartHashes(peer: PeerKey, hashes: Uint8Array): void {
     const offer = this.#offer as SnapshotOffer;
     if (!matchesSnapshotRoot(offer.signed.root, hashes))
-      return this.#onInvalidPiece(peer, "hashes of another snapshot");
+      return this.#onInvalidResponse(peer, "hashes of another snapshot");
     this.#state = { kind: "opening", hashes: hashes.slice() };
     this.#host.prepareStore(offer, hashes);
   }
@@ -346,7 +346,8 @@ export class SnapshotPull {
   #onPart(state: Extract<PullState, { kind: "parts" }>, peer: PeerKey, index: number, part: Uint8Array): void {
     if (state.parts[index] === PART_STORED || state.keeping.has(index) || index >= state.parts.length) return;
     // Verify the untrusted part against its hash, which the signed snapshot root covers [T3].
-    if (!matchesPartHash(state.hashes, index, part)) return this.#onInvalidPiece(peer, `part ${index} is another one`);
+    if (!matchesPartHash(state.hashes, index, part))
+      return this.#onInvalidResponse(peer, `part ${index} is another one`);
     this.#sources.onDelivered(peer);
     state.asked.delete(index);
     state.parts[index] = PART_IN_FLIGHT;
@@ -360,7 +361,7 @@ export class SnapshotPull {
     state.next = Math.min(state.next, index);
   }
 
-  #requestPiece(peer: PeerKey, height: number, piece: number): PendingRequest {
+  #sendRequest(peer: PeerKey, height: number, piece: number): PendingRequest {
     const name = toRequestKey(height, piece);
     // Only a request for an offer is repeated while in flight. An offer is small, and a second one may be newer.
     const deadline = piece === PIECE_INDEX.offer ? undefined : this.#sources.getResponseDeadline(peer, name);
@@ -375,7 +376,7 @@ export class SnapshotPull {
     this.#dropSource(peer);
   }
 
-  #onInvalidPiece(peer: PeerKey, detail: string): void {
+  #onInvalidResponse(peer: PeerKey, detail: string): void {
     this.#sources.onInvalidData(peer);
     this.#dropSource(peer);
     this.#host.reportFault(peer, "invalidSnapshot", detail);

@@ -61,7 +61,7 @@ export function findForkInterval(
 }
 
 /** Whether the search interval has narrowed to a single height, that of the common ancestor. */
-export function isExact({ low, high }: Interval): boolean {
+export function isAncestorPinpointed({ low, high }: Interval): boolean {
   return high - low <= 1;
 }
 

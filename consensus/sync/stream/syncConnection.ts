@@ -11,7 +11,7 @@
  * block, a graft message requests it and makes the link active (as in Plumtree, "Epidemic Broadcast Trees").
  */
 import { invariant } from "../../../base/invariant.ts";
-import { type BlockRef, compareRanks, compareRefs, toBlockRef } from "../../../chain/block/header.ts";
+import { type BlockRef, compareViewAndHeight, compareBlockRefs, toBlockRef } from "../../../chain/block/header.ts";
 import type { Hello } from "../../messages.ts";
 import type { BestChain, RawBlock } from "../bestChain.ts";
 import { AnnouncedBlocks } from "./announcedBlocks.ts";
@@ -23,8 +23,15 @@ import {
   SEND_BUDGET_BYTES,
   UNCOMMITTED_VIEWS_MAX,
 } from "../constants.ts";
-import { type Interval, isExact, findForkInterval, type LocatorEntry, makeLocator, narrowLocator } from "./locator.ts";
-import { PeerKnowledge } from "./peerKnowledge.ts";
+import {
+  type Interval,
+  isAncestorPinpointed,
+  findForkInterval,
+  type LocatorEntry,
+  makeLocator,
+  narrowLocator,
+} from "./locator.ts";
+import { PeerKnownBlocks } from "./peerKnownBlocks.ts";
 
 export type SyncPhase =
   /** The two nodes have not yet exchanged a matched pair of Hello messages. */
@@ -74,11 +81,11 @@ export interface ConnectionOutput {
   /** Returns the certificate that this node's hellos carry. */
   getNewestCertificate(): Uint8Array | undefined;
   /** Whether blocks are streamed over this link. Otherwise they are announced. */
-  isActive(): boolean;
+  isStreamingLink(): boolean;
   /** Whether a block is in the ledger or on its way there. */
-  isKnown(id: string): boolean;
+  isBlockKnown(id: string): boolean;
   /** Whether this node would drop the stream of a peer that has more irreversible blocks. */
-  refusesStream?(): boolean;
+  wouldDropStreamedBlocks?(): boolean;
   /** Reports that this node and the peer have different irreversible blocks at the same height. */
   onFinalityConflict(height: number, theirs: string, mine: string): void;
 }
@@ -97,7 +104,7 @@ export class SyncConnection {
   /** The block for which the peer has last voted. */
   #peerVotedBlock: BlockRef | undefined;
   readonly #awaited: AnnouncedBlocks;
-  readonly #known: PeerKnowledge;
+  readonly #known: PeerKnownBlocks;
   /** Ids of blocks that the peer has requested, queued until the send budget allows. */
   readonly #pendingRequests = new Set<string>();
   #budgetBytes = SEND_BUDGET_BYTES;
@@ -117,7 +124,7 @@ export class SyncConnection {
 
   constructor(chain: BestChain, out: ConnectionOutput, now: number) {
     this.#chain = chain;
-    this.#known = new PeerKnowledge(chain);
+    this.#known = new PeerKnownBlocks(chain);
     this.#out = out;
     this.#progressAt = now;
     this.#awaited = new AnnouncedBlocks((block) => this.#lacksBlock(block));
@@ -170,12 +177,12 @@ export class SyncConnection {
   }
   /** The peer's irreversible height according to its last Hello. */
   get peerIrreversible(): number {
-    return this.#theirs === undefined ? 0 : this.#chain.getPeerIrreversible(this.#theirs);
+    return this.#theirs === undefined ? 0 : this.#chain.getPeerIrreversibleHeight(this.#theirs);
   }
   /** Whether the peer's chain is so far ahead that this node pulls it in ranges. */
   get isFarAhead(): boolean {
     const certified = this.#theirs?.certified;
-    return this.#phase === "initLow" && certified !== undefined && this.#chain.isFarAhead(certified);
+    return this.#phase === "initLow" && certified !== undefined && this.#chain.isPeerFarAhead(certified);
   }
   get deadline(): number {
     // While the peer is far ahead, its blocks come by range sync, so no timeout applies to announced blocks.
@@ -183,10 +190,10 @@ export class SyncConnection {
   }
 
   #getStallDeadline(): number {
-    return this.#progressAt + (this.#isSteady() ? IDLE_HELLO_MS : SEARCH_STALL_MS);
+    return this.#progressAt + (this.#isIdleOrSyncing() ? IDLE_HELLO_MS : SEARCH_STALL_MS);
   }
 
-  #isSteady(): boolean {
+  #isIdleOrSyncing(): boolean {
     return this.#phase === "idle" || this.#phase === "syncing";
   }
 
@@ -219,7 +226,7 @@ export class SyncConnection {
 
   /** Acknowledges the peer's Hello once this node accepts streamed blocks again, so that the peer starts streaming. */
   openStream(now: number): void {
-    if (!this.#withholdsEcho || this.#out.refusesStream?.() === true) return;
+    if (!this.#withholdsEcho || this.#out.wouldDropStreamedBlocks?.() === true) return;
     this.#withholdsEcho = false;
     this.#progressAt = now;
     this.#sendHello();
@@ -232,15 +239,15 @@ export class SyncConnection {
     const conflicting = this.#chain.findConflictingId(hello);
     if (conflicting !== undefined)
       return this.#out.onFinalityConflict(hello.certified.height, hello.certified.id, conflicting);
-    this.#refreshPeerKnowledge();
+    this.#refreshPeerKnownBlocks();
     this.#theirs = hello;
     this.#peerView = Math.max(this.#peerView, hello.head.view);
     this.#progressAt = now;
     if (before === undefined || hello.seq > before.seq) {
       // Once this node delays acknowledging the peer's Hello, only `openStream` ends the delay, because this step may
       // still start a range sync.
-      const wantsNoStream = this.#withholdsEcho || this.#out.refusesStream?.() === true;
-      this.#withholdsEcho = this.#chain.hasMoreIrreversible(hello) && wantsNoStream;
+      const wantsNoStream = this.#withholdsEcho || this.#out.wouldDropStreamedBlocks?.() === true;
+      this.#withholdsEcho = this.#chain.hasPeerFinalizedMore(hello) && wantsNoStream;
       this.#answerHello(hello, before);
     }
     if (hello.echo === this.#mine?.seq) this.#choosePhase(this.#mine, hello);
@@ -248,7 +255,7 @@ export class SyncConnection {
 
   /** Reports a streamed block. The peer has it and all its ancestors. */
   onBlock(block: BlockRef, now: number): void {
-    this.#refreshPeerKnowledge();
+    this.#refreshPeerKnownBlocks();
     this.#lastReceived = toBlockRef(block);
     this.#progressAt = now;
   }
@@ -257,8 +264,8 @@ export class SyncConnection {
    * Reports that a block which the peer sent earlier has now been accepted. The peer may have streamed later blocks
    * since.
    */
-  onLateAccept(block: BlockRef, now: number): void {
-    this.#refreshPeerKnowledge();
+  onBlockAcceptedLate(block: BlockRef, now: number): void {
+    this.#refreshPeerKnownBlocks();
     this.#known.addBlock(block);
     this.#lastReceived = getGreaterRef(this.#lastReceived, toBlockRef(block));
     this.#progressAt = now;
@@ -269,9 +276,9 @@ export class SyncConnection {
    * Plumtree graft).
    */
   onAnnouncement(block: BlockRef, now: number): void {
-    this.#refreshPeerKnowledge();
+    this.#refreshPeerKnownBlocks();
     this.#awaited.onAnnouncement(toBlockRef(block), now);
-    if (this.#isSteady()) this.#progressAt = now;
+    if (this.#isIdleOrSyncing()) this.#progressAt = now;
   }
 
   /** Reports the peer's vote for a block. The peer has the block and its ancestors. */
@@ -282,12 +289,12 @@ export class SyncConnection {
   }
 
   /** Returns the announced block that has not arrived in time and must be requested, if any. */
-  findOverdue(now: number): BlockRef | undefined {
+  findOverdueBlock(now: number): BlockRef | undefined {
     return this.isFarAhead ? undefined : this.#awaited.findOverdue(now);
   }
 
   /** Reports that the overdue block was requested: from this peer if `here` is true, otherwise from another peer. */
-  onOverdueRequested(now: number, here: boolean): void {
+  onOverdueBlockRequested(now: number, here: boolean): void {
     this.#awaited.onRequested(now, here);
   }
   /** Number of requests to this peer for the overdue block. */
@@ -300,7 +307,7 @@ export class SyncConnection {
     this.#awaited.updateMissing(now);
     // While the connection is not idle or streaming, a head change caused by other peers must not reset its stall
     // timer.
-    if (this.#isSteady()) this.#progressAt = now;
+    if (this.#isIdleOrSyncing()) this.#progressAt = now;
     if (this.#mine === undefined) return;
     if (!this.#chain.extendsBlock(this.#mine.head)) this.#sendHello();
     else if (this.#phase === "initLow") this.#endWaitIfCaughtUp();
@@ -312,9 +319,9 @@ export class SyncConnection {
    * Called before `node` becomes the oldest block in memory. Records which blocks the peer has before other branches
    * are pruned.
    */
-  onBeforeRelease(node: BlockRef): void {
-    this.#refreshPeerKnowledge();
-    this.#known.onBeforeRelease(node);
+  onBeforePrune(node: BlockRef): void {
+    this.#refreshPeerKnownBlocks();
+    this.#known.onBeforePrune(node);
   }
 
   /** Queues a block request and serves it when the send budget allows. Drops the request if the queue is full. */
@@ -343,9 +350,9 @@ export class SyncConnection {
   /** Sends the blocks that the peer lacks, as far as the budget allows. */
   pushBlocks(): void {
     this.#hasMore = false;
-    if (!this.#isSteady() || this.#isPeerPulling) return;
+    if (!this.#isIdleOrSyncing() || this.#isPeerPulling) return;
     invariant(this.#mine !== undefined && this.#theirs !== undefined, "blocks follow the hellos of both sides");
-    if (!this.#out.isActive()) return this.#announce();
+    if (!this.#out.isStreamingLink()) return this.#announce();
     for (let sent = 0; this.#budgetBytes > 0; sent++) {
       // Limit the blocks sent per step, because reading thousands of small blocks would delay consensus messages.
       this.#hasMore = sent === PUSH_BLOCKS_MAX;
@@ -388,7 +395,7 @@ export class SyncConnection {
    * peer's certified block may be higher.
    */
   #lacksBlock(block: BlockRef): boolean {
-    return block.height > this.#chain.irreversibleHeight && !this.#out.isKnown(block.id);
+    return block.height > this.#chain.irreversibleHeight && !this.#out.isBlockKnown(block.id);
   }
 
   /** True if sending stopped at the per-step block limit, with send budget left. Sending continues in the next step. */
@@ -398,7 +405,7 @@ export class SyncConnection {
 
   /** Ends the stream if the peer has fallen far behind. A hello tells the peer to pull ranges. */
   #endStreamIfFarBehind(known: number | undefined): boolean {
-    if (known === undefined || !this.#chain.isFarBehind(known)) return false;
+    if (known === undefined || !this.#chain.isPeerFarBehind(known)) return false;
     this.#phase = "syncing";
     this.#isPeerPulling = true;
     this.#sendHello();
@@ -408,14 +415,14 @@ export class SyncConnection {
   /**
    * Updates the blocks that the peer is known to have. Blocks that the peer referenced earlier may have arrived since.
    */
-  #refreshPeerKnowledge(): void {
+  #refreshPeerKnownBlocks(): void {
     const toldOf = [this.#lastReceived, this.#theirs?.head, this.#awaited.newest, this.#peerVotedBlock];
     for (const block of toldOf) if (block !== undefined) this.#known.addBlock(block);
   }
 
   /** Returns the height of the highest block on the best chain that the peer is known to have. */
   #getKnownHeight(): number | undefined {
-    this.#refreshPeerKnowledge();
+    this.#refreshPeerKnownBlocks();
     return this.#known.getKnownHeight();
   }
 
@@ -431,7 +438,7 @@ export class SyncConnection {
       !this.#chain.extendsBlock(mine.head) ||
       ((this.#isPeerPulling || lackCertificate) && mine.certified.id !== current.certified.id) ||
       (Math.sign(compareChains(current, theirs)) !== Math.sign(compareChains(mine, theirs)) &&
-        !this.#hasStreamPassed(theirs.head));
+        !this.#hasStreamedPastHello(theirs.head));
     if (stale) return this.#sendHello();
     // Narrow the search for the common ancestor only if both Hellos still show that the peer's chain is better. If both
     // sides always answered with a new Hello, no pair would ever match.
@@ -446,9 +453,9 @@ export class SyncConnection {
    * Whether the peer has streamed blocks at or beyond the head in its Hello. If so, a new Hello from this node would
    * always be stale on arrival.
    */
-  #hasStreamPassed(theirHead: BlockRef): boolean {
+  #hasStreamedPastHello(theirHead: BlockRef): boolean {
     const received = this.#lastReceived;
-    return received !== undefined && compareRefs(received, theirHead) >= 0 && this.#chain.extendsBlock(theirHead);
+    return received !== undefined && compareBlockRefs(received, theirHead) >= 0 && this.#chain.extendsBlock(theirHead);
   }
 
   #choosePhase(mine: Hello, theirs: Hello): void {
@@ -457,16 +464,16 @@ export class SyncConnection {
     if (order === 0) this.#phase = "idle";
     else if (order < 0) {
       this.#phase = "initLow";
-      this.#isPulling = this.#chain.isFarAhead(theirs.certified, mine.certified);
+      this.#isPulling = this.#chain.isPeerFarAhead(theirs.certified, mine.certified);
       this.#endWaitIfCaughtUp();
-    } else this.#syncLowerPeer(mine, theirs);
+    } else this.#syncLaggingPeer(mine, theirs);
     this.pushBlocks();
   }
 
   /**
    * Streams to a peer with a worse chain from the nearest common ancestor, or continues the search for that ancestor.
    */
-  #syncLowerPeer(mine: Hello, theirs: Hello): void {
+  #syncLaggingPeer(mine: Hello, theirs: Hello): void {
     const known = this.#chain.findCommonHeight(theirs.head.id);
     if (known !== undefined) return this.#startStream(mine, known);
     const interval = this.#locateAncestor(theirs);
@@ -477,7 +484,8 @@ export class SyncConnection {
       return;
     }
     this.#known.addHeight(interval.low);
-    if (isExact(interval) || this.#chain.isFarBehind(interval.high)) return this.#startStream(mine, interval.low);
+    if (isAncestorPinpointed(interval) || this.#chain.isPeerFarBehind(interval.high))
+      return this.#startStream(mine, interval.low);
     this.#phase = "initHigh";
     this.#sendHello(this.#buildNarrowedLocator(interval));
   }
@@ -487,13 +495,13 @@ export class SyncConnection {
     // Use the higher of both heights, because the stream may already have passed the height in the peer's Hello.
     const known = Math.max(told, this.#getKnownHeight() ?? told);
     this.#phase = "syncing";
-    this.#isPeerPulling = this.#chain.isFarBehind(known);
+    this.#isPeerPulling = this.#chain.isPeerFarBehind(known);
     // Send a new Hello if the last one did not show the peer that it is far behind.
-    if (this.#isPeerPulling && !this.#knowsItIsFarBehind(mine, known)) this.#sendHello();
+    if (this.#isPeerPulling && !this.#peerSeesItselfFarBehind(mine, known)) this.#sendHello();
   }
 
-  #knowsItIsFarBehind({ certified }: Hello, known: number): boolean {
-    return this.#chain.isFarBehind(known + (this.#chain.irreversibleHeight - certified.height));
+  #peerSeesItselfFarBehind({ certified }: Hello, known: number): boolean {
+    return this.#chain.isPeerFarBehind(known + (this.#chain.irreversibleHeight - certified.height));
   }
 
   /** Stops waiting for the peer's better chain once that chain has arrived, from any peer. */
@@ -571,10 +579,10 @@ export class SyncConnection {
 
 /** The better chain has the higher certified block. If both have the same view and height, the higher head decides. */
 function compareChains(a: { head: BlockRef; certified: BlockRef }, b: { head: BlockRef; certified: BlockRef }): number {
-  return compareRanks(a.certified, b.certified) || compareRefs(a.head, b.head);
+  return compareViewAndHeight(a.certified, b.certified) || compareBlockRefs(a.head, b.head);
 }
 
 function getGreaterRef(a: BlockRef | undefined, b: BlockRef | undefined): BlockRef | undefined {
   if (a === undefined || b === undefined) return a ?? b;
-  return compareRefs(a, b) >= 0 ? a : b;
+  return compareBlockRefs(a, b) >= 0 ? a : b;
 }

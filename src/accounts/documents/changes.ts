@@ -79,7 +79,7 @@ export function attachDocument(
   if (before !== undefined) failOperation("DOCUMENT_EXISTS", "this document is attached already");
   const files = [body, key].map(({ root, bytes }) => ({ root, bytes, by }));
   const recipients = to.map((organisation) => ({ organisation, file: 1 }));
-  writeRecord(state, id, { by, about, hash, size, files, recipients, change: 0 }, "attached");
+  writeDocumentRecord(state, id, { by, about, hash, size, files, recipients, change: 0 }, "attached");
 }
 
 /**
@@ -93,7 +93,7 @@ export function shareDocument(
 ): void {
   if (!isGrant(grant)) failOperation("WRONG_DOCUMENT", "this is no grant; make it with grant of a DocumentClient");
   const { document: id, by, to, key, audience } = grant;
-  const record = requireRecord(state, id, terms.by);
+  const record = requireDocumentRecord(state, id, terms.by);
   if (record.erased) failOperation("DOCUMENT_ERASED", "this document was erased");
   if (by !== terms.by || to.length !== new Set(terms.to).size || to.some((name) => !terms.to.includes(name)))
     failOperation(
@@ -106,11 +106,11 @@ export function shareDocument(
   requireOrganisations(state, to);
   if (record.recipients.length + to.length > RECIPIENTS_MAX)
     failOperation("TOO_MANY_GRANTS", `a document has at most ${RECIPIENTS_MAX} recipients`);
-  if (to.length === 0 && countRenewals(record, by) >= RENEWALS_MAX)
+  if (to.length === 0 && countKeyRenewals(record, by) >= RENEWALS_MAX)
     failOperation("TOO_MANY_GRANTS", `${by} has renewed ${id} ${RENEWALS_MAX} times; ask another recipient`);
   const files = [...record.files, { root: key.root, bytes: key.bytes, by, audience }];
   const recipients = [...record.recipients, ...to.map((organisation) => ({ organisation, file: files.length - 1 }))];
-  writeRecord(state, id, { ...record, files, recipients }, to.length === 0 ? "renewed" : "shared");
+  writeDocumentRecord(state, id, { ...record, files, recipients }, to.length === 0 ? "renewed" : "shared");
 }
 
 /**
@@ -119,12 +119,12 @@ export function shareDocument(
  * @param terms `by` must be a recipient, and may have been removed from the chain since
  */
 export function eraseDocument(state: State, id: string, terms: { readonly by: string }): void {
-  const record = requireRecord(state, id, terms.by);
-  if (!record.erased) writeRecord(state, id, { ...record, files: [], erased: true }, "erased");
+  const record = requireDocumentRecord(state, id, terms.by);
+  if (!record.erased) writeDocumentRecord(state, id, { ...record, files: [], erased: true }, "erased");
 }
 
 /** Counts an organisation's key renewals for a document: its key files that added no recipient. */
-function countRenewals({ files, recipients }: DocumentRecord, name: string): number {
+function countKeyRenewals({ files, recipients }: DocumentRecord, name: string): number {
   return files.filter(({ by }, at) => at > 0 && by === name && !recipients.some(({ file }) => file === at)).length;
 }
 
@@ -132,7 +132,7 @@ function isRecipient({ recipients }: DocumentRecord, name: string): boolean {
   return recipients.some(({ organisation }) => organisation === name);
 }
 
-function requireRecord(state: State, id: string, by: string): DocumentRecord {
+function requireDocumentRecord(state: State, id: string, by: string): DocumentRecord {
   const record = isDocumentId(id) ? state.documentRecords.get(id) : undefined;
   if (record === undefined) failOperation("NO_DOCUMENT", "no operation has attached a document with this id");
   if (!isRecipient(record, by)) failOperation("NOT_A_RECIPIENT", `${by} is not a recipient of this document`);
@@ -148,7 +148,7 @@ function requireOrganisations({ organisations }: State, names: readonly string[]
  * Stores a document's record, and moves the document to the end of each recipient's change feed.
  * @param record has its previous `change`, or 0
  */
-function writeRecord(state: State, id: string, record: DocumentRecord, what: Change): void {
+function writeDocumentRecord(state: State, id: string, record: DocumentRecord, what: Change): void {
   const change = (state.documentCounters.get("change")?.last ?? 0) + 1;
   state.documentCounters.set("change", { last: change });
   for (const { organisation } of record.recipients) {

@@ -15,7 +15,7 @@ import {
 } from "./guards.ts";
 import {
   addInbox,
-  findObstacleInQuery,
+  findRequestBlockerInQuery,
   type InboxOperations,
   pageSizeShape,
   requestIdShape as request,
@@ -25,22 +25,22 @@ import {
   addAccount,
   toCaller,
   findSigner,
-  foundOrganisation,
+  createOrganisation,
   type Founding,
   KEYS_MAX,
   getOrganisation,
   ORGANISATIONS_MAX,
-  recordChange,
+  recordOrganisationChange,
   removeOrganisation,
-  requireAdmins,
+  requireEnoughAdmins,
   requireNewAccount,
   requireNewKey,
   requireNewOrganisation,
-  requireRemovable,
+  requireRemovableOrganisation,
   requireSigner,
   registerKey,
 } from "./members.ts";
-import { APPROVALS_MAX, requireCount } from "./parties.ts";
+import { APPROVALS_MAX, requireCountInRange } from "./approvalParties.ts";
 import {
   changeAccount,
   declineRequest,
@@ -49,11 +49,11 @@ import {
   type PendingFilter,
   type PendingPage,
   type RequestView,
-  requireUnreserved,
+  requireKeysNotReserved,
   toRequestView,
-  voidInBackground,
+  startVoidRequestsJob,
   withdrawApproval,
-} from "./requests.ts";
+} from "./approvalRequests.ts";
 import {
   type Account,
   type AccountFailure,
@@ -68,7 +68,7 @@ import {
   type State,
   type View,
 } from "./state.ts";
-import { addUpgradeReview } from "./upgrades.ts";
+import { addRequestUpgradeHook } from "./upgrades.ts";
 
 export interface AccountsOptions<Role extends string, Inbox extends boolean = boolean> {
   /**
@@ -154,7 +154,7 @@ const keyShape = text(/^[0-9a-f]{64}$/, "a public key, 64 hex digits");
 const cursorShape = text(/^\d{1,16}-[0-9a-f]{64}$/, "the field next of the page before");
 const ENCRYPTION_KEY_PATTERN = /^age1[02-9ac-hj-np-z]{58}$/;
 
-function makeFoundingShapes(checksKeys: boolean) {
+function makeOrganisationSchemas(checksKeys: boolean) {
   const test = (given: string): boolean =>
     ENCRYPTION_KEY_PATTERN.test(given) && (!checksKeys || hasValidChecksum(given));
   const what = `the public key that age-keygen prints, which begins with age1${checksKeys ? " and ends with a checksum" : ""}`;
@@ -185,7 +185,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
   options: AccountsOptions<Role, Inbox> = {},
 ): AddsAccounts<Role | typeof ADMIN, Inbox> {
   const { adminApprovals = 2, outsideWitness = false } = options;
-  requireCount("accounts: adminApprovals", adminApprovals, APPROVALS_MAX);
+  requireCountInRange("accounts: adminApprovals", adminApprovals, APPROVALS_MAX);
   const roles = someOf([...new Set<string>([ADMIN, ...(options.roles ?? [])])]);
   const protectedRoles = [ADMIN, ...(options.protectedRoles ?? [])];
 
@@ -205,13 +205,13 @@ export function accounts<const Role extends string = never, const Inbox extends 
 
   const forRoles = (subject: string, after: readonly string[], state: View, requester: Caller): RequiredApprovals => {
     const { organisation, roles: before } = getAccount(state, subject);
-    if (!after.includes(ADMIN)) requireOtherAccount(subject, requester);
+    if (!after.includes(ADMIN)) requireNotOwnAccount(subject, requester);
     return { parties: [{ organisation, role: ADMIN, count: neededFor(before, after) }], subject };
   };
 
   const forKeys = (input: { account: string; key: string }, state: View, requester: Caller): RequiredApprovals => {
     const { organisation, roles: held } = getAccount(state, input.account);
-    requireOtherAccount(input.account, requester);
+    requireNotOwnAccount(input.account, requester);
     const namesAll = outsideWitness && adminApprovals > 1 && held.includes(ADMIN);
     const own = { organisation, role: ADMIN, count: adminApprovals - Number(namesAll) };
     const parties = namesAll ? [own, { organisation: [...state.organisations.keys()], role: ADMIN }] : [own];
@@ -232,19 +232,19 @@ export function accounts<const Role extends string = never, const Inbox extends 
       throw new TypeError("accounts: an earlier version has the option inbox, which stays on");
     setAdminGuard(application, adminGuard);
     if (inbox) addInbox(application as never);
-    const { encryptionKey, founding } = makeFoundingShapes(inbox);
+    const { encryptionKey, founding } = makeOrganisationSchemas(inbox);
     const filter = { organisation: optional(nameShape), account: optional(accountShape), after: optional(cursorShape) };
-    const findObstacle = inbox ? findObstacleInQuery : undefined;
-    return addUpgradeReview(application)
+    const findObstacle = inbox ? findRequestBlockerInQuery : undefined;
+    return addRequestUpgradeHook(application)
       .parts(ACCOUNT_PARTS)
       .failures(...FAILURES)
       .setUp((state, initialState) => {
-        requireNoEarlierGuards(application.guardedBy(VERSION_1));
+        requireNoV1Guards(application.guardedBy(VERSION_1));
         // Date the removal to the start of this version, so that requests that the upgrade ends count as expired rather
         // than void.
         for (const each of options.removedOrganisations ?? [])
           if (state.organisations.has(each)) removeOrganisation(state, each, { time: 0, version: application.version });
-        setUpOrganisations(state, options.organisations ?? readFounders(initialState), adminApprovals);
+        setUpOrganisations(state, options.organisations ?? readInitialOrganisations(initialState), adminApprovals);
       })
       .operation(
         "addAccount",
@@ -261,7 +261,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
         byAdmins((input, state, requester) => forRoles(input.account, input.roles, state, requester)),
         (input, state, context) => {
           changeAccount(input.account, "roles", { roles: input.roles }, state, context);
-          requireAdmins(state, context.caller.organisation, adminApprovals);
+          requireEnoughAdmins(state, context.caller.organisation, adminApprovals);
         },
       )
       .operation(
@@ -270,7 +270,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
         byAdmins((input, state, requester) => forRoles(input.account, [], state, requester)),
         (input, state, context) => {
           changeAccount(input.account, "removed", { roles: [], keys: [], active: false }, state, context);
-          requireAdmins(state, context.caller.organisation, adminApprovals);
+          requireEnoughAdmins(state, context.caller.organisation, adminApprovals);
         },
       )
       .operation(
@@ -287,7 +287,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
         const { keys } = getAccount(state, caller.name);
         if (keys.length >= KEYS_MAX)
           failOperation("TOO_MANY_KEYS", `an account has at most ${KEYS_MAX} keys; remove a key first`);
-        requireUnreserved([input.key], caller, state, context);
+        requireKeysNotReserved([input.key], caller, state, context);
         registerKey(state, caller.name, input.key);
         changeAccount(caller.name, "keys", { keys: [...keys, input.key] }, state, context);
       })
@@ -308,20 +308,20 @@ export function accounts<const Role extends string = never, const Inbox extends 
           return { ...majority(state, requester), keys: Object.values(input.admins) };
         }),
         (input, state, context) => {
-          foundOrganisation(state, input.name, input, adminApprovals);
-          recordChange(state, input.name, "added", context);
+          createOrganisation(state, input.name, input, adminApprovals);
+          recordOrganisationChange(state, input.name, "added", context);
         },
       )
       .operation(
         "removeOrganisation",
         object({ name: nameShape }),
         byAdmins((input, state, requester) => {
-          requireRemovable(state, input.name);
+          requireRemovableOrganisation(state, input.name);
           return majority(state, requester);
         }),
         (input, state, context) => {
           removeOrganisation(state, input.name, context);
-          voidInBackground(input.name, state);
+          startVoidRequestsJob(input.name, state);
         },
       )
       .operation(
@@ -382,7 +382,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
 }
 
 /** Refuses a change of the requester's own account, so that one administrator with a working key always remains. */
-function requireOtherAccount(changed: string, requester: Caller): void {
+function requireNotOwnAccount(changed: string, requester: Caller): void {
   if (changed === requester.name)
     failOperation("OWN_ACCOUNT", `another administrator than ${changed} has to ask for this change`);
 }
@@ -391,13 +391,13 @@ function requireOtherAccount(changed: string, requester: Caller): void {
  * Throws if any operation uses a guard of accounts v1, which would admit accounts of removed organisations and create
  * requests that nobody can approve.
  */
-function requireNoEarlierGuards(operations: readonly string[]): void {
+function requireNoV1Guards(operations: readonly string[]): void {
   if (operations.length === 0) return;
   const remedy = "Define them again with allow or approvedBy of cairn-ledger/accounts/v2";
   throw new Error(`these operations have guards of ${VERSION_1}: ${operations.join(", ")}. ${remedy}`);
 }
 
-function readFounders(initialState: unknown): unknown {
+function readInitialOrganisations(initialState: unknown): unknown {
   return (initialState as Pick<AccountsOptions<never>, "organisations"> | null | undefined)?.organisations;
 }
 
@@ -407,9 +407,9 @@ function readFounders(initialState: unknown): unknown {
  */
 function setUpOrganisations(state: State, given: unknown, adminsNeeded: number): void {
   const existing = [...state.organisations.keys()];
-  for (const organisation of existing) requireAdmins(state, organisation, adminsNeeded);
+  for (const organisation of existing) requireEnoughAdmins(state, organisation, adminsNeeded);
   if (existing.length > 0) return;
-  const founders = record(nameShape, object(makeFoundingShapes(hasInbox(state)).founding), ORGANISATIONS_MAX);
+  const founders = record(nameShape, object(makeOrganisationSchemas(hasInbox(state)).founding), ORGANISATIONS_MAX);
   const issue = founders.issueOf(given);
   if (issue !== undefined) {
     const example = '{"north": {"title": "North", "admins": {"ann": "4f0c...", "bob": "9a1e..."}}}';
@@ -417,5 +417,5 @@ function setUpOrganisations(state: State, given: unknown, adminsNeeded: number):
     throw new Error(`${["organisations", ...issue.path].join(".")} ${issue.message}. ${where}, such as ${example}`);
   }
   for (const [organisation, each] of Object.entries(given as Readonly<Record<string, Founding>>))
-    foundOrganisation(state, organisation, each, adminsNeeded);
+    createOrganisation(state, organisation, each, adminsNeeded);
 }

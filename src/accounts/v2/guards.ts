@@ -12,37 +12,37 @@ import {
 } from "../../application/index.ts";
 import { CONSENT, type Consent } from "../../application/history/historyRecorder.ts";
 import { findOperation, type Operation, currentCall } from "../../application/running/operations.ts";
-import { describeFailure } from "../../application/running/runEach.ts";
+import { toItemFailure } from "../../application/running/runBatchItems.ts";
 import { validate } from "../../application/schema.ts";
 import { dropUnknownFields } from "../../application/unknownFields.ts";
 import type { RoleOf } from "../v1/guards.ts";
 import { getAccount, toCaller, getNextChangeNumber, requireSigner } from "./members.ts";
 import {
   type ApprovalOptions,
-  belongsTo,
+  isPartyMember,
   countApprovals,
   hasRole,
   toArray,
   type Party,
   describeParty,
-  requireCount,
+  requireCountInRange,
   countPossibleApprovals,
-  resolveTerms,
-} from "./parties.ts";
+  resolveApprovalPolicy,
+} from "./approvalParties.ts";
 import {
   listValidApprovals,
-  canComplete,
+  canReachApprovalThreshold,
   endRequest,
   endIfExpiredOrVoid,
-  hashCall,
+  hashOperationCall,
   isApprovalNeeded,
   listSignerNames,
   listRemainingParties,
   registerRequest,
-  requireWithinLimits,
-  requireUnreserved,
+  requireRequestWithinLimits,
+  requireKeysNotReserved,
   requireWaitingRequest,
-} from "./requests.ts";
+} from "./approvalRequests.ts";
 import {
   type AccountParts,
   type Caller,
@@ -56,7 +56,7 @@ import {
   type Terms,
   type View,
 } from "./state.ts";
-import { requireListable } from "./waitingInput.ts";
+import { requireInputWithinLimits } from "./requestInputLimits.ts";
 
 const WEEK_MS = 7 * 86_400_000;
 
@@ -104,7 +104,7 @@ export type Policy<P, Input> =
 /**
  * The accounts that authorize an operation. The outermost guard resolves them, and guards of nested calls reuse them.
  */
-class Identity implements Principal {
+class AuthorizingAccounts implements Principal {
   /** The accounts that authorize the operation. The first is its caller. */
   declare readonly signers: readonly Signer[];
   declare readonly author: string;
@@ -122,8 +122,14 @@ class Identity implements Principal {
   }
 }
 
-function resolveIdentity(call: GuardedCall<unknown>, state: View, context: CallContext): Identity {
-  return call.principal instanceof Identity ? call.principal : new Identity([requireSigner(state, context.author)]);
+function resolveAuthorizingAccounts(
+  call: GuardedCall<unknown>,
+  state: View,
+  context: CallContext,
+): AuthorizingAccounts {
+  return call.principal instanceof AuthorizingAccounts
+    ? call.principal
+    : new AuthorizingAccounts([requireSigner(state, context.author)]);
 }
 
 function requireRole(caller: Caller, roles: readonly string[] | undefined): void {
@@ -151,7 +157,7 @@ export function allow<P, Input>(
   const guard: Guard<AccountParts, Input, { readonly caller: Caller }> = {
     admit: (_, state, context) => requireRole(requireSigner(state, context.author), roles),
     run(call, state, context, next) {
-      const identity = resolveIdentity(call, state, context);
+      const identity = resolveAuthorizingAccounts(call, state, context);
       const caller = toCaller(identity.signers[0] as Signer);
       requireRole(caller, roles);
       const owner = organisation === undefined ? caller.organisation : organisation(call.input, state as never);
@@ -191,7 +197,7 @@ export function approvedBy<P, Input>(
     throw new TypeError(
       'approvedBy takes parties, such as { role: "admin", count: 2 }, or a function that returns them',
     );
-  requireCount("approvedBy: withinMs", withinMs, Number.MAX_SAFE_INTEGER);
+  requireCountInRange("approvedBy: withinMs", withinMs, Number.MAX_SAFE_INTEGER);
   const role = typeof policy === "function" ? undefined : toArray<Party>(policy)[0]?.role;
   return createApprovalGuard<Input>({
     roles: role === undefined ? undefined : toArray(role),
@@ -238,7 +244,7 @@ interface RequestWithId {
 }
 
 /** Passes a request with its new approval from `approve` to the guard of the requested operation. */
-class ApprovalHandoff implements RequestWithId {
+class ApprovalInProgress implements RequestWithId {
   readonly id: string;
   readonly request: OpenRequest;
   /** Whether an `approvedBy` guard has received this approval. */
@@ -256,20 +262,20 @@ export function createApprovalGuard<Input>(
     rule,
     admit: (_, state, { author }) => requireRole(requireSigner(state, author), rule.roles),
     run(call, state, context, next): Approval | Voided {
-      const approving = call.note instanceof ApprovalHandoff ? call.note : undefined;
+      const approving = call.note instanceof ApprovalInProgress ? call.note : undefined;
       if (approving !== undefined) approving.isReceived = true;
-      const signers = approving?.request.approvals ?? resolveIdentity(call, state, context).signers;
+      const signers = approving?.request.approvals ?? resolveAuthorizingAccounts(call, state, context).signers;
       const caller = toCaller(signers[0] as Signer);
-      const reason = approving && findTermsChange(approving.request, rule, call.input, caller, state);
+      const reason = approving && findApprovalPolicyChange(approving.request, rule, call.input, caller, state);
       if (approving !== undefined && reason !== undefined) return { status: "void", request: approving.id, reason };
       const found: ReturnType<typeof findOrMakeRequest> =
         approving ?? findOrMakeRequest(call, signers, rule, state, context);
-      if (found.isEqual) return joinEqualRequest(found, signers[0] as Signer, state, context);
+      if (found.isEqual) return approveIdenticalRequest(found, signers[0] as Signer, state, context);
       const { id, request } = found;
       const missing = Math.max(0, request.needed - countApprovals(listRemainingParties(request, state), signers));
       const names = signers.map(({ name }) => name);
       if (approving === undefined && missing > 0) {
-        requireCanWait(call, request, state, context);
+        requireRequestCanBePending(call, request, state, context);
         state.requestInputs.set(id, { input: call.sent });
         registerRequest(id, request, state);
       }
@@ -285,14 +291,14 @@ export function createApprovalGuard<Input>(
       }
       if (missing > 0) return { status: "waiting", request: id, approvedBy: names, missing };
       const consent = hasInbox(state) ? { request: id, ...listSignerNames(request) } : undefined;
-      const result = next({ caller, approvedBy: names }, new Identity(signers, consent));
+      const result = next({ caller, approvedBy: names }, new AuthorizingAccounts(signers, consent));
       return { status: "executed", request: id, approvedBy: names, missing, result };
     },
   };
 }
 
 /** Treats a call as an approval of an identical pending request, if that request still needs this signer. */
-function joinEqualRequest(
+function approveIdenticalRequest(
   { id, request }: RequestWithId,
   signer: Signer,
   state: State,
@@ -308,16 +314,16 @@ function joinEqualRequest(
   return { status: "waiting", request: id, approvedBy: approvals.map(({ name }) => name), missing };
 }
 
-function requireFirstParty(caller: Caller, { parties }: Terms): void {
+function requireCallerInFirstParty(caller: Caller, { parties }: Terms): void {
   const first = parties[0] as NamedParty;
   requireRole(caller, first.roles);
-  if (belongsTo(first, caller)) return;
+  if (isPartyMember(first, caller)) return;
   const code = first.organisations.includes(caller.organisation) ? "NOT_A_PARTY" : "OTHER_ORGANISATION";
   failOperation(code, `${first.account ?? describeParty(first)} has to ask for this, and not ${caller.name}`);
 }
 
 /** Returns a failure code if the policy now requires different parties than the request, and otherwise undefined. */
-function findTermsChange<Input>(
+function findApprovalPolicyChange<Input>(
   request: Terms,
   rule: ApprovalRule<Input>,
   input: Input,
@@ -328,7 +334,7 @@ function findTermsChange<Input>(
   currentCall.state = state;
   try {
     const demand = rule.demand(input, state, caller);
-    const { parties, needed } = resolveTerms(demand.parties, demand.atLeast, caller, state);
+    const { parties, needed } = resolveApprovalPolicy(demand.parties, demand.atLeast, caller, state);
     if (JSON.stringify([request.parties, request.needed]) === JSON.stringify([parties, needed])) return undefined;
   } catch (error) {
     const { name, code } = Object(error) as { readonly name?: string; readonly code: string };
@@ -347,7 +353,7 @@ function findTermsChange<Input>(
  * accepted.
  * @param operation the request's operation in that version
  */
-export function findRefusal(
+export function findPostUpgradeRejection(
   id: string,
   request: OpenRequest,
   operation: Operation | undefined,
@@ -362,7 +368,7 @@ export function findRefusal(
     // Reject the input if the new schema drops any field, because the parties approved all of them.
     if ("problem" in read || dropUnknownFields(operation.schema, sent, read.value).length > 0) return "INVALID_INPUT";
     if (!checksParties) return undefined;
-    return findTermsChange(request, rule, read.value, toCaller(request.approvals[0] as Signer), state);
+    return findApprovalPolicyChange(request, rule, read.value, toCaller(request.approvals[0] as Signer), state);
   } catch (error) {
     // Treat an exception from the new code as invalid input, so that one request cannot stop the job that reviews all
     // requests. Rethrow only state read errors.
@@ -372,7 +378,7 @@ export function findRefusal(
 }
 
 /** Returns a failure code if a pending request cannot currently run even with all approvals; otherwise undefined. */
-export function findObstacle(
+export function findRequestBlocker(
   id: string,
   request: OpenRequest,
   operation: Operation | undefined,
@@ -385,36 +391,44 @@ export function findObstacle(
     countPossibleApprovals(listRemainingParties(request, state).filter((each) => !isRemoved(each))) < request.needed
   )
     return "NO_ACCOUNT";
-  if (request.version < now.version || operation === undefined) return findRefusal(id, request, operation, state);
+  if (request.version < now.version || operation === undefined)
+    return findPostUpgradeRejection(id, request, operation, state);
   // The rule is missing if an application's own guard wraps the approval guard. The parties are not checked then.
   const rule = (operation.guard as Partial<WithApprovalRule<unknown>> | undefined)?.rule;
   try {
     const read = validate(operation.schema, state.requestInputs.get(id)?.input);
     if ("problem" in read) return "INVALID_INPUT";
-    return rule && findTermsChange(request, rule, read.value, toCaller(request.approvals[0] as Signer), state);
+    return rule && findApprovalPolicyChange(request, rule, read.value, toCaller(request.approvals[0] as Signer), state);
   } catch (error) {
-    return describeFailure(error).code;
+    return toItemFailure(error).code;
   }
 }
 
 /** Finds the pending request with this digest. Ends it if it cannot succeed, so that a new request can replace it. */
-function findEqualRequest(digest: string, state: State, context: CallContext): RequestWithId | undefined {
+function findIdenticalRequest(digest: string, state: State, context: CallContext): RequestWithId | undefined {
   const id = hasInbox(state) ? state.requestDigests.get(digest) : undefined;
   if (id === undefined) return undefined;
   const request = state.operationRequests.get(id) as OpenRequest;
   if (endIfExpiredOrVoid(id, request, state, context)) return undefined;
-  if (!findObstacle(id, request, findOperation(context, request.operation), state, context)) return { id, request };
+  if (!findRequestBlocker(id, request, findOperation(context, request.operation), state, context))
+    return { id, request };
   endRequest(id, request, "void", state, context);
   return undefined;
 }
 
-function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state: State, context: CallContext): void {
-  if (!canComplete(request, state)) failOperation("NO_ORGANISATION", "an organisation that has to approve was removed");
+function requireRequestCanBePending(
+  call: GuardedCall<unknown>,
+  request: OpenRequest,
+  state: State,
+  context: CallContext,
+): void {
+  if (!canReachApprovalThreshold(request, state))
+    failOperation("NO_ORGANISATION", "an organisation that has to approve was removed");
   // A nested call cannot wait for approvals, because its caller would go on as if it had run.
   if (call.isNested)
     failOperation("APPROVALS_MISSING", `${call.name} needs more approvals than the operation that calls it has`);
-  requireListable(call.sent, state);
-  requireWithinLimits(request, state, context);
+  requireInputWithinLimits(call.sent, state);
+  requireRequestWithinLimits(request, state, context);
 }
 
 function findOrMakeRequest<Input>(
@@ -427,12 +441,12 @@ function findOrMakeRequest<Input>(
   const { version, time, height } = context;
   const caller = toCaller(approvals[0] as Signer);
   const { parties, atLeast, keys, subject, namesAll = false } = demand(parsed, state, caller);
-  const terms = resolveTerms(parties, atLeast, caller, state);
-  requireFirstParty(caller, terms);
-  const digest = hasInbox(state) && !isNested && terms.needed > 1 && hashCall(operation, input, caller, terms);
-  const equal = digest && findEqualRequest(digest, state, context);
+  const terms = resolveApprovalPolicy(parties, atLeast, caller, state);
+  requireCallerInFirstParty(caller, terms);
+  const digest = hasInbox(state) && !isNested && terms.needed > 1 && hashOperationCall(operation, input, caller, terms);
+  const equal = digest && findIdenticalRequest(digest, state, context);
   if (equal) return { ...equal, isEqual: true };
-  requireUnreserved(keys ?? [], caller, state, context);
+  requireKeysNotReserved(keys ?? [], caller, state, context);
   const requester = caller.name;
   const account = getAccount(state, requester);
   const requests = account.requests + 1;
@@ -477,17 +491,18 @@ export function approveRequest(
 ): Approval | Voided {
   const request = requireWaitingRequest(id, state, context);
   const parties = listRemainingParties(request, state);
-  if (!parties.some((party) => belongsTo(party, signer)))
+  if (!parties.some((party) => isPartyMember(party, signer)))
     failOperation("NOT_A_PARTY", `${signer.name} is no party of this request, or its party has declined`);
   const approvals = listValidApprovals(request, parties, state);
   if (!isApprovalNeeded(signer, parties, approvals))
     failOperation("ALREADY_APPROVED", `${signer.name} or its party has approved already; the request waits for others`);
   const { version } = context;
   const reason =
-    request.version < version && findRefusal(id, request, findOperation(context, request.operation), state);
-  if (reason) return endAsVoid({ status: "void", request: id, reason }, request, state, context);
+    request.version < version &&
+    findPostUpgradeRejection(id, request, findOperation(context, request.operation), state);
+  if (reason) return endRequestAsVoid({ status: "void", request: id, reason }, request, state, context);
   const result = runWithApprovals(id, request, [...approvals, signer], state, context);
-  return result.status === "void" ? endAsVoid(result, request, state, context) : result;
+  return result.status === "void" ? endRequestAsVoid(result, request, state, context) : result;
 }
 
 /** Hands a request with these approvals to the guard of its operation, which runs the operation if they are enough. */
@@ -498,7 +513,7 @@ export function runWithApprovals(
   state: State,
   context: CallContext,
 ): Approval | Voided {
-  const approving = new ApprovalHandoff(id, { ...request, version: context.version, approvals });
+  const approving = new ApprovalInProgress(id, { ...request, version: context.version, approvals });
   const result = context.call(request.operation, state.requestInputs.get(id)?.input, approving) as Approval | Voided;
   // Fail if no approval guard received the request, as after a code change within a version. The operation would
   // otherwise have run with the approver as its caller.
@@ -510,7 +525,7 @@ export function runWithApprovals(
   return result;
 }
 
-function endAsVoid(
+function endRequestAsVoid(
   result: Voided,
   request: OpenRequest,
   state: State,

@@ -1,19 +1,19 @@
 /** The operations and the job that the option `inbox` adds. */
 import { type CallContext, type DefinedApplication, fail } from "../../application/index.ts";
-import { findExecution, findOperation, currentCall } from "../../application/running/operations.ts";
-import { runEach } from "../../application/running/runEach.ts";
+import { getExecutionContext, findOperation, currentCall } from "../../application/running/operations.ts";
+import { runBatchItems } from "../../application/running/runBatchItems.ts";
 import { object, shape, type Shape, text } from "../v1/shapes.ts";
 import {
   allow,
   type Approval,
   approveRequest,
   approveGuard,
-  findObstacle,
+  findRequestBlocker,
   runWithApprovals,
   type Voided,
 } from "./guards.ts";
 import { findSigner, requireSigner } from "./members.ts";
-import { countApprovals } from "./parties.ts";
+import { countApprovals } from "./approvalParties.ts";
 import {
   listValidApprovals,
   endIfExpiredOrVoid,
@@ -22,7 +22,7 @@ import {
   PAGE_SIZE,
   listRemainingParties,
   requireWaitingRequest,
-} from "./requests.ts";
+} from "./approvalRequests.ts";
 import {
   type AccountParts,
   INBOX_PARTS,
@@ -71,8 +71,8 @@ const requestIdsShape: Shape<readonly string[]> = shape(
       : { message: `must be a list of 1 to ${PAGE_SIZE} ids of requests`, path: [] },
 );
 
-export const findObstacleInQuery: FindObstacle = (id, request, state, now) =>
-  findObstacle(id, request, currentCall.operations?.get(request.operation), state, now);
+export const findRequestBlockerInQuery: FindObstacle = (id, request, state, now) =>
+  findRequestBlocker(id, request, currentCall.operations?.get(request.operation), state, now);
 
 export function addInbox(application: DefinedApplication<AccountParts, {}, {}>): void {
   application.parts(INBOX_PARTS).failures("ONLY_DRY_RUN");
@@ -106,7 +106,7 @@ function approveEach(
   // If the transaction has other operations, they may rely on the approvals, so any failure fails the whole
   // transaction.
   if (!context.isAlone) return ids.map(run);
-  return runEach<string, ApprovalOutcome>(ids, context, {
+  return runBatchItems<string, ApprovalOutcome>(ids, context, {
     run,
     onFailed: (request, error) => ({ request, status: "failed", error }),
     onSkipped: (request) => ({ request, status: "skipped" }),
@@ -118,9 +118,9 @@ function approveEach(
  * accounts, because operations and nested guards read them.
  */
 function previewRequest(id: string, state: State, context: CallContext): Approval | Voided {
-  if (findExecution(context).isDryRun !== true) fail("ONLY_DRY_RUN", "previewRequest works only in a dry run");
+  if (getExecutionContext(context).isDryRun !== true) fail("ONLY_DRY_RUN", "previewRequest works only in a dry run");
   const request = requireWaitingRequest(id, state, context);
-  const obstacle = findObstacle(id, request, findOperation(context, request.operation), state, context);
+  const obstacle = findRequestBlocker(id, request, findOperation(context, request.operation), state, context);
   if (obstacle !== undefined) fail(obstacle, "the request cannot succeed at present");
   const parties = listRemainingParties(request, state);
   const approvals = listValidApprovals(request, parties, state);
@@ -130,7 +130,7 @@ function previewRequest(id: string, state: State, context: CallContext): Approva
   for (const party of parties) {
     // Try at most `needed` accounts per party. That suffices even if some already count for another party.
     const tried = new Set<string>();
-    for (const signer of listSigners(party, state)) {
+    for (const signer of listSignersInParty(party, state)) {
       if (isComplete() || tried.add(signer.name).size > request.needed) break;
       if (isApprovalNeeded(signer, parties, approvals)) approvals.push(signer);
     }
@@ -139,7 +139,7 @@ function previewRequest(id: string, state: State, context: CallContext): Approva
   return runWithApprovals(id, request, approvals, state, context);
 }
 
-function* listSigners({ organisations, roles, account }: NamedParty, state: View): Generator<Signer> {
+function* listSignersInParty({ organisations, roles, account }: NamedParty, state: View): Generator<Signer> {
   const { namedAccounts } = state;
   const listNames = (organisation: string): Iterable<string>[] =>
     roles?.map((role) => namedAccounts.by("role", [organisation, role]).keys()) ?? [

@@ -36,10 +36,10 @@ export function findSigner(state: View, key: string): Signer | undefined {
 }
 
 export function requireSigner(state: View, key: string): Signer {
-  return findSigner(state, key) ?? refuseKey(state, key);
+  return findSigner(state, key) ?? failUnauthorizedKey(state, key);
 }
 
-function refuseKey(state: View, key: string): never {
+function failUnauthorizedKey(state: View, key: string): never {
   const { name } =
     state.authorNames.get(key) ?? failOperation("NO_ACCOUNT", "the key that has signed belongs to no account");
   getAccount(state, name);
@@ -91,17 +91,17 @@ export function requireNewKey({ authorNames }: View, key: string): void {
 }
 
 /** Fails unless an organisation has enough administrators to approve a change. */
-export function requireAdmins({ namedAccounts }: View, organisation: string, least: number): void {
+export function requireEnoughAdmins({ namedAccounts }: View, organisation: string, least: number): void {
   if (namedAccounts.by("role", [organisation, ADMIN]).count({ limit: least }) < least)
     failOperation("TOO_FEW_ADMINS", `${organisation} must have at least ${least} accounts with the role ${ADMIN}`);
 }
 
 export function requireNewOrganisation(state: View, name: string): void {
-  if (state.organisations.has(name) || findRemoval(state, name) !== undefined)
+  if (state.organisations.has(name) || findOrganisationRemoval(state, name) !== undefined)
     failOperation("NAME_TAKEN", `there is or was an organisation ${name}`);
 }
 
-export function foundOrganisation(
+export function createOrganisation(
   state: State,
   name: string,
   { title, admins, encryptionKey }: Founding,
@@ -112,11 +112,11 @@ export function foundOrganisation(
     failOperation("TOO_MANY_ORGANISATIONS", `a chain has at most ${ORGANISATIONS_MAX} organisations`);
   state.organisations.set(name, { title, ...(encryptionKey !== undefined && { encryptionKey }) });
   for (const [admin, key] of Object.entries(admins)) addAccount(state, name, admin, [ADMIN], key);
-  requireAdmins(state, name, adminsNeeded);
+  requireEnoughAdmins(state, name, adminsNeeded);
 }
 
 /** The moment at which an organisation was removed; undefined if it was not. */
-export function findRemoval({ organisationChanges }: View, name: string): Moment | undefined {
+export function findOrganisationRemoval({ organisationChanges }: View, name: string): Moment | undefined {
   const [removal] = organisationChanges.by("removed", name).values({ limit: 1 });
   return removal;
 }
@@ -126,7 +126,12 @@ export function getNextChangeNumber({ organisationChanges }: View): number {
   return last + 1;
 }
 
-export function recordChange(state: State, organisation: string, what: OrganisationChange["what"], now: Moment): void {
+export function recordOrganisationChange(
+  state: State,
+  organisation: string,
+  what: OrganisationChange["what"],
+  now: Moment,
+): void {
   state.organisationChanges.set(getNextChangeNumber(state), {
     organisation,
     what,
@@ -136,7 +141,7 @@ export function recordChange(state: State, organisation: string, what: Organisat
   state.organisationChanged({ organisation, what });
 }
 
-export function requireRemovable(state: View, name: string): void {
+export function requireRemovableOrganisation(state: View, name: string): void {
   getOrganisation(state, name);
   if (state.organisations.count({ limit: 2 }) === 1)
     failOperation("LAST_ORGANISATION", `${name} is the only organisation; add another first`);
@@ -146,7 +151,7 @@ export function requireRemovable(state: View, name: string): void {
  * Removes an organisation but not its accounts, which may be too many. Every account lookup checks the organisation.
  */
 export function removeOrganisation(state: State, name: string, now: Moment): void {
-  requireRemovable(state, name);
+  requireRemovableOrganisation(state, name);
   state.organisations.delete(name);
-  recordChange(state, name, "removed", now);
+  recordOrganisationChange(state, name, "removed", now);
 }

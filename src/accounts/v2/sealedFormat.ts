@@ -1,5 +1,5 @@
 /** The format of a sealed (encrypted) value, which clients encrypt and decrypt, and which operations check. */
-import { findNonJson } from "../../application/json.ts";
+import { findNonJsonValue } from "../../application/json.ts";
 import { saltedHash } from "../../application/saltedHash.ts";
 
 /** An encrypted value that only the recipient organisations can read. */
@@ -59,7 +59,7 @@ export function hashDisclosure({ by, about }: Subject, { value, salt }: Disclosu
 /** Whether a disclosure matches the hash of a sealed value. */
 export function isDisclosureOf(sealed: Subject & Pick<Sealed, "hash">, disclosure: Disclosure): boolean {
   // Reject non-JSON values: a schema may have produced an object such as a Date, and all of those would hash alike.
-  if (findNonJson(disclosure.value) !== undefined) return false;
+  if (findNonJsonValue(disclosure.value) !== undefined) return false;
   return (
     matchesPattern(disclosure.salt, /^(?:[0-9a-f]{2}){16,32}$/) && hashDisclosure(sealed, disclosure) === sealed.hash
   );

@@ -217,7 +217,7 @@ export interface Quota {
  * Lists the quotas that a request counts towards. Administrative requests have separate quotas, so that an account
  * cannot block its own removal by filling one.
  */
-export function listQuotas({ approvals, parties, requester, isAdministration, digest }: OpenRequest): Quota[] {
+export function listRequestQuotas({ approvals, parties, requester, isAdministration, digest }: OpenRequest): Quota[] {
   const own = (approvals[0] as Signer).organisation;
   const quotas: Quota[] = [];
   if (isAdministration === true) {
@@ -231,7 +231,7 @@ export function listQuotas({ approvals, parties, requester, isAdministration, di
   return quotas;
 }
 
-const indexIfOpen =
+const createPendingOnlyIndex =
   <T>(of: (request: OpenRequest) => T) =>
   (request: OpenRequest | EndedRequest): T | null =>
     request.status === "waiting" ? of(request) : null;
@@ -249,24 +249,24 @@ export const ACCOUNT_PARTS: AccountParts = {
   operationRequests: collection<OpenRequest | EndedRequest>({ key: "id" })
     .index(
       "requester",
-      indexIfOpen(({ requester }) => requester),
+      createPendingOnlyIndex(({ requester }) => requester),
     )
     .index(
       "party",
-      indexIfOpen(({ parties, expiresAt }) => {
+      createPendingOnlyIndex(({ parties, expiresAt }) => {
         const names = new Set([ANY_PARTY, ...parties.flatMap(({ organisations }) => organisations)]);
         return new Set([...names].map((name) => [name, expiresAt] as const));
       }),
     )
     .index(
       "key",
-      indexIfOpen(({ keys }) => new Set(keys)),
+      createPendingOnlyIndex(({ keys }) => new Set(keys)),
     )
     .index(
       "quota",
-      indexIfOpen(
+      createPendingOnlyIndex(
         (request) =>
-          new Set(listQuotas(request).map(({ name }) => [name, request.version, request.expiresAt] as const)),
+          new Set(listRequestQuotas(request).map(({ name }) => [name, request.version, request.expiresAt] as const)),
       ),
     ),
   requestInputs: collection<{ readonly input: unknown }>({ key: "id" }),

@@ -6,9 +6,16 @@
 import { type CallContext, collection, type DefinedApplication, type Job } from "../../application/index.ts";
 import { findOperation } from "../../application/running/operations.ts";
 import { object } from "../v1/shapes.ts";
-import { FORECAST_QUERY, type ForecastPage, type ForecastRequest } from "./forecast.ts";
-import { findRefusal } from "./guards.ts";
-import { endRequest, hashCall, isBeforeExpiry, survivesUpgrade, registerRequest, computeStatus } from "./requests.ts";
+import { FORECAST_QUERY, type ForecastPage, type ForecastRequest } from "./upgradeForecast.ts";
+import { findPostUpgradeRejection } from "./guards.ts";
+import {
+  endRequest,
+  hashOperationCall,
+  isBeforeExpiry,
+  survivesUpgrade,
+  registerRequest,
+  computeStatus,
+} from "./approvalRequests.ts";
 import {
   hasInbox,
   type KeptRequests,
@@ -65,11 +72,12 @@ export function keepRequests(operations?: readonly string[]): <A>(application: A
 }
 
 /** Registers the hook and the job that review waiting requests in every upgrade of an application. */
-export function addUpgradeReview(application: AnyDefinedApplication): AnyDefinedApplication {
-  application.upgradeHook = { query: FORECAST_QUERY, forecast: forecastRequests, onSwitch: onVersionSwitch };
+export function addRequestUpgradeHook(application: AnyDefinedApplication): AnyDefinedApplication {
+  application.upgradeHook = { query: FORECAST_QUERY, forecast: predictRequestSurvival, onSwitch: onVersionSwitch };
   application.job("$requests", object({}), {
     over: (_, state) => (state as State).operationRequests.by("requester"),
-    each: ([[, id], request], state, context) => reviewRequest(id, request as OpenRequest, state as State, context),
+    each: ([[, id], request], state, context) =>
+      carryOverOrEndRequest(id, request as OpenRequest, state as State, context),
   });
   return application;
 }
@@ -84,14 +92,14 @@ function onVersionSwitch(
 }
 
 /** Ends a request of an earlier version, or carries it over to the present version. */
-function reviewRequest(id: string, request: OpenRequest, state: State, context: CallContext): void {
+function carryOverOrEndRequest(id: string, request: OpenRequest, state: State, context: CallContext): void {
   if (request.version === context.version && !lacksDigest(request, state)) return;
   const status = computeStatus(request, state, context);
   if (status !== "waiting") endRequest(id, request, status, state, context);
-  else if (findRefusal(id, request, findOperation(context, request.operation), state))
+  else if (findPostUpgradeRejection(id, request, findOperation(context, request.operation), state))
     endRequest(id, request, "void", state, context);
   else if (lacksDigest(request, state)) {
-    const digest = hashCall(
+    const digest = hashOperationCall(
       request.operation,
       state.requestInputs.get(id)?.input,
       request.approvals[0] as Signer,
@@ -112,7 +120,7 @@ function lacksDigest(request: OpenRequest, state: State): boolean {
  * Predicts for a page of requests whether each survives the upgrade. @param now the time and application version of the
  * state
  */
-function forecastRequests(
+function predictRequestSurvival(
   application: AnyDefinedApplication,
   { from, after }: ForecastRequest,
   state: View,
@@ -123,7 +131,10 @@ function forecastRequests(
     for (let each = application; each.version > now.version; each = each.previous as AnyDefinedApplication)
       if (!survivesUpgrade(request, keepDecisions.get(each))) return false;
     const operation = application.findOperation(request.operation);
-    return computeStatus(request, state, now) === "waiting" && !findRefusal(id, request, operation, state, hasBegun);
+    return (
+      computeStatus(request, state, now) === "waiting" &&
+      !findPostUpgradeRejection(id, request, operation, state, hasBegun)
+    );
   };
   const open = [...state.operationRequests.by("requester").entries({ after, limit: FORECAST_PAGE_SIZE })];
   const requests = (open as [readonly [string, string], OpenRequest][])

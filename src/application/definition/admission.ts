@@ -10,15 +10,15 @@ import type {
   TrimmedPayload,
 } from "../../../chain/execution/application.ts";
 import { NOT_ADMITTED } from "../failureCode.ts";
-import { JOB_OPERATION, NO_STATE } from "../jobs/progress.ts";
-import { refusePiece } from "../jobs/runJob.ts";
-import { DEPTH_MAX, encodePayload, findNonJson, type NamedValue, readOperations } from "../json.ts";
+import { JOB_OPERATION, NO_STATE } from "../jobs/jobRecords.ts";
+import { refuseSubmittedJobPiece } from "../jobs/runJob.ts";
+import { DEPTH_MAX, encodePayload, findNonJsonValue, type NamedValue, readOperations } from "../json.ts";
 import { NOT_JSON, parseJson } from "../parseJson.ts";
 import { AdmissionContextImpl, type Operation } from "../running/operations.ts";
 import { validate } from "../schema.ts";
 import { isSurelyKept } from "../shortcuts.ts";
-import { dropUnknownFields, describeFields } from "../unknownFields.ts";
-import { isMigrationComplete, MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
+import { dropUnknownFields, formatFieldNames } from "../unknownFields.ts";
+import { isMigrationComplete, MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
 import { VersionDefinition } from "./versionDefinition.ts";
 import { getMigrator } from "./upgrades.ts";
 
@@ -50,7 +50,7 @@ export function checkTransaction(
   const inForce = definition.findInForce(migration ? getMigrator(definition).open(read, migration) : version);
   if (!(inForce instanceof VersionDefinition)) return inForce.check(payload, read, version);
   const transaction = parseTransaction(definition, payload, inForce, !!migration);
-  const checked = transaction.ok ? checkHiddenData(definition, transaction.value) : transaction;
+  const checked = transaction.ok ? checkUnknownAndDuplicateFields(definition, transaction.value) : transaction;
   return checked.ok || migration ? checked : retryWithStoredVersion(definition, checked, payload, read, version);
 }
 
@@ -72,7 +72,7 @@ function retryWithStoredVersion(
 }
 
 /** Whether any version has admission checks beyond its schemas: strict mode, `admit`, or a guard's `admit`. */
-export function needsScreening(definition: VersionDefinition): boolean {
+export function hasAdmissionChecks(definition: VersionDefinition): boolean {
   const screens = (each: VersionDefinition): boolean =>
     each.isStrict ||
     each.admits.length > 0 ||
@@ -81,7 +81,7 @@ export function needsScreening(definition: VersionDefinition): boolean {
   return screens(found) || found.previous?.screen !== undefined;
 }
 
-export function screenTransaction(
+export function runAdmissionChecks(
   definition: VersionDefinition,
   payload: Uint8Array,
   read: StateView,
@@ -93,7 +93,7 @@ export function screenTransaction(
   if (!(inForce instanceof VersionDefinition))
     return inForce.screen?.(payload, read, context) ?? inForce.check(payload, read, context.version);
   const transaction = parseTransaction(definition, payload, inForce, !!migration);
-  const checked = transaction.ok ? checkHiddenData(definition, transaction.value) : transaction;
+  const checked = transaction.ok ? checkUnknownAndDuplicateFields(definition, transaction.value) : transaction;
   if (!transaction.ok || !checked.ok)
     return migration ? checked : retryWithStoredVersion(definition, checked, payload, read, context.version);
   // Skip the admission checks while the state awaits its migration: they cannot read it, and only a new block starts
@@ -149,7 +149,7 @@ function parseTransaction(
   if (!named.ok) return err({ code: "NOT_AN_OPERATION", message: named.error.message });
   // Only the nesting depth remains to be checked, and a short text cannot exceed it, as each level takes two
   // characters.
-  const lost = text.length > 2 * DEPTH_MAX ? findNonJson(json) : undefined;
+  const lost = text.length > 2 * DEPTH_MAX ? findNonJsonValue(json) : undefined;
   if (lost !== undefined) return err({ code: "NOT_AN_OPERATION", message: `the transaction's JSON${lost}` });
   const repeated = text === JSON.stringify(json) ? undefined : findRepeatedName(text)?.message;
   const operations: ParsedOperation[] = [];
@@ -160,7 +160,8 @@ function parseTransaction(
     const isChanged =
       inForce !== definition && definition.operations.has(name) && definition.operations.get(name) !== operation;
     if (operation === undefined) {
-      if (name === JOB_OPERATION) return err(refusePiece(inForce.parts, inForce.states.getView(NO_STATE), value));
+      if (name === JOB_OPERATION)
+        return err(refuseSubmittedJobPiece(inForce.parts, inForce.states.getView(NO_STATE), value));
       const why = isChanged
         ? ` yet. ${definition.explainNotInForce("has it", inForce.version, isMigrating)}`
         : `, it has ${[...inForce.operations.keys()].join(", ")}`;
@@ -177,7 +178,7 @@ function parseTransaction(
     operations.push({ name, operation, input: input.value });
     if (isSurelyKept(value, input.value)) continue;
     const fields = dropUnknownFields(operation.schema, value, input.value);
-    if (fields.length > 0) unknown ??= `${name}: its schema does not have ${describeFields(fields)}${later}`;
+    if (fields.length > 0) unknown ??= `${name}: its schema does not have ${formatFieldNames(fields)}${later}`;
   }
   return ok({ json, operations, unknown, repeated });
 }
@@ -186,7 +187,10 @@ function parseTransaction(
  * Handles unknown fields and duplicate JSON keys: rejects them if the application is strict, and otherwise returns a
  * warning.
  */
-function checkHiddenData(definition: VersionDefinition, { unknown, repeated }: ParsedTransaction): Checked {
+function checkUnknownAndDuplicateFields(
+  definition: VersionDefinition,
+  { unknown, repeated }: ParsedTransaction,
+): Checked {
   const twice = repeated && `the transaction's JSON ${repeated}`;
   if (!definition.isStrict) {
     const hidden = unknown ?? twice;

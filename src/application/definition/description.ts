@@ -20,7 +20,7 @@ export interface Lineage {
   readonly previous: Lineage | undefined;
 }
 
-export function describeLineage(definition: VersionDefinition): Lineage {
+export function describeVersionHistory(definition: VersionDefinition): Lineage {
   const listCalls = (what: string, all: ReadonlyMap<string, Operation | Query>): Lineage["calls"] =>
     Array.from(all, ([name, call]) => ({ ...(call as Operation), title: `${what} ${name}` }));
   let lineage: Lineage | undefined;

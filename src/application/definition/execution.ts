@@ -2,12 +2,17 @@
 import type { ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { isJobOperation, runJobOperation } from "../jobs/runJob.ts";
-import { decodeJson, findNonJson, readNamedValue, readOperations } from "../json.ts";
-import { prepareCall, failTransaction, currentCall, type TransactionScope } from "../running/operations.ts";
+import { decodeJson, findNonJsonValue, readSingleKeyObject, readOperations } from "../json.ts";
+import {
+  preallocateOperationCall,
+  failTransaction,
+  currentCall,
+  type TransactionScope,
+} from "../running/operations.ts";
 import { encodeReceipt } from "../running/receipt.ts";
 import { watchRollbacks } from "../running/rollbacks.ts";
 import { isSurelyJson } from "../shortcuts.ts";
-import { MIGRATION_CALL, MIGRATION_KEY } from "../upgrading/progress.ts";
+import { MIGRATION_CALL, MIGRATION_KEY } from "../upgrading/migrationRecord.ts";
 import { VersionDefinition, replaceVersion } from "./versionDefinition.ts";
 import { getMigrator } from "./upgrades.ts";
 
@@ -21,7 +26,7 @@ export function executeTransaction(
   if (migration) return executeDuringMigration(definition, decodeJson(payload), access, context, migration);
   const inForce = definition.findInForce(context.version);
   if (!(inForce instanceof VersionDefinition)) return inForce.execute(payload, access, context);
-  return executeJson(inForce, decodeJson(payload), access, context);
+  return executeJsonTransaction(inForce, decodeJson(payload), access, context);
 }
 
 function executeDuringMigration(
@@ -32,7 +37,7 @@ function executeDuringMigration(
   migration: Uint8Array,
 ): Uint8Array {
   const migrator = getMigrator(definition);
-  if (context.isScheduled && readNamedValue(json)?.name === MIGRATION_CALL.name) {
+  if (context.isScheduled && readSingleKeyObject(json)?.name === MIGRATION_CALL.name) {
     migrator.runPiece(access, migration, context);
     return encodeReceipt(undefined, []);
   }
@@ -40,10 +45,10 @@ function executeDuringMigration(
   // Reopen the state after a rollback, because it caches the migration's record, which a write can change.
   const reopen = () => migrator.open(access, access.get(MIGRATION_KEY) as Uint8Array);
   const serving = watchRollbacks(replaceVersion(context, version), reopen);
-  return executeJson(definition.findInForce(version) as VersionDefinition, json, migrator.state, serving);
+  return executeJsonTransaction(definition.findInForce(version) as VersionDefinition, json, migrator.state, serving);
 }
 
-function executeJson(
+function executeJsonTransaction(
   definition: VersionDefinition,
   json: unknown,
   access: StateAccess,
@@ -52,7 +57,7 @@ function executeJson(
   const operations = readOperations(json);
   // Fail without a detailed reason, because another release might word it differently and so produce a different
   // receipt.
-  if (!operations.ok || findNonJson(json) !== undefined)
+  if (!operations.ok || findNonJsonValue(json) !== undefined)
     return failTransaction("NOT_AN_OPERATION", `no transaction of ${definition.application.name}`);
   const scope = beginTransaction(definition, access, context);
   let isDone = false;
@@ -63,7 +68,7 @@ function executeJson(
     const results = operations.value.map((each) =>
       context.isScheduled && isJobOperation(each.name)
         ? runJobOperation({ scope, parts: definition.parts, access, events: definition.states.events }, each)
-        : prepareCall(scope, each.name, isAlone)(each.value),
+        : preallocateOperationCall(scope, each.name, isAlone)(each.value),
     );
     const receipt = encodeReceipt(Array.isArray(json) ? results : results[0], definition.states.events);
     isDone = true;
@@ -100,7 +105,9 @@ export function prepareExecution(
 ): (payload: Uint8Array) => Uint8Array {
   const scope = beginTransaction(definition, access, context);
   definition.states.cacheView(access);
-  const calls = new Map(Array.from(definition.operations.keys(), (name) => [name, prepareCall(scope, name, true)]));
+  const calls = new Map(
+    Array.from(definition.operations.keys(), (name) => [name, preallocateOperationCall(scope, name, true)]),
+  );
   const isUpgrade = definition.previous !== undefined;
   if (isUpgrade)
     for (const each of definition.listVersions().slice(-2)) each.states.cacheMigrating(getMigrator(definition).state);
@@ -109,10 +116,10 @@ export function prepareExecution(
     const json = decodeJson(payload);
     const migration = isUpgrade && context.rules >= PIECE_RULES && access.get(MIGRATION_KEY);
     if (migration) return executeDuringMigration(definition, json, access, context, migration);
-    const only = readNamedValue(json);
+    const only = readSingleKeyObject(json);
     const call = only && calls.get(only.name);
     currentCall.state = scope.state;
     if (call && isSurelyJson(only.value)) return encodeReceipt(call(only.value), definition.states.events);
-    return executeJson(definition, json, access, context);
+    return executeJsonTransaction(definition, json, access, context);
   };
 }

@@ -3,11 +3,11 @@ import { err, ok, type Result } from "../../../base/result.ts";
 import type { ApplicationRefusal, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { HISTORY_QUERY, VersionedCollection } from "../history/versionedCollection.ts";
 import type { VersionRange } from "../history/entryVersions.ts";
-import { findNonJson } from "../json.ts";
+import { findNonJsonValue } from "../json.ts";
 import type { Key } from "../key.ts";
 import { failTransaction, currentCall } from "../running/operations.ts";
 import { isPromise, validate } from "../schema.ts";
-import { isMigrationComplete, MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
+import { isMigrationComplete, MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
 import { type VersionDefinition, replaceVersion } from "./versionDefinition.ts";
 import { getMigrator } from "./upgrades.ts";
 
@@ -65,7 +65,7 @@ function runQuery(
   if ("problem" in read) return err({ code: "INVALID_INPUT", message: `${name}: ${read.problem}` });
   currentCall.operations = definition.operations;
   const answer = query.run(read.value as never, states.getView(view) as never, context);
-  const lost = isPromise(answer) ? " comes later" : findNonJson(answer);
+  const lost = isPromise(answer) ? " comes later" : findNonJsonValue(answer);
   if (lost === undefined) return ok(answer);
   const remedy = /Generator$|Iterator\b/.test(lost) ? "; return a list, such as [...tickets.values()]" : "";
   return failTransaction("NOT_JSON", `what it returns${lost}${remedy}`);

@@ -8,8 +8,8 @@ import { VERSION_KEY } from "../indexes.ts";
 import type { Parts } from "../parts.ts";
 import { validate } from "../schema.ts";
 import { Migrator } from "../upgrading/migrator.ts";
-import { MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
-import { migrateInOneStep, runSteps, type MigrationSteps, type Upgrade } from "../upgrading/upgrade.ts";
+import { MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
+import { migrateInOneStep, runMigrationSteps, type MigrationSteps, type Upgrade } from "../upgrading/upgrade.ts";
 import type { VersionDefinition } from "./versionDefinition.ts";
 
 export function initializeState(
@@ -72,7 +72,7 @@ function* upgradeState(
   place: MigrationPlace | undefined,
   initialState?: unknown,
 ): MigrationSteps {
-  yield* runSteps(definition.previous?.prepare?.(access, definition.previous.version, rules, place));
+  yield* runMigrationSteps(definition.previous?.prepare?.(access, definition.previous.version, rules, place));
   yield* migrateInOneStep(describeUpgrade(definition, initialState), access, rules, place);
 }
 
@@ -86,7 +86,7 @@ function getPreviousVersion(definition: VersionDefinition, version: number): App
 }
 
 /** Returns the state as this version sees it during a migration; undefined if an earlier version is still active. */
-export function openServingState(definition: VersionDefinition, access: StateAccess): StateAccess | undefined {
+export function openStateDuringMigration(definition: VersionDefinition, access: StateAccess): StateAccess | undefined {
   const migration = access.get(MIGRATION_KEY);
   if (migration === undefined) return access;
   const migrator = getMigrator(definition);
@@ -107,8 +107,8 @@ function describeUpgrade(definition: VersionDefinition, initialState?: unknown):
     parts,
     migrate: definition.migrate?.bind(application),
     converters,
-    findEarlierPart: (name) => findEarlierPart(definition, name),
-    isNewPart: (name) => !definition.findHandWritten() && findEarlierPart(definition, name) === undefined,
+    findEarlierPart: (name) => findPartInEarlierVersions(definition, name),
+    isNewPart: (name) => !definition.findHandWritten() && findPartInEarlierVersions(definition, name) === undefined,
     makeState: (...given) => {
       states.scope = undefined;
       return states.createState(...given);
@@ -125,7 +125,7 @@ function describeUpgrade(definition: VersionDefinition, initialState?: unknown):
 }
 
 /** Finds the newest definition of a collection, event or job among the earlier versions. */
-function findEarlierPart(definition: VersionDefinition, name: string): Parts[string] | undefined {
+function findPartInEarlierVersions(definition: VersionDefinition, name: string): Parts[string] | undefined {
   const hasPart = (each: VersionDefinition): boolean => each !== definition && Object.hasOwn(each.parts, name);
   const [found] = definition.listVersions((later) => !hasPart(later));
   return hasPart(found) ? found.parts[name] : undefined;

@@ -27,14 +27,14 @@ type Fields = Readonly<Record<string, unknown>>;
 export function readDocumentState(view: StateView): DocumentState {
   const read = (collection: string, key: Key): Fields => parseFields(view.get(toStateKey(collection, key)));
   const isPresent = (name: unknown): name is string =>
-    isName(name) && view.get(toStateKey("organisations", name)) !== undefined;
+    isOrganisationName(name) && view.get(toStateKey("organisations", name)) !== undefined;
   return {
     findRecord(id) {
       const record: unknown = isDocumentId(id) && read("documentRecords", id);
-      return isRecord(record) ? record : undefined;
+      return isDocumentRecord(record) ? record : undefined;
     },
     listChanges: (organisation, after, limit) =>
-      isName(organisation) ? listChanges(view, organisation, after, limit) : [],
+      isOrganisationName(organisation) ? listDocumentChanges(view, organisation, after, limit) : [],
     readLastChange() {
       const { last } = read("documentCounters", "change");
       return isCount(last) ? last : 0;
@@ -42,11 +42,11 @@ export function readDocumentState(view: StateView): DocumentState {
     listOrganisations() {
       const prefix = toCollectionPrefix("organisations");
       const rows = view.range(prefix, `${prefix}\xff`, ORGANISATIONS_MAX);
-      return rows.map(({ key }) => parseKey(key)).filter(isName);
+      return rows.map(({ key }) => parseKey(key)).filter(isOrganisationName);
     },
     listNodes(organisation) {
       const nodes = isPresent(organisation) && read("documentNodes", organisation)["nodes"];
-      return isList(nodes, NODES_MAX) ? nodes.filter(isHash) : [];
+      return isBoundedList(nodes, NODES_MAX) ? nodes.filter(isHash) : [];
     },
     findOrganisation(accountKey) {
       const name = isHash(accountKey) && read(AUTHOR_NAMES, accountKey)["name"];
@@ -61,11 +61,16 @@ export function readDocumentState(view: StateView): DocumentState {
  * Lists an organisation's document changes after a cursor. A row without a valid id gets an empty id, so that the
  * cursor still advances.
  */
-function listChanges(view: StateView, name: string, after: number, limit: number): { change: number; id: string }[] {
+function listDocumentChanges(
+  view: StateView,
+  name: string,
+  after: number,
+  limit: number,
+): { change: number; id: string }[] {
   const toKey = (change: number): string => toStateKey("documentChanges", [name, change]);
   return view.range(toKey(after + 1), toKey(Number.MAX_SAFE_INTEGER), limit).flatMap(({ key, value }) => {
     const parts = parseKey(key);
-    const change = isList(parts, 2) && parts[1];
+    const change = isBoundedList(parts, 2) && parts[1];
     const { id } = parseFields(value);
     return isCount(change) ? [{ change, id: isDocumentId(id) ? id : "" }] : [];
   });
@@ -95,25 +100,26 @@ function toFields(value: unknown): Fields {
   return typeof value === "object" && value !== null ? (value as Fields) : {};
 }
 
-function isRecord(value: unknown): value is DocumentRecord {
+function isDocumentRecord(value: unknown): value is DocumentRecord {
   const { by, about, hash, size, files, recipients, change, erased } = toFields(value);
-  if (!isName(by) || typeof about !== "string" || !isHash(hash) || !isCount(size) || !isCount(change)) return false;
-  if (!isList(files, FILES_MAX) || !isList(recipients, RECIPIENTS_MAX)) return false;
+  if (!isOrganisationName(by) || typeof about !== "string" || !isHash(hash) || !isCount(size) || !isCount(change))
+    return false;
+  if (!isBoundedList(files, FILES_MAX) || !isBoundedList(recipients, RECIPIENTS_MAX)) return false;
   const isRecipient = ({ organisation, file }: Fields): boolean =>
-    isName(organisation) && isCount(file) && (erased === true || file < files.length);
+    isOrganisationName(organisation) && isCount(file) && (erased === true || file < files.length);
   if (!recipients.map(toFields).every(isRecipient)) return false;
-  return erased === undefined ? files.map(toFields).every(isFile) : erased === true && files.length === 0;
+  return erased === undefined ? files.map(toFields).every(isFileReference) : erased === true && files.length === 0;
 }
 
-function isFile({ root, bytes, by }: Fields): boolean {
-  return isHash(root) && isCount(bytes) && bytes > 0 && bytes <= BODY_MAX_BYTES && isName(by);
+function isFileReference({ root, bytes, by }: Fields): boolean {
+  return isHash(root) && isCount(bytes) && bytes > 0 && bytes <= BODY_MAX_BYTES && isOrganisationName(by);
 }
 
-function isList(value: unknown, lengthMax: number): value is readonly unknown[] {
+function isBoundedList(value: unknown, lengthMax: number): value is readonly unknown[] {
   return Array.isArray(value) && value.length <= lengthMax;
 }
 
-function isName(value: unknown): value is string {
+function isOrganisationName(value: unknown): value is string {
   return typeof value === "string" && /^[a-z0-9][a-z0-9-]{0,39}$/.test(value);
 }
 

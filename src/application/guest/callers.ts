@@ -10,6 +10,6 @@ export function listCallers(): string[] {
  * Whether a stack frame is in the application's own files. Packages in sloppy mode are evaluated from text, and their
  * frames name no file.
  */
-export function isOwnFrame(frame: string | undefined): boolean {
+export function isApplicationFrame(frame: string | undefined): boolean {
   return frame !== undefined && !/node_modules\/|<input>/.test(frame);
 }

@@ -46,7 +46,7 @@ export function compileSchema(schema: Schema, libraries: readonly Zod[], budget:
   // Skip a schema whose `validate` the application has replaced, because compiled code would bypass the replacement.
   if (String(schema["~standard"].validate) !== String(zod.string()["~standard"].validate)) return;
   try {
-    if (isDeclarative(schema as never, [], budget)) parsers.set(schema, zod.core.compileFn(schema));
+    if (isDeclarativeSchema(schema as never, [], budget)) parsers.set(schema, zod.core.compileFn(schema));
   } catch {
     // Some schemas cannot be compiled, such as those that coerce.
   }
@@ -59,17 +59,17 @@ const DEPTH_MAX = 16;
  * Whether a schema is purely declarative, and so safe to compile. A refinement or transform would run twice on rejected
  * input, and could accept it the second time. Intersections and lazy schemas also behave differently when compiled.
  */
-function isDeclarative(schema: ZodSchema, outer: readonly ZodSchema[], budget: CompileBudget): boolean {
+function isDeclarativeSchema(schema: ZodSchema, outer: readonly ZodSchema[], budget: CompileBudget): boolean {
   if (--budget.left < 0 || outer.length === DEPTH_MAX || outer.includes(schema)) return false;
   const { def } = schema._zod;
   if (def.checks?.length && !TYPES_WITH_CHECKS.test(def.type)) return false;
   const checks = [def, ...(def.checks ?? []).map((check) => check._zod.def)];
-  if (checks.some((check) => isCustom(check, def.type))) return false;
+  if (checks.some((check) => hasCustomValidator(check, def.type))) return false;
   const path = [...outer, schema];
-  return listInnerSchemas(def)?.every((inner) => isDeclarative(inner, path, budget)) === true;
+  return listInnerSchemas(def)?.every((inner) => isDeclarativeSchema(inner, path, budget)) === true;
 }
 
-function isCustom(definition: object, type: string): boolean {
+function hasCustomValidator(definition: object, type: string): boolean {
   const { check, fn, pattern } = definition as Readonly<Record<string, unknown>>;
   // An "overwrite" check on a string is taken to be Zod's built-in `trim` or `toLowerCase`. On other types it is custom
   // code.

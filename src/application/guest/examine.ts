@@ -6,7 +6,7 @@ import type { Application } from "../../../chain/execution/application.ts";
 import type { Lineage } from "../definition/description.ts";
 import { findRemovedFieldUses } from "../removedFields.ts";
 import { isPromise, type Schema } from "../schema.ts";
-import { isOwnFrame, listCallers } from "./callers.ts";
+import { isApplicationFrame, listCallers } from "./callers.ts";
 import { clock } from "./clock.ts";
 import { definitionStacks } from "./definitionStacks.ts";
 import { defineGlobals, host } from "./host.ts";
@@ -20,9 +20,9 @@ type Loader = () => Promise<Exports>;
  */
 export async function examine(loadApplication: Loader, loadPackages: readonly Loader[], time: number): Promise<void> {
   Error.stackTraceLimit = 50;
-  guardGlobals();
+  forbidClockAndRandom();
   let hasReadClock = false;
-  clock.read = () => ((hasReadClock ||= listCallers().some(isOwnFrame)), time);
+  clock.read = () => ((hasReadClock ||= listCallers().some(isApplicationFrame)), time);
   const variables: [name: string, value: unknown][] = [];
   defineGlobals({
     cairnVariables: (path: string, values: Exports): void => {
@@ -76,10 +76,10 @@ function stringifyData(data: unknown): string | undefined {
 
 function listAsyncSchemas(application: unknown): string[] {
   const { lineage } = application as { readonly lineage?: Lineage };
-  return (lineage?.calls ?? []).filter(({ schema }) => isAsynchronous(schema)).map(({ title }) => title);
+  return (lineage?.calls ?? []).filter(({ schema }) => isAsyncSchema(schema)).map(({ title }) => title);
 }
 
-function isAsynchronous({ "~standard": standard }: Schema): boolean {
+function isAsyncSchema({ "~standard": standard }: Schema): boolean {
   try {
     // Exclude Zod, which also returns a promise if a function of the schema throws for these inputs.
     return standard.vendor !== "zod" && [null, {}].every((input) => isPromise(standard.validate(input)));
@@ -110,12 +110,12 @@ function probeInheritedHandlers(application: unknown): unknown {
 }
 
 /** Makes the clock and `Math.random` throw in the application's own files during loading. Packages get fixed values. */
-function guardGlobals(): void {
+function forbidClockAndRandom(): void {
   const guard = <F extends (...given: never[]) => unknown>(original: F, what: string): F =>
     new Proxy(original, {
-      apply: (target, self, given) => (refuseOwnCaller(what), Reflect.apply(target, self, given) as unknown),
+      apply: (target, self, given) => (throwIfCalledByApplication(what), Reflect.apply(target, self, given) as unknown),
       construct(target, given, newTarget) {
-        if (given.length === 0) refuseOwnCaller(`new ${what}`);
+        if (given.length === 0) throwIfCalledByApplication(`new ${what}`);
         return Reflect.construct(target, given, newTarget) as object;
       },
     });
@@ -124,7 +124,7 @@ function guardGlobals(): void {
   defineGlobals({ Date: guard(Date, "Date()") });
 }
 
-function refuseOwnCaller(what: string): void {
-  if (!("cairnGuest" in globalThis) && isOwnFrame(listCallers()[0]))
+function throwIfCalledByApplication(what: string): void {
+  if (!("cairnGuest" in globalThis) && isApplicationFrame(listCallers()[0]))
     throw new Error(`${what} differs among nodes; use a constant, or the input or context of an operation`);
 }

@@ -6,6 +6,6 @@ import { TransactionFailed } from "../../../chain/execution/application.ts";
 /** The first uncatchable failure. `serve.ts` checks it after loading and after each call. */
 export const fatalRefusal: { error: Error | undefined } = { error: undefined };
 
-export function refuseCall(why: string): never {
+export function failCallUncatchably(why: string): never {
   throw (fatalRefusal.error ??= new TransactionFailed("NOT_DETERMINISTIC", why));
 }

@@ -16,11 +16,11 @@ import { PIECE_RULES } from "../../../chain/versions.ts";
 import { DefinedApplication } from "../define.ts";
 import { PLAIN_SUCCESS } from "../json.ts";
 import { readFixedTime } from "../running/fixedClock.ts";
-import { isOwnFrame, listCallers } from "./callers.ts";
+import { isApplicationFrame, listCallers } from "./callers.ts";
 import { clock } from "./clock.ts";
 import type { Zod } from "./compiledSchemas.ts";
 import { defineGlobals, host } from "./host.ts";
-import { fatalRefusal, refuseCall } from "./refusals.ts";
+import { fatalRefusal, failCallUncatchably } from "./refusals.ts";
 import { warmUp } from "./warmUp.ts";
 
 type ServedApplication = DefinedApplication<never, never, never>;
@@ -62,7 +62,7 @@ const savepoint: Savepoint = {
   rollBack: () => void host.fact("rollBack"),
 };
 
-function toMigrationPlace([, rules, height, time, code]: CallParameters): MigrationPlace {
+function toMigrationContext([, rules, height, time, code]: CallParameters): MigrationPlace {
   const runsCalls = (rules ?? 0) >= PIECE_RULES && host.fact("scheduler") === "true";
   return { height, time, code, ...(runsCalls && { scheduler }) } as never;
 }
@@ -182,7 +182,8 @@ function createCallHandlers(
     },
     migrate: (_, facts) =>
       String(
-        (migration ??= application.prepare(state, facts[0], facts[1], toMigrationPlace(facts)))?.next().done !== false,
+        (migration ??= application.prepare(state, facts[0], facts[1], toMigrationContext(facts)))?.next().done !==
+          false,
       ),
     check: (input, facts) => stringifyResult(application.check(asBytes(input), state, facts[0])),
     screen: (input, facts) => stringifyResult(screen?.(asBytes(input), state, blockContext.fill(facts))),
@@ -198,7 +199,7 @@ function createCallHandlers(
 }
 
 /** Finds the time that `Date` gives in a call. */
-function readTime(kind: string, facts: CallParameters): number {
+function readCallTime(kind: string, facts: CallParameters): number {
   switch (kind) {
     case "execute":
     case "screen":
@@ -217,13 +218,13 @@ function readTime(kind: string, facts: CallParameters): number {
   }
 }
 
-/** Whether `initialize` has read the clock, so that the node must repeat it (`../isolation/genesisClock.ts`). */
+/** Whether `initialize` has read the clock, so that the node must repeat it (`../isolation/genesisClockCheck.ts`). */
 let isGenesisTimeRead = false;
 
 function readGenesisTime(): number {
   isGenesisTimeRead = true;
-  return isOwnFrame(listCallers()[0])
-    ? refuseCall("no time is known while the initial state is written; put one into that state")
+  return isApplicationFrame(listCallers()[0])
+    ? failCallUncatchably("no time is known while the initial state is written; put one into that state")
     : 0;
 }
 
@@ -242,7 +243,7 @@ export function serve(application: unknown, zods: readonly Zod[]): void {
   if (fatalRefusal.error) throw fatalRefusal.error;
   let runningKind = "";
   let runningFacts: CallParameters = [0];
-  clock.read = () => readFixedTime() ?? readTime(runningKind, runningFacts);
+  clock.read = () => readFixedTime() ?? readCallTime(runningKind, runningFacts);
   defineGlobals({
     cairnGuest: (kind: string, input: string, facts: string): string => {
       try {

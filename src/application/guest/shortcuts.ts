@@ -96,11 +96,11 @@ export function tryDecodeKey(encoded: string): string | undefined {
 }
 
 export function isSurelyJson(value: unknown): boolean {
-  return typeof value === "string" || isFinite(value) || isOtherJson(value, FAST_DEPTH_MAX);
+  return typeof value === "string" || isFinite(value) || isStructuredOrLiteralJson(value, FAST_DEPTH_MAX);
 }
 
 /** Checks a value that is neither a text nor a finite number. */
-function isOtherJson(value: unknown, levels: number): boolean {
+function isStructuredOrLiteralJson(value: unknown, levels: number): boolean {
   if (typeof value !== "object") return value === undefined || typeof value === "boolean";
   if (!value) return true;
   if (!levels || (getPrototypeOf(value) !== OBJECT && !isArray(value))) return false;
@@ -108,14 +108,14 @@ function isOtherJson(value: unknown, levels: number): boolean {
   let member: unknown;
   for (let i = members.length; i--;) {
     member = members[i];
-    if (typeof member !== "string" && !isFinite(member) && !isOtherJson(member, levels - 1)) return false;
+    if (typeof member !== "string" && !isFinite(member) && !isStructuredOrLiteralJson(member, levels - 1)) return false;
   }
   return true;
 }
 
 export function tryStringify(value: unknown): string | undefined {
   if (isFinite(value) || value === true) return `${value as number}`;
-  return typeof value === "string" || isOtherJson(value, FAST_DEPTH_MAX) ? stringify(value) : undefined;
+  return typeof value === "string" || isStructuredOrLiteralJson(value, FAST_DEPTH_MAX) ? stringify(value) : undefined;
 }
 
 export function isSurelyKept(input: unknown, output: unknown): boolean {

@@ -26,9 +26,9 @@ interface JsonSchema {
 
 const PLAIN_SAMPLES: Readonly<Record<string, unknown>> = { string: "a", integer: 1, number: 1, boolean: true };
 
-function buildSample(schema: JsonSchema | undefined, variant: number, depth = 0): unknown {
+function buildSampleInput(schema: JsonSchema | undefined, variant: number, depth = 0): unknown {
   if (typeof schema !== "object" || depth > DEPTH_MAX) return null;
-  const within = (inner: JsonSchema | undefined): unknown => buildSample(inner, variant, depth + 1);
+  const within = (inner: JsonSchema | undefined): unknown => buildSampleInput(inner, variant, depth + 1);
   const variants = schema.anyOf ?? schema.oneOf;
   if (variants !== undefined) return within(variants[variant % variants.length]);
   if (schema.type === "array") return [within(schema.items)];
@@ -37,9 +37,9 @@ function buildSample(schema: JsonSchema | undefined, variant: number, depth = 0)
   return schema.const ?? schema.enum?.[0] ?? PLAIN_SAMPLES[schema.type] ?? null;
 }
 
-function buildSamples(schema: unknown): Set<string> {
+function buildSampleInputs(schema: unknown): Set<string> {
   return new Set(
-    Array.from({ length: VARIANTS_MAX }, (_, at) => JSON.stringify(buildSample(schema as JsonSchema, at))),
+    Array.from({ length: VARIANTS_MAX }, (_, at) => JSON.stringify(buildSampleInput(schema as JsonSchema, at))),
   );
 }
 
@@ -60,7 +60,7 @@ export function warmUp(operations: readonly Schema[], queries: readonly Schema[]
     const json = toJsonSchema(schema) ?? {};
     budget.left -= estimateWarmUpCost(json);
     if (budget.left < 0 && index >= operations.length) break;
-    for (const sample of buildSamples(json)) validate(schema, JSON.parse(sample));
+    for (const sample of buildSampleInputs(json)) validate(schema, JSON.parse(sample));
   }
   for (const schema of schemas) if (budget.left > 0) compileSchema(schema, zods, budget);
   for (const name of Object.getOwnPropertyNames(globalThis)) {

@@ -1,5 +1,5 @@
 /** The collections of an application that keep their history, and the rules for declaring them. */
-import { listKeyNames, type Parts, requireName } from "../parts.ts";
+import { listKeyNames, type Parts, requireValidName } from "../parts.ts";
 import { toHistoryName } from "./entryVersions.ts";
 
 export function isVersioned(part: Parts[string] | undefined): boolean {
@@ -27,7 +27,7 @@ export function requireValidHistories(parts: Parts, before: Parts): void {
   for (const name of [...listVersionedCollections(before), ...listVersionedCollections(parts)]) {
     if (!isVersioned(all[name]))
       throw new TypeError(`collection ${name}: an earlier version keeps its history, so add .versioned() here, too`);
-    requireName("history", toHistoryName(name));
+    requireValidName("history", toHistoryName(name));
     if (Object.hasOwn(all, toHistoryName(name)))
       throw new TypeError(`part ${toHistoryName(name)}: the history of ${name} has this name`);
   }

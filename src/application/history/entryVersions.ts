@@ -159,12 +159,12 @@ export class EntryVersions<V = unknown> {
   *newestFirst({ before = Infinity, height, time, limit = Infinity }: VersionRange): IterableIterator<Version<V>> {
     const last = Math.min(this.count(), Math.ceil(before) - 1);
     const isAll = height === undefined && time === undefined;
-    const first = isAll ? last : this.#findLastUpTo(last, height ?? Infinity, time ?? Infinity);
+    const first = isAll ? last : this.#findLastVersionUpTo(last, height ?? Infinity, time ?? Infinity);
     for (let number = first; number > Math.max(0, first - limit); number--) yield this.get(number);
   }
 
   /** Finds the last version up to a height and a time. Both are monotonic, which allows a binary search. */
-  #findLastUpTo(last: number, height: number, time: number): number {
+  #findLastVersionUpTo(last: number, height: number, time: number): number {
     if (typeof height !== "number" || typeof time !== "number" || Number.isNaN(height) || Number.isNaN(time))
       throw new TypeError("a height is a number, and a time is a number of milliseconds");
     const isLater = (place: HistoryStart): boolean => place.height > height || (place.time ?? -Infinity) > time;

@@ -98,10 +98,10 @@ export class HistoryRecorder {
    * @param value undefined for a deletion
    */
   record(state: StateAccess, prefixes: HistoryPrefixes, key: string, value: Uint8Array | undefined): void {
-    const writer = (this.#writer ??= this.#findWriter());
+    const writer = (this.#writer ??= this.#findWritingTransaction());
     const countKey = prefixes.counts + key;
     let number = writer?.numbers.get(countKey);
-    if (number !== undefined && writer?.hasConsent) number = this.#findReplaceable(state, prefixes, key);
+    if (number !== undefined && writer?.hasConsent) number = this.#findOverwritableVersion(state, prefixes, key);
     if (this.#consent && writer) writer.hasConsent = true;
     if (number === undefined) {
       const count = readStateNumber(state, countKey) + 1;
@@ -124,14 +124,14 @@ export class HistoryRecorder {
    * Returns the last version's encoded number if it may be overwritten; undefined if another approval request wrote it.
    * Reads the state, which reflects rollbacks.
    */
-  #findReplaceable(state: StateAccess, prefixes: HistoryPrefixes, key: string): string | undefined {
+  #findOverwritableVersion(state: StateAccess, prefixes: HistoryPrefixes, key: string): string | undefined {
     const number = encodeKey(readStateNumber(state, prefixes.counts + key));
     const stored = state.get(prefixes.versions + key + number) as Uint8Array;
     const { request } = JSON.parse(fromUtf8(stored) as string) as Version;
     return request === undefined || request === this.#consent?.request ? number : undefined;
   }
 
-  #findWriter(): WritingTransaction | undefined {
+  #findWritingTransaction(): WritingTransaction | undefined {
     const id = this.#known.transactionId?.();
     return id === undefined ? undefined : { id, encodedId: encodeKey(id), numbers: new Map() };
   }

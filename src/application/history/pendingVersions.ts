@@ -10,16 +10,16 @@ import { toHistoryName, toHistoryPrefixes, type HistoryStart, type Version, Entr
 
 type Upgrade = HistoryStart & { readonly version: number };
 
-export function toDeferralKey(collection: string): string {
+export function toDeferredVersionsKey(collection: string): string {
   return toCountKey(toHistoryName(collection), "deferred");
 }
 
 export function deferVersions(state: StateAccess, collection: string, { height, time, version }: Upgrade): void {
-  state.put(toDeferralKey(collection), utf8(JSON.stringify({ height, time, version })));
+  state.put(toDeferredVersionsKey(collection), utf8(JSON.stringify({ height, time, version })));
 }
 
-export function endDeferral(state: StateAccess, collection: string): void {
-  state.delete(toDeferralKey(collection));
+export function clearDeferredVersions(state: StateAccess, collection: string): void {
+  state.delete(toDeferredVersionsKey(collection));
 }
 
 /**
@@ -33,7 +33,7 @@ export function findPendingVersion(
   key: string,
   readEntry: () => Uint8Array | undefined,
 ): Version | undefined {
-  const deferral = state.get(toDeferralKey(collection));
+  const deferral = state.get(toDeferredVersionsKey(collection));
   if (deferral === undefined) return undefined;
   const { version, ...block } = JSON.parse(fromUtf8(deferral) as string) as Upgrade;
   const versions = new EntryVersions(state, collection, key);

@@ -4,7 +4,7 @@
  */
 import type { StateView } from "../../../chain/execution/application.ts";
 import { toCountKey } from "../indexes.ts";
-import { findNonJson } from "../json.ts";
+import { findNonJsonValue } from "../json.ts";
 import { decodeKey } from "../key.ts";
 import { toHistoryName, type Version, type EntryVersions } from "./entryVersions.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
@@ -26,7 +26,7 @@ export type FormChangesByCollection = ReadonlyMap<string, readonly FormChange[]>
  * Appends an upgrade's value converters to the format changes of each versioned collection.
  * @param versioned the collections that had a history before the upgrade
  */
-export function appendFormChanges(
+export function appendUpgradeConverters(
   forms: FormChangesByCollection,
   versioned: readonly string[],
   { version, converters, isGenerator }: { version: number; converters: Converters; isGenerator: boolean },
@@ -70,7 +70,7 @@ export function convertVersion(
   for (const { version, convert } of changes) {
     if (version <= applicationVersion) continue;
     if (convert !== undefined) {
-      const next = tryConvert(convert, text, versions.key);
+      const next = tryConvertValue(convert, text, versions.key);
       if (next === undefined)
         return createFailedConversion(`the converter of version ${version} fails on it`, versions);
       text = next;
@@ -88,11 +88,11 @@ function createFailedConversion(cause: string, { collection }: EntryVersions): C
   return { unconverted: `${cause}; give its nextVersion the option { history: { ${collection}: (old) => ... } }` };
 }
 
-function tryConvert(convert: Converter, text: string, key: string): string | undefined {
+function tryConvertValue(convert: Converter, text: string, key: string): string | undefined {
   try {
     const read = (): unknown => JSON.parse(text);
     const value = callWithFixedClock(convert, read(), decodeKey(key), read);
-    return findNonJson(value) === undefined ? JSON.stringify(value) : undefined;
+    return findNonJsonValue(value) === undefined ? JSON.stringify(value) : undefined;
   } catch {
     return undefined;
   }

@@ -6,9 +6,9 @@ import { StoredCollection } from "../collection.ts";
 import type { Kept } from "../indexes.ts";
 import { encodeKey, type Key, KEY_MAX_BYTES } from "../key.ts";
 import { type Conversion, convertVersion, type FormChange, toUnchangedMarkerKey } from "./versionConversion.ts";
-import { toDeferralKey, findPendingVersion, recordPendingVersion } from "./pendingVersions.ts";
+import { toDeferredVersionsKey, findPendingVersion, recordPendingVersion } from "./pendingVersions.ts";
 import type { HistoryRecorder } from "./historyRecorder.ts";
-import { applyConversion, describeOldForm } from "./typedVersion.ts";
+import { applyConversion, describeUnconvertedValue } from "./convertedVersion.ts";
 import {
   type History,
   type HistoryPrefixes,
@@ -59,24 +59,24 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     this.#prefixes = toHistoryPrefixes(name);
     this.#recorder = recorder;
     this.#changes = rules >= FORM_RULES ? changes : undefined;
-    this.#deferralKey = toDeferralKey(name);
+    this.#deferralKey = toDeferredVersionsKey(name);
   }
 
   history(key: K, range: VersionRange = {}): IterableIterator<Version<V>> {
-    const versions = this.#openVersions(encodeKey(key));
+    const versions = this.#openEntryVersions(encodeKey(key));
     const stored = versions.newestFirst(range);
-    return (this.#changes?.length ? this.#convertEach(versions, stored) : stored) as IterableIterator<Version<V>>;
+    return (this.#changes?.length ? this.#convertVersions(versions, stored) : stored) as IterableIterator<Version<V>>;
   }
 
-  *#convertEach(versions: EntryVersions, stored: Iterable<Version>): IterableIterator<Version> {
-    for (const each of stored) yield applyConversion(each, this.#convert(versions, each));
+  *#convertVersions(versions: EntryVersions, stored: Iterable<Version>): IterableIterator<Version> {
+    for (const each of stored) yield applyConversion(each, this.#convertVersion(versions, each));
   }
 
-  #convert(versions: EntryVersions, stored: Version): Conversion {
+  #convertVersion(versions: EntryVersions, stored: Version): Conversion {
     return convertVersion(this.store.state, versions, stored, this.#changes ?? []);
   }
 
-  #openVersions(key: string): EntryVersions {
+  #openEntryVersions(key: string): EntryVersions {
     const { state } = this.store;
     const pending = this.#changes && findPendingVersion(state, this.#name, key, () => state.get(this.begin + key));
     return new EntryVersions(state, this.#name, key, pending);
@@ -84,12 +84,16 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
 
   /** Reads a page of an entry's stored history versions, each with its value converted to the current format. */
   readPage(key: K, range: VersionRange): VersionPage {
-    const versions = this.#openVersions(encodeKey(key));
+    const versions = this.#openEntryVersions(encodeKey(key));
     const storedCount = new EntryVersions(this.store.state, this.#name, versions.key).count();
     const page: VersionPage["versions"][number][] = [];
     let characters = 0;
     for (const each of versions.newestFirst(range)) {
-      page.push({ ...each, ...this.#convert(versions, each), ...(each.number > storedCount && { pending: true }) });
+      page.push({
+        ...each,
+        ...this.#convertVersion(versions, each),
+        ...(each.number > storedCount && { pending: true }),
+      });
       if ((characters += JSON.stringify(page.at(-1)).length) >= PAGE_CHARACTERS) break;
     }
     return { versions: page, count: versions.count() };
@@ -97,7 +101,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
 
   asOf(key: K, moment: Moment): V | undefined {
     const [version] = this.history(key, { ...moment, limit: 1 });
-    if (version?.unconverted) throw new TransactionFailed("OLD_FORM", describeOldForm(this.#name, version));
+    if (version?.unconverted) throw new TransactionFailed("OLD_FORM", describeUnconvertedValue(this.#name, version));
     return version?.value;
   }
 

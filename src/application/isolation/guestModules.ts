@@ -1,7 +1,7 @@
 /** Resolves the modules of an isolated application for its runtime. Imports cannot leave the packed file. */
 import { posix } from "node:path";
-import type { Modules } from "./machine.ts";
-import { createFault } from "./runtimeErrors.ts";
+import type { ModuleLoader } from "./machine.ts";
+import { createRuntimeFaultError } from "./runtimeErrors.ts";
 
 export interface GuestModule {
   readonly path: string;
@@ -15,7 +15,7 @@ export function toPackagePath(specifier: string): string {
   return `node_modules/${specifier.replace(/^node:/, "")}.js`;
 }
 
-export function createModuleLoader(entry: string, modules: readonly GuestModule[]): Modules {
+export function createModuleLoader(entry: string, modules: readonly GuestModule[]): ModuleLoader {
   const byPath = new Map(modules.map((each) => [each.path, each]));
   return {
     entry,
@@ -27,11 +27,11 @@ export function createModuleLoader(entry: string, modules: readonly GuestModule[
           ? posix.join(posix.dirname(importer), specifier)
           : toPackagePath(specifier);
       if (byPath.has(path)) return path;
-      throw createFault(`${importer} imports ${specifier}, which isolated code does not have`);
+      throw createRuntimeFaultError(`${importer} imports ${specifier}, which isolated code does not have`);
     },
     text(path) {
       const found = byPath.get(path);
-      if (found === undefined) throw createFault(`the packed file lacks ${path}`);
+      if (found === undefined) throw createRuntimeFaultError(`the packed file lacks ${path}`);
       return found.text;
     },
   };

@@ -1,9 +1,9 @@
 /** Parses and validates the untrusted responses of an isolated application: `+` and a result, or `-` and an error. */
 import { z } from "zod";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
-import { PLAIN_SUCCESS, RECEIPT_MAX_BYTES, readNamedValue } from "../json.ts";
+import { PLAIN_SUCCESS, RECEIPT_MAX_BYTES, readSingleKeyObject } from "../json.ts";
 import { parseGuestJson } from "./hostFunctions.ts";
-import { createFault } from "./runtimeErrors.ts";
+import { createRuntimeFaultError } from "./runtimeErrors.ts";
 
 /** Length to which codes, messages and stacks are cut. */
 const TEXT_MAX = 2_000;
@@ -53,7 +53,7 @@ export function parseGuestResponse<K extends keyof typeof RESPONSE_SCHEMAS>(
     kind === "described" && result.length > DESCRIPTION_MAX
       ? undefined
       : RESPONSE_SCHEMAS[kind].safeParse(parseGuestJson(result));
-  if (read?.success !== true) throw createFault("the answer of the application has a wrong shape");
+  if (read?.success !== true) throw createRuntimeFaultError("the answer of the application has a wrong shape");
   return read.data as z.output<(typeof RESPONSE_SCHEMAS)[K]>;
 }
 
@@ -72,15 +72,15 @@ export function unwrapGuestResponse(answer: string): string {
 }
 
 /** Throws Stopped unless a text is the receipt of a successful transaction. */
-export function requireReceipt(receipt: string): void {
+export function requireSuccessReceipt(receipt: string): void {
   if (receipt === PLAIN_SUCCESS) return;
-  if (Buffer.byteLength(receipt) > RECEIPT_MAX_BYTES) throw createFault("the receipt is too large");
+  if (Buffer.byteLength(receipt) > RECEIPT_MAX_BYTES) throw createRuntimeFaultError("the receipt is too large");
   const {
     ok,
     result: _,
     events = [],
     ...others
   } = Object(parseGuestJson(receipt)) as Readonly<Record<string, unknown>>;
-  if (ok !== true || Object.keys(others).length > 0 || !Array.isArray(events) || !events.every(readNamedValue))
-    throw createFault("the receipt has a wrong shape");
+  if (ok !== true || Object.keys(others).length > 0 || !Array.isArray(events) || !events.every(readSingleKeyObject))
+    throw createRuntimeFaultError("the receipt has a wrong shape");
 }

@@ -16,11 +16,11 @@ import type {
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { VALUE_MAX_BYTES, VERSION_KEY, writeSlabs } from "../indexes.ts";
-import { findNonJson } from "../json.ts";
+import { findNonJsonValue } from "../json.ts";
 import { isEncodedKey } from "../key.ts";
 import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
-import { MEMORY_BYTES } from "./meter.ts";
-import { createFault, createNondeterminismError, createMemoryLimitError } from "./runtimeErrors.ts";
+import { MEMORY_BYTES } from "./wasmMetering.ts";
+import { createRuntimeFaultError, createNondeterminismError, createMemoryLimitError } from "./runtimeErrors.ts";
 
 /** Maximum number of entries that one `range` call returns. */
 const RANGE_MAX = 100;
@@ -77,9 +77,10 @@ export function parseGuestJson(text: string): unknown {
     value = JSON.parse(text);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
-    throw createFault("the application has given text that is not JSON");
+    throw createRuntimeFaultError("the application has given text that is not JSON");
   }
-  if (findNonJson(value) !== undefined) throw createFault("the application has given JSON that cannot be kept");
+  if (findNonJsonValue(value) !== undefined)
+    throw createRuntimeFaultError("the application has given JSON that cannot be kept");
   return value;
 }
 
@@ -88,7 +89,7 @@ export function parseGuestJson(text: string): unknown {
  * @param charge charges steps for work of the host
  * @param print receives the lines of `console`
  */
-export function createHost(
+export function createHostFunctions(
   reach: CallCapabilities,
   charge: (steps: number) => void,
   print?: (line: string) => void,
@@ -102,13 +103,13 @@ export function createHost(
   };
   const need = <N extends keyof CallCapabilities>(name: N, by: HostFunction): NonNullable<CallCapabilities[N]> => {
     const found = reach[name];
-    if (found === undefined) throw createFault(`the application may not call ${by} here`);
+    if (found === undefined) throw createRuntimeFaultError(`the application may not call ${by} here`);
     return found;
   };
   return (name, first, second) => {
     switch (name) {
       case "get":
-        return need("read", name).get(requireKey(first));
+        return need("read", name).get(requireStateKey(first));
       case "put":
         writes(first.length + second.length);
         need("write", name).put(requireStorableKey(first, hasPieces), encodeGuestValue(second));
@@ -118,7 +119,7 @@ export function createHost(
         need("write", name).delete(requireStorableKey(first, hasPieces));
         return undefined;
       case "range":
-        return readRange(need("read", name), parseGuestJson(first), charge);
+        return readStateRange(need("read", name), parseGuestJson(first), charge);
       case "fact":
         if (first === "now" && reach.now !== undefined) return String(reach.now);
         if (first === "height" || first === "time" || first === "now") return String(need("query", name)[first]);
@@ -169,7 +170,7 @@ function applyScheduleRequest(scheduler: Scheduler, key: string, call: string, h
     Record<string, unknown>
   >;
   if (typeof at !== "number" || typeof (steps ?? 0) !== "number" || typeof (party ?? "") !== "string")
-    throw createFault("a call has a time, and may have a number of steps and the name of a party");
+    throw createRuntimeFaultError("a call has a time, and may have a number of steps and the name of a party");
   // The scheduler validates `kind` itself.
   const terms = { steps: steps ?? undefined, party: party ?? undefined, kind, repeats } as CallTerms;
   return JSON.stringify(scheduler.schedule(key, at, call.slice(end + 1), terms) ?? null);
@@ -177,13 +178,13 @@ function applyScheduleRequest(scheduler: Scheduler, key: string, call: string, h
 
 function requireBinaryString(text: string): string {
   for (let i = 0; i < text.length; i++)
-    if (text.charCodeAt(i) > 0xff) throw createFault("a binary string consists of bytes");
+    if (text.charCodeAt(i) > 0xff) throw createRuntimeFaultError("a binary string consists of bytes");
   return text;
 }
 
-function requireKey(value: unknown): string {
+function requireStateKey(value: unknown): string {
   if (typeof value === "string" && value.length <= KEY_MAX_BYTES) return requireBinaryString(value);
-  throw createFault(`a key of the state is text of at most ${KEY_MAX_BYTES} bytes`);
+  throw createRuntimeFaultError(`a key of the state is text of at most ${KEY_MAX_BYTES} bytes`);
 }
 
 /**
@@ -191,12 +192,12 @@ function requireKey(value: unknown): string {
  */
 function requireStorableKey(value: string, hasPieces: boolean): string {
   if (value.length <= KEY_MAX_BYTES && SIMPLE_KEY_PATTERN.test(value)) return value;
-  const key = requireKey(value);
+  const key = requireStateKey(value);
   if (hasPieces && PROGRESS_KEY_PATTERN.test(key)) return key;
   const [start, ofIndex] = KEY_PREFIX_PATTERN.exec(key) ?? [];
   const rest = key.slice(start?.length);
   const isValid = start === undefined ? key === VERSION_KEY : rest === "" ? ofIndex !== undefined : isEncodedKey(rest);
-  if (!isValid) throw createFault("no collection has such a key");
+  if (!isValid) throw createRuntimeFaultError("no collection has such a key");
   return key;
 }
 
@@ -212,11 +213,16 @@ function encodeGuestValue(text: string): Uint8Array {
  * @param asked `[start, end, limit, reverse]`
  * @returns JSON of a list in which keys and values alternate
  */
-function readRange(state: StateView, asked: unknown, charge: (steps: number) => void): string {
+function readStateRange(state: StateView, asked: unknown, charge: (steps: number) => void): string {
   const [start, end, limit, reverse] = Array.isArray(asked) ? (asked as unknown[]) : [];
   if (typeof limit !== "number" || !Number.isInteger(limit) || limit < 1 || limit > RANGE_MAX)
-    throw createFault(`a range has 1 to ${RANGE_MAX} entries`);
-  const rows = state.range(requireKey(start), end === null ? undefined : requireKey(end), limit, reverse === true);
+    throw createRuntimeFaultError(`a range has 1 to ${RANGE_MAX} entries`);
+  const rows = state.range(
+    requireStateKey(start),
+    end === null ? undefined : requireStateKey(end),
+    limit,
+    reverse === true,
+  );
   const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
   charge(HOST_CALL_STEPS * rows.length + bytes);
   // Check the size before decoding, because trusted code may have stored values beyond V8's maximum string length.
@@ -234,7 +240,7 @@ function stringifyProducers(set: ExecutionContext["producers"]): string {
 function parseProducerKeys(value: unknown): string[] {
   const isKey = (key: unknown): key is string => typeof key === "string" && key.length === 64 && !!fromHex(key);
   if (Array.isArray(value) && value.length <= 2 * PRODUCERS_MAX && value.every(isKey)) return value;
-  throw createFault("producers are a list of public keys, each of 64 hex digits");
+  throw createRuntimeFaultError("producers are a list of public keys, each of 64 hex digits");
 }
 
 /**
@@ -244,7 +250,7 @@ function parseProducerKeys(value: unknown): string[] {
  */
 function hashGuestData(data: string, salt: string): string {
   const key = fromHex(salt);
-  if (key === undefined) throw createFault("a salt consists of hex digits");
+  if (key === undefined) throw createRuntimeFaultError("a salt consists of hex digits");
   const content = data.startsWith("b") ? fromBinaryString(requireBinaryString(data.slice(1))) : data.slice(1);
   return (salt === "" ? createHash("sha256") : createHmac("sha256", key)).update(content).digest("hex");
 }

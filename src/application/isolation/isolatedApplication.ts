@@ -13,21 +13,21 @@ import {
   type StateView,
   TransactionFailed,
 } from "../../../chain/execution/application.ts";
-import { CALL_STEPS_MAX, LOAD_STEPS_MAX, MIGRATION_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { CALL_STEPS_MAX, LOAD_STEPS_MAX, MIGRATION_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { writeSlabs } from "../indexes.ts";
 import { decodeJson, PLAIN_SUCCESS, readOperations } from "../json.ts";
 import { findLossyJson } from "../parseJson.ts";
 import { guardLegacyPackedFile } from "../upgrading/legacyPackedFiles.ts";
-import { createHost, type CallCapabilities } from "./hostFunctions.ts";
-import type { CallMemo, Meter } from "./callMemo.ts";
-import { loadProgram } from "./deepLoading.ts";
-import { initializeWithoutClock } from "./genesisClock.ts";
-import { parseGuestResponse, requireReceipt, unwrapGuestResponse } from "./guestResponses.ts";
-import { cacheResult, type IsolatedCode, getMachine } from "./loadMachine.ts";
+import { createHostFunctions, type CallCapabilities } from "./hostFunctions.ts";
+import type { RuntimeCallCache, Meter } from "./runtimeCallCache.ts";
+import { loadProgram } from "./largeStackLoading.ts";
+import { initializeWithoutClock } from "./genesisClockCheck.ts";
+import { parseGuestResponse, requireSuccessReceipt, unwrapGuestResponse } from "./guestResponses.ts";
+import { memoizeOnDisk, type IsolatedCode, getMachine } from "./loadMachine.ts";
 import type { Host, Machine } from "./machine.ts";
-import { createFault, Stopped, createStepLimitError } from "./runtimeErrors.ts";
-import { FOUNDER_RESOURCES } from "./meter.ts";
+import { createRuntimeFaultError, Stopped, createStepLimitError } from "./runtimeErrors.ts";
+import { FOUNDER_RESOURCES } from "./wasmMetering.ts";
 
 /**
  * Step limit for stripping unknown fields from a payload. If exceeded, the payload stays unchanged, and the next check
@@ -48,14 +48,14 @@ export interface IsolationOptions {
    */
   readonly isFounding?: boolean;
   /** Memoizes repeated calls, in tests and in `cairn dev`. */
-  readonly memo?: CallMemo | undefined;
+  readonly memo?: RuntimeCallCache | undefined;
 }
 
 /** Output of a call: a line of `console`, or the error with which the runtime aborted the call. */
 export type Output = string | Pick<Stopped, "code" | "message" | "stack">;
 
-/** Makes the options that collect the output of calls, for {@link Isolate.emit}. */
-export function recordOutput(output: Output[]): IsolationOptions {
+/** Makes the options that collect the output of calls, for {@link IsolatedCallHandle.emit}. */
+export function createOutputRecordingOptions(output: Output[]): IsolationOptions {
   return {
     print: (line) => output.push(line),
     onError: (error) => {
@@ -65,7 +65,7 @@ export function recordOutput(output: Output[]): IsolationOptions {
 }
 
 /** A handle to a loaded isolated application, used to move its queries and dry runs to another thread. */
-export interface Isolate {
+export interface IsolatedCallHandle {
   readonly code: IsolatedCode;
   readonly tracesStops: boolean;
   /**
@@ -81,14 +81,14 @@ export interface Isolate {
   emit(output: readonly Output[]): void;
 }
 
-/** The property under which an application exposes its {@link Isolate}. */
+/** The property under which an application exposes its {@link IsolatedCallHandle}. */
 export const ISOLATE = Symbol("isolate");
 
-export function findIsolate(application: Application): Isolate | undefined {
-  return (application as { readonly [ISOLATE]?: Isolate })[ISOLATE];
+export function findIsolatedCallHandle(application: Application): IsolatedCallHandle | undefined {
+  return (application as { readonly [ISOLATE]?: IsolatedCallHandle })[ISOLATE];
 }
 
-/** Thrown to abort {@link Isolate.tryWithin} when its reads exceed the budget. */
+/** Thrown to abort {@link IsolatedCallHandle.tryWithin} when its reads exceed the budget. */
 const READ_LIMIT_EXCEEDED = new NodeFault("the call is too long for this thread");
 
 /**
@@ -103,7 +103,7 @@ export function loadIsolatedApplication(isolated: IsolatedCode, options: Isolati
   } catch (error) {
     if (error instanceof NodeFault) throw error;
     const unfit = `the isolated application cannot be loaded: ${(error as Error).message}`;
-    const refusal = createFault("the application cannot be loaded");
+    const refusal = createRuntimeFaultError("the application cannot be loaded");
     const fail = (): never => {
       throw refusal;
     };
@@ -126,7 +126,7 @@ export function loadIsolatedApplication(isolated: IsolatedCode, options: Isolati
   }
 }
 
-class IsolatedApplication implements Isolate {
+class IsolatedApplication implements IsolatedCallHandle {
   readonly #isolated: IsolatedCode;
   #options: IsolationOptions;
   readonly #descriptions = new Map<number, ApplicationDescription>();
@@ -164,7 +164,7 @@ class IsolatedApplication implements Isolate {
       return value;
     };
     const isTooLong = (): boolean => bytes > steps || this.#usedSteps >= this.#trialStepLimit;
-    this.#options = { ...options, ...recordOutput(output) };
+    this.#options = { ...options, ...createOutputRecordingOptions(output) };
     this.#trialStepLimit = this.#usedSteps + steps;
     try {
       const result = work({ get, range: (...bounds) => state.range(...bounds) }, output);
@@ -186,12 +186,14 @@ class IsolatedApplication implements Isolate {
     }
   }
 
-  application(): Application & { readonly [ISOLATE]: Isolate } {
+  application(): Application & { readonly [ISOLATE]: IsolatedCallHandle } {
     const { name, version, code } = this.#isolated;
-    const outline = parseGuestResponse("outline", this.#call("outline", "", [], {}));
+    const outline = parseGuestResponse("outline", this.#callGuest("outline", "", [], {}));
     if (outline.name !== name || outline.version !== version)
-      throw createFault(`it has another name or version than its first line, which says ${version} of ${name}`);
-    const application: Application & { readonly [ISOLATE]: Isolate } = {
+      throw createRuntimeFaultError(
+        `it has another name or version than its first line, which says ${version} of ${name}`,
+      );
+    const application: Application & { readonly [ISOLATE]: IsolatedCallHandle } = {
       name,
       version,
       code,
@@ -201,11 +203,13 @@ class IsolatedApplication implements Isolate {
         const input = JSON.stringify({ initialState });
         initializeWithoutClock(state, (traced, time) => {
           const facts = time === undefined ? [inForce] : [inForce, null, 0, time];
-          return this.#call("initialize", input, facts, { read: traced, write: traced }, LOAD_STEPS_MAX) === "clock";
+          return (
+            this.#callGuest("initialize", input, facts, { read: traced, write: traced }, LOAD_STEPS_MAX) === "clock"
+          );
         });
       },
       prepare: (state, inForce, rules, place) =>
-        this.#prepare(
+        this.#runMigration(
           state,
           [inForce, rules, ...(place ? [place.height, place.time] : []), ...(place?.code ? [place.code] : [])],
           {
@@ -213,36 +217,36 @@ class IsolatedApplication implements Isolate {
             scheduler: place?.scheduler,
           },
         ),
-      check: (payload, read, inForce, _, now = 0) => this.#check("check", payload, [inForce], { read, now }),
+      check: (payload, read, inForce, _, now = 0) => this.#checkTransaction("check", payload, [inForce], { read, now }),
       ...(outline.screens && {
         screen: (payload, read, { version: inForce, height, time, author, stepsMax }) =>
-          this.#check("screen", payload, [inForce, height, time, author], { read }, stepsMax),
+          this.#checkTransaction("screen", payload, [inForce, height, time, author], { read }, stepsMax),
       }),
       trim: (payload, inForce, now = 0) => {
-        const trimmed = this.#trim(payload, inForce, now);
+        const trimmed = this.#trimTransaction(payload, inForce, now);
         return trimmed.ok ? trimmed.value : undefined;
       },
-      execute: (payload, state, context) => this.#execute(payload, state, context),
+      execute: (payload, state, context) => this.#executeTransaction(payload, state, context),
       ask: (query, input, read, context) => {
         const given = JSON.stringify({ query, input });
         const facts = [context.version, context.rules];
-        const answer = parseGuestResponse("answered", this.#call("ask", given, facts, { read, query: context }));
+        const answer = parseGuestResponse("answered", this.#callGuest("ask", given, facts, { read, query: context }));
         return answer.ok ? ok(answer.value) : answer;
       },
-      describe: (inForce = version) => this.#describe(inForce),
+      describe: (inForce = version) => this.#getDescription(inForce),
       watch: (watcher) => (this.#watcher = watcher),
     };
     return outline.migratesInBackground ? application : guardLegacyPackedFile(application);
   }
 
-  #call(
+  #callGuest(
     kind: string,
     input: string,
     facts: readonly unknown[],
     reach: CallCapabilities,
     steps = CALL_STEPS_MAX,
   ): string {
-    const machine = this.#options.isFounding === true ? this.#getFoundingMachine() : getMachine(this.#isolated);
+    const machine = this.#options.isFounding === true ? this.#getGenesisMachine() : getMachine(this.#isolated);
     // `describe` always gets the full step limit: its result is cached, so must not depend on the budget of
     // `tryWithin`.
     const allowed = kind === "describe" ? steps : Math.max(0, Math.min(steps, this.#trialStepLimit - this.#usedSteps));
@@ -251,20 +255,20 @@ class IsolatedApplication implements Isolate {
     try {
       return this.#runInMachine(machine, () =>
         memo === undefined
-          ? machine.call(texts, allowed, this.#createHost(machine, reach))
-          : memo.call(machine, texts, allowed, (meter) => this.#createHost(meter, reach)),
+          ? machine.call(texts, allowed, this.#createHostFunctions(machine, reach))
+          : memo.call(machine, texts, allowed, (meter) => this.#createHostFunctions(meter, reach)),
       );
     } finally {
       machine.reset();
     }
   }
 
-  #getFoundingMachine(): Machine {
+  #getGenesisMachine(): Machine {
     return (this.#foundingMachine ??= loadProgram(this.#isolated, FOUNDER_RESOURCES));
   }
 
-  #createHost(machine: Meter, reach: CallCapabilities): Host {
-    return createHost(
+  #createHostFunctions(machine: Meter, reach: CallCapabilities): Host {
+    return createHostFunctions(
       reach,
       (steps) => machine.charge(steps),
       this.#options.print,
@@ -287,7 +291,7 @@ class IsolatedApplication implements Isolate {
     }
   }
 
-  #execute(...[payload, state, context]: Parameters<Application["execute"]>): Uint8Array {
+  #executeTransaction(...[payload, state, context]: Parameters<Application["execute"]>): Uint8Array {
     const { version, height, time, author, view, rules, isScheduled = false, scheduler, transactionId } = context;
     const operations = this.#watcher && readOperations(decodeJson(payload));
     const watcher = operations?.ok === true ? this.#watcher : undefined;
@@ -309,8 +313,8 @@ class IsolatedApplication implements Isolate {
         savepoint: context.savepoint,
         isDryRun: context.isDryRun,
       };
-      const receipt = this.#call("execute", fromUtf8KeepingBom(payload) ?? "", facts, reach, context.stepsMax);
-      requireReceipt(receipt);
+      const receipt = this.#callGuest("execute", fromUtf8KeepingBom(payload) ?? "", facts, reach, context.stepsMax);
+      requireSuccessReceipt(receipt);
       isDone = true;
       return writeSlabs.encodeUtf8(receipt);
     } finally {
@@ -318,7 +322,7 @@ class IsolatedApplication implements Isolate {
     }
   }
 
-  #check(
+  #checkTransaction(
     kind: "check" | "screen",
     payload: Uint8Array,
     facts: readonly unknown[],
@@ -326,18 +330,18 @@ class IsolatedApplication implements Isolate {
     steps?: number,
   ): Checked {
     return catchAsRefusal(() => {
-      const answer = this.#call(kind, decodeSubmittedPayload(payload), facts, reach, steps);
+      const answer = this.#callGuest(kind, decodeSubmittedPayload(payload), facts, reach, steps);
       if (answer === PLAIN_SUCCESS) return ok(undefined);
       const checked = parseGuestResponse("checked", answer);
       return checked.ok ? ok(checked.value) : checked;
     });
   }
 
-  #trim(payload: Uint8Array, version: number, now: number) {
+  #trimTransaction(payload: Uint8Array, version: number, now: number) {
     return catchAsRefusal(() => {
       const trimmed = parseGuestResponse(
         "trimmed",
-        this.#call("trim", decodeSubmittedPayload(payload), [version], { now }, TRIM_STEPS_MAX),
+        this.#callGuest("trim", decodeSubmittedPayload(payload), [version], { now }, TRIM_STEPS_MAX),
       );
       const shorter = trimmed === null ? payload : utf8(trimmed.payload);
       return ok(trimmed !== null && shorter.length < payload.length ? { ...trimmed, payload: shorter } : undefined);
@@ -348,10 +352,10 @@ class IsolatedApplication implements Isolate {
    * Runs a migration in its own QuickJS instance, because its variables must survive queries that run while it is
    * paused.
    */
-  #prepare(state: StateAccess, facts: readonly unknown[], reach: CallCapabilities): Iterator<unknown> | undefined {
+  #runMigration(state: StateAccess, facts: readonly unknown[], reach: CallCapabilities): Iterator<unknown> | undefined {
     if (facts[0] === 1) return undefined;
     const machine = getMachine(this.#isolated).copy();
-    const host = this.#createHost(machine, { ...reach, read: state, write: state });
+    const host = this.#createHostFunctions(machine, { ...reach, read: state, write: state });
     const texts = ["migrate", "", JSON.stringify(facts)] as const;
     let steps = 0;
     return {
@@ -364,20 +368,20 @@ class IsolatedApplication implements Isolate {
     };
   }
 
-  #callDescribe(version: number): string {
+  #fetchDescription(version: number): string {
     const before = this.#usedSteps;
-    const call = () => ({ text: this.#call("describe", "", [version], {}), steps: this.#usedSteps - before });
+    const call = () => ({ text: this.#callGuest("describe", "", [version], {}), steps: this.#usedSteps - before });
     const { text, steps } =
-      this.#options.isFounding === true ? call() : cacheResult(this.#isolated, `description ${version}`, call);
+      this.#options.isFounding === true ? call() : memoizeOnDisk(this.#isolated, `description ${version}`, call);
     this.#usedSteps = before + steps;
     return text;
   }
 
   /** Returns the cached description, which is empty if the call fails. No block result depends on it. */
-  #describe(version: number): ApplicationDescription {
+  #getDescription(version: number): ApplicationDescription {
     const known = this.#descriptions.get(version);
     if (known !== undefined) return known;
-    const read = catchAsRefusal(() => ok(parseGuestResponse("described", this.#callDescribe(version))));
+    const read = catchAsRefusal(() => ok(parseGuestResponse("described", this.#fetchDescription(version))));
     const description = read.ok ? read.value : { operations: {}, queries: {} };
     this.#descriptions.set(version, description);
     return description;

@@ -1,10 +1,10 @@
 /** Loads isolated code into a {@link Machine}, an instance of the runtime, and caches the result. */
 import { join } from "node:path";
-import { CALL_STEPS_MAX, RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
+import { CALL_STEPS_MAX, RUNTIME_HASH } from "../../../chain/execution/isolationLimits.ts";
 import { VERSION } from "../../node/release.ts";
-import { createHost } from "./hostFunctions.ts";
-import { loadProgram, type Program } from "./deepLoading.ts";
-import { ImageCache } from "./imageCache.ts";
+import { createHostFunctions } from "./hostFunctions.ts";
+import { loadProgram, type Program } from "./largeStackLoading.ts";
+import { MemoryImageCache } from "./memoryImageCache.ts";
 import { type Image, Machine } from "./machine.ts";
 import { Stopped } from "./runtimeErrors.ts";
 
@@ -21,17 +21,17 @@ const MACHINES_MAX = 4;
 /** LRU cache of loaded QuickJS instances by code hash, the most recently used last. */
 const machines = new Map<string, Machine>();
 
-let cache = openCache();
+let cache = openImageCache();
 
 /**
  * Opens the disk cache of runtime memory snapshots, inside Node's compile cache. Disabled when running from source,
  * because no version identifies that code.
  */
-function openCache(): ImageCache | undefined {
+function openImageCache(): MemoryImageCache | undefined {
   const { NODE_COMPILE_CACHE: folder, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
   const user = process.geteuid?.();
   if (!folder || disabled !== undefined || user === undefined || VERSION.endsWith("+source")) return undefined;
-  return new ImageCache(join(folder, `images-${user}`), `${VERSION} ${RUNTIME_HASH}`);
+  return new MemoryImageCache(join(folder, `images-${user}`), `${VERSION} ${RUNTIME_HASH}`);
 }
 
 /**
@@ -74,7 +74,7 @@ export function cacheImage(isolated: IsolatedCode): void {
 }
 
 /** Memoizes on disk a computation that depends only on the code and `name`. */
-export function cacheResult<T>({ code }: IsolatedCode, name: string, work: () => T): T {
+export function memoizeOnDisk<T>({ code }: IsolatedCode, name: string, work: () => T): T {
   const key = `${code} ${name}`;
   const known = cache?.read(key) as T | undefined;
   if (known !== undefined) return known;
@@ -87,10 +87,10 @@ export function cacheResult<T>({ code }: IsolatedCode, name: string, work: () =>
  * Creates a QuickJS instance from a cached memory snapshot, or by loading and warming up the code. Throws Stopped if it
  * cannot be loaded.
  */
-export function loadMachine({ code, ...program }: IsolatedCode, images: ImageCache | undefined): Machine {
+export function loadMachine({ code, ...program }: IsolatedCode, images: MemoryImageCache | undefined): Machine {
   const image = images?.read(code) as Image | undefined;
   if (image !== undefined) return Machine.restore(image);
-  const host = createHost({}, () => undefined);
+  const host = createHostFunctions({}, () => undefined);
   const machine = loadProgram(program);
   try {
     machine.call(["warmUp", "", "[]"], CALL_STEPS_MAX, host);

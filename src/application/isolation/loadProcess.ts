@@ -1,16 +1,16 @@
-/** The process in which `deepLoading.ts` loads a program. */
+/** The process in which `largeStackLoading.ts` loads a program. */
 import { buffer } from "node:stream/consumers";
 import { deserialize, serialize } from "node:v8";
 import { err, ok } from "../../../base/result.ts";
-import { createHost } from "./hostFunctions.ts";
-import { DEEP_STACK_FACTOR, type LoadResponse, type LoadRequest } from "./deepLoading.ts";
+import { createHostFunctions } from "./hostFunctions.ts";
+import { DEEP_STACK_FACTOR, type LoadResponse, type LoadRequest } from "./largeStackLoading.ts";
 import { createModuleLoader } from "./guestModules.ts";
 import { Machine } from "./machine.ts";
-import { CHAIN_RESOURCES, FOUNDER_RESOURCES } from "./meter.ts";
+import { CHAIN_RESOURCES, FOUNDER_RESOURCES } from "./wasmMetering.ts";
 import { Stopped } from "./runtimeErrors.ts";
 
 function load({ entry, modules, isFounding }: LoadRequest): LoadResponse {
-  const host = createHost({}, () => undefined);
+  const host = createHostFunctions({}, () => undefined);
   try {
     return ok(
       Machine.load(

@@ -6,11 +6,11 @@
  */
 import { isUtf8 } from "node:buffer";
 import { NodeFault } from "../../../chain/nodeFault.ts";
-import { LOAD_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { LOAD_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { type Address, type RuntimeExports, compileRuntime } from "./runtime.ts";
-import { CHAIN_RESOURCES, computeImageStart, EXCEEDED_LIMIT, PAGE_BYTES, type ResourceLimits } from "./meter.ts";
+import { CHAIN_RESOURCES, computeImageStart, EXCEEDED_LIMIT, PAGE_BYTES, type ResourceLimits } from "./wasmMetering.ts";
 import {
-  createFault,
+  createRuntimeFaultError,
   createNondeterminismError,
   Stopped,
   createDepthLimitError,
@@ -38,7 +38,7 @@ export type HostFunction = (typeof HOST_FUNCTIONS)[number];
 export type Host = (name: HostFunction, first: string, second: string) => string | Uint8Array | undefined;
 
 /** The ES modules of an application. */
-export interface Modules {
+export interface ModuleLoader {
   readonly entry: string;
   /** Path of the module that an import leads to. Throws Stopped if there is none. */
   resolve(specifier: string, importer: string): string;
@@ -46,7 +46,7 @@ export interface Modules {
 }
 
 /**
- * Stack limit, in the units that `meter.ts` charges per frame. V8's own stack fits twice as much with any of its
+ * Stack limit, in the units that `wasmMetering.ts` charges per frame. V8's own stack fits twice as much with any of its
  * compilers.
  */
 const STACK_MAX = 40_000;
@@ -92,7 +92,7 @@ export class Machine {
   #imagePages = 0;
   #imageStackPointer = 0;
   /** The module loader; undefined once loading has finished. */
-  #modules: Modules | undefined;
+  #modules: ModuleLoader | undefined;
   /**
    * The host functions of the running call. Unset while one of them runs, because re-entry would use unmetered stack.
    */
@@ -101,30 +101,30 @@ export class Machine {
 
   private constructor(room: ResourceLimits) {
     this.#room = room;
-    this.#runtime = instantiateRuntime(room, (module) => this.#createImports(module));
+    this.#runtime = instantiateRuntime(room, (module) => this.#createWasmImports(module));
     this.#memory = Buffer.from(this.#runtime.memory.buffer);
     this.#image = Buffer.from(this.#runtime.shadow.buffer, computeImageStart(room));
   }
 
-  #createImports(runtime: object): Imports {
+  #createWasmImports(runtime: object): Imports {
     const refused = (name: string) => (): never => {
-      throw createFault(`the engine has called ${name}`);
+      throw createRuntimeFaultError(`the engine has called ${name}`);
     };
     const imports: Imports = {};
     for (const { module, name } of Module.imports(runtime)) (imports[module] ??= {})[name] = refused(name);
     Object.assign(imports["env"] as object, {
       host_get_timezone_offset: () => 0,
       host_call: (name: Address, _: number, __: Address, count: number, list: Address) =>
-        this.#runAsHost((host) => this.#onHostCall(host, name, count, list)),
+        this.#runHostCallback((host) => this.#onHostCall(host, name, count, list)),
       host_module_normalize: (importer: Address, specifier: Address) =>
-        this.#runAsHost(
+        this.#runHostCallback(
           () =>
             this.#allocateCString(
               this.#requireModuleLoader().resolve(this.#readCString(specifier), this.#readCString(importer)),
             ).at,
         ),
       host_module_load: (path: Address, lengthAt: Address) =>
-        this.#runAsHost(() => {
+        this.#runHostCallback(() => {
           const { at, length } = this.#allocateCString(this.#requireModuleLoader().text(this.#readCString(path)));
           this.#writeInt32(lengthAt, length);
           return at;
@@ -145,10 +145,10 @@ export class Machine {
   }
 
   /** Evaluates the modules of an application. Throws Stopped if they throw or reach a limit. */
-  static load(modules: Modules, host: Host, room = CHAIN_RESOURCES, stackFactor = 1): Machine {
+  static load(modules: ModuleLoader, host: Host, room = CHAIN_RESOURCES, stackFactor = 1): Machine {
     const machine = new Machine(room);
     machine.#modules = modules;
-    machine.#runWithLimits(LOAD_STEPS_MAX, host, () => machine.#start(modules), stackFactor * STACK_MAX);
+    machine.#runWithLimits(LOAD_STEPS_MAX, host, () => machine.#initializeRuntime(modules), stackFactor * STACK_MAX);
     machine.#modules = undefined;
     machine.keep();
     return machine;
@@ -165,10 +165,12 @@ export class Machine {
    * Restores a memory snapshot and evaluates more modules in it. Step counts then differ from those after {@link load},
    * so the instance must never execute a block.
    */
-  static loadOnto(image: Image, modules: Modules, host: Host): Machine {
+  static loadOnto(image: Image, modules: ModuleLoader, host: Host): Machine {
     const machine = Machine.#fromImage(image, CHAIN_RESOURCES);
     machine.#modules = modules;
-    machine.#runWithLimits(LOAD_STEPS_MAX, host, () => machine.#evaluate(modules, machine.#runtime.qjs_get_global()));
+    machine.#runWithLimits(LOAD_STEPS_MAX, host, () =>
+      machine.#evaluateModules(modules, machine.#runtime.qjs_get_global()),
+    );
     machine.#modules = undefined;
     machine.#captureImage();
     return machine;
@@ -273,7 +275,7 @@ export class Machine {
     return this.#memory.equals(this.#image);
   }
 
-  #start(modules: Modules): void {
+  #initializeRuntime(modules: ModuleLoader): void {
     const runtime = this.#runtime;
     runtime._initialize();
     runtime.qjs_init();
@@ -286,10 +288,10 @@ export class Machine {
       runtime.qjs_set_prop_string(host, this.#allocateCString(name).at, hostFunction);
     }
     runtime.qjs_set_prop_string(global, this.#allocateCString("cairnHost").at, host);
-    this.#evaluate(modules, global);
+    this.#evaluateModules(modules, global);
   }
 
-  #evaluate(modules: Modules, global: Address): void {
+  #evaluateModules(modules: ModuleLoader, global: Address): void {
     const runtime = this.#runtime;
     const source = this.#allocateCString(modules.text(modules.entry));
     const evaluated = runtime.qjs_eval(
@@ -313,7 +315,9 @@ export class Machine {
       this.#readStringProperty(error, member),
     );
     const place = /at .*/.exec(stack ?? "")?.[0] ?? "";
-    return createFault(name === "" ? "it does not finish loading" : `${name}: ${message} ${place}`.trimEnd());
+    return createRuntimeFaultError(
+      name === "" ? "it does not finish loading" : `${name}: ${message} ${place}`.trimEnd(),
+    );
   }
 
   #runWithLimits<T>(steps: number, host: Host | undefined, run: () => T, stack = STACK_MAX): T {
@@ -344,7 +348,7 @@ export class Machine {
     // A negative stack pointer is also a stack overflow, because the runtime's C stack grows down to address 0.
     return limit.value === EXCEEDED_LIMIT.stack || stackPointer.value < 0
       ? createDepthLimitError()
-      : createFault("the engine has crashed");
+      : createRuntimeFaultError("the engine has crashed");
   }
 
   /** Refills the step budget of the running call. Block execution must never use this. */
@@ -365,9 +369,9 @@ export class Machine {
     if (left < 0) throw createStepLimitError(this.#stepsMax);
   }
 
-  #runAsHost<T>(run: (host: Host) => T): T {
+  #runHostCallback<T>(run: (host: Host) => T): T {
     const host = this.#host;
-    if (host === undefined) throw createFault("the host is called at the wrong time");
+    if (host === undefined) throw createRuntimeFaultError("the host is called at the wrong time");
     this.#host = undefined;
     this.charge(HOST_CALL_STEPS);
     const result = run(host);
@@ -377,21 +381,23 @@ export class Machine {
 
   #onHostCall(host: Host, nameAt: Address, count: number, list: Address): Address {
     const name = HOST_FUNCTIONS[(this.#memory[nameAt] ?? 0) - 0x30];
-    if (name === undefined) throw createFault("the host has no such function");
+    if (name === undefined) throw createRuntimeFaultError("the host has no such function");
     const first = count > 0 ? this.#readGuestString(this.#readInt32(list)) : "";
     const second = count > 1 ? this.#readGuestString(this.#readInt32(list + ADDRESS_BYTES)) : "";
     const answer = host(name, first, second);
     return answer === undefined ? this.#runtime.qjs_get_undefined() : this.#createGuestString(answer);
   }
 
-  #requireModuleLoader(): Modules {
-    if (this.#modules === undefined) throw createFault("modules are imported only while the application is loaded");
+  #requireModuleLoader(): ModuleLoader {
+    if (this.#modules === undefined)
+      throw createRuntimeFaultError("modules are imported only while the application is loaded");
     return this.#modules;
   }
 
   /** Returns an address, or throws Stopped if `length` bytes from there are out of bounds. */
   #requireInBounds(at: Address, length: number): Address {
-    if (at <= 0 || at + length > this.#memory.length) throw createFault("the engine has given a wrong address");
+    if (at <= 0 || at + length > this.#memory.length)
+      throw createRuntimeFaultError("the engine has given a wrong address");
     return at;
   }
 
@@ -407,7 +413,7 @@ export class Machine {
   /** Reads a string that ends with a zero byte. */
   #readCString(at: Address): string {
     const length = this.#memory.subarray(this.#requireInBounds(at, 1), at + TEXT_MAX).indexOf(0);
-    if (length < 0) throw createFault("the name of a module is too long");
+    if (length < 0) throw createRuntimeFaultError("the name of a module is too long");
     return this.#decodeUtf8(at, length);
   }
 
@@ -434,7 +440,8 @@ export class Machine {
   /** Reads a string from the runtime. Other values are refused, because converting them would run application code. */
   #readGuestString(value: Address): string {
     const runtime = this.#runtime;
-    if (!runtime.qjs_is_string(value)) throw createFault("the application has given something else than text");
+    if (!runtime.qjs_is_string(value))
+      throw createRuntimeFaultError("the application has given something else than text");
     const at = runtime.qjs_get_string_len(value, this.#places.length);
     const length = this.#readInt32(this.#places.length) >>> 0;
     this.charge(BYTE_STEPS * length);
@@ -447,7 +454,7 @@ export class Machine {
   #decodeUtf8(at: Address, length: number): string {
     const text = this.#memory.toString("utf8", at, at + length);
     if (text.includes("\ufffd") && !isUtf8(this.#memory.subarray(at, at + length)))
-      throw createFault("the application has given text that is not well-formed Unicode");
+      throw createRuntimeFaultError("the application has given text that is not well-formed Unicode");
     return text;
   }
 }

@@ -4,9 +4,9 @@ import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import { setFlagsFromString } from "node:v8";
 import { sha256Hex } from "../../../base/hash.ts";
-import { RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
-import { CHAIN_RESOURCES, addMetering, type MeterExports, type ResourceLimits } from "./meter.ts";
-import { applyPatches } from "./patches.ts";
+import { RUNTIME_HASH } from "../../../chain/execution/isolationLimits.ts";
+import { CHAIN_RESOURCES, addMetering, type MeterExports, type ResourceLimits } from "./wasmMetering.ts";
+import { applyPatches } from "./quickJsPatches.ts";
 import { type Global, type Memory, Module } from "./webAssembly.ts";
 
 /** An address in the runtime's memory. JavaScript values are referenced by the address of their handle. */

@@ -2,7 +2,7 @@
  * Error codes with which the runtime aborts a call. Receipts contain them, so they must not change between releases.
  */
 import { TransactionFailed } from "../../../chain/execution/application.ts";
-import { MEMORY_BYTES } from "./meter.ts";
+import { MEMORY_BYTES } from "./wasmMetering.ts";
 
 export const STOP_CODES = [
   "TOO_MANY_STEPS",
@@ -39,4 +39,4 @@ export const createNondeterminismError = (what: keyof typeof REMEDIES): Stopped 
  * Creates the error for a runtime crash or an invalid value from the application. Its code and messages say "engine"
  * for the runtime, and cannot change because receipts contain them.
  */
-export const createFault = (what: string): Stopped => new Stopped("ENGINE_FAULT", what);
+export const createRuntimeFaultError = (what: string): Stopped => new Stopped("ENGINE_FAULT", what);

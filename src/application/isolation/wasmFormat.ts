@@ -1,5 +1,5 @@
 /**
- * Reads and writes the subset of the WebAssembly binary format that `meter.ts` needs
+ * Reads and writes the subset of the WebAssembly binary format that `wasmMetering.ts` needs
  * (webassembly.github.io/spec/core/binary).
  */
 
@@ -81,7 +81,7 @@ export function encodeSignedLeb(value: number): Code {
   return value >= -64 && value < 64 ? value & 127 : [(value & 127) | 128, encodeSignedLeb(value >> 7)];
 }
 
-export class Reader {
+export class WasmReader {
   readonly bytes: Uint8Array;
   at = 0;
 
@@ -112,12 +112,12 @@ export class Reader {
     return this.bytes.subarray(this.at, (this.at += length));
   }
 
-  list<T>(read: (reader: Reader, index: number) => T): T[] {
+  list<T>(read: (reader: WasmReader, index: number) => T): T[] {
     return Array.from({ length: this.number() }, (_, index) => read(this, index));
   }
 }
 
-export class Writer {
+export class WasmWriter {
   #bytes = new Uint8Array(256);
   #length = 0;
 
@@ -146,7 +146,7 @@ export class Writer {
 }
 
 export function encodeCode(code: Code): Uint8Array {
-  return new Writer().write(code).bytes;
+  return new WasmWriter().write(code).bytes;
 }
 
 export function prefixWithSize(code: Code): Code {
@@ -157,18 +157,18 @@ export function prefixWithSize(code: Code): Code {
 const HEADER_BYTES = 8;
 
 /** The sections of a module, without the custom ones. */
-export class Sections {
+export class WasmSections {
   readonly #header: Uint8Array;
   readonly #byId = new Map<number, Uint8Array>();
 
   constructor(binary: Uint8Array) {
-    const reader = new Reader(binary);
+    const reader = new WasmReader(binary);
     this.#header = reader.take(HEADER_BYTES);
     while (!reader.isDone) this.#byId.set(reader.byte(), reader.take());
     this.#byId.delete(SECTION.custom);
   }
 
-  read<T>(id: number, read: (reader: Reader, index: number) => T): T[] {
+  read<T>(id: number, read: (reader: WasmReader, index: number) => T): T[] {
     return this.#openSection(id).list(read);
   }
 
@@ -188,9 +188,9 @@ export class Sections {
     return encodeCode([this.#header, [...this.#byId].map(([id, bytes]) => [id, prefixWithSize(bytes)])]);
   }
 
-  #openSection(id: number): Reader {
+  #openSection(id: number): WasmReader {
     const section = this.#byId.get(id);
     if (section === undefined) throw new RangeError(`the WebAssembly module has no section ${id}`);
-    return new Reader(section);
+    return new WasmReader(section);
   }
 }

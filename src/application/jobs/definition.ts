@@ -1,10 +1,10 @@
 /** The internal, type-erased definition of a job. */
 import type { Key } from "../key.ts";
-import { findNonJson } from "../json.ts";
+import { findNonJsonValue } from "../json.ts";
 import type { Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
 import type { Schema } from "../schema.ts";
-import type { JobRecord } from "./progress.ts";
+import type { JobRecord } from "./jobRecords.ts";
 import type { JobDefinition } from "./types.ts";
 
 export type AnyJobDefinition = JobDefinition<unknown, unknown, unknown, unknown, unknown, Key, Key> & {
@@ -29,7 +29,7 @@ export function defineJob(
   const { over, each, done, total } = definition;
   if (typeof over !== "function" || typeof each !== "function")
     throw new TypeError(`job ${name}: it needs the functions over and each`);
-  const lost = findNonJson(total);
+  const lost = findNonJsonValue(total);
   if (lost !== undefined) throw new TypeError(`job ${name}: its total${lost}, which JSON cannot represent`);
   // Runs the whole job as one operation. Only the check for uses of removed fields calls this, with stub arguments.
   const run = (input: unknown, state: unknown, context: unknown): void => {

@@ -4,9 +4,9 @@
  * share the list, so more jobs do not make writes costlier.
  */
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
-import { type IndexWatch, toWatchKey, writeSlabs } from "../indexes.ts";
+import { type IndexWatch, toIndexWatchKey, writeSlabs } from "../indexes.ts";
 import { parseValue } from "../shortcuts.ts";
-import { type JobRecord, type VisitedSetId, toVisitedPrefix } from "./progress.ts";
+import { type JobRecord, type VisitedSetId, toVisitedPrefix } from "./jobRecords.ts";
 
 interface SharedWatch extends IndexWatch {
   readonly jobs: number;
@@ -14,15 +14,15 @@ interface SharedWatch extends IndexWatch {
   readonly notes: VisitedSetId;
 }
 
-function readWatch(state: StateView, index: string): SharedWatch | undefined {
-  const stored = state.get(toWatchKey(index));
+function readIndexWatch(state: StateView, index: string): SharedWatch | undefined {
+  const stored = state.get(toIndexWatchKey(index));
   return stored && parseValue<SharedWatch>(stored);
 }
 
 function adjustJobCount(state: StateAccess, index: string, watch: SharedWatch, more: 1 | -1): void {
   const jobs = watch.jobs + more;
-  if (jobs === 0) state.delete(toWatchKey(index));
-  else state.put(toWatchKey(index), writeSlabs.encodeUtf8(JSON.stringify({ ...watch, jobs })));
+  if (jobs === 0) state.delete(toIndexWatchKey(index));
+  else state.put(toIndexWatchKey(index), writeSlabs.encodeUtf8(JSON.stringify({ ...watch, jobs })));
 }
 
 /**
@@ -30,9 +30,9 @@ function adjustJobCount(state: StateAccess, index: string, watch: SharedWatch, m
  * @param index the key prefix of the index
  * @param height the height of the running block
  */
-export function beginWatch(state: StateAccess, record: JobRecord, index: string, height: number): void {
+export function startTrackingMovedEntries(state: StateAccess, record: JobRecord, index: string, height: number): void {
   const notes = { name: `${record.name}.moved`, id: record.id, height };
-  adjustJobCount(state, index, readWatch(state, index) ?? { jobs: 0, notes, list: toVisitedPrefix(notes) }, 1);
+  adjustJobCount(state, index, readIndexWatch(state, index) ?? { jobs: 0, notes, list: toVisitedPrefix(notes) }, 1);
   record.watched = index;
 }
 
@@ -40,15 +40,15 @@ export function beginWatch(state: StateAccess, record: JobRecord, index: string,
  * Unregisters a job from an index. @returns the list of moved entries to delete, if it is not empty and no other job
  * needs it
  */
-export function endWatch(state: StateAccess, index: string): VisitedSetId | undefined {
-  const watch = readWatch(state, index) as SharedWatch;
+export function stopTrackingMovedEntries(state: StateAccess, index: string): VisitedSetId | undefined {
+  const watch = readIndexWatch(state, index) as SharedWatch;
   adjustJobCount(state, index, watch, -1);
   return watch.jobs === 1 && state.range(watch.list, `${watch.list}\xff`, 1).length > 0 ? watch.notes : undefined;
 }
 
 /** Yields the encoded keys of moved entries, and advances the cursor: backwards, so that appends cannot outrun it. */
 export function* readMovedKeys(state: StateView, record: JobRecord): Generator<string, void, undefined> {
-  const { list } = readWatch(state, record.watched as string) as SharedWatch;
+  const { list } = readIndexWatch(state, record.watched as string) as SharedWatch;
   for (;;) {
     const [row] = state.range(list, list + (record.movedCursor ?? "\xff"), 1, true);
     if (row === undefined) return;

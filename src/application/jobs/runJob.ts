@@ -6,24 +6,29 @@
 import { type ApplicationRefusal, type StateAccess, TransactionFailed } from "../../../chain/execution/application.ts";
 import { type IndexedEntries, type Range, StoredEntries } from "../collection.ts";
 import { writeSlabs } from "../indexes.ts";
-import { findNonJson, type NamedValue, RECEIPT_MAX_BYTES } from "../json.ts";
+import { findNonJsonValue, type NamedValue, RECEIPT_MAX_BYTES } from "../json.ts";
 import { decodeKey, type Key } from "../key.ts";
 import type { Parts } from "../parts.ts";
-import { makeContext, failTransaction, requireSyncResult, type TransactionScope } from "../running/operations.ts";
+import {
+  makeJobCallContext,
+  failTransaction,
+  requireSyncResult,
+  type TransactionScope,
+} from "../running/operations.ts";
 import { validate } from "../schema.ts";
 import { convertTotal, findJob } from "./definition.ts";
-import { beginWatch, readMovedKeys } from "./movedEntries.ts";
+import { startTrackingMovedEntries, readMovedKeys } from "./movedEntries.ts";
 import { Piece } from "./pieces.ts";
 import {
-  toPieceCall,
+  toJobScheduledCall,
   JOB_OPERATION,
   type JobRecord,
   toVisitedPrefix,
   ONLY_SCHEDULED,
-  readRecord,
+  readJobRecord,
   SWEEP_OPERATION,
-} from "./progress.ts";
-import { toSweepCall, endJob, type JobScope, unwatchIndex, writeRecord } from "./storedJob.ts";
+} from "./jobRecords.ts";
+import { toCleanupCall, endJob, type JobScope, unwatchIndex, writeJobRecord } from "./storedJob.ts";
 
 /**
  * Total JSON length of events after which a job's batch ends, so that its receipt fits. A character takes at most three
@@ -45,16 +50,16 @@ export function isJobOperation(name: string): boolean {
 
 /** Runs one scheduled batch of a job, or of its cleanup. @returns the result for the receipt */
 export function runJobOperation(setting: PieceEnvironment, { name, value }: NamedValue): unknown {
-  if (name === SWEEP_OPERATION) return sweepVisitedSet(setting, value as JobRecord);
-  const record = readRecord(setting.access, value as JobRecord);
-  return record && runPiece(setting, record);
+  if (name === SWEEP_OPERATION) return deleteVisitedSetBatch(setting, value as JobRecord);
+  const record = readJobRecord(setting.access, value as JobRecord);
+  return record && runJobPiece(setting, record);
 }
 
 /**
  * Rejects a job's internal operation that a client submitted. The error code says whether this application version
  * could continue the job.
  */
-export function refusePiece(parts: Parts, view: unknown, record: unknown): ApplicationRefusal {
+export function refuseSubmittedJobPiece(parts: Parts, view: unknown, record: unknown): ApplicationRefusal {
   try {
     openJob(parts, view, Object(record) as JobRecord);
   } catch (error) {
@@ -85,8 +90,8 @@ function openJob(parts: Parts, state: unknown, record: JobRecord) {
   return { job, input, entries: entries as StoredEntries<unknown, Key>, range, source, noted, collection };
 }
 
-function runPiece({ scope, parts, access, events }: PieceEnvironment, record: JobRecord): unknown {
-  const piece = new Piece(scope.context, toPieceCall(record));
+function runJobPiece({ scope, parts, access, events }: PieceEnvironment, record: JobRecord): unknown {
+  const piece = new Piece(scope.context, toJobScheduledCall(record));
   const { name, id } = record;
   const { version } = scope.context;
   scope.recorder.runs(name, undefined);
@@ -97,10 +102,10 @@ function runPiece({ scope, parts, access, events }: PieceEnvironment, record: Jo
   if (noted && (record.version !== version || record.source !== source)) record.movedCursor = record.cursor = undefined;
   if (noted && record.watched !== entries.begin) {
     unwatchIndex(access, scope, record);
-    beginWatch(access, record, entries.begin, scope.context.height);
+    startTrackingMovedEntries(access, record, entries.begin, scope.context.height);
   }
   scope.job = Object.assign(record, { total: convertTotal(job, record), version, source, noted });
-  const context = Object.assign(makeContext(scope), { id, input, total: record.total });
+  const context = Object.assign(makeJobCallContext(scope), { id, input, total: record.total });
   const rest = noted
     ? readUnvisitedEntries(access, entries as WholeIndex, range, record)
     : readRemainingEntries(entries, range, record);
@@ -109,7 +114,7 @@ function runPiece({ scope, parts, access, events }: PieceEnvironment, record: Jo
     const turn = record.entries >= (range.limit ?? Number.POSITIVE_INFINITY) ? undefined : rest.next().value;
     if (turn === undefined) {
       piece.admit(() => "the end");
-      writeRecord(access, record);
+      writeJobRecord(access, record);
       endJob(access, scope, record);
       requireSyncResult(name, job.done?.(record.total, scope.state, context));
       return { entries: record.entries, isDone: true };
@@ -124,7 +129,7 @@ function runPiece({ scope, parts, access, events }: PieceEnvironment, record: Jo
     eventsLength += copyEvents(events, emitted);
     if (scope.job !== record) break;
   }
-  if (scope.job === record) writeRecord(access, record);
+  if (scope.job === record) writeJobRecord(access, record);
   return { entries: record.entries, isDone: false };
 }
 
@@ -187,7 +192,7 @@ function copyEvents(events: NamedValue[], from: number): number {
   let length = 0;
   for (let i = from; i < events.length; i++) {
     // Return the length limit for a non-JSON event, which ends the batch. Encoding the receipt then reports the error.
-    if (findNonJson(events[i]) !== undefined) return EVENTS_LENGTH;
+    if (findNonJsonValue(events[i]) !== undefined) return EVENTS_LENGTH;
     const text = JSON.stringify(events[i]);
     events[i] = JSON.parse(text) as NamedValue;
     length += text.length;
@@ -196,8 +201,8 @@ function copyEvents(events: NamedValue[], from: number): number {
 }
 
 /** Deletes one batch of the visited set of a job that has ended. */
-function sweepVisitedSet({ scope, access }: PieceEnvironment, ended: JobRecord): void {
-  const piece = new Piece(scope.context, toSweepCall(ended));
+function deleteVisitedSetBatch({ scope, access }: PieceEnvironment, ended: JobRecord): void {
+  const piece = new Piece(scope.context, toCleanupCall(ended));
   const notes = toVisitedPrefix(ended);
   for (const { key } of piece.rows(access, notes, `${notes}\xff`, () => "a note")) access.delete(key);
   if (!piece.isFull) piece.end();

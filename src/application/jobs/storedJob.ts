@@ -3,23 +3,23 @@ import type { Scheduler, StateAccess, StateView } from "../../../chain/execution
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import type { Principal } from "../guard.ts";
 import { writeSlabs } from "../indexes.ts";
-import { findNonJson } from "../json.ts";
+import { findNonJsonValue } from "../json.ts";
 import { failTransaction } from "../running/operations.ts";
 import { stringifyInput } from "../scheduling.ts";
 import { convertTotal, type DefinedJob } from "./definition.ts";
-import { endWatch } from "./movedEntries.ts";
+import { stopTrackingMovedEntries } from "./movedEntries.ts";
 import { type PieceCall, schedulePiece } from "./pieces.ts";
 import {
-  toPieceCall,
+  toJobScheduledCall,
   ID_MAX_BYTES,
   isJobName,
   type JobRecord,
   type VisitedSetId,
-  readRecord,
-  readStatus,
+  readJobRecord,
+  readJobStatus,
   toJobRecordKey,
   SWEEP_OPERATION,
-} from "./progress.ts";
+} from "./jobRecords.ts";
 import type { Job, JobProgress } from "./types.ts";
 
 /** The transaction or the upgrade in which a job is used. */
@@ -53,51 +53,51 @@ export class StoredJob implements Job<unknown, unknown> {
   }
 
   get(id: string): JobProgress | undefined {
-    const record = this.#read(id);
+    const record = this.#readRecord(id);
     if (record === undefined) return undefined;
     const { input, entries, startedAt } = record;
-    return { ...readStatus(this.#state, record), input, total: convertTotal(this.#job, record), entries, startedAt };
+    return { ...readJobStatus(this.#state, record), input, total: convertTotal(this.#job, record), entries, startedAt };
   }
 
   start(id: string, given: unknown): void {
-    const [name, { context, principal }] = [this.#name, this.#requireScope()];
+    const [name, { context, principal }] = [this.#name, this.#requireTransactionScope()];
     if (!isJobName({ name, id }))
       failTransaction(
         "INVALID_SCHEDULE",
         `job ${name}: start takes an id as text of at most ${ID_MAX_BYTES} bytes, and an input`,
       );
     const input: unknown = JSON.parse(stringifyInput(name, this.#job.schema, given));
-    if (this.#read(id) !== undefined)
+    if (this.#readRecord(id) !== undefined)
       failTransaction(
         "JOB_EXISTS",
         `job ${name} ${JSON.stringify(id)} has not ended; wait for it, retry it or cancel it`,
       );
     const { time: startedAt, height, version } = context;
-    schedulePiece(context.scheduler as Scheduler, { ...toPieceCall({ name, id }), party: principal?.party });
-    writeRecord(this.#state, { name, id, input, startedAt, height, version, total: this.#job.total, entries: 0 });
+    schedulePiece(context.scheduler as Scheduler, { ...toJobScheduledCall({ name, id }), party: principal?.party });
+    writeJobRecord(this.#state, { name, id, input, startedAt, height, version, total: this.#job.total, entries: 0 });
   }
 
   cancel(id: string): boolean {
-    const record = this.#read(id);
-    if (record !== undefined) endJob(this.#state, this.#requireScope(), record);
+    const record = this.#readRecord(id);
+    if (record !== undefined) endJob(this.#state, this.#requireTransactionScope(), record);
     return record !== undefined;
   }
 
   retry(id: string): boolean {
-    const record = this.#read(id);
-    if (record === undefined || readStatus(this.#state, record).status === "running") return false;
-    const { context, principal } = this.#requireScope();
-    schedulePiece(context.scheduler as Scheduler, { ...toPieceCall(record), party: principal?.party });
+    const record = this.#readRecord(id);
+    if (record === undefined || readJobStatus(this.#state, record).status === "running") return false;
+    const { context, principal } = this.#requireTransactionScope();
+    schedulePiece(context.scheduler as Scheduler, { ...toJobScheduledCall(record), party: principal?.party });
     return true;
   }
 
-  #read(id: string): JobRecord | undefined {
+  #readRecord(id: string): JobRecord | undefined {
     const running = this.#findScope?.()?.job;
     if (running?.name === this.#name && running.id === id) return running;
-    return readRecord(this.#state, { name: this.#name, id });
+    return readJobRecord(this.#state, { name: this.#name, id });
   }
 
-  #requireScope(): JobScope {
+  #requireTransactionScope(): JobScope {
     const scope = this.#findScope?.();
     if (scope !== undefined && scope.context.rules < PIECE_RULES)
       failTransaction(
@@ -112,8 +112,8 @@ export class StoredJob implements Job<unknown, unknown> {
   }
 }
 
-export function writeRecord(state: StateAccess, record: JobRecord): void {
-  const lost = findNonJson(record.total);
+export function writeJobRecord(state: StateAccess, record: JobRecord): void {
+  const lost = findNonJsonValue(record.total);
   if (lost !== undefined) failTransaction("NOT_JSON", `the total of ${record.name}${lost}`);
   state.put(toJobRecordKey(record), writeSlabs.encodeUtf8(JSON.stringify(record)));
 }
@@ -123,8 +123,8 @@ export function endJob(state: StateAccess, scope: JobScope, record: JobRecord): 
   const scheduler = scope.context.scheduler as Scheduler;
   if (scope.job === record) scope.job = undefined;
   state.delete(toJobRecordKey(record));
-  scheduler.cancel(toPieceCall(record).key);
-  if (record.noted !== undefined) scheduleSweep(scope, record);
+  scheduler.cancel(toJobScheduledCall(record).key);
+  if (record.noted !== undefined) scheduleVisitedSetCleanup(scope, record);
   unwatchIndex(state, scope, record);
 }
 
@@ -132,14 +132,14 @@ export function endJob(state: StateAccess, scope: JobScope, record: JobRecord): 
  * Stops tracking moved entries for a job's index, and schedules the deletion of their list if no other job needs it.
  */
 export function unwatchIndex(state: StateAccess, scope: JobScope, { watched }: JobRecord): void {
-  const list = watched && endWatch(state, watched);
-  if (list) scheduleSweep(scope, list);
+  const list = watched && stopTrackingMovedEntries(state, watched);
+  if (list) scheduleVisitedSetCleanup(scope, list);
 }
 
-function scheduleSweep({ context, principal }: JobScope, notes: VisitedSetId): void {
-  schedulePiece(context.scheduler as Scheduler, { ...toSweepCall(notes), party: principal?.party });
+function scheduleVisitedSetCleanup({ context, principal }: JobScope, notes: VisitedSetId): void {
+  schedulePiece(context.scheduler as Scheduler, { ...toCleanupCall(notes), party: principal?.party });
 }
 
-export function toSweepCall({ name, id, height }: VisitedSetId): PieceCall {
+export function toCleanupCall({ name, id, height }: VisitedSetId): PieceCall {
   return { key: `cairn/sweep/${name}/${id}/${height}`, name: SWEEP_OPERATION, input: { name, id, height } };
 }

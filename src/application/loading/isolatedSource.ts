@@ -47,7 +47,7 @@ export function loadIsolatedSource(
     },
   });
   if (isolated.unfit !== undefined) return err({ code: "notIsolated", message: isolated.unfit });
-  if (!isDebuggedOrCovered() || options.isFounding === true) return ok(isolated);
+  if (!hasDebuggerOrCoverage() || options.isFounding === true) return ok(isolated);
   const exports = loadForTest(request.file);
   isRepeated = exports.ok;
   if (exports.ok) return ok(repeatInNode(isolated, withStepLimit(exports.value[exported] as Application), warn));
@@ -56,7 +56,7 @@ export function loadIsolatedSource(
 }
 
 /** Whether this process runs under a debugger or with coverage. Only then is isolated code also run in Node.js. */
-export function isDebuggedOrCovered(): boolean {
+export function hasDebuggerOrCoverage(): boolean {
   return inspector.url() !== undefined || Boolean(process.env["NODE_V8_COVERAGE"]);
 }
 

@@ -5,10 +5,10 @@ import { join, resolve } from "node:path";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
-import { CallMemo } from "../isolation/callMemo.ts";
+import { RuntimeCallCache } from "../isolation/runtimeCallCache.ts";
 import { loadIsolatedApplication } from "../isolation/isolatedApplication.ts";
 import { createConsolePrinter } from "../isolation/consolePrinter.ts";
-import { explainFailure, type PackResponse } from "../packing/packIsolated.ts";
+import { explainPackFailure, type PackResponse } from "../packing/packIsolated.ts";
 import { removeRecordedFiles, recordFileHashes } from "../packing/sourceFiles.ts";
 import { loadTrustedPacked, loadTrustedSource } from "../trusted/loadTrusted.ts";
 import { APPLICATION_NAMES, applicationByName } from "./applicationByName.ts";
@@ -35,7 +35,7 @@ export interface PackedSource extends PackResponse {
 let packedSource: PackedSource | undefined;
 
 /** Clears the loaded isolated sources, and makes {@link loadApplication} use a source that is already packed. */
-export function replaceSource(source: PackedSource): void {
+export function replaceIsolatedSource(source: PackedSource): void {
   packedSource = source;
   isolatedSources.clear();
   removeRecordedFiles(() => true);
@@ -52,12 +52,12 @@ export function loadApplication(name: string, from: string, kind: SourceKind = "
   if (builtIn !== undefined) return ok(builtIn);
   if (isPackedFile(resolve(from, name))) {
     const packed = readPacked(resolve(from, name));
-    return packed.ok ? loadPacked(packed.value) : packed;
+    return packed.ok ? loadPackedApplication(packed.value) : packed;
   }
   const file = resolveSource(name, from);
   if (!file.ok) return file;
   const loaded =
-    kind === "trusted" && sourceListeners === undefined ? loadTrustedSource(file.value) : loadIsolated(file.value);
+    kind === "trusted" && sourceListeners === undefined ? loadTrustedSource(file.value) : loadIsolatedFile(file.value);
   const why = loaded.ok ? findNameConflict(loaded.value.name) : loaded.error;
   return why === undefined ? loaded : err(`application ${name}: ${why}`);
 }
@@ -73,13 +73,13 @@ export function resolveSource(name: string, from: string): Result<string, string
   }
 }
 
-function loadIsolated(file: string): Result<Application, string> {
+function loadIsolatedFile(file: string): Result<Application, string> {
   const known = isolatedSources.get(file);
   if (known !== undefined) return ok(known);
   const made = packedSource?.file === file ? packedSource.result : undefined;
-  const loaded = loadIsolatedSource({ file }, sourceListeners, { made, memo: made && new CallMemo() });
+  const loaded = loadIsolatedSource({ file }, sourceListeners, { made, memo: made && new RuntimeCallCache() });
   if (!loaded.ok) {
-    const why = explainFailure(loaded.error, "--trusted of cairn dev or cairn pack");
+    const why = explainPackFailure(loaded.error, "--trusted of cairn dev or cairn pack");
     const remedy = "If the chain began with trusted code, bring that packed file here with cairn code fetch";
     return err(sourceListeners === undefined ? `${why}\n${remedy}` : why);
   }
@@ -90,7 +90,7 @@ function loadIsolated(file: string): Result<Application, string> {
 /**
  * Evaluates a packed application. Trusted code runs with the node's rights, so the caller must have verified its hash.
  */
-export function loadPacked(packed: Packed): Result<Application, string> {
+export function loadPackedApplication(packed: Packed): Result<Application, string> {
   const taken = findNameConflict(packed.name);
   if (taken !== undefined) return err(`application code ${packed.code}: ${taken}`);
   if (!packed.isIsolated) return loadTrustedPacked(packed);

@@ -84,7 +84,7 @@ export function normalizeText(text: string): string {
   return plain.endsWith("\n") ? plain : `${plain}\n`;
 }
 
-export function encodePacked(content: PackedContent): Result<Packed, string> {
+export function encodePackedFile(content: PackedContent): Result<Packed, string> {
   const { name, version, isIsolated, changesProducers, entry, modules } = content;
   const marked = modules.find(({ text }) => `\n${text}`.includes(`\n${SEPARATOR_PREFIX}`));
   if (marked !== undefined)
@@ -95,11 +95,11 @@ export function encodePacked(content: PackedContent): Result<Packed, string> {
   );
   const format = content.loadsDeeply ? DEEP_FORMAT : isIsolated ? ISOLATED_FORMAT : TRUSTED_FORMAT;
   const head = `${FIRST_LINE}${format}${JSON.stringify({ name, version, changesProducers, entry })}\n`;
-  return decodePacked(Buffer.from(head + sections.join("")));
+  return decodePackedFile(Buffer.from(head + sections.join("")));
 }
 
-export function decodePacked(bytes: Uint8Array): Result<Packed, string> {
-  if (bytes.length > PACKED_CODE_MAX_BYTES) return err(describeOversize(bytes.length));
+export function decodePackedFile(bytes: Uint8Array): Result<Packed, string> {
+  if (bytes.length > PACKED_CODE_MAX_BYTES) return err(describeFileTooLarge(bytes.length));
   const whole = Buffer.from(bytes).toString();
   if (!whole.startsWith(FIRST_LINE)) return err("it is not a packed application; cairn pack makes such a file");
   if (!isUtf8(bytes)) return err("it is damaged: it has bytes that are not UTF-8");
@@ -159,8 +159,8 @@ export function readPacked(file: string): Result<Packed, string> {
     // Allow four times the size limit, because converting to UTF-16 with CRLF can turn one byte into four.
     const packed =
       size > 4 * PACKED_CODE_MAX_BYTES
-        ? err(describeOversize(size))
-        : decodeFile(readBytes(file, 4 * PACKED_CODE_MAX_BYTES));
+        ? err(describeFileTooLarge(size))
+        : decompressAndDecodePacked(readBytes(file, 4 * PACKED_CODE_MAX_BYTES));
     return packed.ok ? packed : err(`${file}: ${packed.error}`);
   } catch (error) {
     return err(describeReadError(file, error));
@@ -168,10 +168,10 @@ export function readPacked(file: string): Result<Packed, string> {
 }
 
 /** Decodes a packed file. Isolated code may be compressed, as it is in backups. */
-function decodeFile(bytes: Buffer): Result<Packed, string> {
+function decompressAndDecodePacked(bytes: Buffer): Result<Packed, string> {
   const plain = decompressUpTo(bytes, PACKED_CODE_MAX_BYTES);
-  const packed = plain && decodePacked(plain);
-  return packed?.ok === true && packed.value.isIsolated ? packed : decodePacked(restoreOriginalBytes(bytes));
+  const packed = plain && decodePackedFile(plain);
+  return packed?.ok === true && packed.value.isIsolated ? packed : decodePackedFile(restoreOriginalBytes(bytes));
 }
 
 /** Undoes the changes of encoding and line endings that git, an editor or a shell may have made. */
@@ -187,7 +187,7 @@ export function matchPackedHash(packed: Packed, code: string): Packed | undefine
   if (packed.code === code) return packed;
   const others = [Buffer.concat([bytes, Buffer.from("\n")]), ...(bytes.at(-1) === 0x0a ? [bytes.subarray(0, -1)] : [])];
   const found = others.find((each) => sha256Hex(each) === code);
-  const decoded = found && decodePacked(found);
+  const decoded = found && decodePackedFile(found);
   return decoded?.ok === true ? decoded.value : undefined;
 }
 
@@ -203,6 +203,6 @@ export function isPackedFile(file: string): boolean {
   }
 }
 
-function describeOversize(bytes: number): string {
+function describeFileTooLarge(bytes: number): string {
   return `it has ${bytes} bytes, and a packed application has at most ${PACKED_CODE_MAX_BYTES}; use fewer or smaller packages`;
 }

@@ -20,7 +20,7 @@ const DISPLAY_LENGTH_MAX = 200;
 
 /** @param warn receives a message for the first call whose result differs in Node.js */
 export function repeatInNode(isolated: Application, trusted: Application, warn: (text: string) => void): Application {
-  return new DualRunner(isolated, trusted, warn).application();
+  return new QuickJsAndNodeRunner(isolated, trusted, warn).application();
 }
 
 type Outcome<T> = { readonly value: T } | { readonly error: unknown };
@@ -42,7 +42,7 @@ function formatOutcome(outcome: Outcome<unknown>): string {
 }
 
 /** Whether the runtime aborted a call. `check` reports that as an error result instead of throwing. */
-function wasStopped(outcome: Outcome<unknown>): boolean {
+function wasAbortedByRuntime(outcome: Outcome<unknown>): boolean {
   if ("error" in outcome) return outcome.error instanceof Stopped;
   const { error } = Object(outcome.value) as { readonly error?: { readonly code: string } };
   return STOP_CODES.some((code) => code === error?.code);
@@ -61,7 +61,7 @@ function createRecordedScheduler(real: Scheduler | undefined, once: RecordOrRepl
   );
 }
 
-class DualRunner {
+class QuickJsAndNodeRunner {
   readonly #isolated: Application;
   readonly #trusted: Application;
   readonly #report: (text: string) => void;
@@ -80,17 +80,18 @@ class DualRunner {
       // Disable running calls in other threads, because the debugger sees only this one.
       [ISOLATE]: undefined,
       initialize: (initialState, state, version, rules) =>
-        this.#runInBoth(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
-      prepare: (...given) => this.#prepare(...given),
-      check: (payload, state, ...rest) => this.#runInBoth(state, (each, taped) => each.check(payload, taped, ...rest)),
+        this.#runInBothRuntimes(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
+      prepare: (...given) => this.#migrateInBothRuntimes(...given),
+      check: (payload, state, ...rest) =>
+        this.#runInBothRuntimes(state, (each, taped) => each.check(payload, taped, ...rest)),
       screen:
         isolated.screen &&
         ((payload, state, context) =>
-          this.#runInBoth(state, (each, taped) =>
+          this.#runInBothRuntimes(state, (each, taped) =>
             (each.screen as NonNullable<Application["screen"]>)(payload, taped, context),
           )),
       execute: (payload, state, context) =>
-        this.#runInBoth(state, (each, taped, tape) => {
+        this.#runInBothRuntimes(state, (each, taped, tape) => {
           const once: RecordOrReplay = each === isolated ? tape.record.bind(tape) : tape.replay.bind(tape);
           const proposeProducers: ExecutionContext["proposeProducers"] = (keys) =>
             once([keys], () => context.proposeProducers(keys));
@@ -107,13 +108,16 @@ class DualRunner {
           return each.execute(payload, taped, { ...context, proposeProducers, scheduler, piece, savepoint });
         }),
       ask: (name, input, state, context) =>
-        this.#runInBoth(state, (each, taped) =>
+        this.#runInBothRuntimes(state, (each, taped) =>
           (each.ask as NonNullable<Application["ask"]>)(name, input, taped, context),
         ),
     };
   }
 
-  #runInBoth<T>(state: StateView, run: (application: Application, state: StateAccess, tape: CallRecording) => T): T {
+  #runInBothRuntimes<T>(
+    state: StateView,
+    run: (application: Application, state: StateAccess, tape: CallRecording) => T,
+  ): T {
     const tape = new CallRecording();
     return this.#runAndCompare(
       tape,
@@ -122,7 +126,7 @@ class DualRunner {
     );
   }
 
-  #prepare(
+  #migrateInBothRuntimes(
     ...[state, version, rules, place]: Parameters<NonNullable<Application["prepare"]>>
   ): Iterator<unknown> | undefined {
     const tape = new CallRecording();
@@ -143,7 +147,7 @@ class DualRunner {
   #runAndCompare<T>(tape: CallRecording, inRuntime: () => T, inNode: () => T): T {
     const first = captureOutcome(inRuntime);
     // Repeat an aborted call only under a debugger, because it might run forever in Node.js.
-    const isStopped = tape.hasThrown || wasStopped(first);
+    const isStopped = tape.hasThrown || wasAbortedByRuntime(first);
     const second = isStopped && inspector.url() === undefined ? first : captureOutcome(inNode);
     const isSame = tape.finish() && formatOutcome(first) === formatOutcome(second);
     if (!isSame && !isStopped) this.#warnOfMismatch(formatOutcome(first), formatOutcome(second));

@@ -3,9 +3,9 @@
  * runtime, and its responses are untrusted.
  */
 import { z } from "zod";
-import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
-import { createHost } from "../isolation/hostFunctions.ts";
-import { loadProgram, type Program } from "../isolation/deepLoading.ts";
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
+import { createHostFunctions } from "../isolation/hostFunctions.ts";
+import { loadProgram, type Program } from "../isolation/largeStackLoading.ts";
 import type { Host, Machine } from "../isolation/machine.ts";
 import { Stopped } from "../isolation/runtimeErrors.ts";
 import type { RemovedFieldUse } from "../removedFields.ts";
@@ -55,7 +55,7 @@ export interface Examination extends z.output<typeof exportsSchema> {
   readonly readValues: () => Readonly<Record<string, string>>;
 }
 
-const HOST = createHost({}, () => undefined);
+const HOST = createHostFunctions({}, () => undefined);
 
 /**
  * Loads a bundle in the runtime to inspect its exports. Throws Stopped.
@@ -63,18 +63,18 @@ const HOST = createHost({}, () => undefined);
  * @param time the clock's value while modules load
  */
 export async function examineBundle(bundle: Bundle, packages: readonly string[], time = 0): Promise<Examination> {
-  const { machine, loadsDeeply } = loadAtAnyDepth(await buildExaminationProgram(bundle, packages, time));
+  const { machine, loadsDeeply } = loadWithLargeStackFallback(await buildExaminationProgram(bundle, packages, time));
   const answer = exportsSchema.parse(JSON.parse(machine.call(["exports", "", ""], CALL_STEPS_MAX, HOST)));
   return {
     ...answer,
     findOldForm: (exported) => searchRemovedFieldUses(machine, exported),
     loadsDeeply,
-    listAsynchronous: (exported) => z.array(z.string()).parse(tryCall(machine, "asynchronous", exported) ?? []),
-    readValues: () => z.record(z.string(), z.string()).parse(tryCall(machine, "values", "") ?? {}),
+    listAsynchronous: (exported) => z.array(z.string()).parse(tryCallGuest(machine, "asynchronous", exported) ?? []),
+    readValues: () => z.record(z.string(), z.string()).parse(tryCallGuest(machine, "values", "") ?? {}),
   };
 }
 
-function loadAtAnyDepth(program: Program): { readonly machine: Machine; readonly loadsDeeply?: true } {
+function loadWithLargeStackFallback(program: Program): { readonly machine: Machine; readonly loadsDeeply?: true } {
   try {
     return { machine: loadWithParsedPackages(program) ?? loadProgram(program) };
   } catch (error) {
@@ -84,7 +84,7 @@ function loadAtAnyDepth(program: Program): { readonly machine: Machine; readonly
 }
 
 /** Calls the inspected application, and parses its JSON response; undefined if the runtime aborts the call. */
-function tryCall(machine: Machine, kind: string, input: string): unknown {
+function tryCallGuest(machine: Machine, kind: string, input: string): unknown {
   machine.reset();
   try {
     return JSON.parse(machine.call([kind, input, ""], CALL_STEPS_MAX, HOST));

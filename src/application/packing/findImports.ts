@@ -8,7 +8,7 @@ import { type AnyNode, getLineInfo, parse } from "acorn";
 import { stripTypes } from "../../system/typeScript.ts";
 import { normalizeText } from "../loading/packedFile.ts";
 import { memoizeResult } from "./packCache.ts";
-import { addSyntaxErrorLocation, refuseBuiltIn, findUnsupportedReason } from "./sourceErrors.ts";
+import { addSyntaxErrorLocation, assertNotNodeBuiltIn, findUnsupportedReason } from "./sourceErrors.ts";
 import {
   findProjectFolder,
   type ImportingFile,
@@ -35,7 +35,7 @@ export function findImports(entry: string): Imports {
   recordLoadedFile(pathToFileURL(entry).href);
   const files = walkImports(entry, isOwn, (file) => {
     const imports = new Map<string, string>();
-    for (const statement of parseOwnFile(file)) {
+    for (const statement of parseApplicationFile(file)) {
       const specifier = "source" in statement && statement.source?.type === "Literal" && statement.source.value;
       if (typeof specifier !== "string" || isCairnSpecifier(specifier)) continue;
       const imported = resolveImport(specifier, file);
@@ -53,14 +53,14 @@ function readScript(file: string): string {
 }
 
 /** Parses a source file, refuses unsupported syntax, and returns its imports and re-exports. */
-function parseOwnFile(file: string): readonly AnyNode[] {
+function parseApplicationFile(file: string): readonly AnyNode[] {
   try {
     if (file.endsWith(".json")) JSON.parse(readScript(file));
     if (!/\.m?[jt]s$/.test(file)) return [];
     const text = readScript(file);
     return memoizeResult(["imports", text], () => {
       const program = parse(text, { ecmaVersion: "latest", sourceType: "module" });
-      refuseUnsupported(program, text);
+      assertSupportedSyntax(program, text);
       return program.body.filter((statement) => "source" in statement && statement.source);
     });
   } catch (error) {
@@ -68,18 +68,18 @@ function parseOwnFile(file: string): readonly AnyNode[] {
   }
 }
 
-function refuseUnsupported(node: AnyNode, text: string): void {
+function assertSupportedSyntax(node: AnyNode, text: string): void {
   const why = findUnsupportedReason(node);
   if (why !== undefined) {
     const { line, column } = getLineInfo(text, node.start);
     throw new SyntaxError(`${why} (${line}:${column})`);
   }
   for (const child of (Object.values(node) as unknown[]).flat())
-    if ("type" in Object(child)) refuseUnsupported(child as AnyNode, text);
+    if ("type" in Object(child)) assertSupportedSyntax(child as AnyNode, text);
 }
 
 function resolveImport(specifier: string, importer: string): string {
-  refuseBuiltIn(importer, specifier);
+  assertNotNodeBuiltIn(importer, specifier);
   const url = import.meta.resolve(specifier, pathToFileURL(importer));
   const file = url.startsWith("file:") ? fileURLToPath(url) : undefined;
   const found = file && statSync(file, { throwIfNoEntry: false });

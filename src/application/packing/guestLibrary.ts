@@ -17,7 +17,7 @@ function resolveLibraryFile(path: string): string {
 }
 
 /** Modules that `guest/standIns.ts` replaces. */
-const REPLACED_MODULES = ["../../base/bytes", "../../base/memory", "callSites", "parseJson", "saltedHash"];
+const REPLACED_MODULES = ["../../base/bytes", "../../base/byteAllocators", "callSites", "parseJson", "saltedHash"];
 
 interface LibraryModule {
   /** The import specifier of the library module. */
@@ -29,7 +29,7 @@ interface LibraryModule {
   readonly isGlobal?: true;
 }
 
-const defineBuiltIn = (name: string, file: string, usedBy?: RegExp): LibraryModule => ({
+const definePolyfillModule = (name: string, file: string, usedBy?: RegExp): LibraryModule => ({
   name,
   path: `guest/builtIns/${file}`,
   ...(usedBy && { usedBy }),
@@ -38,15 +38,15 @@ const defineBuiltIn = (name: string, file: string, usedBy?: RegExp): LibraryModu
 
 const SERVE_MODULE: LibraryModule = { name: "cairn-ledger/serve", path: "guest/serve" };
 const LIBRARY_MODULES: readonly LibraryModule[] = [
-  defineBuiltIn("cairn-ledger/console", "console"),
-  defineBuiltIn("cairn-ledger/corrections", "corrections"),
-  defineBuiltIn("cairn-ledger/text", "text", /\bText(?:En|De)coder\b/),
-  defineBuiltIn("cairn-ledger/structuredClone", "structuredClone", /\bstructuredClone\b/),
-  defineBuiltIn("cairn-ledger/lastMatch", "lastMatch", /\bRegExp\.\$\d/),
-  defineBuiltIn("cairn-ledger/collation", "collation", /\blocaleCompare\b/),
-  defineBuiltIn("cairn-ledger/dateTimeFormat", "dateTimeFormat", /\bnew Intl\.DateTimeFormat\b/),
-  defineBuiltIn("buffer", "buffer", /\bBuffer\b|["'](?:node:)?buffer["']/),
-  defineBuiltIn("url", "url", /\bURL(?:SearchParams)?\b|["'](?:node:)?url["']/),
+  definePolyfillModule("cairn-ledger/console", "console"),
+  definePolyfillModule("cairn-ledger/corrections", "corrections"),
+  definePolyfillModule("cairn-ledger/text", "text", /\bText(?:En|De)coder\b/),
+  definePolyfillModule("cairn-ledger/structuredClone", "structuredClone", /\bstructuredClone\b/),
+  definePolyfillModule("cairn-ledger/lastMatch", "lastMatch", /\bRegExp\.\$\d/),
+  definePolyfillModule("cairn-ledger/collation", "collation", /\blocaleCompare\b/),
+  definePolyfillModule("cairn-ledger/dateTimeFormat", "dateTimeFormat", /\bnew Intl\.DateTimeFormat\b/),
+  definePolyfillModule("buffer", "buffer", /\bBuffer\b|["'](?:node:)?buffer["']/),
+  definePolyfillModule("url", "url", /\bURL(?:SearchParams)?\b|["'](?:node:)?url["']/),
   { name: "module", path: "guest/builtIns/module", usedBy: /["'](?:node:)?module["']/ },
   { name: "cairn-ledger/application", path: "index" },
   { name: "cairn-ledger/accounts/v1", path: "../accounts/v1/index", usedBy: /["']cairn-ledger\/accounts\/v1["']/ },
@@ -74,7 +74,7 @@ export async function buildIsolatedContent(
   exported: string,
 ): Promise<PackedContent> {
   const zods = findZodModules(content.modules);
-  const program = await addLibrary(content, SERVE_MODULE, [
+  const program = await addGuestLibrary(content, SERVE_MODULE, [
     `import { serve } from "${SERVE_MODULE.name}";`,
     `import { ${JSON.stringify(exported)} as application } from "application";`,
     ...zods.map((path, index) => `import * as zod${index} from ${JSON.stringify(`../../${path}`)};`),
@@ -96,7 +96,7 @@ function findZodModules(modules: readonly PackedModule[]): string[] {
  */
 export function buildExaminationProgram(program: Program, packages: readonly string[], time: number): Promise<Program> {
   const loaders = packages.map((path) => `() => import(${JSON.stringify(`../../${path}`)})`);
-  return addLibrary(program, EXAMINE_MODULE, [
+  return addGuestLibrary(program, EXAMINE_MODULE, [
     `import { examine } from "${EXAMINE_MODULE.name}";`,
     `await examine(() => import("application"), [${loaders.join(", ")}], ${time});`,
   ]);
@@ -107,7 +107,7 @@ export function buildExaminationProgram(program: Program, packages: readonly str
  * @param server the module that serves the host's calls
  * @param start the lines of the main module that start `server`
  */
-async function addLibrary(
+async function addGuestLibrary(
   { entry, modules }: Program,
   server: LibraryModule,
   start: readonly string[],

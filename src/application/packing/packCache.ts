@@ -73,15 +73,17 @@ function fingerprintFile(file: string, since = Number.POSITIVE_INFINITY): string
 
 /** Fingerprints a folder's links, its package.json, and those of the packages that are installed in it. */
 function fingerprintFolder(folder: string, since?: number): string {
-  const links = listEntries(folder).flatMap((each) => (each.isSymbolicLink() ? followLink(toEntryPath(each)) : []));
-  const packages = listEntries(join(folder, "node_modules"))
-    .flatMap((each) => (each.name.startsWith("@") ? listEntries(toEntryPath(each)) : each))
+  const links = listVisibleDirEntries(folder).flatMap((each) =>
+    each.isSymbolicLink() ? followLink(toEntryPath(each)) : [],
+  );
+  const packages = listVisibleDirEntries(join(folder, "node_modules"))
+    .flatMap((each) => (each.name.startsWith("@") ? listVisibleDirEntries(toEntryPath(each)) : each))
     .map(toEntryPath);
   return [...links, ...[folder, ...packages].map((each) => fingerprintFile(join(each, "package.json"), since))].join();
 }
 
 /** Lists a folder without hidden entries, in which editors and build tools keep their temporary files. */
-function listEntries(folder: string): Dirent[] {
+function listVisibleDirEntries(folder: string): Dirent[] {
   try {
     return readdirSync(folder, { withFileTypes: true }).filter(({ name }) => !name.startsWith("."));
   } catch {

@@ -72,7 +72,7 @@ export function packIsolated(request: PackRequest): PackResult {
 }
 
 /** @param option the flag or option by which the user asks for trusted code */
-export function explainFailure({ code, message }: PackFailure, option: string): string {
+export function explainPackFailure({ code, message }: PackFailure, option: string): string {
   const remedy = `Fix that, or do without it. Code that needs Node.js runs only with ${option}, and then has all your rights`;
   return code === "notIsolated" || code === "notBundled" ? `${message}\n${remedy}` : message;
 }

@@ -11,12 +11,12 @@ import { toPrintable } from "../../system/displayText.ts";
 import { formatErrorWithLocation } from "../faultMessages.ts";
 import { cacheImage } from "../isolation/loadMachine.ts";
 import { Stopped } from "../isolation/runtimeErrors.ts";
-import { encodePacked } from "../loading/packedFile.ts";
+import { encodePackedFile } from "../loading/packedFile.ts";
 import { type Bundle, BundleError, bundleApplication } from "./bundle.ts";
 import { type Examination, examineBundle } from "./examination.ts";
 import { findImports } from "./findImports.ts";
 import { buildIsolatedContent } from "./guestLibrary.ts";
-import { findTimeDependentValue } from "./loadingClock.ts";
+import { findTimeDependentValue } from "./loadTimeClockCheck.ts";
 import type { PackResponse, PackRequest, PackResult } from "./packIsolated.ts";
 import { enableParsedPackageCache } from "./parsedPackages.ts";
 import { PackageChangeDetector, enableResultCache } from "./packCache.ts";
@@ -41,7 +41,7 @@ async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackRe
   const { bundle, examination } = await bundleAndExamine(file);
   const { failure, applications, findOldForm, loadsDeeply } = examination;
   if (failure !== undefined)
-    return refuseUnloadable(formatErrorWithLocation(Object.assign(new Error(), { stack: failure })));
+    return createLoadFailureResult(formatErrorWithLocation(Object.assign(new Error(), { stack: failure })));
   const chosen = chooseExport(applications, bundle.entry, wanted);
   if (chosen === undefined) return err({ code: "notExported", message: NOT_AN_APPLICATION });
   const { name, version } = chosen;
@@ -52,7 +52,7 @@ async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackRe
   const timed = findsOldForm === true && examination.hasReadClock ? await findTimeDependentValue(bundle) : undefined;
   if (timed !== undefined) return err({ code: "invalid", message: `${toPrintable(timed)} ${TIME_DEPENDENT_MESSAGE}` });
   const { entry, modules, packages, outside } = bundle;
-  const packed = encodePacked(await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported));
+  const packed = encodePackedFile(await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported));
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
   const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
   // Cache a snapshot of the loaded application's memory for the caller, because this process has already compiled the
@@ -90,14 +90,14 @@ function chooseExport(applications: Examination["applications"], entry: string, 
   return alike.length === 1 ? alike[0] : alike.find(({ stack }) => stack.includes(`(${entry}:${wanted.line}:`));
 }
 
-function refuseUnloadable(why: string): PackResult {
+function createLoadFailureResult(why: string): PackResult {
   return err({ code: "notIsolated", message: `the isolated application cannot be loaded: ${toPrintable(why)}` });
 }
 
 async function onPackRequest(request: PackRequest): Promise<PackResponse> {
   const result = await pack(request).catch((error: unknown): PackResult =>
     error instanceof Stopped
-      ? refuseUnloadable(error.message)
+      ? createLoadFailureResult(error.message)
       : err({
           code: error instanceof BundleError ? "notBundled" : "invalid",
           message: explainImportError(error, findProjectFolder(request.file)),

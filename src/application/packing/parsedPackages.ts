@@ -3,13 +3,13 @@
  * dominates the time of repeated packing. The snapshot is never used to execute blocks.
  */
 import { isDeepStrictEqual } from "node:util";
-import { createHost } from "../isolation/hostFunctions.ts";
+import { createHostFunctions } from "../isolation/hostFunctions.ts";
 import { type GuestModule, createModuleLoader } from "../isolation/guestModules.ts";
 import { type Image, Machine } from "../isolation/machine.ts";
 import { Stopped } from "../isolation/runtimeErrors.ts";
 import type { PackedContent } from "../loading/packedFile.ts";
 
-const HOST = createHost({}, () => undefined);
+const HOST = createHostFunctions({}, () => undefined);
 
 let cachedImage: { readonly packages: readonly GuestModule[]; readonly image: Image | undefined } | undefined;
 
@@ -29,9 +29,9 @@ export function loadWithParsedPackages({
   if (cachedImage === undefined) return undefined;
   const packages = modules.filter(({ path }) => path.startsWith("node_modules/") && path !== entry);
   if (!isDeepStrictEqual(packages, cachedImage.packages))
-    cachedImage = { packages, image: ignoreStop(() => parseModules(packages)) };
+    cachedImage = { packages, image: ignoreRuntimeAbort(() => parseModules(packages)) };
   const { image } = cachedImage;
-  return image && ignoreStop(() => Machine.loadOnto(image, createModuleLoader(entry, modules), HOST));
+  return image && ignoreRuntimeAbort(() => Machine.loadOnto(image, createModuleLoader(entry, modules), HOST));
 }
 
 /**
@@ -48,7 +48,7 @@ function parseModules(modules: readonly GuestModule[]): Image {
   return Machine.load(createModuleLoader("<parse>", [...modules, ...added]), HOST).image;
 }
 
-function ignoreStop<T>(run: () => T): T | undefined {
+function ignoreRuntimeAbort<T>(run: () => T): T | undefined {
   try {
     return run();
   } catch (error) {

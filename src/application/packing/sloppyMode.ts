@@ -19,7 +19,8 @@ export const sloppyModePlugin: Plugin = {
     for (const [id, module] of Object.entries(modules)) {
       const text = module.code ?? "";
       const wrapper = COMMONJS_WRAPPER.exec(text);
-      if (wrapper === null || id.endsWith(".json") || isStrict(this.getModuleInfo(id)?.code ?? "")) continue;
+      if (wrapper === null || id.endsWith(".json") || hasUseStrictDirective(this.getModuleInfo(id)?.code ?? ""))
+        continue;
       const [start, end] = [wrapper.index + wrapper[0].length, text.lastIndexOf(");")];
       const sloppy = generateSloppyWrapper(text.slice(start, end), (generated ??= listGeneratedNames(code)));
       changed = changed.replace(text.slice(wrapper.index, end), () => wrapper[0] + sloppy);
@@ -28,7 +29,7 @@ export const sloppyModePlugin: Plugin = {
   },
 };
 
-function isStrict(source: string): boolean {
+function hasUseStrictDirective(source: string): boolean {
   for (const { type, start, end } of tokenizer(source, { ecmaVersion: "latest" })) {
     if (type !== tokTypes.string && type !== tokTypes.semi) break;
     if (source.slice(start + 1, end - 1) === "use strict") return true;

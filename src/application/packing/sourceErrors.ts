@@ -8,7 +8,7 @@ export const NOT_AN_APPLICATION =
 const HASHING_HINT = ". To hash, import sha256 or saltedHash from cairn-ledger/application, or use @noble/hashes";
 
 /** Throws if a file imports a module of Node.js. */
-export function refuseBuiltIn(file: string, specifier: string): void {
+export function assertNotNodeBuiltIn(file: string, specifier: string): void {
   if (isBuiltin(specifier))
     throw new Error(
       `${file} imports ${specifier}: an application has no I/O${specifier.endsWith("crypto") ? HASHING_HINT : ""}`,

@@ -90,10 +90,10 @@ export function readModuleType(file: string): unknown {
 
 /** The package to which a file belongs, such as `zod@4.1.0`, and its folder; undefined if no package.json names one. */
 export function getPackageRelease(file: string): { readonly release: string; readonly folder: string } | undefined {
-  return memoizeResult(["release", dirname(file)], () => findRelease(file));
+  return memoizeResult(["release", dirname(file)], () => findPackageRelease(file));
 }
 
-function findRelease(file: string): ReturnType<typeof getPackageRelease> {
+function findPackageRelease(file: string): ReturnType<typeof getPackageRelease> {
   for (let folder = dirname(file); folder !== dirname(folder); folder = dirname(folder)) {
     const manifest = join(folder, "package.json");
     if (!existsSync(manifest)) continue;

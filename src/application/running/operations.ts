@@ -5,7 +5,7 @@ import type { AdmissionContext, CallContext, Guard, Principal } from "../guard.t
 import type { HistoryRecorder } from "../history/historyRecorder.ts";
 import type { NamedValue } from "../json.ts";
 import type { Parts } from "../parts.ts";
-import { isApplicationKey, scheduleCall } from "../scheduling.ts";
+import { isUnreservedScheduleKey, scheduleCall } from "../scheduling.ts";
 import { isPromise, type Schema, validate } from "../schema.ts";
 
 export interface Operation {
@@ -50,13 +50,13 @@ export function failTransaction(code: string, message: string): never {
  * Preallocates the objects for one call of an operation, so that they can be included in the runtime's memory snapshot.
  * @returns a single-use function that makes the call with the JSON of its input
  */
-export function prepareCall(
+export function preallocateOperationCall(
   scope: TransactionScope,
   name: string,
   isAlone: boolean,
   nesting?: NestedCallOptions,
 ): (sent: unknown) => unknown {
-  const operation = scope.operations.get(name) ?? refuseInput(scope, name);
+  const operation = scope.operations.get(name) ?? failInvalidInput(scope, name);
   const outer = nesting?.principal;
   let input: unknown;
   let unused: CallContextImpl | undefined = new CallContextImpl(scope, outer);
@@ -68,7 +68,7 @@ export function prepareCall(
     unused = undefined;
     setPrincipal(context, principal);
     const result = operation.run(input as never, scope.state as never, added ? Object.assign(context, added) : context);
-    return result && isPromise(result) ? refuseAsyncResult(name) : result;
+    return result && isPromise(result) ? failAsyncResult(name) : result;
   };
   const guard = operation.guard;
   const guardContext = guard && new CallContextImpl(scope, outer);
@@ -83,40 +83,40 @@ export function prepareCall(
   };
   return (sent) => {
     const read = validate(operation.schema, sent);
-    input = "value" in read ? read.value : refuseInput(scope, name);
+    input = "value" in read ? read.value : failInvalidInput(scope, name);
     if (!call) return next();
     call.input = input;
     call.sent = sent;
     scope.recorder.runs(name, outer);
     scope.principal = outer;
     const result = guard.run(call, scope.state as never, guardContext as CallContext, next);
-    return result && isPromise(result) ? refuseAsyncResult(name) : result;
+    return result && isPromise(result) ? failAsyncResult(name) : result;
   };
 }
 
 /** Creates the context for one batch of a background job. */
-export function makeContext(scope: TransactionScope): CallContext {
+export function makeJobCallContext(scope: TransactionScope): CallContext {
   return new CallContextImpl(scope, undefined);
 }
 
-export function findExecution(context: CallContext): ExecutionContext {
+export function getExecutionContext(context: CallContext): ExecutionContext {
   return findScope(context).context;
 }
 
 /** Returns the result of an application's function, or fails the transaction if the result is a promise. */
 export function requireSyncResult<T>(name: string, result: T): T {
-  return result && isPromise(result) ? refuseAsyncResult(name) : result;
+  return result && isPromise(result) ? failAsyncResult(name) : result;
 }
 
-function refuseInput(scope: TransactionScope, name: string): never {
+function failInvalidInput(scope: TransactionScope, name: string): never {
   return failTransaction("INVALID_INPUT", `not what ${name} takes in this version of ${scope.name}`);
 }
 
-function refuseAsyncResult(name: string): never {
+function failAsyncResult(name: string): never {
   return failTransaction("ASYNCHRONOUS", `${name} answers later; an operation is done when it returns`);
 }
 
-function refuseUnsigned(): never {
+function failNotSigned(): never {
   return failTransaction("NOT_SIGNED", "this needs a transaction that its author has signed");
 }
 
@@ -135,7 +135,7 @@ export class AdmissionContextImpl implements AdmissionContext {
     return this.#context.author !== undefined;
   }
   get author(): string {
-    return this.#context.author ?? refuseUnsigned();
+    return this.#context.author ?? failNotSigned();
   }
 }
 
@@ -190,38 +190,38 @@ class CallContextImpl implements CallContext {
   }
   get cancel(): CallContext["cancel"] {
     const { context } = this.#scope;
-    return (key) => isApplicationKey(context, key) && context.scheduler?.cancel(key) === true;
+    return (key) => isUnreservedScheduleKey(context, key) && context.scheduler?.cancel(key) === true;
   }
   get retry(): CallContext["retry"] {
     const { context } = this.#scope;
     return (key) =>
-      context.rules >= PIECE_RULES && isApplicationKey(context, key) && context.scheduler?.retry(key) === true;
+      context.rules >= PIECE_RULES && isUnreservedScheduleKey(context, key) && context.scheduler?.retry(key) === true;
   }
   // Setters that let an application's guards, if written for earlier releases, add their own context fields with these
   // names.
   set isScheduled(value) {
-    addField(this, "isScheduled", value);
+    defineEnumerableField(this, "isScheduled", value);
   }
   set schedule(value) {
-    addField(this, "schedule", value);
+    defineEnumerableField(this, "schedule", value);
   }
   set retry(value) {
-    addField(this, "retry", value);
+    defineEnumerableField(this, "retry", value);
   }
   set cancel(value) {
-    addField(this, "cancel", value);
+    defineEnumerableField(this, "cancel", value);
   }
   get isSigned(): boolean {
     return this.#principal !== undefined || this.#scope.context.author !== undefined;
   }
   get author(): string {
-    return this.#principal?.author ?? this.#scope.context.author ?? refuseUnsigned();
+    return this.#principal?.author ?? this.#scope.context.author ?? failNotSigned();
   }
   get call(): CallContext["call"] {
     return (this.#call ??= (name, value, note) =>
       this.#scope.recorder.nested(() => {
         try {
-          return prepareCall(this.#scope, name, false, { note, principal: this.#principal })(value);
+          return preallocateOperationCall(this.#scope, name, false, { note, principal: this.#principal })(value);
         } finally {
           this.#scope.principal = this.#principal;
         }
@@ -241,6 +241,6 @@ class CallContextImpl implements CallContext {
   }
 }
 
-function addField(object: object, name: string, value: unknown): void {
+function defineEnumerableField(object: object, name: string, value: unknown): void {
   Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true });
 }

@@ -2,7 +2,7 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { writeSlabs } from "../indexes.ts";
-import { type SuccessReceipt, findNonJson, type NamedValue, PLAIN_SUCCESS, RECEIPT_MAX_BYTES } from "../json.ts";
+import { type SuccessReceipt, findNonJsonValue, type NamedValue, PLAIN_SUCCESS, RECEIPT_MAX_BYTES } from "../json.ts";
 import { byteLength, tryStringify } from "../shortcuts.ts";
 
 const PLAIN_RECEIPT = utf8(PLAIN_SUCCESS);
@@ -20,7 +20,7 @@ export function encodeReceipt(result: unknown, events: readonly NamedValue[]): U
 function stringifyReceipt(result: unknown, emitted: readonly NamedValue[]): string {
   const events = emitted.map(({ name, value }) => ({ [name]: value }));
   const receipt: SuccessReceipt = { ok: true, result, ...(events.length > 0 && { events }) };
-  const lost = findNonJson(receipt);
+  const lost = findNonJsonValue(receipt);
   if (lost !== undefined) throw new TransactionFailed("NOT_JSON", `the receipt's ${lost.slice(1)}`);
   return JSON.stringify(receipt);
 }

@@ -2,7 +2,7 @@
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { type Guard, onlyScheduled } from "../guard.ts";
 import { REPEATING_GUARD_SOURCE } from "../scheduling.ts";
-import { findExecution, failTransaction } from "./operations.ts";
+import { getExecutionContext, failTransaction } from "./operations.ts";
 
 const INTERVAL_MIN_MS = 1_000;
 
@@ -47,7 +47,7 @@ export function repeating<Input = unknown>(
     source: REPEATING_GUARD_SOURCE,
     run: (call, state, context, next) =>
       onlyScheduled.run(call, state, context, () => {
-        const execution = findExecution(context);
+        const execution = getExecutionContext(context);
         const running = call.isNested || execution.rules < PIECE_RULES ? undefined : execution.runningCall;
         if (running === undefined) return next({ scheduledFor: context.time });
         const { key, steps, plannedAt, hasRepeated } = running;

@@ -13,7 +13,7 @@ import {
   explainImportError,
   NOT_AN_APPLICATION,
   addSyntaxErrorLocation,
-  refuseBuiltIn,
+  assertNotNodeBuiltIn,
 } from "../packing/sourceErrors.ts";
 import {
   findProjectFolder,
@@ -214,7 +214,7 @@ export function installHooks(): void {
 
 const resolveImport: module.ResolveHookSync = (specifier, context, next) => {
   const isOfApplication = runningEdition() !== undefined && isOwn(context.parentURL);
-  if (isOfApplication) refuseBuiltIn(fileURLToPath(context.parentURL as string), specifier);
+  if (isOfApplication) assertNotNodeBuiltIn(fileURLToPath(context.parentURL as string), specifier);
   if (isCairnSpecifier(specifier) && packedText(context.parentURL ?? "") !== undefined)
     return next(specifier, { ...context, parentURL: import.meta.url });
   const packed = packedUrl(specifier, context.parentURL);

@@ -4,7 +4,7 @@ import { types } from "node:util";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import type { Lineage } from "../definition/description.ts";
-import { encodePacked } from "../loading/packedFile.ts";
+import { encodePackedFile } from "../loading/packedFile.ts";
 import { findRemovedFieldUses, type RemovedFieldUse } from "../removedFields.ts";
 import { bundleApplication, type PackedApplication } from "../packing/bundle.ts";
 import { findProjectFolder, isInProject } from "../packing/sourceFiles.ts";
@@ -39,7 +39,7 @@ async function loadAndPack(file: string): Promise<Result<PackedApplication, stri
     isIsolated: false,
     listMembers,
   });
-  const packed = encodePacked({ name, version, isIsolated: false, entry, modules });
+  const packed = encodePackedFile({ name, version, isIsolated: false, entry, modules });
   return packed.ok
     ? ok({ packed: packed.value, packages, outside, oldForm: version > 1 ? tryInherited(file) : [] })
     : packed;

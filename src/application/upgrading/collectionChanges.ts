@@ -3,13 +3,13 @@
  * histories.
  */
 import { TransactionFailed } from "../../../chain/execution/application.ts";
-import { toCollectionPrefix, requireJson } from "../collection.ts";
+import { toCollectionPrefix, requireJsonValue } from "../collection.ts";
 import { isVersioned } from "../history/declarations.ts";
 import { toCountKey, toIndexPrefix, type Kept, VALUE_MAX_BYTES, writeSlabs } from "../indexes.ts";
 import { decodeKey, type Key } from "../key.ts";
 import { getIndexDefinitions } from "../parts.ts";
 import { byteLength, parseValue, tryDecodeKey, tryStringify } from "../shortcuts.ts";
-import { listNewHistories, type Upgrade } from "./upgrade.ts";
+import { listNewlyVersionedCollections, type Upgrade } from "./upgrade.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
 
 type FindValues = Kept["indexes"][string];
@@ -49,16 +49,16 @@ export interface CollectionChange {
 /** The collections that an upgrade changes, by name. */
 export type CollectionChanges = ReadonlyMap<string, CollectionChange>;
 
-export function listChanges(upgrade: Upgrade): CollectionChanges {
+export function listCollectionChanges(upgrade: Upgrade): CollectionChanges {
   const { before, parts, converters = {} } = upgrade;
-  const begun = listNewHistories(upgrade);
+  const begun = listNewlyVersionedCollections(upgrade);
   const changes = new Map<string, CollectionChange>();
   for (const name of Object.keys({ ...before, ...parts })) {
     const [old, kept] = [getIndexDefinitions(before, name), getIndexDefinitions(parts, name)];
     const convert = Object.hasOwn(converters, name) ? converters[name] : undefined;
     const beginsHistory = begun.includes(name);
     if (old === kept && convert === undefined && !beginsHistory) continue;
-    const [oldPrefixes, prefixes] = [listPrefixes(name, old), listPrefixes(name, kept)];
+    const [oldPrefixes, prefixes] = [listIndexAndCounterPrefixes(name, old), listIndexAndCounterPrefixes(name, kept)];
     changes.set(name, {
       name,
       prefix: toCollectionPrefix(name),
@@ -76,7 +76,7 @@ export function listChanges(upgrade: Upgrade): CollectionChanges {
   return changes;
 }
 
-function listPrefixes(collection: string, { indexes, isCounted }: Kept): string[] {
+function listIndexAndCounterPrefixes(collection: string, { indexes, isCounted }: Kept): string[] {
   const names = Object.keys(indexes);
   const counts = isCounted ? ["", ...names].map((name) => toCountKey(collection, name)) : [];
   return [...names.map((name) => toIndexPrefix(collection, name)), ...counts];
@@ -103,7 +103,7 @@ function compareIndexes(collection: string, before: Kept, kept: Kept): ChangedIn
 }
 
 /** Whether the migration must rewrite a collection's entries or write their first history versions. */
-export function isRewritten(change: CollectionChange): boolean {
+export function needsEntryRewrite(change: CollectionChange): boolean {
   return change.convert !== undefined || change.beginsHistory;
 }
 
@@ -116,7 +116,7 @@ export function convertValue(change: CollectionChange, value: unknown, key: Key,
   const convert = change.convert;
   const converted = convert && callWithFixedClock(convert, value, key, () => parseValue(stored));
   const text = tryStringify(converted);
-  if (text === undefined) requireJson(change.name, converted);
+  if (text === undefined) requireJsonValue(change.name, converted);
   const bytes = writeSlabs.encodeUtf8(text ?? JSON.stringify(converted));
   // A UTF-16 code unit takes at most three UTF-8 bytes, so short values skip the exact size check.
   if (3 * bytes.length <= VALUE_MAX_BYTES || byteLength(bytes) <= VALUE_MAX_BYTES) return bytes;

@@ -13,8 +13,8 @@ import {
   toConvertedMarkerKey,
   type CollectionScan,
   type PrefixSweep,
-} from "./progress.ts";
-import { advanceScan, type WorkBudget, findFirstKey } from "./scans.ts";
+} from "./migrationRecord.ts";
+import { advanceScan, type WorkBudget, findFirstKey } from "./migrationScans.ts";
 
 type Rows = ReturnType<StateAccess["range"]>;
 type Bounds = [start: string, end: string | undefined, limit: number, reverse?: boolean | undefined];
@@ -23,7 +23,7 @@ type Bounds = [start: string, end: string | undefined, limit: number, reverse?: 
  * The state as the new application version sees it while entries are being converted. Each range read must lie within
  * one collection or one index.
  */
-export class ConvertingState implements StateAccess {
+export class ConvertingPhaseState implements StateAccess {
   readonly #state: StateAccess;
   readonly #record: MigrationRecord;
   readonly #changes: CollectionChanges;
@@ -36,30 +36,30 @@ export class ConvertingState implements StateAccess {
     this.#changes = changes;
     record.passes.forEach((pass) => {
       const change = changes.get(pass.collection) as CollectionChange;
-      this.#overlays.set(change.prefix, new ConvertedEntries(state, change, pass));
+      this.#overlays.set(change.prefix, new ConvertOnReadOverlay(state, change, pass));
     });
     record.sweeps.forEach((sweep, place) => {
-      if (sweep.into) this.#overlays.set(sweep.into, new ShadowedRows(state, sweep, sweep.into, place === 0));
+      if (sweep.into) this.#overlays.set(sweep.into, new ShadowIndexOverlay(state, sweep, sweep.into, place === 0));
     });
   }
 
   get(key: string): Uint8Array | undefined {
-    return this.#route(key).get(key);
+    return this.#getOverlayForKey(key).get(key);
   }
 
   range(start: string, end: string | undefined, limit: number, reverse?: boolean): Rows {
-    return this.#route(start).range(start, end, limit, reverse);
+    return this.#getOverlayForKey(start).range(start, end, limit, reverse);
   }
 
   put(key: string, value: Uint8Array): void {
-    this.#route(key).put(key, value);
+    this.#getOverlayForKey(key).put(key, value);
   }
 
   delete(key: string): void {
-    this.#route(key).delete(key);
+    this.#getOverlayForKey(key).delete(key);
   }
 
-  #route(key: string): StateAccess {
+  #getOverlayForKey(key: string): StateAccess {
     return this.#overlays.get(key.slice(0, key.indexOf("\0") + 1)) ?? this.#state;
   }
 
@@ -74,14 +74,14 @@ export class ConvertingState implements StateAccess {
         marked = findFirstKey(state, marks, key);
         return;
       }
-      const value = convertStored(change, key, stored);
+      const value = convertStoredValue(change, key, stored);
       if (change.convert) state.put(change.prefix + key, value);
       if (change.addsVersions) recordPendingVersion(state, change.name, key, value);
     });
   }
 }
 
-function convertStored(change: CollectionChange, key: string, stored: Uint8Array): Uint8Array {
+function convertStoredValue(change: CollectionChange, key: string, stored: Uint8Array): Uint8Array {
   return change.convert ? convertValue(change, parseValue(stored), decodeEntryKey(key), stored) : stored;
 }
 
@@ -98,7 +98,7 @@ function readWithPrefixAlias(
 }
 
 /** Converts entries on read if the migration has not reached them yet. Writing such an entry marks it as converted. */
-class ConvertedEntries implements StateAccess {
+class ConvertOnReadOverlay implements StateAccess {
   readonly #state: StateAccess;
   readonly #change: CollectionChange;
   readonly #pass: CollectionScan;
@@ -113,8 +113,8 @@ class ConvertedEntries implements StateAccess {
 
   get(place: string): Uint8Array | undefined {
     const stored = this.#state.get(place);
-    const key = stored && this.#findKeyAhead(place);
-    return !key || this.#state.get(this.#marks + key) ? stored : convertStored(this.#change, key, stored);
+    const key = stored && this.#findKeyAheadOfCursor(place);
+    return !key || this.#state.get(this.#marks + key) ? stored : convertStoredValue(this.#change, key, stored);
   }
 
   range(...bounds: Bounds): Rows {
@@ -126,38 +126,38 @@ class ConvertedEntries implements StateAccess {
     const marks = readWithPrefixAlias(this.#state, change.prefix, this.#marks, first, `${last}\0`, rows.length);
     const marked = new Set(marks.map(({ key }) => key));
     return rows.map((row) => {
-      const key = this.#findKeyAhead(row.key);
+      const key = this.#findKeyAheadOfCursor(row.key);
       if (key === undefined || marked.has(row.key)) return row;
       // The value is converted lazily, so a caller that reads only keys or the first rows does not pay for it.
       return {
         key: row.key,
         get value() {
-          return convertStored(change, key, row.value);
+          return convertStoredValue(change, key, row.value);
         },
       };
     });
   }
 
   put(place: string, value: Uint8Array): void {
-    const key = this.#findKeyAhead(place);
+    const key = this.#findKeyAheadOfCursor(place);
     this.#state.put(place, value);
     if (key) this.#state.put(this.#marks + key, utf8("true"));
   }
 
   delete(place: string): void {
-    const key = this.#findKeyAhead(place);
+    const key = this.#findKeyAheadOfCursor(place);
     this.#state.delete(place);
     if (key) this.#state.delete(this.#marks + key);
   }
 
-  #findKeyAhead(place: string): string | undefined {
+  #findKeyAheadOfCursor(place: string): string | undefined {
     const key = place.slice(this.#change.prefix.length);
     return isAheadOfCursor(this.#pass, key) ? key : undefined;
   }
 }
 
 /** Serves a rebuilt index from its temporary prefix. While its rows move to the final prefix, both are read. */
-class ShadowedRows implements StateAccess {
+class ShadowIndexOverlay implements StateAccess {
   readonly #state: StateAccess;
   readonly #shadow: string;
   readonly #prefix: string;
@@ -171,7 +171,7 @@ class ShadowedRows implements StateAccess {
   }
 
   get(key: string): Uint8Array | undefined {
-    return this.#state.get(this.#toShadow(key)) ?? (this.#isMoving ? this.#state.get(key) : undefined);
+    return this.#state.get(this.#toShadowKey(key)) ?? (this.#isMoving ? this.#state.get(key) : undefined);
   }
 
   range(...bounds: Bounds): Rows {
@@ -183,16 +183,16 @@ class ShadowedRows implements StateAccess {
   }
 
   put(key: string, value: Uint8Array): void {
-    if (this.#isMoving) this.#state.delete(this.#toShadow(key));
-    this.#state.put(this.#isMoving ? key : this.#toShadow(key), value);
+    if (this.#isMoving) this.#state.delete(this.#toShadowKey(key));
+    this.#state.put(this.#isMoving ? key : this.#toShadowKey(key), value);
   }
 
   delete(key: string): void {
-    this.#state.delete(this.#toShadow(key));
+    this.#state.delete(this.#toShadowKey(key));
     if (this.#isMoving) this.#state.delete(key);
   }
 
-  #toShadow(key: string): string {
+  #toShadowKey(key: string): string {
     return this.#shadow + key.slice(this.#prefix.length);
   }
 }

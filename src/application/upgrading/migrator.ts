@@ -9,26 +9,26 @@ import {
 } from "../../../chain/execution/application.ts";
 import { Piece, schedulePiece } from "../jobs/pieces.ts";
 import { byteLength, parseValue } from "../shortcuts.ts";
-import { type CollectionChanges, listChanges } from "./collectionChanges.ts";
+import { type CollectionChanges, listCollectionChanges } from "./collectionChanges.ts";
 import {
-  abandonBuilding,
+  abandonIndexBuildPhase,
   advanceMigration,
-  beginBuilding,
+  beginIndexBuildPhase,
   type MigrationTarget,
   openPhaseState,
   type MigrationPlan,
-} from "./phases.ts";
+} from "./migrationPhases.ts";
 import {
   MIGRATION_CALL,
   MIGRATION_KEY,
   MIGRATION_MISSING,
   type MigrationRecord,
-  readMigration,
+  readMigrationProgress,
   readStateVersion,
   failIncompatibleCode,
-} from "./progress.ts";
+} from "./migrationRecord.ts";
 import { migrateInOneStep, type MigrationSteps, type Upgrade } from "./upgrade.ts";
-import { type WorkBudget, saveRecord } from "./scans.ts";
+import { type WorkBudget, saveMigrationRecord } from "./migrationScans.ts";
 
 /**
  * Maximum entries and value bytes to migrate within the upgrade's block, not in the background. Affects block results.
@@ -76,25 +76,26 @@ export class Migrator {
     const goal = { target, code: place.code };
     // Resume the migration if its target has changed, or if it failed because the active code lacked the converter.
     const hasWork = record
-      ? setMigrationTarget(record, goal) || readMigration(state)?.failure?.code === MIGRATION_MISSING
+      ? setMigrationTarget(record, goal) || readMigrationProgress(state)?.failure?.code === MIGRATION_MISSING
       : readStateVersion(state) < target;
-    return hasWork ? this.#prepare(state, record, goal, rules, place) : undefined;
+    return hasWork ? this.#runMigrationSteps(state, record, goal, rules, place) : undefined;
   }
 
-  *#prepare(
+  *#runMigrationSteps(
     state: StateAccess,
     record: MigrationRecord | undefined,
     goal: MigrationTarget,
     rules: number,
     place: MigrationPlace,
   ): MigrationSteps {
-    const pending = this.#listPending(state, goal);
-    const findScheduler = (rest: readonly Upgrade[]) => (rest.every(isGradual) ? place.scheduler : undefined);
+    const pending = this.#listPendingUpgrades(state, goal);
+    const findScheduler = (rest: readonly Upgrade[]) =>
+      rest.every(canMigrateInBackground) ? place.scheduler : undefined;
     if (record !== undefined) {
       const plan = this.#findPlan(record);
       const scheduler = findScheduler(pending);
       if (scheduler !== undefined) {
-        saveRecord(state, record);
+        saveMigrationRecord(state, record);
         return schedulePiece(scheduler, MIGRATION_CALL);
       }
       while (!advanceMigration(state, record, plan, new InlineMigrationStep(), place)) yield;
@@ -104,7 +105,7 @@ export class Migrator {
     for (const [index, upgrade] of pending.entries()) {
       const scheduler = findScheduler(pending.slice(index));
       if (scheduler !== undefined && !fitsInlineMigration(state, this.#getPlan(upgrade).changes)) {
-        saveRecord(state, beginBuilding(state, this.#getPlan(upgrade), goal));
+        saveMigrationRecord(state, beginIndexBuildPhase(state, this.#getPlan(upgrade), goal));
         return schedulePiece(scheduler, MIGRATION_CALL);
       }
       yield* migrateInOneStep(upgrade, state, rules, place);
@@ -115,9 +116,9 @@ export class Migrator {
    * Whether the next block may start a background migration. Reads only a few entries, so false positives are possible.
    */
   mayBeginBuilding(state: StateView, target: number): boolean {
-    const pending = this.#listPending(state, { target });
+    const pending = this.#listPendingUpgrades(state, { target });
     return (
-      pending.every(isGradual) &&
+      pending.every(canMigrateInBackground) &&
       pending.some((each) => !fitsInlineMigration(state, this.#getPlan(each).changes, PAGE_SIZE))
     );
   }
@@ -131,17 +132,18 @@ export class Migrator {
     // failed.
     setMigrationTarget(record, goal);
     if (!advanceMigration(state, record, this.#findPlan(record), piece, { height, time, scheduler }))
-      return saveRecord(state, record);
-    const [next] = this.#listPending(state, goal);
+      return saveMigrationRecord(state, record);
+    const [next] = this.#listPendingUpgrades(state, goal);
     if (next === undefined) {
       state.delete(MIGRATION_KEY);
       return piece.end();
     }
-    if (!isGradual(next)) failIncompatibleCode(`version ${next.version} has a generator, so propose it anew`);
-    saveRecord(state, beginBuilding(state, this.#getPlan(next), goal));
+    if (!canMigrateInBackground(next))
+      failIncompatibleCode(`version ${next.version} has a generator, so propose it anew`);
+    saveMigrationRecord(state, beginIndexBuildPhase(state, this.#getPlan(next), goal));
   }
 
-  #listPending(state: StateView, { target }: MigrationTarget): Upgrade[] {
+  #listPendingUpgrades(state: StateView, { target }: MigrationTarget): Upgrade[] {
     const present = readStateVersion(state);
     return this.#upgrades.filter(({ version }) => version > present && version <= target);
   }
@@ -153,7 +155,7 @@ export class Migrator {
   #findPlan(record: MigrationRecord): MigrationPlan | undefined {
     const upgrade = this.#upgrades.findLast((each) => each.version === record.version);
     const plan = upgrade && !record.isAbandoned ? this.#getPlan(upgrade) : undefined;
-    if (record.phase === "building" || (plan && canConvert(plan.changes, record))) return plan;
+    if (record.phase === "building" || (plan && hasRequiredConverters(plan.changes, record))) return plan;
     return failIncompatibleCode(
       `the entries are being converted to version ${record.version}: propose code that has its migration`,
     );
@@ -161,16 +163,16 @@ export class Migrator {
 
   #getPlan(upgrade: Upgrade): MigrationPlan {
     let plan = this.#plans.get(upgrade);
-    if (plan === undefined) this.#plans.set(upgrade, (plan = { upgrade, changes: listChanges(upgrade) }));
+    if (plan === undefined) this.#plans.set(upgrade, (plan = { upgrade, changes: listCollectionChanges(upgrade) }));
     return plan;
   }
 }
 
-function isGradual({ converters }: Upgrade): boolean {
+function canMigrateInBackground({ converters }: Upgrade): boolean {
   return converters !== undefined;
 }
 
-function canConvert(changes: CollectionChanges, { passes, converted }: MigrationRecord): boolean {
+function hasRequiredConverters(changes: CollectionChanges, { passes, converted }: MigrationRecord): boolean {
   return passes.every(({ collection }) => {
     const change = changes.get(collection);
     return change !== undefined && (change.convert !== undefined) === converted.includes(collection);
@@ -185,7 +187,7 @@ function canConvert(changes: CollectionChanges, { passes, converted }: Migration
 function setMigrationTarget(record: MigrationRecord, goal: MigrationTarget): boolean {
   if (record.target === goal.target && record.code === goal.code) return false;
   Object.assign(record, goal);
-  if (record.phase === "building") abandonBuilding(record);
+  if (record.phase === "building") abandonIndexBuildPhase(record);
   return true;
 }
 

@@ -37,7 +37,7 @@ export interface Upgrade {
   setUp(state: StateAccess, rules: number, place: MigrationPlace | undefined): void;
 }
 
-export function listNewHistories(upgrade: Upgrade): string[] {
+export function listNewlyVersionedCollections(upgrade: Upgrade): string[] {
   return listVersionedCollections(upgrade.parts).filter((name) => !isVersioned(upgrade.findEarlierPart(name)));
 }
 
@@ -56,9 +56,9 @@ export function* migrateInOneStep(
   for (const name of remade) yield* deleteIndexes(state, name);
   // Do not record changes for newly versioned collections: their history starts from the migrated entries.
   const recorder = new HistoryRecorder(place && { ...place, version });
-  const begun = listNewHistories(upgrade);
+  const begun = listNewlyVersionedCollections(upgrade);
   const migrated = upgrade.makeState(state, rules, (name) => (begun.includes(name) ? undefined : recorder), remade);
-  yield* runSteps(upgrade.migrate?.(migrated as never));
+  yield* runMigrationSteps(upgrade.migrate?.(migrated as never));
   for (const [name, each] of Object.entries(migrated))
     if (each instanceof VersionedCollection && before[name] === parts[name]) each.noteIfSpared(version);
   for (const name of begun) {
@@ -70,7 +70,7 @@ export function* migrateInOneStep(
   state.put(VERSION_KEY, utf8(String(version)));
 }
 
-export function* convertEach(
+export function* convertAllEntries(
   converters: Readonly<Record<string, (value: unknown, key: string) => unknown>>,
   state: Readonly<Record<string, Collection<unknown>>>,
 ): MigrationSteps {
@@ -87,6 +87,6 @@ export function* convertEach(
 }
 
 /** Yields once for each step of an optional iterator. */
-export function* runSteps(steps: Iterator<unknown> | undefined): MigrationSteps {
+export function* runMigrationSteps(steps: Iterator<unknown> | undefined): MigrationSteps {
   if (steps !== undefined) for (let step = steps.next(); step.done !== true; step = steps.next()) yield;
 }

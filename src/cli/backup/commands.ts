@@ -11,7 +11,7 @@ import {
 
 const GENESIS_HELP = "the genesis to trust (default: the genesis in the backup)";
 
-function withCheckFlags<Opts extends OptionValues>(command: Command<[], Opts>) {
+function withVerificationFlags<Opts extends OptionValues>(command: Command<[], Opts>) {
   return command
     .option("--trust <block>", "HEIGHT:ID of an irreversible block that the chain must have")
     .option("--to <height>", "end with this block, for example the last good one before a damage")
@@ -48,14 +48,14 @@ function addBackupCommands(program: Command, runs: ActionFactory) {
       ),
     );
   create.action(runs(() => import("./create.ts"), "backupCreateCommand"));
-  const verify = withCheckFlags(backup.command("verify"))
+  const verify = withVerificationFlags(backup.command("verify"))
     .description("verify a whole backup: hashes, signatures, certificates and every transaction's result")
     .argument("<folder>", "a folder from backup create")
     .option("--genesis <file>", GENESIS_HELP)
     .option("--audit <folder>", AUDIT_HELP)
     .addHelpText(...formatExamples("cairn backup verify /backup/cairn --genesis genesis.json"));
   verify.action(runs(() => import("./restore.ts"), "backupVerifyCommand"));
-  const restore = withNewNodeFlags(withCheckFlags(backup.command("restore")))
+  const restore = withNewNodeFlags(withVerificationFlags(backup.command("restore")))
     .description("create the directory of a follower with a new key from the snapshot and the blocks of a backup")
     .argument("<folder>", "a folder from backup create")
     .argument("<dir>", "a new or empty directory")
@@ -71,7 +71,7 @@ function addBackupCommands(program: Command, runs: ActionFactory) {
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn backup fill /backup/cairn /var/lib/cairn"));
   fill.action(runs(() => import("./fill.ts"), "backupFillCommand"));
-  const importBlocks = withNewNodeFlags(withCheckFlags(program.command("import")))
+  const importBlocks = withNewNodeFlags(withVerificationFlags(program.command("import")))
     .description("verify exported blocks, and create the directory of a follower with a new key and these blocks")
     .argument("<file>", "output of inspect export, in either format; - for standard input")
     .argument("<dir>", "a new or empty directory")

@@ -1,20 +1,26 @@
 /** `cairn backup create`: copies a node's blocks and snapshot into a backup folder. */
 import { join } from "node:path";
-import { BackupError, getLastEntry, listBackupGaps, listRanges, listSnapshots } from "../../backup/backupFolder.ts";
+import {
+  BackupError,
+  getLastManifestEntry,
+  listBackupGaps,
+  listBlockRanges,
+  listSnapshots,
+} from "../../backup/backupFolder.ts";
 import { type BackupSource, openBackupSource } from "../../backup/backupSource.ts";
 import type { BackupProgress } from "../../backup/backupRun.ts";
 import { createBackup, type BackupResult } from "../../backup/createBackup.ts";
-import { getFirstStatePath } from "../../directory/firstStateFile.ts";
+import { getGenesisStatePath } from "../../directory/genesisStateFile.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { StorageError } from "../../storage/types.ts";
 import { formatUtcTime } from "../../system/displayText.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, isSystemError } from "../error.ts";
-import { isUrlArgument, explainDamage } from "../inspect/openSource.ts";
+import { isUrlArgument, explainDatabaseDamage } from "../inspect/openChainSource.ts";
 import { StaleResponseTracker } from "../staleNodes.ts";
 import { printError, printResult } from "../terminal.ts";
 import { formatPercentDone, withProgress } from "./progressLine.ts";
-import { openUrlSource } from "./urlSource.ts";
+import { openHttpBackupSource } from "./httpBackupSource.ts";
 import { formatRanges } from "../../../chain/history/heightRanges.ts";
 import type { Flags } from "./commands.ts";
 
@@ -23,7 +29,7 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
   const stale = new StaleResponseTracker();
   try {
     source = isUrlArgument(where)
-      ? await openUrlSource(where, flags.token, stale.onStale)
+      ? await openHttpBackupSource(where, flags.token, stale.onStale)
       : await openBackupSource(where);
     const trusted = withTrustedGenesis(source, flags.genesis);
     const created = await withProgress((show) =>
@@ -34,7 +40,7 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
     printWarnings(result, source);
     const status = printResult(flags, result, () => formatResult(result));
     if (problems.length > 0) throw new BackupError(problems.join("\n"));
-    stale.requireCurrent("the backup");
+    stale.requireNoCutOffResponses("the backup");
     return status;
   } catch (error) {
     throw toBackupFailure(error, where, folder);
@@ -49,7 +55,7 @@ function toResultJson(
   problems: readonly string[],
 ) {
   const { chainId, base, parts } = manifest;
-  const { height = 0, id = null, time = null } = getLastEntry(manifest) ?? {};
+  const { height = 0, id = null, time = null } = getLastManifestEntry(manifest) ?? {};
   const snapshotHeight = listSnapshots(manifest).at(-1)?.height;
   const lacking = parts.flatMap(({ lacksReceipts }) => lacksReceipts ?? []);
   return {
@@ -63,7 +69,7 @@ function toResultJson(
     repaired,
     baseHeight: base?.height,
     snapshotHeight,
-    ranges: height === 0 ? [] : listRanges(manifest),
+    ranges: height === 0 ? [] : listBlockRanges(manifest),
     gaps: listBackupGaps(manifest),
     lacksReceipts: lacking[0] && { from: lacking[0].from, to: (lacking.at(-1) ?? lacking[0]).to },
     reread,
@@ -131,7 +137,7 @@ function printWarnings(result: ResultJson, { name, uncommitted = 0, isRunning }:
  */
 function reportMissingCode({ manifest, missingCode }: BackupResult, where: string, folder: string): string[] {
   return missingCode.flatMap((code) => {
-    const what = `${folder} has the blocks up to ${getLastEntry(manifest)?.height ?? 0}, but not the application code ${code}, which ${where} lacks`;
+    const what = `${folder} has the blocks up to ${getLastManifestEntry(manifest)?.height ?? 0}, but not the application code ${code}, which ${where} lacks`;
     const remedy = "run this command with a node that has the code";
     if (code === manifest.code.at(-1)) return `${what}; ${remedy}`;
     printError(
@@ -144,7 +150,7 @@ function reportMissingCode({ manifest, missingCode }: BackupResult, where: strin
 function toBackupFailure(error: unknown, where: string, folder: string): unknown {
   if (error instanceof StorageError && error.code === "LOCKED" && error.file === join(folder, "lock"))
     return new CliError(EXIT.unreachable, `another backup is writing to ${folder}; wait until it has ended`);
-  if (!isSystemError(error)) return explainDamage(error, where);
+  if (!isSystemError(error)) return explainDatabaseDamage(error, where);
   return new CliError(EXIT.unreachable, `${describeWriteError(folder, error)}; nothing was added`);
 }
 
@@ -156,7 +162,7 @@ function withTrustedGenesis(source: BackupSource, file: string | undefined): Bac
   if (file === undefined) return source;
   const { chainId } = orThrow(readGenesisFile(file));
   if (chainId === source.genesis.chainId)
-    return { ...source, firstState: source.firstState ?? getFirstStatePath(file) };
+    return { ...source, firstState: source.firstState ?? getGenesisStatePath(file) };
   throw new CliError(
     EXIT.no,
     `${source.name} belongs to chain ${source.genesis.chainId}, but ${file} is the genesis of ${chainId}`,

@@ -2,13 +2,13 @@
 import { documentBackupRoute } from "../../api/documents/routes.ts";
 import { type CheckedDocuments, checkDocuments } from "../../backup/backupDocuments.ts";
 import type { DocumentSource } from "../../backup/documentSource.ts";
-import { callRoute } from "../../client/call.ts";
+import { callRoute } from "../../client/callRoute.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
-import { describeNaming } from "../../node/documents/holderSteps.ts";
+import { formatRegisterNodesHint } from "../../node/documents/storageSetupHints.ts";
 import { withProgress } from "./progressLine.ts";
-import { fetchBytes } from "./snapshot.ts";
+import { fetchByteStream } from "./snapshot.ts";
 
-export function openUrlDocuments(client: CairnClient, url: string, token: string | undefined): DocumentSource {
+export function openHttpDocumentSource(client: CairnClient, url: string, token: string | undefined): DocumentSource {
   return {
     list: (after) =>
       callRoute(client, documentBackupRoute, { query: { after } }).catch((error: unknown) => {
@@ -17,7 +17,7 @@ export function openUrlDocuments(client: CairnClient, url: string, token: string
         throw new Error("they need a token that may operate; give it as --token, or back up the node's directory");
       }),
     async *read({ id, root }) {
-      yield* await fetchBytes(url, `/v1/documents/backup/${id}/${root}`, token === undefined ? {} : { token });
+      yield* await fetchByteStream(url, `/v1/documents/backup/${id}/${root}`, token === undefined ? {} : { token });
     },
   };
 }
@@ -26,14 +26,14 @@ export function openUrlDocuments(client: CairnClient, url: string, token: string
  * Verifies a backup's documents, and shows the progress.
  * @param dir directory of a new node that receives the intact files
  */
-export function checkWithProgress(folder: string, dir?: string): Promise<CheckedDocuments | undefined> {
+export function checkDocumentsWithProgress(folder: string, dir?: string): Promise<CheckedDocuments | undefined> {
   return withProgress((show) =>
     checkDocuments(folder, dir, (count) => show(() => `checking documents: ${count} files`)),
   );
 }
 
 /** Formats the steps that an operator must take before a restored node serves its private documents. */
-export function describeHolderSteps(
+export function describeDocumentNodeSetup(
   organisations: readonly string[],
   key: string,
   isPrivate: boolean,
@@ -42,7 +42,7 @@ export function describeHolderSteps(
   const steps = [
     ...(isPrivate ? [`admit it on a producer: cairn followers admit PRODUCER_DIR ${key} --name restored`] : []),
     ...(hasPeers ? [] : ["put a producer's address into p2p.peers of its config.toml"]),
-    ...organisations.map((name) => describeNaming(name, [key])),
+    ...organisations.map((name) => formatRegisterNodesHint(name, [key])),
   ];
   const note = "That call replaces the organisation's list, so add the keys of its other holders.";
   return ["Before it serves its documents:", ...steps.map((step) => `  - ${step}`), note].join("\n");

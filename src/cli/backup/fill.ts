@@ -1,15 +1,15 @@
 /** `cairn backup fill`: copies old blocks and receipts from a backup into a node that lacks them. */
-import { getLastEntry } from "../../backup/backupFolder.ts";
-import { fillNode, readStoredHeights } from "../../backup/fillNode.ts";
-import { findPart } from "../../backup/readParts.ts";
-import { requestRecheck } from "../../backup/rereadFiles.ts";
-import { formatCheckLines, listCheck } from "../../inspect/report.ts";
+import { getLastManifestEntry } from "../../backup/backupFolder.ts";
+import { backfillNodeFromBackup, readStoredHeights } from "../../backup/backfillNode.ts";
+import { findBlockFile } from "../../backup/readBlockFiles.ts";
+import { requestFullScrub } from "../../backup/scrubFiles.ts";
+import { formatCheckLines, listCheckIfRangeNonEmpty } from "../../inspect/verificationReport.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import { withProgress } from "./progressLine.ts";
 import { openTrustedBackup, withBackupErrors } from "./restore.ts";
 import { join } from "node:path";
-import { NODE_FILES } from "../../directory/directory.ts";
+import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import type { Flags } from "./commands.ts";
 
 export function backupFillCommand(folder: string, dir: string, flags: Flags["fill"]): Promise<ExitStatus> {
@@ -17,17 +17,17 @@ export function backupFillCommand(folder: string, dir: string, flags: Flags["fil
     const backup = await openTrustedBackup(folder, join(dir, NODE_FILES.genesis));
     const before = readStoredHeights(dir, backup.genesis);
     const { faults, ...held } = await withProgress((show) =>
-      fillNode(backup, dir, (height) => show(() => `copying block ${height}, downward`)),
+      backfillNodeFromBackup(backup, dir, (height) => show(() => `copying block ${height}, downward`)),
     );
     const { firstHeight, firstReceiptHeight, height } = held;
     for (const fault of faults) printError(fault);
-    if (faults.length > 0) requestRecheck(folder);
-    if (height < (getLastEntry(backup.manifest)?.height ?? 0))
+    if (faults.length > 0) requestFullScrub(folder);
+    if (height < (getLastManifestEntry(backup.manifest)?.height ?? 0))
       printError(
         `warning: ${dir} ends with block ${height}. It takes later blocks of the backup once it has a newer state from its peers`,
       );
     const ok = firstReceiptHeight <= 1;
-    const checks = listCheck(
+    const checks = listCheckIfRangeNonEmpty(
       "hashes",
       firstHeight,
       (firstReceiptHeight < before.firstReceiptHeight ? before.firstReceiptHeight : before.firstHeight) - 1,
@@ -44,7 +44,7 @@ export function backupFillCommand(folder: string, dir: string, flags: Flags["fil
       throw new CliError(EXIT.no, `${dir} lacks the receipts below block ${firstReceiptHeight}\n${remedy}`);
     }
     const remedy =
-      findPart(backup, firstHeight - 1) === undefined || faults.length > 0
+      findBlockFile(backup, firstHeight - 1) === undefined || faults.length > 0
         ? `Back up a node that has it into ${folder}, and run this command again`
         : "A running node takes only the blocks that storage.keepBlocks and storage.keepDays keep, and logs damaged files";
     throw new CliError(EXIT.no, `${dir} still lacks block ${firstHeight - 1}\n${remedy}`);

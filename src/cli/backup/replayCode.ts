@@ -4,20 +4,20 @@ import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
 import type { Backup } from "../../backup/backupFolder.ts";
-import { CODE_FOLDER, getCodePath, findFetchableCode } from "../../directory/codeFiles.ts";
+import { CODE_FOLDER, getCodePath, findFetchableGenesisCode } from "../../directory/codeFiles.ts";
 import { findNodeApplication, isNodeDirectory } from "../../directory/findApplication.ts";
 import { type GenesisFile, parseGenesis } from "../../directory/genesisFile.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
 import {
   getCodeFolder,
   type ListedFile,
-  listPacked,
+  listPackedApplications,
   createFileCodeSource,
-  listPackedBeside,
-  readListedFile,
+  listPackedFilesNextTo,
+  readPackedFileByHash,
 } from "../../directory/codeSources.ts";
-import type { ChainSource } from "../../inspect/source/source.ts";
-import { copyIsolatedFiles } from "../../inspect/source/chainCode.ts";
+import type { ChainSource } from "../../inspect/source/chainSource.ts";
+import { copyIsolatedCodeFiles } from "../../inspect/source/chainCode.ts";
 import { EXIT, orThrow, throwWriteError } from "../error.ts";
 import { printError } from "../terminal.ts";
 import { loadChainApplication, resolveApplicationChoice } from "../setup/project.ts";
@@ -33,7 +33,7 @@ export interface ReplayCode {
    * Lists the application bundles to install on a restored node: the user's file, those used in the replay, and the
    * permitted unsandboxed ones whose hashes are in `named`.
    */
-  readonly listFiles: (named: ReadonlySet<string>) => readonly Packed[];
+  readonly listPackedFilesToInstall: (named: ReadonlySet<string>) => readonly Packed[];
 }
 
 interface CodeOrigin {
@@ -56,12 +56,16 @@ export function resolveReplayCode(
 ): ReplayCode {
   const { name, version } = genesis.application;
   if (given !== undefined && isNodeDirectory(given))
-    return { application: orThrow(findNodeApplication(name, given), EXIT.usage), module: given, listFiles: () => [] };
+    return {
+      application: orThrow(findNodeApplication(name, given), EXIT.usage),
+      module: given,
+      listPackedFilesToInstall: () => [],
+    };
   const { code } = genesis.terms;
-  const inBackup = listPacked(backup ? [resolve(backup.folder, CODE_FOLDER)] : []);
+  const inBackup = listPackedApplications(backup ? [resolve(backup.folder, CODE_FOLDER)] : []);
   const allowed = [
     ...inBackup.filter(({ isIsolated }) => isIsolated || backup?.isTrusted === true),
-    ...listPackedBeside(beside).filter(({ isIsolated }) => isIsolated),
+    ...listPackedFilesNextTo(beside).filter(({ isIsolated }) => isIsolated),
   ];
   const isAllowed = (hash: string | undefined): boolean => allowed.some((file) => file.code === hash);
   const [firstPacked] = backup?.manifest.code ?? [];
@@ -71,7 +75,7 @@ export function resolveReplayCode(
   // Fall back to the application's source files for blocks whose packed code is not available locally.
   if (!needsNone && chosen?.packed === undefined && !(isPacked && backup?.manifest.code.every(isAllowed) === true))
     return withUnpackedFallback(loadChainApplication(genesis, given, backup?.folder), given, allowed);
-  const found = [...allowed, ...listPacked(chosen?.packed === undefined ? [] : [dirname(chosen.module)])];
+  const found = [...allowed, ...listPackedApplications(chosen?.packed === undefined ? [] : [dirname(chosen.module)])];
   const advice = (hash: string): string => {
     const fetch = `Get it from a member (cairn code fetch ${hash} --url URL), and name it or a file beside it with --application`;
     if (backup?.isTrusted !== false || !backup.manifest.code.includes(hash)) return fetch;
@@ -92,13 +96,13 @@ export function resolveReplayCode(
   );
   const first = orThrow(installed.loadByHash(code, version), EXIT.usage);
   installed.current = () => ok(first);
-  const module = readListedFile(found, first.code)?.path ?? given;
+  const module = readPackedFileByHash(found, first.code)?.path ?? given;
   return {
     application: installed.application,
     module,
-    listFiles: (named) => [
+    listPackedFilesToInstall: (named) => [
       ...found.flatMap((file) =>
-        !file.isIsolated && named.has(file.code) ? (readListedFile([file], file.code)?.packed ?? []) : [],
+        !file.isIsolated && named.has(file.code) ? (readPackedFileByHash([file], file.code)?.packed ?? []) : [],
       ),
       ...(chosen?.packed?.name === name ? [chosen.packed] : []),
       ...installed.evaluated,
@@ -116,21 +120,21 @@ function withUnpackedFallback(
   found: readonly ListedFile[],
 ): ReplayCode {
   const files = found.filter(({ isIsolated, name }) => isIsolated && name === unpacked.name);
-  if (files.length === 0) return { application: unpacked, module, listFiles: () => [] };
+  if (files.length === 0) return { application: unpacked, module, listPackedFilesToInstall: () => [] };
   const installed = new InstalledCode(unpacked.name, createFileCodeSource({ files }));
-  return { application: installed.withFallback(unpacked), module, listFiles: () => installed.evaluated };
+  return { application: installed.withFallback(unpacked), module, listPackedFilesToInstall: () => installed.evaluated };
 }
 
 /** Writes the isolated code of the genesis, and of later upgrades, beside an export or a snapshot. Throws CliError. */
 export async function exportIsolatedCode(
-  source: Pick<ChainSource, "code" | "genesis">,
+  source: Pick<ChainSource, "findPackedCode" | "getGenesisJson">,
   later: Iterable<string>,
   file: string,
 ): Promise<void> {
-  const genesis = parseGenesis(await source.genesis());
-  const first = genesis.ok ? findFetchableCode(genesis.value) : undefined;
+  const genesis = parseGenesis(await source.getGenesisJson());
+  const first = genesis.ok ? findFetchableGenesisCode(genesis.value) : undefined;
   const codes = new Set([...(first === undefined ? [] : [first]), ...later]);
-  const { folder, lacking } = await copyIsolatedFiles(source, codes, file).catch((error: unknown) =>
+  const { folder, lacking } = await copyIsolatedCodeFiles(source, codes, file).catch((error: unknown) =>
     throwWriteError(getCodeFolder(file), error),
   );
   if (folder !== undefined) printError(`${folder} has the application's isolated code; keep it beside ${file}`);

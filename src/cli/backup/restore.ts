@@ -6,27 +6,27 @@ import {
   type Backup,
   BackupError,
   BACKUP_FORMAT,
-  getLastEntry,
+  getLastManifestEntry,
   FileDamaged,
   listBackupGaps,
-  listRanges,
+  listBlockRanges,
   openBackup,
 } from "../../backup/backupFolder.ts";
 import { type CheckedDocuments, listBackupOrganisations } from "../../backup/backupDocuments.ts";
 import { disableImageCache } from "../../application/isolation/loadMachine.ts";
-import { copyIsolatedCode, restoreHistory } from "../../backup/fillNode.ts";
+import { copyIsolatedCode, restoreHistory } from "../../backup/backfillNode.ts";
 import { type ReplayPlan, planRestore, planVerification, type ReplayStage } from "../../backup/replayPlan.ts";
-import { RECHECK_FILE, requestRecheck } from "../../backup/rereadFiles.ts";
-import { AuditError, readAuditedHeight } from "../../inspect/replay/audit.ts";
+import { RECHECK_FILE, requestFullScrub } from "../../backup/scrubFiles.ts";
+import { AuditError, readAuditedHeight } from "../../inspect/replay/resumableAudit.ts";
 import { formatRanges, type HeightRange } from "../../../chain/history/heightRanges.ts";
 import { rebuildManifest } from "../../backup/rebuildManifest.ts";
 import { type ReplayableLog, type ReplayResult, replayLog } from "../../backup/replayLog.ts";
 import { writeCode } from "../../directory/codeFiles.ts";
 import { isNodeDirectory } from "../../directory/findApplication.ts";
-import { FIRST_STATE_FILE, getFirstStatePath } from "../../directory/firstStateFile.ts";
+import { FIRST_STATE_FILE, getGenesisStatePath } from "../../directory/genesisStateFile.ts";
 import { readGenesisFile, toGenesis } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
-import { makeRestoredNode } from "../../directory/restoredNode.ts";
+import { createRestoredNodeDirectory } from "../../directory/restoredNode.ts";
 import { ExportError, type LoadedBlock, readExport } from "../../inspect/exportChain.ts";
 import {
   formatCheckLines,
@@ -34,9 +34,9 @@ import {
   type Fault,
   FaultFound,
   formatFault,
-  listCheck,
-} from "../../inspect/report.ts";
-import { listMissingCode, listNamedCode } from "../../snapshot/snapshotCode.ts";
+  listCheckIfRangeNonEmpty,
+} from "../../inspect/verificationReport.ts";
+import { listMissingCode, listReferencedCodeHashes } from "../../snapshot/snapshotCode.ts";
 import { StorageError } from "../../storage/types.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { describeReadError } from "../../system/systemError.ts";
@@ -45,7 +45,7 @@ import { getInputName, parseIntegerFlag } from "../input.ts";
 import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
 import { resolveApplicationChoice } from "../setup/project.ts";
 import { colourize, formatFields, printError, printJson, printResult } from "../terminal.ts";
-import { checkWithProgress, describeHolderSteps } from "./documents.ts";
+import { checkDocumentsWithProgress, describeDocumentNodeSetup } from "./documents.ts";
 import { resolveReplayCode, type ReplayCode } from "./replayCode.ts";
 import { formatPercentDone, withProgress } from "./progressLine.ts";
 // oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExport` decodes one that is text.
@@ -83,12 +83,12 @@ export function backupVerifyCommand(folder: string, flags: Flags["verify"]): Pro
     const plan = await planVerification(backup, log, place);
     const replayed = await executeReplayPlan(log, plan, undefined);
     if (plan.damages.length > 0) throw new Damaged(plan.damages.map(({ message }) => message).join("\n"), 0);
-    const documents = await checkWithProgress(folder);
-    if (documents?.damaged.length) throw new Damaged(describeDamage(documents), 0);
+    const documents = await checkDocumentsWithProgress(folder);
+    if (documents?.damaged.length) throw new Damaged(describeDamagedFiles(documents), 0);
     const gaps = listBackupGaps(backup.manifest);
     const verdict = replayed.spoiled === undefined ? "everything checked is right" : "the backup can be restored";
     const end = gaps.length === 0 ? colourize("green", `ok: ${verdict}`) : `ok: ${verdict}, but blocks are missing`;
-    return printReport({ ...log, ...plan.last }, { ...replayed, gaps, documents }, flags, end);
+    return printReplayReport({ ...log, ...plan.last }, { ...replayed, gaps, documents }, flags, end);
   });
 }
 
@@ -96,21 +96,21 @@ export function backupRestoreCommand(folder: string, dir: string, flags: Flags["
   return withBackup(folder, dir, flags, async (backup, log) => {
     const plan = await planRestore(backup, log, flags.execute === true);
     for (const { message } of plan.damages) printError(`warning: ${message}\nThe restore does without that snapshot`);
-    if (plan.damages.length > 0) requestRecheck(folder);
+    if (plan.damages.length > 0) requestFullScrub(folder);
     return restore({ ...log, ...plan.last }, dir, flags, async (unfinished) => {
       const replayed = {
         ...(await executeReplayPlan(log, plan, unfinished)),
         gaps: listBackupGaps(backup.manifest).filter(({ to }) => to < (log.to ?? Infinity)),
-        documents: await checkWithProgress(folder, unfinished),
+        documents: await checkDocumentsWithProgress(folder, unfinished),
       };
-      if (replayed.documents?.damaged.length) requestRecheck(folder);
+      if (replayed.documents?.damaged.length) requestFullScrub(folder);
       copyIsolatedCode(backup, unfinished);
       const height = plan.last.base?.height;
       if (height === undefined || backup.manifest.format !== BACKUP_FORMAT) return replayed;
       const { faults, isCopied, firstHeight } = await restoreHistory(backup, unfinished, height);
-      if (faults.length > 0) requestRecheck(folder);
-      const checks = [...listCheck("hashes", firstHeight, height), ...replayed.checks];
-      const from = listRanges(backup.manifest).findLast((range) => range.from <= height)?.from ?? 1;
+      if (faults.length > 0) requestFullScrub(folder);
+      const checks = [...listCheckIfRangeNonEmpty("hashes", firstHeight, height), ...replayed.checks];
+      const from = listBlockRanges(backup.manifest).findLast((range) => range.from <= height)?.from ?? 1;
       return {
         ...replayed,
         checks,
@@ -144,7 +144,7 @@ function withBackup(
       return await use(backup, openBackupLog(backup, flags));
     } catch (error) {
       const isDamage = error instanceof Damaged || error instanceof FileDamaged;
-      if (isDamage && !requestRecheck(folder))
+      if (isDamage && !requestFullScrub(folder))
         printError(
           `${folder} is read-only here. So that cairn backup create finds the damage at once, create the file ${RECHECK_FILE} in it`,
         );
@@ -177,7 +177,7 @@ export async function openTrustedBackup(folder: string, trusted: string | undefi
 function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog {
   const { folder, genesis, manifest } = backup;
   const to = flags.to === undefined ? undefined : parseIntegerFlag("--to", flags.to, 1);
-  const height = to ?? getLastEntry(manifest)?.height ?? 0;
+  const height = to ?? getLastManifestEntry(manifest)?.height ?? 0;
   return {
     name: folder,
     genesis,
@@ -214,7 +214,7 @@ function openExportLog(file: string, flags: Flags["importBlocks"]): OpenLog {
     name,
     genesis,
     ...resolveReplayCode(genesis, flags.application, { beside: [flags.genesis, file === "-" ? undefined : file] }),
-    firstState: getFirstStatePath(flags.genesis),
+    firstState: getGenesisStatePath(flags.genesis),
     blocks: () => readExport(chunks()),
     to: flags.to === undefined ? undefined : parseIntegerFlag("--to", flags.to, 1),
     evidence: [],
@@ -356,19 +356,24 @@ async function restore(
   const node = { genesis: log.genesis, key: generateNodeKey(), settings, firstState };
   const fill = async (unfinished: string): Promise<RestoreOutcome> => {
     const result = await replayInto(unfinished);
-    for (const packed of log.listFiles(listNamedCode(unfinished, log.genesis)))
+    for (const packed of log.listPackedFilesToInstall(listReferencedCodeHashes(unfinished, log.genesis)))
       writeCode(unfinished, "installed", packed);
     return result;
   };
-  const replayed = orThrow(await makeRestoredNode(dir, node, fill));
+  const replayed = orThrow(await createRestoredNodeDirectory(dir, node, fill));
   for (const code of log.base === undefined ? [] : listMissingCode(dir, log.genesis)) {
     const what = `${log.name} has not given the application code ${code}, which a verification of its blocks needs`;
     printError(`warning: ${what}; get it with cairn code fetch, and add it with cairn code install`);
   }
-  const status = printReport(log, replayed, flags, `made ${dir}: a follower with a new key; next: cairn start ${dir}`);
+  const status = printReplayReport(
+    log,
+    replayed,
+    flags,
+    `made ${dir}: a follower with a new key; next: cairn start ${dir}`,
+  );
   if (organisations.length > 0)
     printError(
-      describeHolderSteps(
+      describeDocumentNodeSetup(
         organisations,
         node.key.publicKey,
         log.genesis.terms.private === true,
@@ -376,13 +381,13 @@ async function restore(
       ),
     );
   if (replayed.documents?.damaged.length)
-    printError(`${describeDamage(replayed.documents)}\n${dir} lacks these files until another holder gives them`);
+    printError(`${describeDamagedFiles(replayed.documents)}\n${dir} lacks these files until another holder gives them`);
   if (replayed.faults === undefined) return replayed.documents?.damaged.length ? EXIT.no : status;
   const lack = `${dir} has the state, but lacks old blocks. It fetches them from peers, or cairn backup fill adds them after a repair`;
   throw new CliError(EXIT.no, [...replayed.faults, lack].join("\n"));
 }
 
-function printReport(
+function printReplayReport(
   { genesis: { name, chainId }, base }: ReplayableLog,
   replayed: RestoreOutcome,
   flags: Flags["verify"],
@@ -476,7 +481,7 @@ export async function withBackupErrors(
   }
 }
 
-function describeDamage({ damaged }: CheckedDocuments): string {
+function describeDamagedFiles({ damaged }: CheckedDocuments): string {
   return damaged
     .map((file) => `${file} is damaged or missing; cairn backup create repairs it from a holder`)
     .join("\n");

@@ -6,11 +6,11 @@ import { snapshotOfferMessage } from "../../../consensus/sync/bulk/snapshotMessa
 import type { Application } from "../../../chain/execution/application.ts";
 import { disableImageCache } from "../../application/isolation/loadMachine.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
-import type { ChosenApplication } from "../../directory/chosenApplication.ts";
-import { findFetchableCode, findCode, writeCode } from "../../directory/codeFiles.ts";
+import type { ChosenApplication } from "../../directory/genesisApplication.ts";
+import { findFetchableGenesisCode, findCode, writeCode } from "../../directory/codeFiles.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
-import { findPackedBeside, createFileCodeSource } from "../../directory/codeSources.ts";
-import { createNodeSource, type ChainSource } from "../../inspect/source/source.ts";
+import { findPackedFileNextTo, createFileCodeSource } from "../../directory/codeSources.ts";
+import { createHttpSource, type ChainSource } from "../../inspect/source/chainSource.ts";
 import { exportIsolatedCode } from "./replayCode.ts";
 import { normalizeBaseUrl, findToken } from "../../client/request/nodePool.ts";
 import { type GenesisFile, parseGenesis, readGenesisFile, isPrivateGenesis } from "../../directory/genesisFile.ts";
@@ -18,15 +18,15 @@ import { generateNodeKey } from "../../directory/keys.ts";
 import { joinIntoChunks } from "../../inspect/exportChain.ts";
 import { type SnapshotVerifier, createSnapshotVerifier, installSnapshot } from "../../snapshot/installSnapshot.ts";
 import { SignedSnapshotVerifier } from "../../snapshot/snapshotVerifier.ts";
-import { listUpgradeCodes } from "../../snapshot/snapshotCode.ts";
+import { listUpgradeCodeHashes } from "../../snapshot/snapshotCode.ts";
 import { readSnapshot, SnapshotError, type SnapshotRecord, writeSnapshot } from "../../snapshot/snapshotFile.ts";
-import { readBestSnapshot, readCompleteSnapshot } from "../../snapshot/takeSnapshot.ts";
+import { readSignedOrCurrentSnapshot, readUpToDateSnapshot } from "../../snapshot/takeSnapshot.ts";
 import { replayJournalIfPossible } from "../../storage/chain/journalReplay.ts";
 import { toStorageError } from "../../storage/errors.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { getErrorMessage, getSystemErrorCode, describeReadError } from "../../system/systemError.ts";
-import { writeNewFile } from "../../system/streamedFile.ts";
-import { isUrlArgument } from "../inspect/openSource.ts";
+import { streamToNewFile } from "../../system/streamedFile.ts";
+import { isUrlArgument } from "../inspect/openChainSource.ts";
 import { withProgress } from "./progressLine.ts";
 import { type ClientFlags, createCliClient, resolveTokens } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, isSystemError, throwWriteError } from "../error.ts";
@@ -35,7 +35,7 @@ import { loadChainApplication, resolveApplicationChoice } from "../setup/project
 import { formatSeconds, formatFields, print, printError, printJson, printResult } from "../terminal.ts";
 // oxlint-disable-next-line no-restricted-imports -- A snapshot is binary.
 import { readChunks } from "../../system/textFile.ts";
-import { formatCheckLines, listCheck } from "../../inspect/report.ts";
+import { formatCheckLines, listCheckIfRangeNonEmpty } from "../../inspect/verificationReport.ts";
 import type { Flags } from "./commands.ts";
 
 type SnapshotFlags = Omit<ClientFlags, "url">;
@@ -48,16 +48,16 @@ export async function snapshotCreateCommand(where: string, flags: Flags["snapsho
     }
     replayJournalIfPossible(where);
     return saveSnapshotFile(
-      flags.signed === true ? readBestSnapshot(where) : readCompleteSnapshot(where),
+      flags.signed === true ? readSignedOrCurrentSnapshot(where) : readUpToDateSnapshot(where),
       async (hash) => findCode(where, hash),
       flags,
     );
   });
 }
 
-function createCodeFetcher(url: string, { token }: SnapshotFlags): ChainSource["code"] {
-  const source = createNodeSource(createCliClient({ url, token }));
-  return (hash) => source.code(hash);
+function createCodeFetcher(url: string, { token }: SnapshotFlags): ChainSource["findPackedCode"] {
+  const source = createHttpSource(createCliClient({ url, token }));
+  return (hash) => source.findPackedCode(hash);
 }
 
 /** Returns the unvalidated genesis from a snapshot's first record. */
@@ -81,11 +81,15 @@ function getDefaultFileName(first: SnapshotRecord): string {
 /** Starts the download of a node's snapshot, and also returns the node's irreversible height. */
 async function fetchSnapshot(url: string, flags: SnapshotFlags) {
   const { irreversible } = await createCliClient({ ...flags, url }).status(); // says why a node cannot be asked
-  return { bytes: await fetchBytes(url, "/v1/snapshot", flags), newest: irreversible.height };
+  return { bytes: await fetchByteStream(url, "/v1/snapshot", flags), newest: irreversible.height };
 }
 
 /** Streams the response of a node's HTTP path. Throws CliError on failure. */
-export async function fetchBytes(url: string, path: string, flags: SnapshotFlags): Promise<AsyncIterable<Uint8Array>> {
+export async function fetchByteStream(
+  url: string,
+  path: string,
+  flags: SnapshotFlags,
+): Promise<AsyncIterable<Uint8Array>> {
   const token = findToken(resolveTokens({ ...flags, url }), url);
   const response = await download(normalizeBaseUrl(url) + path, token).catch((error: unknown) => {
     throw new CliError(EXIT.unreachable, `cannot reach ${url}: ${getErrorMessage(error)}`);
@@ -131,7 +135,7 @@ async function* withStreamErrors(
  */
 async function saveSnapshotFile(
   records: AsyncIterableIterator<SnapshotRecord>,
-  code: ChainSource["code"],
+  code: ChainSource["findPackedCode"],
   flags: Flags["snapshotCreate"],
   known = 0,
 ): Promise<ExitStatus> {
@@ -152,7 +156,7 @@ async function saveSnapshotFile(
     return EXIT.ok;
   }
   let written = 0;
-  await writeNewFile(
+  await streamToNewFile(
     out,
     async (sink) => {
       for await (const chunk of joinIntoChunks(bytes)) {
@@ -163,8 +167,8 @@ async function saveSnapshotFile(
     { isPrivate: isPrivateGenesis(extractGenesis(first.value)) },
   ).catch((error: unknown) => throwWriteError(out, error));
   await exportIsolatedCode(
-    { code, genesis: async () => extractGenesis(first.value) },
-    listUpgradeCodes(first.value),
+    { findPackedCode: code, getGenesisJson: async () => extractGenesis(first.value) },
+    listUpgradeCodeHashes(first.value),
     out,
   );
   const signed = first.value.kind === "offer";
@@ -282,19 +286,20 @@ async function openSnapshot(from: string, flags: Flags["snapshotVerify"]) {
   const rest = await openSnapshotRecords(from, flags);
   const first = await rest.next();
   const genesis = first.done === true ? undefined : parseGenesis(extractGenesis(first.value));
-  const code = genesis?.ok === true && flags.application === undefined ? findFetchableCode(genesis.value) : undefined;
+  const code =
+    genesis?.ok === true && flags.application === undefined ? findFetchableGenesisCode(genesis.value) : undefined;
   const isFile = from !== "-" && !isUrlArgument(from);
-  const received = (hash: string) => findPackedBeside([flags.genesis, isFile ? from : undefined], hash)?.packed;
+  const received = (hash: string) => findPackedFileNextTo([flags.genesis, isFile ? from : undefined], hash)?.packed;
   const store = new InstalledCode(
     genesis?.ok === true ? genesis.value.application.name : "",
-    createFileCodeSource({ findReceived: received }),
+    createFileCodeSource({ findUnapprovedFile: received }),
   );
   const isolated = (hash: string) =>
     store.fetch(hash, async () => (isUrlArgument(from) ? createCodeFetcher(from, flags)(hash) : undefined));
   const firstCode = code === undefined ? undefined : await isolated(code);
   const laterCode = async (): Promise<Packed[]> => {
     const files: Packed[] = [];
-    for (const hash of first.done === true ? [] : listUpgradeCodes(first.value)) {
+    for (const hash of first.done === true ? [] : listUpgradeCodeHashes(first.value)) {
       // Ignore a failure, because the restored node fetches missing code from its peers when it starts.
       const found = await isolated(hash).catch(() => undefined);
       if (found !== undefined) files.push(found);
@@ -327,7 +332,7 @@ function printReport(check: SnapshotVerifier, { json, genesis }: Flags["snapshot
   const proven = check instanceof SignedSnapshotVerifier;
   const height = proven ? check.height : check.head.state.height;
   const irreversible = proven ? height : check.head.irreversible.height;
-  const checks = listCheck("hashes", irreversible - blocks + 1, irreversible);
+  const checks = listCheckIfRangeNonEmpty("hashes", irreversible - blocks + 1, irreversible);
   if (proven) checks.push({ kind: "snapshot", from: height, to: height });
   if (json) {
     printJson({

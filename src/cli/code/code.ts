@@ -1,20 +1,20 @@
 /** `cairn code`: fetches a packed application from a node, and installs it in a node's directory. */
 import { existsSync } from "node:fs";
 import { codeRoute } from "../../api/upgrade.ts";
-import { decodePacked, type Packed, readPacked } from "../../application/loading/packedFile.ts";
-import { callRoute } from "../../client/call.ts";
+import { decodePackedFile, type Packed, readPacked } from "../../application/loading/packedFile.ts";
+import { callRoute } from "../../client/callRoute.ts";
 import { producersRoute } from "../../api/node.ts";
 import { ClientError } from "../../client/index.ts";
 import { getCodePath, findCode } from "../../directory/codeFiles.ts";
 import { pollForCode } from "../../governance/pollForCode.ts";
-import { installCode } from "../../governance/consent.ts";
+import { installCode } from "../../governance/codeConsent.ts";
 import { fetchProposals } from "../../governance/publishedProposals.ts";
 import { normalizeHex } from "../../system/displayText.ts";
 import { type ClientFlags, createCliClient } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { formatFields, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
-import { toPackedJson, listPackedFields, writePacked } from "./packedOutput.ts";
+import { toPackedJson, listPackedFileSummary, writePackedFile } from "./packedOutput.ts";
 
 const HASH_PATTERN = /^[0-9a-f]{64}$/;
 
@@ -23,8 +23,8 @@ export async function codeFetchCommand(hash: string, flags: Flags["fetch"]): Pro
     throw new CliError(EXIT.usage, `${hash}: the hash of a packed application has 64 hex digits; give at least 12`);
   const code = await expandHashPrefix(normalizeHex(hash), flags);
   const packed = await fetchCode(code, flags);
-  const file = writePacked(flags.out ?? `${packed.name}-${packed.version}-${code.slice(0, 12)}.cairn`, packed);
-  return printResult(flags, toPackedJson(file, packed), () => formatFields(listPackedFields(file, packed)));
+  const file = writePackedFile(flags.out ?? `${packed.name}-${packed.version}-${code.slice(0, 12)}.cairn`, packed);
+  return printResult(flags, toPackedJson(file, packed), () => formatFields(listPackedFileSummary(file, packed)));
 }
 
 export async function codeInstallCommand(dir: string, given: string, flags: ClientFlags): Promise<ExitStatus> {
@@ -41,7 +41,7 @@ export async function codeInstallCommand(dir: string, given: string, flags: Clie
   }
   installCode(dir, packed);
   const file = getCodePath(dir, "installed", packed.code);
-  const text = `${formatFields(listPackedFields(file, packed))}\n\nThe node runs this code once the chain names it. It needs no restart.`;
+  const text = `${formatFields(listPackedFileSummary(file, packed))}\n\nThe node runs this code once the chain names it. It needs no restart.`;
   return printResult(flags, toPackedJson(file, packed), () => text);
 }
 
@@ -73,7 +73,7 @@ async function fetchCode(code: string, flags: ClientFlags): Promise<Packed> {
     const remedy = "Compare the hash with the proposal in cairn producers, or ask another node with --url";
     throw new CliError(EXIT.no, `the node has no packed application with the hash ${code}\n${remedy}`);
   }
-  const packed = decodePacked(Buffer.from(answer.text));
+  const packed = decodePackedFile(Buffer.from(answer.text));
   if (packed.ok && packed.value.code === code) return packed.value;
   throw new CliError(
     EXIT.no,

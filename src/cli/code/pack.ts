@@ -3,10 +3,10 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { tuneV8ForShortRuns } from "../../application/isolation/runtime.ts";
 import { APPLICATION_NAMES } from "../../application/loading/applicationByName.ts";
-import { loadPacked, resolveSource } from "../../application/loading/loadApplication.ts";
+import { loadPackedApplication, resolveSource } from "../../application/loading/loadApplication.ts";
 import type { RemovedFieldUse } from "../../application/removedFields.ts";
 import type { PackedApplication } from "../../application/packing/bundle.ts";
-import { explainFailure, type PackFailure, packIsolated } from "../../application/packing/packIsolated.ts";
+import { explainPackFailure, type PackFailure, packIsolated } from "../../application/packing/packIsolated.ts";
 import { packTrusted } from "../../application/trusted/packTrusted.ts";
 import { isPackedFile } from "../../application/loading/packedFile.ts";
 import { toPrintable } from "../../system/displayText.ts";
@@ -14,22 +14,22 @@ import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { locateApplication } from "../setup/project.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
-import { toPackedJson, listPackedFields, writePacked } from "./packedOutput.ts";
+import { toPackedJson, listPackedFileSummary, writePackedFile } from "./packedOutput.ts";
 
 export async function packCommand(module: string | undefined, flags: Flags["pack"]): Promise<ExitStatus> {
-  const { packed, packages, outside } = await pack(findEntry(module), flags.trusted !== true);
+  const { packed, packages, outside } = await pack(findEntryFile(module), flags.trusted !== true);
   for (const path of packed.isIsolated ? [] : outside) {
     const harm = "A call such as Date.now() there goes unnoticed, and halts nodes. Move the file into the project";
     printError(`warning: ${path} lies outside the project, so it runs like a package, without the sandbox. ${harm}`);
   }
-  const file = writePacked(flags.out ?? `${packed.name}-${packed.version}.cairn`, packed);
+  const file = writePackedFile(flags.out ?? `${packed.name}-${packed.version}.cairn`, packed);
   return printResult(flags, { ...toPackedJson(file, packed), packages }, () =>
-    formatFields([...listPackedFields(file, packed), ["packages", packages.join(", ") || "none"]]),
+    formatFields([...listPackedFileSummary(file, packed), ["packages", packages.join(", ") || "none"]]),
   );
 }
 
 /** Finds the file that exports the application. Throws a usage error if there is none. */
-function findEntry(module: string | undefined): string {
+function findEntryFile(module: string | undefined): string {
   if (/(?:^|\s)(?:-C|--conditions|--preserve-symlinks)\b/.test(process.env["NODE_OPTIONS"] ?? ""))
     throw new CliError(
       EXIT.usage,
@@ -51,7 +51,7 @@ function findEntry(module: string | undefined): string {
 
 async function pack(file: string, isIsolated: boolean): Promise<PackedApplication> {
   const explain = (failure: PackFailure): string =>
-    failure.code === "notBundled" ? failure.message : explainFailure(failure, "--trusted");
+    failure.code === "notBundled" ? failure.message : explainPackFailure(failure, "--trusted");
   const refusal = (why: string | PackFailure): CliError =>
     new CliError(EXIT.usage, `application ${file}: ${typeof why === "string" ? why : explain(why)}`);
   const result = isIsolated ? packIsolated({ file, findsOldForm: true }) : await packTrusted(file);
@@ -59,10 +59,10 @@ async function pack(file: string, isIsolated: boolean): Promise<PackedApplicatio
   const made = result.value;
   tuneV8ForShortRuns();
   // Test-load the bundle, because a package may need a file that was not bundled, or a Node.js module.
-  const loaded = orThrow(loadPacked(made.packed), EXIT.usage);
+  const loaded = orThrow(loadPackedApplication(made.packed), EXIT.usage);
   if (isIsolated && loaded.unfit !== undefined)
     throw refusal({ code: "notIsolated", message: toPrintable(loaded.unfit) });
-  if (made.oldForm !== undefined) assertNoRemovedUses(made.oldForm);
+  if (made.oldForm !== undefined) assertNoRemovedFieldUses(made.oldForm);
   else printError("warning: the inherited operations and queries exceed the runtime's limits in a trial; test them");
   if (isIsolated && loaded.describe?.().collections === undefined)
     printError(
@@ -76,7 +76,7 @@ async function pack(file: string, isIsolated: boolean): Promise<PackedApplicatio
  * Throws a usage error if an operation or query inherited from an earlier version uses a field or index that a later
  * version removes.
  */
-function assertNoRemovedUses(uses: readonly RemovedFieldUse[]): void {
+function assertNoRemovedFieldUses(uses: readonly RemovedFieldUse[]): void {
   const formatUse = ({ call, kind, name, collection, version, isSeen }: RemovedFieldUse): string =>
     toPrintable(
       `the inherited ${call} ${isSeen ? "uses" : "may use"} the ${kind} ${name} of ${collection}, which version ${version} removes`,

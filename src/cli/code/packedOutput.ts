@@ -5,7 +5,7 @@ import { describeWriteError } from "../../system/systemError.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
 import { CliError, EXIT } from "../error.ts";
 
-export function writePacked(file: string, { bytes }: Packed): string {
+export function writePackedFile(file: string, { bytes }: Packed): string {
   if (existsSync(file) && !isPackedFile(file))
     throw new CliError(EXIT.usage, `${file} exists and is not a packed application; name another file with --out`);
   try {
@@ -20,7 +20,7 @@ export function toPackedJson(file: string, { name, version, isIsolated, code, by
   return { file, name, version, isolated: isIsolated, code, bytes: bytes.length };
 }
 
-export function listPackedFields(
+export function listPackedFileSummary(
   file: string,
   { name, version, isIsolated, changesProducers, code, bytes }: Packed,
 ): [string, string][] {

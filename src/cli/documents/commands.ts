@@ -2,7 +2,7 @@
 import { type Command, Option } from "@commander-js/extra-typings";
 import {
   CHANGES_FILE_HELP,
-  collectRepeated,
+  collectRepeatedOption,
   DEFAULT_URL,
   formatExamples,
   KEY_HELP,
@@ -18,19 +18,19 @@ function withAccountFlags(command: Command) {
     .option(
       "--url <url>",
       `URL of one node of your organisation (default: CAIRN_URL or ${DEFAULT_URL})`,
-      collectRepeated,
+      collectRepeatedOption,
     )
-    .option("--token <token>", "bearer token of that node (default: CAIRN_TOKEN)", collectRepeated)
+    .option("--token <token>", "bearer token of that node (default: CAIRN_TOKEN)", collectRepeatedOption)
     .option("--json", "print JSON")
     .option("--key <file>", `the key of your account: ${KEY_HELP} (default: CAIRN_KEY)`)
     .option("--signer <command>", SIGNER_HELP);
 }
 
-function withIdentityFlags(command: Command) {
+function withSecretKeyFlags(command: Command) {
   return withAccountFlags(command).requiredOption(
     "--identity <file>",
     "your organisation's secret key of age; repeat it for replaced keys",
-    collectRepeated,
+    collectRepeatedOption,
   );
 }
 
@@ -51,13 +51,13 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
     .description("encrypt a file, upload it to your node, and print the reference for an operation's input")
     .argument("<file>", "at most 1 GiB; - for standard input")
     .requiredOption("--about <text>", "the purpose, as the operation demands it; public for ever")
-    .option("--to <organisation>", "a recipient besides your organisation; may be repeated", collectRepeated)
+    .option("--to <organisation>", "a recipient besides your organisation; may be repeated", collectRepeatedOption)
     .option("--type <type>", "media type, such as application/pdf")
     .addHelpText(
       ...formatExamples("cairn documents attach bill.pdf --about north/17 --to south --key ann > reference.json"),
     );
   attach.action(runs(commands, "attachCommand"));
-  const open = withIdentityFlags(documents.command("open"))
+  const open = withSecretKeyFlags(documents.command("open"))
     .description("download and decrypt a document, and check it against its hash")
     .argument("<id>", `${ID_HELP}; or the reference as JSON, which also opens your organisation's upload`)
     .requiredOption("--out <file>", "a new file, which only you can read; it appears after the check")
@@ -72,7 +72,7 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
   const status = withAccountFlags(documents.command("status"))
     .description("show a document's recipients, and which of them confirm a copy")
     .argument("<id>", ID_HELP)
-    .option("--wait-for <organisation>", "wait until it has a copy on its disk; may be repeated", collectRepeated)
+    .option("--wait-for <organisation>", "wait until it has a copy on its disk; may be repeated", collectRepeatedOption)
     .option("--timeout <duration>", "with --wait-for: exit with status 1 after this time", "5m")
     .addHelpText(...formatExamples("cairn documents status north-4f0c... --wait-for south --key ann"));
   status.action(runs(commands, "statusCommand"));
@@ -93,13 +93,13 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
 
 function addGrantCommands(documents: Command, runs: ActionFactory) {
   const commands = () => import("./grants.ts");
-  const grant = withIdentityFlags(documents.command("grant"))
+  const grant = withSecretKeyFlags(documents.command("grant"))
     .description("encrypt a document's key for new recipients, and print the grant for an operation's input")
     .argument("<id>", ID_HELP)
-    .requiredOption("--to <organisation>", "a new recipient; may be repeated", collectRepeated)
+    .requiredOption("--to <organisation>", "a new recipient; may be repeated", collectRepeatedOption)
     .addHelpText(...formatExamples("cairn documents grant north-4f0c... --to audit --key ann --identity north.agekey"));
   grant.action(runs(commands, "grantCommand"));
-  const renew = withIdentityFlags(documents.command("renew"))
+  const renew = withSecretKeyFlags(documents.command("renew"))
     .description("as an administrator, let an organisation's new key open the documents that you share with it")
     .requiredOption("--for <organisation>", "the organisation that has replaced its encryption key")
     .addHelpText("after", "\nExit status 1: some documents are not renewed. A further run takes only those.")
@@ -110,7 +110,7 @@ function addGrantCommands(documents: Command, runs: ActionFactory) {
 
 function addProofCommands(documents: Command, runs: ActionFactory) {
   const commands = () => import("./proofs.ts");
-  const prove = withIdentityFlags(documents.command("prove"))
+  const prove = withSecretKeyFlags(documents.command("prove"))
     .description("write the proof that a file is the document that the chain names")
     .argument("<id>", ID_HELP)
     .requiredOption("--out <file>", "a new file; it has the document's salt, so guard it like the document")

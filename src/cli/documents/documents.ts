@@ -2,9 +2,9 @@
 import { stat } from "node:fs/promises";
 import { basename } from "node:path";
 import { isDocument } from "../../accounts/documents/shapes.ts";
-import { requireSize } from "../../client/documents/body.ts";
+import { requireSizeWithinLimit } from "../../client/documents/bodyEncryption.ts";
 import type { DocumentRecord, OpenOptions } from "../../client/documents/index.ts";
-import { parseJson } from "../../client/shape.ts";
+import { parseJson } from "../../client/jsonGuards.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { formatPercentDone, type ShowProgress, withProgress } from "../backup/progressLine.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
@@ -19,7 +19,7 @@ export function attachCommand(file: string, flags: Flags["attach"]): Promise<Exi
   return withDocumentClient(flags, async (documents) => {
     const name = file === "-" ? undefined : basename(file);
     const size = name === undefined ? 0 : ((await stat(file).catch(() => undefined))?.size ?? 0);
-    requireSize(size);
+    requireSizeWithinLimit(size);
     printJson(
       await withProgress((show) =>
         documents.attach(readDocumentFile(file), {
@@ -68,7 +68,7 @@ export function statusCommand(id: string, flags: Flags["status"]): Promise<ExitS
       const holders = [...new Set(copies.map(({ organisation }) => organisation))].sort();
       return formatFields([
         ["state", state],
-        ...describeRecord(record),
+        ...listDocumentFields(record),
         ["copies", holders.join(", ") || "none confirmed"],
       ]);
     });
@@ -91,7 +91,7 @@ export function listCommand(flags: Flags["list"]): Promise<ExitStatus> {
   });
 }
 
-export function describeRecord({ by, about, recipients, size }: DocumentRecord): [string, string][] {
+export function listDocumentFields({ by, about, recipients, size }: DocumentRecord): [string, string][] {
   return [
     ["by", by],
     ["about", toPrintable(about)],

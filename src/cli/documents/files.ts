@@ -1,5 +1,5 @@
 /** Reads and writes the plaintext of documents. Both functions throw CliError. */
-import { type Sink, writeNewFile } from "../../system/streamedFile.ts";
+import { type Sink, streamToNewFile } from "../../system/streamedFile.ts";
 import { getSystemErrorCode, describeReadError, describeWriteError } from "../../system/systemError.ts";
 // oxlint-disable-next-line no-restricted-imports -- A document is binary.
 import { readChunks } from "../../system/textFile.ts";
@@ -20,7 +20,7 @@ export async function* readDocumentFile(file: string): AsyncGenerator<Uint8Array
 /** Writes a new file that only its owner can read. The file appears only if `write` succeeds. */
 export function writePrivateFile<T>(file: string, write: (sink: Sink) => Promise<T>): Promise<T> {
   if (file === "-") throw new CliError(EXIT.usage, "--out: name a file; standard output would get unchecked content");
-  return writeNewFile(file, write, { isPrivate: true, syncEveryBytes: SYNC_EVERY_BYTES }).catch((error: unknown) => {
+  return streamToNewFile(file, write, { isPrivate: true, syncEveryBytes: SYNC_EVERY_BYTES }).catch((error: unknown) => {
     if (!isSystemError(error)) throw error;
     const exists = getSystemErrorCode(error) === "EEXIST";
     throw new CliError(

@@ -1,7 +1,7 @@
 /** `cairn documents grant` and `renew`. */
 import { DocumentError, type DocumentGrant } from "../../client/documents/index.ts";
 import type { CairnClient, Signer } from "../../client/index.ts";
-import { chooseJsonForm } from "../../client/submit/draft.ts";
+import { chooseTransactionJsonFormat } from "../../client/submit/unsentTransaction.ts";
 import type { CallOptions } from "../../client/submit/outbox.ts";
 import { withProgress } from "../backup/progressLine.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
@@ -24,7 +24,7 @@ export async function grantCommand(id: string, flags: Flags["grant"]): Promise<E
 
 export function renewCommand(flags: Flags["renew"]): Promise<ExitStatus> {
   return withDocumentClient(flags, async (documents, client, signer) => {
-    const submit = await makeSubmitter(client, signer);
+    const submit = await makeGrantSubmitter(client, signer);
     const result = { renewed: 0, failed: [] as { id: string; why: string }[] };
     const batch: DocumentGrant[] = [];
     const renew = async (grants: readonly DocumentGrant[]): Promise<void> => {
@@ -64,12 +64,12 @@ export function renewCommand(flags: Flags["renew"]): Promise<ExitStatus> {
  * Creates a function that submits document keys re-encrypted for their recipients ("grants"), and returns the error
  * message if execution fails. That function throws a CliError if the transaction is not executed at all.
  */
-async function makeSubmitter(
+async function makeGrantSubmitter(
   client: CairnClient,
   signer: Signer,
 ): Promise<(grants: readonly DocumentGrant[]) => Promise<string | undefined>> {
   const { application } = await client.genesis({ initialState: false });
-  const options: CallOptions = { drafting: { form: chooseJsonForm(application.name), signer } };
+  const options: CallOptions = { drafting: { form: chooseTransactionJsonFormat(application.name), signer } };
   return async (grants) => {
     const outcome = await client.submit({ renewDocumentKeys: { grants } } as never, options);
     if (outcome.status === "irreversible") return undefined;

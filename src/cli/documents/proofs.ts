@@ -8,7 +8,7 @@ import { readProof, type VerifyFlags } from "../proofs/verifyProof.ts";
 import { colourize, formatFields, formatJson, printResult } from "../terminal.ts";
 import { withDocumentClient } from "./documentClient.ts";
 import type { Flags } from "./commands.ts";
-import { describeRecord, createTransferProgress } from "./documents.ts";
+import { listDocumentFields, createTransferProgress } from "./documents.ts";
 import { readDocumentFile, writePrivateFile } from "./files.ts";
 
 export function proveCommand(id: string, flags: Flags["prove"]): Promise<ExitStatus> {
@@ -27,7 +27,7 @@ export async function verifyCommand(file: string, proof: string, flags: VerifyFl
   try {
     const record = await verifyDocument(readDocumentFile(file), await readProof(proof), genesis, changes);
     const facts = formatFields([
-      ...describeRecord(record),
+      ...listDocumentFields(record),
       [
         "as of",
         `block ${record.height}, ${formatUtcTime(record.time)}${record.erased ? ", by which it was erased" : ""}`,

@@ -1,8 +1,8 @@
 /** `cairn followers`: lists, admits and revokes the followers of a private chain. */
-import { isKeyText, isPublicKey } from "../../directory/signing/publicKey.ts";
-import { readMemberFile } from "../../directory/memberFile.ts";
+import { isLiteralKey, isPublicKey } from "../../directory/signing/publicKey.ts";
+import { readMemberProducerEntry } from "../../directory/memberFile.ts";
 import { type AccessChange, admitFollower, listFollowers, revokeFollower } from "../../governance/followers.ts";
-import { planHandover } from "../../governance/formerFollowers.ts";
+import { planAdmissionHandover } from "../../governance/replacedKeyFollowers.ts";
 import { formatNameOrKey, toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { type ConfirmFlags, confirm, printBeforeConfirm } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
@@ -30,12 +30,12 @@ export function followersListCommand(dir: string, flags: Flags["list"]): ExitSta
 
 export async function followersAdmitCommand(dir: string, node: string, flags: Flags["admit"]): Promise<ExitStatus> {
   const { key, name } = readNodeIdentity(node);
-  return printChange(dir, await admitFollower(dir, { key, name: flags.name ?? name }), flags);
+  return printAdmissionChange(dir, await admitFollower(dir, { key, name: flags.name ?? name }), flags);
 }
 
 export async function followersRevokeCommand(dir: string, node: string, flags: Flags["revoke"]): Promise<ExitStatus> {
   const text = node.endsWith(".json") ? readNodeIdentity(node).key : node;
-  return printChange(dir, await revokeFollower(dir, text, node), flags);
+  return printAdmissionChange(dir, await revokeFollower(dir, text, node), flags);
 }
 
 export function followersKeepCommand(
@@ -43,7 +43,7 @@ export function followersKeepCommand(
   producer: string | undefined,
   flags: ConfirmFlags,
 ): Promise<ExitStatus> {
-  return runFollowerHandover(dir, producer, "keep", flags);
+  return keepOrDropFollowers(dir, producer, "keep", flags);
 }
 
 export function followersDropCommand(
@@ -51,16 +51,16 @@ export function followersDropCommand(
   producer: string | undefined,
   flags: ConfirmFlags,
 ): Promise<ExitStatus> {
-  return runFollowerHandover(dir, producer, "drop", flags);
+  return keepOrDropFollowers(dir, producer, "drop", flags);
 }
 
-async function runFollowerHandover(
+async function keepOrDropFollowers(
   dir: string,
   producer: string | undefined,
   choice: "keep" | "drop",
   flags: ConfirmFlags,
 ): Promise<ExitStatus> {
-  const { followers, apply: carryOut } = planHandover(dir, producer, choice);
+  const { followers, apply: carryOut } = planAdmissionHandover(dir, producer, choice);
   if (followers.length > 0) {
     const rows = followers.map(({ name, key, since }) => [toPrintable(name) || "-", key, formatUtcTime(since)]);
     printBeforeConfirm(`${formatTable(["NAME", "KEY", "SINCE"], rows)}\n`, flags);
@@ -77,7 +77,11 @@ async function runFollowerHandover(
   );
 }
 
-function printChange(dir: string, { isProducer, ...change }: AccessChange, flags: Flags["revoke"]): ExitStatus {
+function printAdmissionChange(
+  dir: string,
+  { isProducer, ...change }: AccessChange,
+  flags: Flags["revoke"],
+): ExitStatus {
   const { key, name, admitted, inForce, alsoAdmittedBy } = change;
   return printResult(flags, change, () =>
     [
@@ -94,12 +98,12 @@ function printChange(dir: string, { isProducer, ...change }: AccessChange, flags
 
 /** Parses a node's public key, or reads the key and name from its `NAME.member.json`. Throws CliError. */
 function readNodeIdentity(text: string): { readonly key: string; readonly name?: string } {
-  if (text.endsWith(".json")) return orThrow(readMemberFile(text));
+  if (text.endsWith(".json")) return orThrow(readMemberProducerEntry(text));
   const key = text.toLowerCase();
   if (isPublicKey(key)) return { key };
   const wanted = "give the 64 hex digits that cairn keys show prints on that node, or its NAME.member.json";
   throw new CliError(
     EXIT.usage,
-    `${isKeyText(text) ? "the argument" : toPrintable(text)} is not a public key: ${wanted}`,
+    `${isLiteralKey(text) ? "the argument" : toPrintable(text)} is not a public key: ${wanted}`,
   );
 }

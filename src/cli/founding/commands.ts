@@ -1,6 +1,6 @@
 /** Declares the commands by which several organisations found a chain and join it: `member`, `found` and `join`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { APPLICATION_HELP, collectRepeated, type ActionFactory, type InferFlags } from "../flags.ts";
+import { APPLICATION_HELP, collectRepeatedOption, type ActionFactory, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
@@ -23,7 +23,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option(
       "--admin <name[=key]>",
       "an administrator of your organisation's accounts, with a public key or a key file (default: NAME.key, which is made if it is missing); may be repeated",
-      collectRepeated,
+      collectRepeatedOption,
     )
     .option("--title <text>", "full name of the organisation in the accounts (default: its name)")
     .option("--encryption-key <recipient>", "age recipient of the organisation, for applications with accounts/v2")
@@ -48,7 +48,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option(
       "--limit <name=value>",
       "set a limit of the chain (see docs/reference/genesis.md); may be repeated",
-      collectRepeated,
+      collectRepeatedOption,
     )
     .option("--open", "let every node that reaches a peer port read and write (default: only admitted nodes)")
     .option("--rules <version>", "initial version of the rules (default: the newest)")
@@ -72,7 +72,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option(
       "--peer <address>",
       "a node to connect to besides the producers of the genesis; may be repeated",
-      collectRepeated,
+      collectRepeatedOption,
     )
     .option("--trust <block>", "HEIGHT:ID of a block that the chain must have, from a source that you trust")
     .option("--name <name>", "name of the node (default: from the member file, else the name of the directory)")

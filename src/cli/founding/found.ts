@@ -8,7 +8,7 @@ import { err } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { STATE_FILE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 import { tuneV8ForShortRuns } from "../../application/isolation/runtime.ts";
-import { createInitialVoteRecord } from "../../directory/directory.ts";
+import { createInitialVoteRecord } from "../../directory/nodeDirectory.ts";
 import { findApplication } from "../../directory/findApplication.ts";
 import { type GenesisFile, formatGenesisFile, type GenesisProducer } from "../../directory/genesisFile.ts";
 import { type Member, toGenesisProducer, readMember } from "../../directory/memberFile.ts";
@@ -20,44 +20,44 @@ import { TooLarge } from "../../system/textFile.ts";
 import { writeExclusive } from "../../system/atomicFile.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { parseRulesFlag } from "../setup/init.ts";
-import { prepareForGenesis } from "../setup/keyNames.ts";
-import { chooseFirstApplication } from "../setup/project.ts";
+import { expandKeyNamesForGenesis } from "../setup/keyNames.ts";
+import { chooseGenesisApplication } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
 import { toGenesisSummaryJson, formatGenesisSummary } from "./genesisSummary.ts";
-import { type ChosenApplication, toGenesisApplication } from "../../directory/chosenApplication.ts";
-import { getFirstStatePath, fitsGenesis } from "../../directory/firstStateFile.ts";
+import { type ChosenApplication, toGenesisApplication } from "../../directory/genesisApplication.ts";
+import { getGenesisStatePath, fitsInlineInGenesis } from "../../directory/genesisStateFile.ts";
 import { loadIsolatedApplication } from "../../application/isolation/isolatedApplication.ts";
 import { createConsolePrinter } from "../../application/isolation/consolePrinter.ts";
 import { FILE_MODES } from "../../system/ownership.ts";
 import type { Flags } from "./commands.ts";
-import { type InitialState, readInitialState, withFirstValue, writeStateFile } from "./initialState.ts";
+import { type InitialState, readInitialState, mapFirstStateValue, writeStateFile } from "./initialState.ts";
 import { collectOrganisations, requireValidKeys, withOrganisations } from "./organisations.ts";
 
 export function foundCommand(files: readonly string[], flags: Flags["found"]): ExitStatus {
   const { name, engine, out } = flags;
-  const members = readMembers(files);
+  const members = readMemberFiles(files);
   const producers = members.map(toGenesisProducer);
   const { rules } = parseRulesFlag(flags);
   const isPrivate = flags.open !== true;
   if (isPrivate && (rules ?? 1) < TERMS_RULES)
     throw new CliError(EXIT.usage, `--rules: a private chain needs version ${TERMS_RULES} or later; or add --open`);
   if (flags.initialState === undefined) tuneV8ForShortRuns();
-  const chosen = chooseFirstApplication(flags.application);
+  const chosen = chooseGenesisApplication(flags.application);
   const isKv = (chosen?.packed?.name ?? chosen?.application.name ?? "kv") === "kv";
   const takesFile = (rules ?? 1) >= STATE_FILE_RULES;
   const given = flags.initialState === undefined ? undefined : readInitialState(flags.initialState, isKv && takesFile);
-  const state = withMembers(given, chosen, members, isKv);
+  const state = withMemberOrganisations(given, chosen, members, isKv);
   const limits = parseLimits(flags.limit ?? []);
   const plan = { name, time: Date.now(), engine, producers, application: chosen, limits, rules, isPrivate };
   const code = chosen?.application ?? orThrow(findApplication("kv", undefined, "."));
-  const isInGenesis = state.kind === "whole" && (!takesFile || fitsGenesis(state.value));
+  const isInGenesis = state.kind === "whole" && (!takesFile || fitsInlineInGenesis(state.value));
   if (!isInGenesis && !takesFile)
     throw new CliError(EXIT.usage, `--rules: a .jsonl file needs version ${STATE_FILE_RULES} or later`);
   const genesis = isInGenesis
-    ? foundWithInlineState({ ...plan, initialState: state.value }, code, out)
-    : foundWithStateFile(plan, state, code, out);
+    ? writeGenesisWithInlineState({ ...plan, initialState: state.value }, code, out)
+    : writeGenesisWithStateFile(plan, state, code, out);
   const packedFile = chosen?.packed && basename(chosen.module);
-  const stateFile = genesis.firstState && getFirstStatePath(out);
+  const stateFile = genesis.firstState && getGenesisStatePath(out);
   const sent = new Intl.ListFormat("en-GB").format(["it", stateFile ?? [], packedFile ?? []].flat());
   const needsFlag = chosen !== undefined && chosen.packed?.isIsolated !== true;
   const flag = needsFlag ? ` --application ${packedFile ?? "FILE"}` : "";
@@ -76,7 +76,7 @@ export function foundCommand(files: readonly string[], flags: Flags["found"]): E
  * Throws a usage error for a producer name or address that a genesis allows, but a later proposal to change the
  * producers does not.
  */
-export function requireProposable({ name, address }: GenesisProducer): void {
+export function requireValidNameAndAddress({ name, address }: GenesisProducer): void {
   if (name.includes(","))
     throw new CliError(EXIT.usage, `the name ${name} has a comma, which separates values in flags`);
   if (Buffer.byteLength(name) > 64) throw new CliError(EXIT.usage, `the name ${name} is longer than 64 bytes`);
@@ -84,10 +84,10 @@ export function requireProposable({ name, address }: GenesisProducer): void {
     throw new CliError(EXIT.usage, `the address of ${name} is longer than 256 bytes`);
 }
 
-function readMembers(files: readonly string[]): Member[] {
+function readMemberFiles(files: readonly string[]): Member[] {
   const members = files.map((file) => orThrow(readMember(file), EXIT.usage));
   for (const [index, member] of members.entries()) {
-    requireProposable(member);
+    requireValidNameAndAddress(member);
     if (member.organisation) requireValidKeys(member.organisation, files[index]!);
     for (const field of ["key", "name"] as const) {
       const first = members.findIndex((each) => each[field] === member[field]);
@@ -108,7 +108,7 @@ function readMembers(files: readonly string[]): Member[] {
 /**
  * Adds the founders' organisations to the initial state, replacing the development organisations from `package.json`.
  */
-function withMembers(
+function withMemberOrganisations(
   given: InitialState | undefined,
   chosen: ChosenApplication | undefined,
   members: readonly Member[],
@@ -120,16 +120,20 @@ function withMembers(
     printError("warning: the application kv has no accounts, so the members' administrators are left out");
   const areAdded = isNamed && !isKv;
   if (given !== undefined)
-    return areAdded ? withFirstValue(given, (value) => withOrganisations(value, organisations, given.name)) : given;
+    return areAdded ? mapFirstStateValue(given, (value) => withOrganisations(value, organisations, given.name)) : given;
   const name = "initialState of package.json";
   const ofProject =
     chosen && areAdded
       ? { ...chosen, initialState: { ...withOrganisations(chosen.initialState, {}, name), organisations } }
       : chosen;
-  return { kind: "whole", name, value: toGenesisApplication(prepareForGenesis(ofProject, "production")).initialState };
+  return {
+    kind: "whole",
+    name,
+    value: toGenesisApplication(expandKeyNamesForGenesis(ofProject, "production")).initialState,
+  };
 }
 
-function foundWithInlineState(plan: ChainPlan, code: Application, out: string): GenesisFile {
+function writeGenesisWithInlineState(plan: ChainPlan, code: Application, out: string): GenesisFile {
   const genesis = orThrow(createGenesisFile(plan), EXIT.usage);
   const started = createInitialVoteRecord(genesis, code);
   if (!started.ok && started.error.code === "INITIAL_STATE_INVALID") {
@@ -141,8 +145,8 @@ function foundWithInlineState(plan: ChainPlan, code: Application, out: string): 
   return genesis;
 }
 
-function foundWithStateFile(plan: ChainPlan, state: InitialState, code: Application, out: string): GenesisFile {
-  const file = getFirstStatePath(out);
+function writeGenesisWithStateFile(plan: ChainPlan, state: InitialState, code: Application, out: string): GenesisFile {
+  const file = getGenesisStatePath(out);
   // Validate the genesis settings first, because writing the state file can take long.
   orThrow(createGenesisFile({ ...plan, initialState: null }), EXIT.usage);
   if (existsSync(out)) throw createFileExistsError(out);

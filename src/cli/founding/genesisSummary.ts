@@ -69,7 +69,7 @@ export function formatGenesisSummary(genesis: GenesisFile, packed: Packed | unde
     ],
     ["access", access],
     ["consensus", describeConsensus(genesis)],
-    ["changes", `${describeApprovalRule(genesis)}${formatBypassWarning(genesis, packed)}`],
+    ["changes", `${describeApprovalRule(genesis)}${formatApprovalBypassWarning(genesis, packed)}`],
     ...producers.flatMap((each): [string, string][] =>
       each.governanceKey === undefined ? [] : [["governance key", `${each.name}: ${each.governanceKey}`]],
     ),
@@ -85,14 +85,14 @@ export function formatGenesisSummary(genesis: GenesisFile, packed: Packed | unde
   return `${formatTable(["PRODUCER", "ADDRESS", "KEY", ""], rows)}\n\n${facts}`;
 }
 
-function quorumOf({ engine, producers }: GenesisFile): number {
+function getGenesisQuorumSize({ engine, producers }: GenesisFile): number {
   return computeQuorumSize(engine, makeConfiguration(producers.map(({ key }) => key)));
 }
 
 function describeConsensus(genesis: GenesisFile): string {
   const { engine, producers } = genesis;
   const { crashed } = computeFaultTolerance(producers.length, engine);
-  const needed = `${engine}: a block needs ${quorumOf(genesis)} of ${producers.length} producers`;
+  const needed = `${engine}: a block needs ${getGenesisQuorumSize(genesis)} of ${producers.length} producers`;
   const trust = engine === "bft" ? "" : ". Every producer is trusted not to be Byzantine";
   if (crashed > 0) return `${needed}; ${crashed} can be down${engine === "bft" ? " or Byzantine" : ""}${trust}`;
   const more = `${engine === "bft" ? 4 : 3} producers would tolerate one`;
@@ -102,11 +102,11 @@ function describeConsensus(genesis: GenesisFile): string {
 function describeApprovalRule(genesis: GenesisFile): string {
   return genesis.limits.producerApproval === "anyProducer"
     ? "ANY ONE producer alone can change the producers, the rules and the application"
-    : `${quorumOf(genesis)} of ${genesis.producers.length} producers must approve new producers, rules or code`;
+    : `${getGenesisQuorumSize(genesis)} of ${genesis.producers.length} producers must approve new producers, rules or code`;
 }
 
 /** Returns a warning if the genesis's application code can, or might, change the producers without their approval. */
-function formatBypassWarning({ terms }: GenesisFile, packed: Packed | undefined): string {
+function formatApprovalBypassWarning({ terms }: GenesisFile, packed: Packed | undefined): string {
   if (terms.code === undefined) return "";
   if (packed?.code !== terms.code) return ". The application's file is not here, and may allow more: read it";
   if (!packed.isIsolated) return ". The application is TRUSTED CODE, with all rights of your node";

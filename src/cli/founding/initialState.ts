@@ -6,9 +6,9 @@ import type { Application } from "../../../chain/execution/application.ts";
 import type { StateFile } from "../../../chain/genesis.ts";
 import { Stopped } from "../../application/isolation/runtimeErrors.ts";
 import { NOT_JSON, parseJson } from "../../application/parseJson.ts";
-import { IN_GENESIS_MAX_BYTES } from "../../directory/firstStateFile.ts";
+import { IN_GENESIS_MAX_BYTES } from "../../directory/genesisStateFile.ts";
 import { GenesisStateBuilder } from "../../snapshot/genesisStateBuilder.ts";
-import { type JsonPiece, readJsonLines, readJsonMembers } from "../../system/jsonPieces.ts";
+import { type JsonPiece, readJsonLines, readJsonMembers } from "../../system/streamingJsonReader.ts";
 import { getErrorMessage, getSystemErrorCode, describeReadError } from "../../system/systemError.ts";
 import { describeJsonSyntaxError, readText, TooLarge } from "../../system/textFile.ts";
 import { CliError, EXIT, isSystemError, throwWriteError } from "../error.ts";
@@ -31,7 +31,7 @@ interface StateChunk {
 export type InitialState =
   | { readonly kind: "whole"; readonly name: string; readonly value: unknown }
   /** The file is read anew for each iteration. */
-  | { readonly kind: "pieces"; readonly name: string; readonly pieces: () => Iterable<StateChunk> };
+  | { readonly kind: "pieces"; readonly name: string; readonly readChunks: () => Iterable<StateChunk> };
 
 /**
  * Reads `--initial-state`, which is inline JSON or a file. Throws CliError.
@@ -43,7 +43,7 @@ export function readInitialState(given: string, isSplit: boolean): InitialState 
   const inPieces = (cut: typeof readJsonLines): InitialState => ({
     kind: "pieces",
     name: given,
-    pieces: () => parseChunks(given, cut(given, CHUNK_MAX_LENGTH)),
+    readChunks: () => parseChunks(given, cut(given, CHUNK_MAX_LENGTH)),
   });
   if (/\.(?:jsonl|ndjson)$/i.test(given)) return inPieces(readJsonLines);
   let text: string;
@@ -94,7 +94,7 @@ function formatLocation(name: string, line: number | undefined): string {
 }
 
 /** Applies `change` to the initial state, or only to its first value if it has several. */
-export function withFirstValue(state: InitialState, change: (value: unknown) => unknown): InitialState {
+export function mapFirstStateValue(state: InitialState, change: (value: unknown) => unknown): InitialState {
   if (state.kind === "whole") return { ...state, value: change(state.value) };
   function* mapFirstChunk(pieces: Iterable<StateChunk>): Generator<StateChunk, void, undefined> {
     let isFirst = true;
@@ -103,7 +103,7 @@ export function withFirstValue(state: InitialState, change: (value: unknown) => 
       isFirst = false;
     }
   }
-  return { ...state, pieces: () => mapFirstChunk(state.pieces()) };
+  return { ...state, readChunks: () => mapFirstChunk(state.readChunks()) };
 }
 
 /** Runs the application's `initialize`, and writes the resulting state to a file. Throws CliError. */
@@ -116,7 +116,7 @@ export function writeStateFile(
   let place = given.name;
   try {
     let isEmpty = true;
-    for (const { value, line } of given.kind === "whole" ? [{ value: given.value }] : given.pieces()) {
+    for (const { value, line } of given.kind === "whole" ? [{ value: given.value }] : given.readChunks()) {
       place = line === undefined ? given.name : `${given.name}, line ${line}`;
       if (given.kind === "pieces" && application.name === "kv")
         assertNoDuplicateKeys(given, state, { value, line: line ?? 1 });
@@ -144,7 +144,7 @@ export function writeStateFile(
 
 /** Throws CliError if a key of `kv` occurs twice in the initial state. */
 function assertNoDuplicateKeys(
-  { name, pieces }: Extract<InitialState, { kind: "pieces" }>,
+  { name, readChunks: pieces }: Extract<InitialState, { kind: "pieces" }>,
   state: GenesisStateBuilder,
   { value, line }: Required<StateChunk>,
 ): void {

@@ -6,48 +6,48 @@ import { loadConfig } from "../../directory/config.ts";
 import {
   awaitsGenesisCode,
   checkDirectoryEmpty,
-  checkPrepared,
+  checkKeyDirectoryUnused,
   createNodeDirectory,
   readInitialCode,
   NODE_FILES,
-} from "../../directory/directory.ts";
+} from "../../directory/nodeDirectory.ts";
 import type { GenesisFile, GenesisProducer } from "../../directory/genesisFile.ts";
 import { generateNodeKey, readNodeKey } from "../../directory/keys.ts";
-import { getMemberFileName, readUnusedKey, type UnusedKey } from "../../directory/memberDirectory.ts";
+import { getMemberFileName, readUnusedKeyMarker, type UnusedKey } from "../../directory/memberDirectory.ts";
 import { findAddressFault } from "../../directory/publicAddress.ts";
 import { confirm, printBeforeConfirm } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import {
   FETCHES_CODE_NOTE,
-  findFirstStateFile,
-  isRecordLost,
+  findInitialStateFile,
+  isVoteRecordLost,
   LOST_RECORD_NOTE,
   deriveNodeName,
   readGenesis,
   toNodeSettings,
 } from "../setup/init.ts";
-import { chooseJoinApplication } from "../setup/project.ts";
+import { chooseApplicationForJoin } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import { FINGERPRINT_DIGITS, formatFingerprint, toGenesisSummaryJson, formatGenesisSummary } from "./genesisSummary.ts";
-import { requireOwnOrganisation } from "./organisations.ts";
+import { requireOrganisationInGenesis } from "./organisations.ts";
 
 export async function joinCommand(dir: string, genesisFile: string, flags: Flags["join"]): Promise<ExitStatus> {
   tuneV8ForShortRuns();
   const genesis = readGenesis(genesisFile);
-  if (flags.fingerprint !== undefined) requireFingerprint(genesisFile, genesis, flags.fingerprint);
+  if (flags.fingerprint !== undefined) requireMatchingFingerprint(genesisFile, genesis, flags.fingerprint);
   const isPrepared = existsSync(join(dir, NODE_FILES.key));
-  orThrow(isPrepared ? checkPrepared(dir, genesis) : checkDirectoryEmpty(dir));
+  orThrow(isPrepared ? checkKeyDirectoryUnused(dir, genesis) : checkDirectoryEmpty(dir));
   if (!isPrepared && flags.voteRecord !== undefined)
     throw new CliError(EXIT.usage, `--vote-record: ${dir} has no ${NODE_FILES.key}; copy the saved key there first`);
   const key = isPrepared ? orThrow(readNodeKey(join(dir, NODE_FILES.key))) : generateNodeKey();
-  const unused = isPrepared ? readUnusedKey(dir, key) : undefined;
+  const unused = isPrepared ? readUnusedKeyMarker(dir, key) : undefined;
   const isLost =
-    isPrepared && isRecordLost(flags.voteRecord ?? inferVoteRecordMode(unused), describeKeyReuseRisk(dir, unused));
+    isPrepared && isVoteRecordLost(flags.voteRecord ?? inferVoteRecordMode(unused), describeKeyReuseRisk(dir, unused));
   const own = genesis.producers.find((producer) => producer.key === key.publicKey);
   const role = own === undefined ? "follower" : "producer";
-  if (unused !== undefined) requireOwnEntry(unused.member, genesis, flags.follower === true);
-  if (unused !== undefined && own !== undefined) requireOwnOrganisation(unused.member, genesis);
+  if (unused !== undefined) requireMemberMatchesGenesis(unused.member, genesis, flags.follower === true);
+  if (unused !== undefined && own !== undefined) requireOrganisationInGenesis(unused.member, genesis);
   if (own !== undefined && flags.follower)
     throw new CliError(
       EXIT.usage,
@@ -64,14 +64,14 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
   const keepsModule = flags.application === undefined && config?.applicationModule !== undefined;
   const { chosen, fetchesCode = false } = keepsModule
     ? {}
-    : chooseJoinApplication(flags.application, genesis, genesisFile);
+    : chooseApplicationForJoin(flags.application, genesis, genesisFile);
   const settings = toNodeSettings(dir, name, flags, chosen);
   const { code } = (chosen?.packed && orThrow(readInitialCode(dir, chosen.module, genesis), EXIT.usage)) ?? {};
   if (code !== undefined && genesis.terms.code !== undefined && code !== genesis.terms.code) {
     const what = `${chosen?.module} says that it is a later version, and it runs before the chain can confirm that`;
     printError(`warning: ${what}. Compare its hash with the code in cairn producers at a member: ${code}`);
   }
-  const firstState = findFirstStateFile(genesisFile, genesis);
+  const firstState = findInitialStateFile(genesisFile, genesis);
   const facts = { dir, role, key: key.publicKey, name, isRecordLost: isLost, ...toGenesisSummaryJson(genesis) };
   const summary = `${formatGenesisSummary(genesis, chosen?.packed, key.publicKey)}\n`;
   const asking = { ...flags, yes: flags.yes === true || flags.dryRun === true || flags.fingerprint !== undefined };
@@ -100,7 +100,7 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
   );
 }
 
-function requireFingerprint(file: string, genesis: GenesisFile, given: string): void {
+function requireMatchingFingerprint(file: string, genesis: GenesisFile, given: string): void {
   const digits = given.replaceAll(/[\s:-]/g, "").toLowerCase();
   if (!/^[0-9a-f]{1,64}$/.test(digits) || digits.length < FINGERPRINT_DIGITS)
     throw new CliError(EXIT.usage, `--fingerprint: give all ${FINGERPRINT_DIGITS} hex digits; fewer could be forged`);
@@ -121,7 +121,7 @@ function describeKeyReuseRisk(dir: string, unused: UnusedKey | undefined): strin
  * Throws a CliError unless this node's producer entry in the genesis matches its `NAME.member.json`. A follower may
  * have no entry.
  */
-function requireOwnEntry(member: GenesisProducer, { producers }: GenesisFile, isFollower: boolean): void {
+function requireMemberMatchesGenesis(member: GenesisProducer, { producers }: GenesisFile, isFollower: boolean): void {
   const remedy = "Nothing was changed. Ask the founder for a genesis with your member file";
   const entry = producers.find(({ key }) => key === member.key);
   if (entry === undefined) {

@@ -11,10 +11,10 @@ import { toValueIssue } from "../../directory/zodIssue.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
-import { requireProposable } from "./found.ts";
-import { isKeyText, resolvePublicKey } from "../../directory/signing/publicKey.ts";
+import { requireValidNameAndAddress } from "./found.ts";
+import { isLiteralKey, resolvePublicKey } from "../../directory/signing/publicKey.ts";
 import { createOrganisation } from "./organisations.ts";
-import { checkDirectoryEmpty } from "../../directory/directory.ts";
+import { checkDirectoryEmpty } from "../../directory/nodeDirectory.ts";
 import { resolveNamedPublicKey } from "../setup/keyNames.ts";
 import type { Flags } from "./commands.ts";
 
@@ -32,7 +32,7 @@ export function memberCommand(dir: string, flags: Flags["member"]): ExitStatus {
     const { path, message } = toValueIssue(parsed.error, member);
     throw new CliError(EXIT.usage, `--${path}: ${message}`);
   }
-  requireProposable(member);
+  requireValidNameAndAddress(member);
   const fault = findAddressFault([member]);
   if (fault !== undefined) throw new CliError(EXIT.usage, `${fault}\n--listen sets where the node itself listens`);
   const { name, address } = member;
@@ -71,7 +71,7 @@ export function memberCommand(dir: string, flags: Flags["member"]): ExitStatus {
  */
 function resolveGovernanceKey(given: string): string {
   const isName = /^[\w-]+$/.test(given) && !/^[0-9a-f]{16,}$/i.test(given) && !existsSync(given);
-  if (!isName || isKeyText(given)) return resolvePublicKey(given);
+  if (!isName || isLiteralKey(given)) return resolvePublicKey(given);
   const key = resolveNamedPublicKey(given);
   printError(`keep ${given}.key away from the node's machine: whoever has it decides for this producer`);
   return key;

@@ -6,7 +6,12 @@ import { isDeepStrictEqual } from "node:util";
 import { Encrypter } from "age-encryption";
 import { type Member, type Organisation, organisationSchema } from "../../directory/memberFile.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
-import { isKeyText, isPublicKey, NOT_PUBLIC_KEY_MESSAGE, resolvePublicKey } from "../../directory/signing/publicKey.ts";
+import {
+  isLiteralKey,
+  isPublicKey,
+  NOT_PUBLIC_KEY_MESSAGE,
+  resolvePublicKey,
+} from "../../directory/signing/publicKey.ts";
 import { CliError, EXIT } from "../error.ts";
 import { resolveNamedPublicKey } from "../setup/keyNames.ts";
 import { printError } from "../terminal.ts";
@@ -31,8 +36,8 @@ export function createOrganisation(
     return (title ?? encryptionKey) === undefined ? undefined : refuse("--title and --encryption-key need --admin");
   if (!NAME_PATTERN.test(name))
     refuse(`--name ${name}: the name of an organisation ${NAME_RULE}; --title takes any text`);
-  if (admin.some(isKeyText)) refuse("--admin: put the name of the account before its public key: NAME=KEY");
-  if (encryptionKey !== undefined) requireRecipient(encryptionKey, "--encryption-key");
+  if (admin.some(isLiteralKey)) refuse("--admin: put the name of the account before its public key: NAME=KEY");
+  if (encryptionKey !== undefined) requireValidEncryptionKey(encryptionKey, "--encryption-key");
   const given = admin.map((text) => text.split(/=(.*)/s) as [name: string, key?: string]);
   for (const [index, [each]] of given.entries()) {
     if (!NAME_PATTERN.test(each)) refuse(`--admin ${each}: the name of an account ${NAME_RULE}`);
@@ -54,11 +59,11 @@ export function requireValidKeys({ admins, encryptionKey }: Organisation, file: 
   for (const [name, key] of Object.entries(admins))
     if (!isPublicKey(key))
       throw new CliError(EXIT.usage, `${file}: organisation.admins.${name} ${NOT_PUBLIC_KEY_MESSAGE}`);
-  if (encryptionKey !== undefined) requireRecipient(encryptionKey, `${file}: organisation.encryptionKey`);
+  if (encryptionKey !== undefined) requireValidEncryptionKey(encryptionKey, `${file}: organisation.encryptionKey`);
 }
 
 /** Validates the format and checksum of an `age` public key. Throws a usage error. */
-function requireRecipient(key: string, where: string): void {
+function requireValidEncryptionKey(key: string, where: string): void {
   try {
     new Encrypter().addRecipient(key);
   } catch {
@@ -99,7 +104,7 @@ function requireObject(value: unknown, what: string): Readonly<Record<string, un
 }
 
 /** Throws a CliError unless a founder's organisation in the genesis matches the founder's member file. */
-export function requireOwnOrganisation({ name, organisation }: Member, { application }: GenesisFile): void {
+export function requireOrganisationInGenesis({ name, organisation }: Member, { application }: GenesisFile): void {
   if (organisation === undefined || application.name === "kv") return;
   if (application.stateFile !== undefined) {
     const check = "run cairn found with the founder's files, and compare the root of the state";

@@ -3,14 +3,14 @@ import { fromBase64Url } from "../../../base/base64url.ts";
 import type { BlockAnswer } from "../../api/blocks.ts";
 import type { SignersAnswer } from "../../api/history.ts";
 import { describeBlockSigners } from "../../http/history/producerHistory.ts";
-import { explainMissingBlocks, explainMissingReceipts } from "../../inspect/source/gaps.ts";
-import type { ChainSource } from "../../inspect/source/source.ts";
+import { explainMissingBlocks, explainMissingReceipts } from "../../inspect/source/missingHistoryMessages.ts";
+import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { formatFields, formatTable } from "../terminal.ts";
-import { reportIncomplete, createNoSuchBlockError } from "./gaps.ts";
+import { reportIncompleteOutput, createNoSuchBlockError } from "./missingBlockErrors.ts";
 import { type InspectFlags, type RangeFlags, resolveRangeFlags, outputResult } from "./inspectFlags.ts";
-import { showLostBlock } from "./inspectLost.ts";
+import { showLostBlock } from "./inspectLostBlocks.ts";
 import { createNameLookup } from "./producerNames.ts";
 import { summarizeOperations } from "./inspectTransactions.ts";
 
@@ -57,7 +57,7 @@ export async function inspectBlock(source: ChainSource, ref: string, flags: Insp
     const signers = describeBlockSigners(block.header, getCertificateBytes(block), await source.getProducerHistory());
     outputResult(flags, { ...block, ...signers }, () => formatBlock(block, signers));
     const lacksReceipts = block.status === "irreversible" && block.transactionCount > 0 && block.receipts === null;
-    return lacksReceipts ? reportIncomplete(await explainMissingReceipts(source, block.height)) : EXIT.ok;
+    return lacksReceipts ? reportIncompleteOutput(await explainMissingReceipts(source, block.height)) : EXIT.ok;
   }
   const status = ref.length >= 8 ? await showLostBlock(source, ref, flags) : undefined;
   if (status !== undefined) return status;

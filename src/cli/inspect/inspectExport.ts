@@ -1,14 +1,14 @@
 /** `cairn inspect WHERE export`: writes exactly the blocks that were asked for, or fails. */
 import { once } from "node:events";
 import { exportBlocks, type ExportedBlock } from "../../inspect/exportChain.ts";
-import { explainMissingReceipts } from "../../inspect/source/gaps.ts";
-import { type Sink, writeNewFile } from "../../system/streamedFile.ts";
+import { explainMissingReceipts } from "../../inspect/source/missingHistoryMessages.ts";
+import { type Sink, streamToNewFile } from "../../system/streamedFile.ts";
 import { formatPercentDone, type ShowProgress, withProgress } from "../backup/progressLine.ts";
 import { CliError, EXIT, type ExitStatus, throwWriteError } from "../error.ts";
 import { parseHeightFlag, parseIntegerFlag } from "../input.ts";
 import { printError, printJson } from "../terminal.ts";
 import { exportIsolatedCode } from "../backup/replayCode.ts";
-import type { ChainSource } from "../../inspect/source/source.ts";
+import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { isPrivateGenesis } from "../../directory/genesisFile.ts";
 import { describeGap } from "../../../chain/history/heightRanges.ts";
 import type { Flags } from "./commands.ts";
@@ -45,8 +45,8 @@ export async function inspectExport(source: ChainSource, flags: Flags["exportBlo
   };
   if (out === undefined) await write(writeToStdout);
   else {
-    const isPrivate = isPrivateGenesis(await source.genesis());
-    const blocks = await withProgress((show) => writeNewFile(out, (sink) => write(sink, show), { isPrivate })).catch(
+    const isPrivate = isPrivateGenesis(await source.getGenesisJson());
+    const blocks = await withProgress((show) => streamToNewFile(out, (sink) => write(sink, show), { isPrivate })).catch(
       (error: unknown) => throwWriteError(out, error),
     );
     // Export the application code only if the export starts at the first block, as no other export can be imported.
@@ -85,8 +85,8 @@ async function resolveExportRange(source: ChainSource, flags: Flags["exportBlock
     throw new CliError(EXIT.no, `--to ${named}: ${why}; --to irreversible ends with block ${irreversible.height}`);
   }
   const to = Math.min(named ?? (end === "head" ? head : irreversible).height, from + limit - 1);
-  const gap = (await source.gaps()).find((each) => from <= each.to && each.from <= Math.max(1, to));
-  const later = gap && (await source.explainBackfill());
+  const gap = (await source.listMissingRanges()).find((each) => from <= each.to && each.from <= Math.max(1, to));
+  const later = gap && (await source.describePendingBackfill());
   if (later) throw new CliError(EXIT.no, `blocks ${gap.from} to ${gap.to} are ${later}`);
   if (gap !== undefined && gap.from > 1) {
     const parts = `--to ${gap.from - 1}, and --from ${gap.to + 1}`;

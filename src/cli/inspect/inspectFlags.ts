@@ -8,9 +8,9 @@ import { writeExclusive } from "../../system/atomicFile.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { parseHeightFlag, parseIntegerFlag } from "../input.ts";
 import { formatJson, printError, printResult } from "../terminal.ts";
-import type { ChainSource } from "../../inspect/source/source.ts";
+import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import type { Flags } from "./commands.ts";
-import { isUrlArgument } from "./openSource.ts";
+import { isUrlArgument } from "./openChainSource.ts";
 
 /** The flags of every subcommand. */
 export type InspectFlags = Flags["summary"];

@@ -1,11 +1,11 @@
 /** `cairn inspect WHERE forks`: draws the tree of uncommitted blocks. */
 import type { ForkView } from "../../api/chain.ts";
-import type { ChainSource } from "../../inspect/source/source.ts";
+import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { toPrintable, shortenId } from "../../system/displayText.ts";
 import type { ExitStatus } from "../error.ts";
 import { colourize } from "../terminal.ts";
 import { type InspectFlags, outputResult } from "./inspectFlags.ts";
-import { formatLostBlocks, fetchLostBlocks } from "./inspectLost.ts";
+import { formatLostBlocks, fetchLostBlocks } from "./inspectLostBlocks.ts";
 import { type ProducerNameLookup, createNameLookup } from "./producerNames.ts";
 
 export async function inspectForks(source: ChainSource, flags: InspectFlags): Promise<ExitStatus> {

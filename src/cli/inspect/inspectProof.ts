@@ -1,13 +1,13 @@
 /** Implements `cairn inspect WHERE proof tx ID`, `proof block REF` and `proof key KEY`. */
-import type { Question } from "../../client/light/question.ts";
+import type { Question } from "../../client/light/expectedSubject.ts";
 import { checkSaved } from "../../client/light/savedProof.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { printError } from "../terminal.ts";
-import { createNoSuchBlockError } from "./gaps.ts";
+import { createNoSuchBlockError } from "./missingBlockErrors.ts";
 import { findBlock } from "./inspectBlocks.ts";
 import { type KeyFlags, outputResult } from "./inspectFlags.ts";
-import type { ProofSubject, ChainSource } from "../../inspect/source/source.ts";
+import type { ProofSubject, ChainSource } from "../../inspect/source/chainSource.ts";
 import { resolveStateKey } from "./inspectState.ts";
 import { findTransaction } from "./inspectTransactions.ts";
 
@@ -22,9 +22,9 @@ export async function inspectProof(
 ): Promise<ExitStatus> {
   const [subject, question] = await resolveProofSubject(source, kind, ref, flags);
   const proof = await source.getProof(subject);
-  const producers = await source.listProvenChanges();
+  const producers = await source.listProducerChangeProofs();
   const file = { proof, ...(producers.length > 0 && { producers }) };
-  const verdict = await checkSaved(file, await source.genesis(), [], question);
+  const verdict = await checkSaved(file, await source.getGenesisJson(), [], question);
   if (verdict.kind === "state" && source.directory !== undefined) {
     const [{ height }, head] = [verdict.proven, await source.getHeadHeight()];
     if (head > height)

@@ -9,20 +9,20 @@ import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.
 import { EntryVersions } from "../../application/history/entryVersions.ts";
 import { readStateNumber, VERSION_KEY } from "../../application/indexes.ts";
 import { encodeKey, type Key } from "../../application/key.ts";
-import { getJsonForm } from "../../application/loading/applicationByName.ts";
+import { getTransactionJsonFormat } from "../../application/loading/applicationByName.ts";
 import { parseJson } from "../../application/parseJson.ts";
-import { describeSigners, readSigners } from "../../application/requestSteps.ts";
+import { describeApproversAndDecliners, readApproversAndDecliners } from "../../application/approvalRequestSteps.ts";
 import { toDisplayValue } from "../../application/displayJson.ts";
 import { ClientError } from "../../client/errors.ts";
-import { type KeyRange, toSingleKeyRange, toEntryRange } from "../../client/light/state.ts";
-import { findGivenApplication } from "../../directory/findApplication.ts";
-import { FIRST_STATE_FILE, getFirstStatePath } from "../../directory/firstStateFile.ts";
+import { type KeyRange, toSingleKeyRange, toEntryRange } from "../../client/light/verifiedStateReads.ts";
+import { findApplicationFromArgument } from "../../directory/findApplication.ts";
+import { FIRST_STATE_FILE, getGenesisStatePath } from "../../directory/genesisStateFile.ts";
 import { parseGenesis, toGenesis } from "../../directory/genesisFile.ts";
 import { toTransactionContentJson } from "../../http/json/blockJson.ts";
 import { type EntryChange, traceEntryChanges } from "../../inspect/entryHistory.ts";
-import { explainMissingHistory } from "../../inspect/source/gaps.ts";
-import { LIST_LENGTH_MAX, type SearchRange, searchRange } from "../../inspect/source/search.ts";
-import type { ChainSource } from "../../inspect/source/source.ts";
+import { explainMissingHistory } from "../../inspect/source/missingHistoryMessages.ts";
+import { LIST_LENGTH_MAX, type SearchRange, searchBlockRange } from "../../inspect/source/search.ts";
+import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { loadChainCode } from "../../inspect/source/chainCode.ts";
 import { toBytesJson } from "../../kv/kvJson.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
@@ -79,7 +79,7 @@ export async function inspectHistory(
   if (named.collection !== undefined) return inspectEntryHistory(source, named, range, flags);
   const key = toBytesJson(named.key);
   const wanted = { key: toBase64Url(named.key), encoding: "base64url" } as const;
-  const found = await searchRange(source, wanted, range, showSearchProgress);
+  const found = await searchBlockRange(source, wanted, range, showSearchProgress);
   const isOfKey = (operation: object): boolean =>
     JSON.stringify((Object.values(operation)[0] as { readonly key?: unknown }).key) === JSON.stringify(key);
   const answer = { key, ...found };
@@ -103,7 +103,7 @@ async function inspectEntryHistory(
   const text = JSON.stringify(Array.isArray(key) ? key.at(-1) : key);
   const followed = await findEntryChanges(source, entry, range, flags);
   if (!followed.ok) {
-    const found = await searchRange(source, { text }, range, showSearchProgress);
+    const found = await searchBlockRange(source, { text }, range, showSearchProgress);
     const missing = `these transactions only mention ${toPrintable(text)}. The changes of the entry are unknown, because ${followed.error}`;
     const answer = { collection, key, ...found, complete: false, missing };
     return printSearchResults(source, { text }, flags, answer, () => formatTransactionTable(found.transactions));
@@ -120,7 +120,9 @@ async function inspectEntryHistory(
       String(height),
       id === undefined ? (height === 0 ? "genesis" : "migration") : shortenId(id),
       formatUtcTime(time),
-      toPrintable(describeSigners(signers).join("; ") || (authorName ?? shortenId(getAuthor(transaction) ?? "-"))),
+      toPrintable(
+        describeApproversAndDecliners(signers).join("; ") || (authorName ?? shortenId(getAuthor(transaction) ?? "-")),
+      ),
       value === undefined ? "deleted" : toPrintable(JSON.stringify(value)) + noteVersion(applicationVersion),
     ]);
     return rows.length === 0
@@ -140,19 +142,21 @@ async function findEntryChanges(
 ): Promise<Result<{ readonly changes: readonly EntryChangeJson[]; readonly more: boolean }, string>> {
   const lacking = await explainMissingHistory(source, 1, await source.getFirstHeight());
   if (lacking !== undefined) return err(lacking);
-  const genesis = parseGenesis(await source.genesis());
+  const genesis = parseGenesis(await source.getGenesisJson());
   if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
   const { name } = genesis.value.application;
   const { directory } = source;
   const named =
-    directory || flags.application === undefined ? undefined : findGivenApplication(genesis.value, flags.application);
+    directory || flags.application === undefined
+      ? undefined
+      : findApplicationFromArgument(genesis.value, flags.application);
   if (named?.ok === false) throw new CliError(EXIT.unreachable, named.error);
   const served = directory ? undefined : await loadChainCode(source, genesis.value, named?.value);
   const own = (directory ?? served)?.application ?? named?.value;
-  const application = own ? ok(own) : findGivenApplication(genesis.value, undefined);
+  const application = own ? ok(own) : findApplicationFromArgument(genesis.value, undefined);
   if (!application.ok)
     return err("the application's code is needed: name it with --application, or inspect a node's directory");
-  const beside = flags.genesis === undefined ? undefined : getFirstStatePath(flags.genesis);
+  const beside = flags.genesis === undefined ? undefined : getGenesisStatePath(flags.genesis);
   const firstState = (directory ? join(directory.dir, FIRST_STATE_FILE) : beside) ?? "";
   if (genesis.value.firstState !== undefined && !existsSync(firstState))
     return err(
@@ -165,7 +169,7 @@ async function findEntryChanges(
       const { block } = read();
       if (process.stderr.isTTY && block.header.height % 500 === 0)
         process.stderr.write(`\rexecuting block ${block.header.height} of ${to}\x1b[K`);
-      await served?.fetchForBlock(block);
+      await served?.fetchCodeForBlock(block);
       yield block;
     }
   };
@@ -196,7 +200,7 @@ function toChangeJson({ block, index, value, read }: EntryChange, application: s
   const made = index !== undefined && {
     id: toHex(block.transactionIds.subarray(32 * index, 32 * index + 32)),
     index,
-    transaction: toTransactionContentJson(getElement(block.transactions, index), getJsonForm(application)),
+    transaction: toTransactionContentJson(getElement(block.transactions, index), getTransactionJsonFormat(application)),
   };
   const by: Partial<Exclude<typeof made, false>> = made || {};
   const author = getAuthor(by.transaction);
@@ -210,7 +214,7 @@ function toChangeJson({ block, index, value, read }: EntryChange, application: s
     blockId: block.id,
     ...by,
     ...(authorName !== undefined && { authorName }),
-    ...(version?.transaction === by.id && readSigners(version)),
+    ...(version?.transaction === by.id && readApproversAndDecliners(version)),
     ...(applicationVersion > 1 && { applicationVersion }),
     deleted: value === undefined,
     value: value && toDisplayValue(value),

@@ -1,6 +1,6 @@
 /** `cairn inspect WHERE summary`: shows a chain's producers, head and stored data. */
 import { formatDifferenceLines } from "../../../chain/producers/producerDifference.ts";
-import type { ChainSource, ChainSummary } from "../../inspect/source/source.ts";
+import type { ChainSource, ChainSummary } from "../../inspect/source/chainSource.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { formatFields } from "../terminal.ts";

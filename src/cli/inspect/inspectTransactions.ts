@@ -5,23 +5,23 @@ import type { TransactionAnswer } from "../../api/transactions.ts";
 import { describeProducerChange } from "../../application/producerChangeJson.ts";
 import { describeBytes } from "../../application/displayJson.ts";
 import { describeLostTransaction } from "../../client/lostBlockText.ts";
-import { describeOutcomes, readWaitingRequests } from "../../application/requestSteps.ts";
-import { isSuccessReceipt } from "../../client/shape.ts";
-import { explainMissingHistory, explainMissingReceipts } from "../../inspect/source/gaps.ts";
+import { describeApprovalOutcomes, readWaitingRequests } from "../../application/approvalRequestSteps.ts";
+import { isSuccessReceipt } from "../../client/jsonGuards.ts";
+import { explainMissingHistory, explainMissingReceipts } from "../../inspect/source/missingHistoryMessages.ts";
 import {
   type Coverage,
   type FoundTransaction,
   findIdsByPrefix,
-  searchRange,
-  searchUncommitted,
+  searchBlockRange,
+  searchUncommittedBlocks,
   type SearchFilter,
 } from "../../inspect/source/search.ts";
-import type { ChainSource } from "../../inspect/source/source.ts";
+import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { normalizeHex, toPrintable, shortenId, formatUtcTime, elideCiphertext } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { colourize, formatFields, formatTable } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
-import { reportIncomplete } from "./gaps.ts";
+import { reportIncompleteOutput } from "./missingBlockErrors.ts";
 import { type InspectFlags, type RangeFlags, resolveRangeFlags, outputResult } from "./inspectFlags.ts";
 
 type DecodedTransaction = NonNullable<TransactionAnswer["transaction"]>;
@@ -65,7 +65,7 @@ export async function inspectTx(source: ChainSource, digits: string, flags: Insp
         "receipt",
         receipt === undefined ? "not held" : toPrintable(elideCiphertext(JSON.stringify(receipt))),
       ]);
-    for (const line of describeOutcomes(receipt)) lines.push(["outcome", toPrintable(line)]);
+    for (const line of describeApprovalOutcomes(receipt)) lines.push(["outcome", toPrintable(line)]);
     if (transaction === undefined) return formatFields(lines);
     const { author = "nobody has signed it", operations, producerChange, payload, scheduledFor } = transaction;
     return formatFields([
@@ -83,8 +83,8 @@ export async function inspectTx(source: ChainSource, digits: string, flags: Insp
     ]);
   });
   if (status !== "irreversible" || receipt !== undefined || height === undefined) return EXIT.ok;
-  if (chainId === undefined) return reportIncomplete(await explainMissingReceipts(source, height));
-  return reportIncomplete(
+  if (chainId === undefined) return reportIncompleteOutput(await explainMissingReceipts(source, height));
+  return reportIncompleteOutput(
     `the receipt is in chain ${chainId}, which this one continues: inspect a directory of that chain`,
   );
 }
@@ -129,7 +129,7 @@ export async function inspectTransactions(source: ChainSource, flags: Flags["tra
     ...(author !== undefined && { author: parseHexPrefix(author, "an author's key") }),
     ...(text !== undefined && { text }),
   };
-  const answer = await searchRange(
+  const answer = await searchBlockRange(
     source,
     wanted,
     await resolveRangeFlags(source, flags, "irreversible"),
@@ -150,7 +150,7 @@ export async function printSearchResults(
   answer: Coverage,
   textOf: () => string,
 ): Promise<ExitStatus> {
-  const uncommitted = (flags.to ?? "head") === "head" ? await searchUncommitted(source, wanted) : [];
+  const uncommitted = (flags.to ?? "head") === "head" ? await searchUncommittedBlocks(source, wanted) : [];
   const listed = uncommitted.slice(0, UNCOMMITTED_LISTED_MAX);
   const newer =
     uncommitted.length === 0
@@ -166,7 +166,7 @@ export async function printSearchResults(
         : `complete for ${blocks}`;
   outputResult(flags, { ...answer, undecided: uncommitted }, () => `${newer}${textOf()}\n\n${end}`);
   if (missing === undefined) return EXIT.ok;
-  return flags.json || flags.out !== undefined ? reportIncomplete(missing) : EXIT.no;
+  return flags.json || flags.out !== undefined ? reportIncompleteOutput(missing) : EXIT.no;
 }
 
 /**

@@ -2,10 +2,10 @@
 import { type Nodes, nodesRoute, type NodeView } from "../../api/node.ts";
 import { mergeNodeReports } from "../../diagnosis/mergeReports.ts";
 import { toPrintable } from "../../system/displayText.ts";
-import { type ClientFlags, createCliClient, selectNode, resolveUrls } from "../client.ts";
+import { type ClientFlags, createCliClient, narrowFlagsToNode, resolveUrls } from "../client.ts";
 import { EXIT, type ExitStatus, toCliError } from "../error.ts";
 import { formatSeconds, printError, printResult, formatTable } from "../terminal.ts";
-import { callRoute } from "../../client/call.ts";
+import { callRoute } from "../../client/callRoute.ts";
 
 /** Timeout per node, so that an unresponsive node does not hold back the output. */
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -28,7 +28,7 @@ export async function printClusterStatus(flags: ClientFlags): Promise<ExitStatus
 }
 
 async function fetchNodeReports(url: string, flags: ClientFlags): Promise<Nodes> {
-  return callRoute(createCliClient(selectNode(flags, url)), nodesRoute, { timeoutMs: REQUEST_TIMEOUT_MS });
+  return callRoute(createCliClient(narrowFlagsToNode(flags, url)), nodesRoute, { timeoutMs: REQUEST_TIMEOUT_MS });
 }
 
 export function formatClusterStatus({ nodes, quorum }: Nodes): string {

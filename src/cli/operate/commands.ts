@@ -5,7 +5,7 @@ import { formatExamples, withClientFlags, type ActionFactory, withSettingFlags, 
 export type Flags = InferFlags<typeof addCommands>;
 
 export function addCommands(program: Command, runs: ActionFactory) {
-  const operator = () => import("./operator.ts");
+  const operator = () => import("./nodeCommands.ts");
   const status = withClientFlags(program.command("status"))
     .description("show a node's health, role, height and problems")
     .option("--all", "show a row for every known node; asks each --url")
@@ -42,7 +42,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
       .description(text)
       .argument("<key>", "64 hex digits; the first 8 are enough for a peer that cairn peers shows")
       .addHelpText(...formatExamples(`cairn peers ${word} 4f0c63a1 --url http://127.0.0.1:26611`))
-      .action(runs(operator, "peersSwitchCommand", word));
+      .action(runs(operator, "peersBanOrUnbanCommand", word));
   withClientFlags(program.command("routes"))
     .description("show the peer through which a node reaches each producer")
     .addHelpText(...formatExamples("cairn routes --url http://127.0.0.1:26611 --json"))
@@ -56,7 +56,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
       .description(text)
       .argument("<id>", "64 hex digits; cairn inspect URL forks --json shows them")
       .addHelpText(...formatExamples(`cairn blocks ${word} 4f0c... --url http://127.0.0.1:26611`))
-      .action(runs(operator, "blocksDecideCommand", word));
+      .action(runs(operator, "blocksAcceptOrRejectCommand", word));
   withClientFlags(blocks.command("rejected"))
     .description("list the ids of the manually rejected blocks")
     .addHelpText(...formatExamples("cairn blocks rejected --json"))

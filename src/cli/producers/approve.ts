@@ -3,13 +3,17 @@ import { existsSync } from "node:fs";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProposalView } from "../../api/proposals.ts";
 import type { Signer } from "../../directory/signing/signer.ts";
-import type { NodeContext } from "../../governance/checks.ts";
-import { withConsent, withdrawConsent } from "../../governance/consent.ts";
-import { getProposedEngine, computeEngineTolerance, describeTolerance } from "../../governance/faultTolerance.ts";
-import { addApproval, readProposal, requireReplaceable, writeProposal } from "../../governance/proposalFile.ts";
-import { findProposal, isProposalId, publish } from "../../governance/publishedProposals.ts";
+import type { NodeContext } from "../../governance/proposalSafetyChecks.ts";
+import { withOperatorConsent, uninstallWithdrawnCode } from "../../governance/codeConsent.ts";
+import {
+  getProposedEngine,
+  computeEngineFaultTolerance,
+  describeFaultTolerance,
+} from "../../governance/faultTolerance.ts";
+import { addApproval, readProposal, requireSafeToOverwrite, writeProposal } from "../../governance/proposalFile.ts";
+import { findProposal, isProposalId, publishProposal } from "../../governance/publishedProposals.ts";
 import { requireGovernanceKeys, signWithAsyncSigner, resolveSigners } from "../../governance/signer.ts";
-import { getGovernanceKey } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import { getGovernanceKey } from "../../../consensus/replica/gossip/storedProposals.ts";
 import {
   listActiveApprovals,
   isLive,
@@ -22,17 +26,17 @@ import { printBeforeConfirm } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { type SignerFlags, openSignerFromFlags } from "../setup/keyNames.ts";
 import { print, printError, printResult } from "../terminal.ts";
-import { fetchNodeContext, checkProposal, tryUpgrade } from "./checks.ts";
+import { fetchNodeContext, checkProposal, runUpgradeTrial } from "./proposalChecks.ts";
 import type { Flags } from "./commands.ts";
-import { findReachableNode, computeFileDifference, formatFullProposal } from "./fileDifference.ts";
-import { awaitSubmitted } from "./submitProposal.ts";
-import { resolveNodeFlags } from "./ownNode.ts";
-import { printDependents } from "./printDependents.ts";
+import { findReachableNode, computeProposalFileDiff, formatFullProposal } from "./proposalFileDiff.ts";
+import { awaitSubmissionByNodes } from "./submitProposal.ts";
+import { resolveUrlAndTokenFlags } from "./localNodeClient.ts";
+import { printProposalImpact } from "./printProposalImpact.ts";
 import {
   listApprovalFields,
-  createConsentSteps,
+  createConfirmationCallbacks,
   computeProposalDiff,
-  formatDifference,
+  formatProposalDiff,
   formatProposalHeadline,
   formatIndentedFields,
 } from "./formatProposals.ts";
@@ -41,7 +45,7 @@ export type ApproveFlags = WithClientFlags<Flags["approve"]>;
 
 export function producersApproveCommand(proposal: string, dir: string, flags: ApproveFlags): Promise<ExitStatus> {
   const isId = isProposalId(proposal) && !existsSync(proposal);
-  return isId ? approvePublished(proposal, dir, flags) : approveFile(proposal, dir, flags);
+  return isId ? approvePublishedProposal(proposal, dir, flags) : approveProposalFile(proposal, dir, flags);
 }
 
 /** A proposal that was fetched from a node, with the key that signs for the operator. */
@@ -80,19 +84,20 @@ function requireEligibleApprover({ asked, key, view }: FetchedProposal, dir: str
     );
 }
 
-async function approvePublished(id: string, dir: string, given: ApproveFlags): Promise<ExitStatus> {
+async function approvePublishedProposal(id: string, dir: string, given: ApproveFlags): Promise<ExitStatus> {
   if (given.out !== undefined) throw new CliError(EXIT.usage, "--out is for a file; cairn producers save writes one");
-  const flags = await resolveNodeFlags([dir], given);
+  const flags = await resolveUrlAndTokenFlags([dir], given);
   const found = await fetchProposal(id, dir, flags);
   const { asked, key, view, proposal } = found;
   const { client, status, now } = asked;
   const { json } = flags;
   if (json !== true && (isLive(view) || view.state === "accepted")) print(formatProposalHeadline(view));
-  const steps = createConsentSteps([dir], flags, view.difference);
+  const steps = createConfirmationCallbacks([dir], flags, view.difference);
   if (view.state === "approved" || view.state === "accepted") {
     // The chain needs no further approval, but this node's operator must still allow it to run the proposed code.
-    if (proposal.code !== undefined) await withConsent(proposal, [dir], { ...steps, check: () => Promise.resolve({}) });
-    return awaitSubmitted({ asked, proposal, told: { difference: view.difference }, json }, view);
+    if (proposal.code !== undefined)
+      await withOperatorConsent(proposal, [dir], { ...steps, check: () => Promise.resolve({}) });
+    return awaitSubmissionByNodes({ asked, proposal, told: { difference: view.difference }, json }, view);
   }
   requireEligibleApprover(found, dir, flags);
   if (view.withdrawnBy.some((each) => getGovernanceKey(each) === key.publicKey))
@@ -100,16 +105,20 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
   if (now.change !== null || now.config !== proposal.base || now.changes !== proposal.changesBefore)
     throw new CliError(EXIT.no, "a change of the producers is in progress; see cairn producers");
   const difference = computeProposalDiff(now, proposal);
-  printBeforeConfirm(formatDifference(difference, proposal.expiresAt, view.expiresAt), flags);
-  const shown = await printDependents(proposal, difference, { client, dir }, flags);
+  printBeforeConfirm(formatProposalDiff(difference, proposal.expiresAt, view.expiresAt), flags);
+  const shown = await printProposalImpact(proposal, difference, { client, dir }, flags);
   const check = () => checkProposal(proposal, asked, [dir], flags);
-  const told = { ...(await withConsent(proposal, [dir], { ...steps, difference, check })), difference, ...shown };
+  const told = {
+    ...(await withOperatorConsent(proposal, [dir], { ...steps, difference, check })),
+    difference,
+    ...shown,
+  };
   const { approvals } = await signWithAsyncSigner(key, (each) =>
     addApproval({ chainId: status.chainId, proposal, approvals: [] }, each),
   );
-  const after = await publish(client, withApprovals(view.signed, approvals));
-  if (after.state !== "open") return awaitSubmitted({ asked, proposal, told, json }, after);
-  const content = { status: "approvals missing", ...toTallyJson(after), ...told };
+  const after = await publishProposal(client, withApprovals(view.signed, approvals));
+  if (after.state !== "open") return awaitSubmissionByNodes({ asked, proposal, told, json }, after);
+  const content = { status: "approvals missing", ...toApprovalTallyJson(after), ...told };
   return printResult(
     flags,
     content,
@@ -118,35 +127,35 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
 }
 
 /** Returns a proposal's approval count and undecided producers, as fields of the `--json` output. */
-function toTallyJson({ id, approvedBy, needed, undecided }: ProposalView): object {
+function toApprovalTallyJson({ id, approvedBy, needed, undecided }: ProposalView): object {
   return { proposal: id, approvals: { have: approvedBy.length, needed }, open: undecided.map(({ key }) => key) };
 }
 
 /** Signs a proposal file offline. The approval takes effect only when somebody submits the file. */
-async function approveFile(file: string, dir: string, flags: ApproveFlags): Promise<ExitStatus> {
-  if (flags.out !== undefined) requireReplaceable(flags.out);
+async function approveProposalFile(file: string, dir: string, flags: ApproveFlags): Promise<ExitStatus> {
+  if (flags.out !== undefined) requireSafeToOverwrite(flags.out);
   const read = readProposal(file);
   const { chainId, proposal } = read;
   const key = resolveSigner(dir, chainId, flags);
   const client = await findReachableNode(dir, flags);
-  const { before, difference } = (await computeFileDifference(proposal, dir, client)) ?? {};
+  const { before, difference } = (await computeProposalFileDiff(proposal, dir, client)) ?? {};
   if (before !== undefined) requireGovernanceKeys([key], before);
   printBeforeConfirm(
-    difference ? formatDifference(difference, proposal.expiresAt) : formatFullProposal(proposal),
+    difference ? formatProposalDiff(difference, proposal.expiresAt) : formatFullProposal(proposal),
     flags,
   );
-  const shown = await printDependents(proposal, difference, { client, dir }, flags);
+  const shown = await printProposalImpact(proposal, difference, { client, dir }, flags);
   const engine = getProposedEngine(proposal);
-  if (engine !== undefined) printError(`cairn: ${describeTolerance(proposal.producers, engine)}`);
-  const tried = await withConsent(proposal, [dir], {
-    ...createConsentSteps([dir], flags, difference),
-    check: () => tryUpgrade(proposal, dir, flags),
+  if (engine !== undefined) printError(`cairn: ${describeFaultTolerance(proposal.producers, engine)}`);
+  const tried = await withOperatorConsent(proposal, [dir], {
+    ...createConfirmationCallbacks([dir], flags, difference),
+    check: () => runUpgradeTrial(proposal, dir, flags),
   });
   const signed = await signWithAsyncSigner(key, (each) => addApproval(read, each));
   const out = flags.out ?? file;
   writeProposal(out, signed);
   const approvals = signed.approvals.map(({ producer }) => producer);
-  const told = { ...computeEngineTolerance(proposal.producers, engine), ...tried, ...shown };
+  const told = { ...computeEngineFaultTolerance(proposal.producers, engine), ...tried, ...shown };
   return printResult(flags, { file: out, approvals, ...told, difference: difference ?? null }, () =>
     [
       `approved: this set in place of ${shortenId(proposal.base)}, on chain ${shortenId(chainId)}`,
@@ -161,7 +170,7 @@ export async function producersWithdrawCommand(
   dir: string,
   given: ClientFlags & SignerFlags,
 ): Promise<ExitStatus> {
-  const flags = await resolveNodeFlags([dir], given);
+  const flags = await resolveUrlAndTokenFlags([dir], given);
   const found = await fetchProposal(id, dir, flags);
   const { asked, key, view, proposal } = found;
   if (view.state === "accepted" && asked.now.waiting !== undefined) {
@@ -170,9 +179,9 @@ export async function producersWithdrawCommand(
   }
   if (view.state !== "withdrawn") requireEligibleApprover(found, dir, flags);
   const withdrawal = await signWithAsyncSigner(key, (each) => withWithdrawal(asked.status.chainId, view.signed, each));
-  const after = view.state === "withdrawn" ? view : await publish(asked.client, withdrawal);
+  const after = view.state === "withdrawn" ? view : await publishProposal(asked.client, withdrawal);
   if (after.state === "accepted") throw new CliError(EXIT.no, `too late: ${formatProposalHeadline(after)}`);
-  if (proposal.code !== undefined) await withdrawConsent(dir, key.publicKey, proposal.code, asked);
+  if (proposal.code !== undefined) await uninstallWithdrawnCode(dir, key.publicKey, proposal.code, asked);
   const until = proposal.expiresAt === undefined ? "the producers change" : "it expires or the producers change";
   const caveat =
     view.state === "approved"
@@ -181,7 +190,7 @@ export async function producersWithdrawCommand(
   const own = after.state === "withdrawn" ? "" : `the approval of ${dir} does not count; `;
   return printResult(
     flags,
-    { status: after.state, ...toTallyJson(after) },
+    { status: after.state, ...toApprovalTallyJson(after) },
     () => `${own}${formatProposalHeadline(after)}\n${caveat}`,
   );
 }
@@ -194,5 +203,5 @@ export async function producersSaveCommand(id: string, file: string, flags: Clie
   if (existsSync(file)) throw new CliError(EXIT.usage, `${file} exists already; name another file`);
   writeProposal(file, { chainId, proposal, approvals: listActiveApprovals(view.signed) });
   const text = `${formatProposalHeadline(view)}\nsign it with:  cairn producers approve ${file} DIR`;
-  return printResult(flags, { file, ...toTallyJson(view) }, () => text);
+  return printResult(flags, { file, ...toApprovalTallyJson(view) }, () => text);
 }

@@ -2,7 +2,7 @@
 import { type Command, Option } from "@commander-js/extra-typings";
 import { ENGINE_NAMES } from "../../../chain/producers/engineName.ts";
 import {
-  collectRepeated,
+  collectRepeatedOption,
   formatExamples,
   withClientFlags,
   type ActionFactory,
@@ -31,34 +31,38 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option(
       "--add <producer>",
       "producer to add: a member file, KEY, KEY,NAME or KEY,NAME,ADDRESS; may be repeated",
-      collectRepeated,
+      collectRepeatedOption,
     )
     .option(
       "--remove <producer>",
       "producer to remove: its name, its key or the first 8 digits of the key; may be repeated",
-      collectRepeated,
+      collectRepeatedOption,
     )
-    .option("--replace <old=new>", "OLD as in --remove, NEW as in --add; may be repeated", collectRepeated)
-    .option("--rename <producer=name>", "give a producer another name; may be repeated", collectRepeated)
-    .option("--move <producer=address>", "give a producer another address; may be repeated", collectRepeated)
+    .option("--replace <old=new>", "OLD as in --remove, NEW as in --add; may be repeated", collectRepeatedOption)
+    .option("--rename <producer=name>", "give a producer another name; may be repeated", collectRepeatedOption)
+    .option("--move <producer=address>", "give a producer another address; may be repeated", collectRepeatedOption)
     .option(
       "--governance-key <producer=key>",
       "set the public key that decides for a producer, or none; may be repeated",
-      collectRepeated,
+      collectRepeatedOption,
     )
-    .option("--limit <name=value>", "change a limit of the chain, as in cairn found; may be repeated", collectRepeated)
+    .option(
+      "--limit <name=value>",
+      "change a limit of the chain, as in cairn found; may be repeated",
+      collectRepeatedOption,
+    )
     .option(
       "--cap-rate <producer=steps>",
       "cap a member's steps a second, such as 5M, or none; may be repeated",
-      collectRepeated,
+      collectRepeatedOption,
     )
     .option(
       "--cap-bytes <producer=bytes>",
       "cap the bytes that a member adds in a day, such as 200M, or none; may be repeated",
-      collectRepeated,
+      collectRepeatedOption,
     )
-    .option("--bar <key>", "refuse links to this node key, whoever admits it; may be repeated", collectRepeated)
-    .option("--unbar <key>", "let a barred node key be admitted again; may be repeated", collectRepeated)
+    .option("--bar <key>", "refuse links to this node key, whoever admits it; may be repeated", collectRepeatedOption)
+    .option("--unbar <key>", "let a barred node key be admitted again; may be repeated", collectRepeatedOption)
     .option("--upgrade", "upgrade to the newest versions of the rules and the application that the node has")
     .option(
       "--application <file>",
@@ -128,7 +132,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--alone", "confirm that the chain has no other producer")
     .option("--json", "print JSON")
     .addHelpText("after", LOST_RECORD_HELP);
-  confirmLostRecord.action(runs(() => import("./lostRecord.ts"), "confirmLostRecordCommand"));
+  confirmLostRecord.action(runs(() => import("./lostVoteRecord.ts"), "confirmLostRecordCommand"));
   return { propose, approve, confirmLostRecord };
 }
 

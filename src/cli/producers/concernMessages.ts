@@ -1,10 +1,10 @@
 /** Messages for the results of a proposal's safety checks. */
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { ENGINE_RULES, ISOLATION_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
-import type { Concern } from "../../governance/concern.ts";
-import { computeEngineTolerance, describeTolerance } from "../../governance/faultTolerance.ts";
+import type { Concern } from "../../governance/safetyConcern.ts";
+import { computeEngineFaultTolerance, describeFaultTolerance } from "../../governance/faultTolerance.ts";
 import { formatNameOrKey, toPrintable, shortenId } from "../../system/displayText.ts";
-import { describeRefused, describeTrials } from "./formatTrials.ts";
+import { describeRejectedCalls, describeUpgradeTrials } from "./formatUpgradeTrials.ts";
 
 export interface ConcernMessages {
   /** The error message if the check rejects the proposal. */
@@ -37,11 +37,14 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
       return { refusal: `--engine: ${why}\n${UPGRADE_FIRST_HINT}` };
     }
     case "TOLERANCE":
-      return { note: `cairn: ${describeTolerance(concern.producers, concern.engine)}` };
+      return { note: `cairn: ${describeFaultTolerance(concern.producers, concern.engine)}` };
     case "NO_FAILURE_TOLERATED": {
       const remedy = `Add producers, so that there are at least ${concern.engine === "bft" ? 4 : 3},`;
-      const refusedJson = { status: "not proposed", ...computeEngineTolerance(proposal.producers, concern.engine) };
-      return { ...buildUnsafeMessages(["the chain would stop at the first failure"], remedy), refusedJson };
+      const refusedJson = {
+        status: "not proposed",
+        ...computeEngineFaultTolerance(proposal.producers, concern.engine),
+      };
+      return { ...buildUnsafeChangeMessages(["the chain would stop at the first failure"], remedy), refusedJson };
     }
     case "BYZANTINE_TRUSTED": {
       const { engine, accused } = concern;
@@ -50,15 +53,18 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
       const accusedKeys = accused.map(({ key }) => key);
       const refusedJson = {
         status: "not proposed",
-        ...computeEngineTolerance(proposal.producers, engine),
+        ...computeEngineFaultTolerance(proposal.producers, engine),
         liars: accusedKeys,
       };
-      return { ...buildUnsafeMessages([why], "Add --remove or --replace for them,"), refusedJson };
+      return { ...buildUnsafeChangeMessages([why], "Add --remove or --replace for them,"), refusedJson };
     }
     case "VERSIONS_LACKING": {
       const each = concern.lacking.map(({ kind, version, names }) => {
         const why = `these nodes lack version ${version} of ${VERSION_TEXTS[kind].of}, and would stop`;
-        return buildUnsafeMessages([`${why}: ${names.map(toPrintable).join(", ")}`], `${VERSION_TEXTS[kind].remedy},`);
+        return buildUnsafeChangeMessages(
+          [`${why}: ${names.map(toPrintable).join(", ")}`],
+          `${VERSION_TEXTS[kind].remedy},`,
+        );
       });
       return {
         refusal: each.map(({ refusal }) => refusal).join("\n"),
@@ -96,12 +102,12 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
       return buildWarning(`the migration to version ${version} ${state}; it ${effect} with the proposed code`);
     }
     case "NOT_TRIED":
-      return buildWarning(`${concern.node} has not tried ${describeTrialSubject(proposal)}: ${concern.why}`);
+      return buildWarning(`${concern.node} has not tried ${describeCodeUnderTrial(proposal)}: ${concern.why}`);
     case "TRIAL_FAILED": {
       const { trials } = concern;
       const faults = trials.flatMap(({ node, trial }) =>
         trial?.works === false
-          ? `${node}: ${describeTrialSubject(proposal)} fails its trial: ${trial.because ?? ""}`
+          ? `${node}: ${describeCodeUnderTrial(proposal)} fails its trial: ${trial.because ?? ""}`
           : [],
       );
       const harm = trials.some(({ trial }) => trial?.unfit)
@@ -112,7 +118,7 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
             ? "It could give the stored entries wrong values"
             : "The chain would skip this version permanently";
       return {
-        ...buildUnsafeMessages(faults, `${harm}. Fix it first,`),
+        ...buildUnsafeChangeMessages(faults, `${harm}. Fix it first,`),
         refusedJson: { status: "trial failed", trials },
       };
     }
@@ -121,26 +127,29 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
       return buildWarning(`${concern.node}: ${why}; this can cause an election`);
     }
     case "CALLS_REFUSED": {
-      const fault = describeRefused(describeTrialSubject(proposal), "waiting", concern.calls);
+      const fault = describeRejectedCalls(describeCodeUnderTrial(proposal), "waiting", concern.calls);
       const remedy = "Let the code accept their inputs, for instance by defaults for new fields,";
       return {
-        ...buildUnsafeMessages([fault], remedy),
+        ...buildUnsafeChangeMessages([fault], remedy),
         refusedJson: { status: "trial failed", trials: concern.trials },
       };
     }
     case "RETRIES_REFUSED":
-      return buildWarning(describeRefused(describeTrialSubject(proposal), "failed", concern.calls));
+      return buildWarning(describeRejectedCalls(describeCodeUnderTrial(proposal), "failed", concern.calls));
     case "TRIED": {
-      const lines = describeTrials(describeTrialSubject(proposal), concern.trials);
+      const lines = describeUpgradeTrials(describeCodeUnderTrial(proposal), concern.trials);
       return lines.length === 0 ? {} : { report: `${lines.join("\n")}\n` };
     }
     case "NO_QUORUM": {
       const faults = concern.faults.map((fault) => `no quorum would be left: ${fault}`);
       const warnings = concern.faults.map((fault) => `cairn: no quorum, as this node sees it: ${fault}`);
-      return { ...buildUnsafeMessages(faults, "The chain could stop. Start the missing producers first,"), warnings };
+      return {
+        ...buildUnsafeChangeMessages(faults, "The chain could stop. Start the missing producers first,"),
+        warnings,
+      };
     }
     case "PRODUCERS_ABSENT":
-      return buildUnsafeMessages(
+      return buildUnsafeChangeMessages(
         concern.faults,
         "It must run as a follower first, admitted if the chain is private. Check that, its key and its address;",
       );
@@ -159,7 +168,7 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
         ),
       };
     case "PRODUCERS_UNFIT":
-      return buildUnsafeMessages(
+      return buildUnsafeChangeMessages(
         concern.faults,
         "Create the node again with a new key (cairn join), and propose that key;",
       );
@@ -184,7 +193,7 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
 }
 
 /** Builds the messages for faults that are errors by default, and warnings with `--force`. */
-function buildUnsafeMessages(
+function buildUnsafeChangeMessages(
   faults: readonly string[],
   remedy: string,
 ): { readonly refusal: string; readonly warnings: readonly string[] } {
@@ -199,7 +208,7 @@ function buildWarning(text: string): ConcernMessages {
 }
 
 /** Describes the application version or code that a proposal's trial run tests. */
-function describeTrialSubject({ applicationVersion, code }: ProposalSubject): string {
+function describeCodeUnderTrial({ applicationVersion, code }: ProposalSubject): string {
   if (applicationVersion !== undefined) return `version ${applicationVersion} of the application`;
   return code === undefined ? "the application" : "the proposed code";
 }

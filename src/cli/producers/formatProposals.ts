@@ -11,7 +11,7 @@ import {
 } from "../../../chain/producers/producerDifference.ts";
 import type { Producers } from "../../client/responseGuards.ts";
 import { type CodeChange, NAME_KINDS } from "../../governance/codeChange.ts";
-import type { ConsentSteps, NewConsent } from "../../governance/consent.ts";
+import type { ConsentSteps, NewConsent } from "../../governance/codeConsent.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { type ConfirmFlags, confirm, printBeforeConfirm } from "../confirm.ts";
 import { formatFields, printError } from "../terminal.ts";
@@ -39,7 +39,11 @@ export function formatIndentedFields(lines: readonly (readonly [string, string])
  * @param validUntil the signed expiry time, until which approvals stay valid
  * @param openUntil the time at which nodes close the proposal; the chain does not enforce it
  */
-export function formatDifference(difference: ProducerDifference, validUntil?: number, openUntil = validUntil): string {
+export function formatProposalDiff(
+  difference: ProducerDifference,
+  validUntil?: number,
+  openUntil = validUntil,
+): string {
   const until = validUntil === undefined ? "the producers change" : formatUtcTime(validUntil);
   const caveat = validUntil === openUntil ? "" : `, but an approval stays valid until ${until}`;
   const expiry = openUntil === undefined ? [] : [["expires", `${formatUtcTime(openUntil)}${caveat}`] as const];
@@ -135,8 +139,8 @@ function formatCodeChange(change: CodeChange): string {
   return `The proposed code ${kind}\n${lines.length > 0 ? formatIndentedFields(lines) : otherwise}\n`;
 }
 
-/** Creates the callbacks by which `withConsent` shows the proposed code, and asks for confirmation. */
-export function createConsentSteps(
+/** Creates the callbacks by which `withOperatorConsent` shows the proposed code, and asks for confirmation. */
+export function createConfirmationCallbacks(
   dirs: readonly string[],
   flags: ConfirmFlags & { readonly application?: string; readonly key?: string },
   difference: ProducerDifference | undefined,
@@ -150,5 +154,5 @@ export function createConsentSteps(
     return confirm(`Approve this with the key ${whose}?`, "nothing was signed", flags, flags.key !== undefined);
   };
   const show = (change: CodeChange): void => printBeforeConfirm(formatCodeChange(change), flags);
-  return { application: flags.application, difference, show, confirm: ask };
+  return { application: flags.application, difference, showCodeChange: show, confirm: ask };
 }

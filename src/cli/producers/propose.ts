@@ -7,37 +7,42 @@ import type { ProducerProposal } from "../../../chain/producers/producerChange.t
 import type { ProposalView } from "../../api/proposals.ts";
 import type { Signer } from "../../directory/signing/signer.ts";
 import {
-  canOverwriteFile,
+  canOverwriteProposalFile,
   type ProposalContext,
   findOpenProposal,
   type NamedProposalFile,
   assembleProposal,
 } from "../../governance/assembleProposal.ts";
-import { withConsent } from "../../governance/consent.ts";
-import { draftProposal, requestsChange, requireChange, type RequestedChanges } from "../../governance/draft.ts";
+import { withOperatorConsent } from "../../governance/codeConsent.ts";
+import {
+  buildProposal,
+  hasRequestedChange,
+  requireNonEmptyProposal,
+  type RequestedChanges,
+} from "../../governance/buildProposal.ts";
 import {
   addApproval,
   mergeApprovals,
   type ProposalFile,
   readProposal,
   tallyApprovals,
-  requireReplaceable,
+  requireSafeToOverwrite,
   writeProposal,
 } from "../../governance/proposalFile.ts";
 import {
   listMatchingProposals,
   fetchProposals,
-  publish,
+  publishProposal,
   findApprovedProposal,
 } from "../../governance/publishedProposals.ts";
 import {
   readDirectoryGenesis,
-  listGovernedProducers,
+  listProducersWithGovernanceKeys,
   requireGovernanceKeys,
   signWithAsyncSigner,
   resolveSigners,
 } from "../../governance/signer.ts";
-import { getGovernanceKey } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import { getGovernanceKey } from "../../../consensus/replica/gossip/storedProposals.ts";
 import {
   listActiveApprovals,
   LIFETIME_MAX_MS,
@@ -52,16 +57,16 @@ import { CliError, EXIT, type ExitStatus, toCliError } from "../error.ts";
 import { parseDurationFlag } from "../input.ts";
 import { openSignerFromFlags } from "../setup/keyNames.ts";
 import { colourize, print, printError, printResult } from "../terminal.ts";
-import { fetchNodeContext, checkProposal, requirePrivateChainRules } from "./checks.ts";
+import { fetchNodeContext, checkProposal, requirePrivateChainSupport } from "./proposalChecks.ts";
 import type { Flags } from "./commands.ts";
-import { type ApprovedChange, awaitSubmitted, submitChange } from "./submitProposal.ts";
-import { resolveNodeFlags } from "./ownNode.ts";
-import { formatActiveChange } from "./producers.ts";
-import { printDependents } from "./printDependents.ts";
+import { type ApprovedChange, awaitSubmissionByNodes, submitProducerChange } from "./submitProposal.ts";
+import { resolveUrlAndTokenFlags } from "./localNodeClient.ts";
+import { formatChangeInProgress } from "./producers.ts";
+import { printProposalImpact } from "./printProposalImpact.ts";
 import {
-  createConsentSteps,
+  createConfirmationCallbacks,
   computeProposalDiff,
-  formatDifference,
+  formatProposalDiff,
   formatProposalHeadline,
 } from "./formatProposals.ts";
 
@@ -86,40 +91,40 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
       "--key: name a directory with the chain's genesis.json, which checks the node's answers",
     );
   const named = given.url ?? process.env["CAIRN_URL"];
-  const flags = await resolveNodeFlags(dirs, named === undefined ? given : { ...given, url: named });
+  const flags = await resolveUrlAndTokenFlags(dirs, named === undefined ? given : { ...given, url: named });
   const asked = await fetchNodeContext(flags, dirs[0]);
   const { client, status, now } = asked;
   const listed = await fetchProposals(client);
   const known = { ...asked, listed, time: listed.time };
   const files = (flags.approve ?? []).map((name) => ({ name, ...readProposal(name) }));
-  const late = requestsChange(flags) ? undefined : await reportIfSubmitted(files, known, flags);
+  const late = hasRequestedChange(flags) ? undefined : await reportIfAlreadySubmitted(files, known, flags);
   if (late !== undefined) return late;
   if (now.change !== null) {
-    const why = `a change is in progress (${formatActiveChange(now.change)}); wait until cairn producers says that it is done`;
+    const why = `a change is in progress (${formatChangeInProgress(now.change)}); wait until cairn producers says that it is done`;
     throw new CliError(EXIT.no, why);
   }
   const keys = resolveSigners(dirs, status.chainId, openSignerFromFlags(flags));
   // Check the keys only without `--approve`: with it, a key may merely sign the transaction, and need not be entitled
   // to approve.
   if (files.length === 0) requireGovernanceKeys(keys, now);
-  if (flags.private === true) await requirePrivateChainRules(now, flags);
+  if (flags.private === true) await requirePrivateChainSupport(now, flags);
   const first = dirs[0] === undefined ? undefined : readDirectoryGenesis(dirs[0]).limits;
-  const draft = requestsChange(flags)
-    ? draftProposal(known, flags, known.time + parseLifetimeMs(flags), first)
+  const draft = hasRequestedChange(flags)
+    ? buildProposal(known, flags, known.time + parseLifetimeMs(flags), first)
     : undefined;
   const unsigned = assembleProposal(files, known, keys, draft);
   const { proposal } = unsigned;
-  requireChange(proposal, now, flags);
+  requireNonEmptyProposal(proposal, now, flags);
   const entry = findOpenProposal(proposal, known, keys);
-  if (entry === undefined && files.length > 0) requireNotWithdrawn(proposal, known, flags);
+  if (entry === undefined && files.length > 0) requireProposalNotWithdrawn(proposal, known, flags);
   const difference = computeProposalDiff(now, proposal);
   // Skip the confirmation prompt for a change typed on the command line, unless a governance key (`--key`) signs it.
-  const isTyped = requestsChange(flags) && flags.key === undefined;
+  const isTyped = hasRequestedChange(flags) && flags.key === undefined;
   const asking = { ...flags, yes: flags.yes === true || isTyped || keys.length === 0 };
-  printBeforeConfirm(formatDifference(difference, proposal.expiresAt), asking);
-  const shown = await printDependents(proposal, difference, { client, dir: dirs[0] }, asking);
-  const checked = await withConsent(proposal, dirs, {
-    ...createConsentSteps(dirs, asking, difference),
+  printBeforeConfirm(formatProposalDiff(difference, proposal.expiresAt), asking);
+  const shown = await printProposalImpact(proposal, difference, { client, dir: dirs[0] }, asking);
+  const checked = await withOperatorConsent(proposal, dirs, {
+    ...createConfirmationCallbacks(dirs, asking, difference),
     check: () => checkProposal(proposal, asked, dirs, flags),
   });
   const told = { ...checked, difference, ...shown };
@@ -129,14 +134,14 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
     entry?.withdrawnBy.some((each) => getGovernanceKey(each) === key) === true;
   const file = { ...signed, approvals: signed.approvals.filter(({ producer }) => !isTakenBack(producer)) };
   const change = { asked, proposal, told, json: flags.json };
-  if (entry?.state === "approved") return awaitSubmitted(change, entry);
-  if (tallyApprovals(file, listGovernedProducers(now)).have >= now.approval.needed)
-    return submitChange(change, file, keys[0]);
-  return collectApprovals(change, file, { entry, keys, known }, flags);
+  if (entry?.state === "approved") return awaitSubmissionByNodes(change, entry);
+  if (tallyApprovals(file, listProducersWithGovernanceKeys(now)).have >= now.approval.needed)
+    return submitProducerChange(change, file, keys[0]);
+  return publishPartialApprovals(change, file, { entry, keys, known }, flags);
 }
 
 /** Reports the outcome if the nodes have already submitted the proposal of these files. Returns undefined otherwise. */
-async function reportIfSubmitted(
+async function reportIfAlreadySubmitted(
   files: readonly NamedProposalFile[],
   known: ProposalContext,
   { json }: ProposeFlags,
@@ -146,14 +151,21 @@ async function reportIfSubmitted(
   const view = findApprovedProposal(known.listed, first.proposal);
   if (view === undefined) return undefined;
   if (json !== true) print(formatProposalHeadline(view));
-  return awaitSubmitted({ asked: known, proposal: first.proposal, told: { difference: view.difference }, json }, view);
+  return awaitSubmissionByNodes(
+    { asked: known, proposal: first.proposal, told: { difference: view.difference }, json },
+    view,
+  );
 }
 
 /**
  * Throws CliError (exit status 1) for a withdrawn proposal, unless `--force` is set. The chain itself would still
  * accept that proposal's signatures.
  */
-function requireNotWithdrawn(proposal: ProducerProposal, { listed }: ProposalContext, { force }: ProposeFlags): void {
+function requireProposalNotWithdrawn(
+  proposal: ProducerProposal,
+  { listed }: ProposalContext,
+  { force }: ProposeFlags,
+): void {
   const view = listMatchingProposals(listed, proposal).findLast(({ state }) => state === "withdrawn");
   if (view === undefined || force === true) return;
   throw new CliError(EXIT.no, `${formatProposalHeadline(view)}\nMake a new proposal, or override with --force`);
@@ -163,7 +175,7 @@ function requireNotWithdrawn(proposal: ProducerProposal, { listed }: ProposalCon
  * Publishes approvals that fall short of the quorum, and writes them to a file. If the nodes already have the missing
  * approvals, waits for the change.
  */
-async function collectApprovals(
+async function publishPartialApprovals(
   change: ApprovedChange,
   file: ProposalFile,
   { entry, keys, known }: { entry: ProposalView | undefined; keys: readonly Signer[]; known: ProposalContext },
@@ -171,17 +183,17 @@ async function collectApprovals(
 ): Promise<ExitStatus> {
   const { now } = known;
   const { out = DEFAULT_FILE, approve = [] } = flags;
-  if (flags.out === undefined && existsSync(out) && !approve.includes(out) && !canOverwriteFile(out, known)) {
+  if (flags.out === undefined && existsSync(out) && !approve.includes(out) && !canOverwriteProposalFile(out, known)) {
     const remedy = "delete it if you no longer want its change, or name another file with --out";
     throw new CliError(EXIT.usage, `${out} exists already, and has a proposal that no node holds; ${remedy}`);
   }
-  requireReplaceable(out);
+  requireSafeToOverwrite(out);
   const view = await tryPublishApprovals(file, entry, keys, known, flags);
   const whole = (view && mergeApprovals(file, { ...file, approvals: listActiveApprovals(view.signed) })) ?? file;
   const isWritten = writeProposalCopy(out, whole, view !== undefined && flags.out === undefined);
-  if (view?.state === "approved") return awaitSubmitted(change, view);
+  if (view?.state === "approved") return awaitSubmissionByNodes(change, view);
   const { needed } = now.approval;
-  const { have, open, foreign } = tallyApprovals(whole, listGovernedProducers(now));
+  const { have, open, foreign } = tallyApprovals(whole, listProducersWithGovernanceKeys(now));
   const content = {
     status: "approvals missing",
     proposal: view?.id ?? null,
@@ -214,7 +226,7 @@ async function tryPublishApprovals(
   flags: ProposeFlags,
 ): Promise<ProposalView | undefined> {
   const isProducer = (key: string): boolean =>
-    listGovernedProducers(now).some((each) => getGovernanceKey(each) === key);
+    listProducersWithGovernanceKeys(now).some((each) => getGovernanceKey(each) === key);
   const proposer = keys.find(({ publicKey }) => isProducer(publicKey));
   const expiresAt = Math.min(time + parseLifetimeMs(flags), file.proposal.expiresAt ?? Number.POSITIVE_INFINITY);
   const signed =
@@ -230,7 +242,7 @@ async function tryPublishApprovals(
   if (signed === undefined) return warn("to publish a proposal, name the directory of a producer");
   try {
     const approvals = file.approvals.filter(({ producer }) => isProducer(producer));
-    return await publish(client, withApprovals(signed, approvals));
+    return await publishProposal(client, withApprovals(signed, approvals));
   } catch (error) {
     const expected = toCliError(error);
     if (expected === undefined) throw error;

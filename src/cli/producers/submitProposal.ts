@@ -7,21 +7,21 @@ import type { ProducerDifference } from "../../../chain/producers/producerDiffer
 import type { Producers } from "../../client/responseGuards.ts";
 import { type CairnClient, ClientError, type Outcome, type PreparedTransaction } from "../../client/index.ts";
 import type { Signer } from "../../directory/signing/signer.ts";
-import type { NodeContext } from "../../governance/checks.ts";
-import type { Migration } from "../../governance/concern.ts";
-import { describeSkippedVersion } from "../../governance/draft.ts";
+import type { NodeContext } from "../../governance/proposalSafetyChecks.ts";
+import type { Migration } from "../../governance/safetyConcern.ts";
+import { describeSkippedVersion } from "../../governance/buildProposal.ts";
 import { encodeProposalPayload, type ProposalFile } from "../../governance/proposalFile.ts";
 import { fetchProposals, findApprovedProposal } from "../../governance/publishedProposals.ts";
 import { toPrintable, shortenId } from "../../system/displayText.ts";
 import { newSigner } from "../../client/submit/signer.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { withStallNotice } from "../operate/operator.ts";
+import { withStallWarning } from "../operate/nodeCommands.ts";
 import { colourize, print, printError, printJson, printResult } from "../terminal.ts";
-import type { CheckResultJson } from "./checks.ts";
-import { formatWaitingChange } from "./producers.ts";
+import type { CheckResultJson } from "./proposalChecks.ts";
+import { formatPendingProducerChange } from "./producers.ts";
 import { describeProposalState } from "./formatProposals.ts";
 import { proposalsRoute } from "../../api/proposals.ts";
-import { callRoute } from "../../client/call.ts";
+import { callRoute } from "../../client/callRoute.ts";
 
 /** Timeout for a producer change to complete. It normally takes a few blocks, unless the chain is stalled. */
 const ACTIVATION_TIMEOUT_MS = 60_000;
@@ -44,21 +44,21 @@ export interface ApprovedChange {
  * Submits a producer change, and waits until it takes effect.
  * @param author signs the transaction if the chain requires signatures
  */
-export async function submitChange(
+export async function submitProducerChange(
   change: ApprovedChange,
   file: ProposalFile,
   author: Signer | undefined,
 ): Promise<ExitStatus> {
   const { client } = change.asked;
   const transaction = await prepareChangeTransaction(change.asked, encodeProposalPayload(file), author);
-  const outcome = await withStallNotice(client, submitWithRetry(client, transaction));
+  const outcome = await withStallWarning(client, submitWithRetry(client, transaction));
   const receipt = outcome.status === "irreversible" ? outcome.receipt : undefined;
   const code = typeof receipt === "object" && !receipt.ok ? (receipt.code ?? "") : undefined;
-  if (outcome.status === "irreversible" && code === undefined) return awaitEffect(change, outcome);
+  if (outcome.status === "irreversible" && code === undefined) return awaitChangeInForce(change, outcome);
   // The submission failed, so check whether the nodes have meanwhile submitted the same proposal after another
   // operator's approval.
   const faster = findApprovedProposal(await fetchProposals(client), file.proposal);
-  if (faster !== undefined) return awaitSubmitted(change, faster);
+  if (faster !== undefined) return awaitSubmissionByNodes(change, faster);
   if (outcome.status !== "irreversible") {
     const why = "message" in outcome ? `: ${outcome.message} (${outcome.code})` : "";
     throw new CliError(EXIT.no, `the change was not made: transaction ${outcome.id} is ${outcome.status}${why}`);
@@ -70,28 +70,30 @@ export async function submitChange(
 }
 
 /** Waits until the nodes have submitted an approved proposal and it has taken effect. */
-export async function awaitSubmitted(change: ApprovedChange, approved: ProposalView): Promise<ExitStatus> {
+export async function awaitSubmissionByNodes(change: ApprovedChange, approved: ProposalView): Promise<ExitStatus> {
   const { client } = change.asked;
-  const view = await withStallNotice(client, awaitAccepted(client, approved));
+  const view = await withStallWarning(client, awaitProposalAccepted(client, approved));
   const told = { ...change.told, proposal: view.id };
-  if (view.state === "accepted") return awaitEffect({ ...change, told }, view.transaction ?? {});
+  if (view.state === "accepted") return awaitChangeInForce({ ...change, told }, view.transaction ?? {});
   if (change.json) printJson({ status: view.state, ...told });
   const what = `proposal ${shortenId(view.id)} ${describeProposalState(view)}`;
   if (view.state !== "approved") throw new CliError(EXIT.no, `the change was not made: ${what}`);
   throw new CliError(EXIT.no, `the change is not made yet: ${what}\nSee cairn status, and later cairn producers`);
 }
 
-async function awaitAccepted(client: CairnClient, approved: ProposalView): Promise<ProposalView> {
+async function awaitProposalAccepted(client: CairnClient, approved: ProposalView): Promise<ProposalView> {
   let view = approved;
   for (const until = Date.now() + ACTIVATION_TIMEOUT_MS; view.state === "approved" && Date.now() < until;) {
     await sleep(POLL_INTERVAL_MS);
-    const listed = await callRoute(client, proposalsRoute, { timeoutMs: REQUEST_TIMEOUT_MS }).catch(ignoreUnavailable);
+    const listed = await callRoute(client, proposalsRoute, { timeoutMs: REQUEST_TIMEOUT_MS }).catch(
+      ignoreUnavailableError,
+    );
     view = listed?.proposals.find(({ id }) => id === approved.id) ?? view;
   }
   return view;
 }
 
-function ignoreUnavailable(error: unknown): undefined {
+function ignoreUnavailableError(error: unknown): undefined {
   if (!isUnavailableError(error)) throw error;
   return undefined;
 }
@@ -100,22 +102,22 @@ function ignoreUnavailable(error: unknown): undefined {
  * Waits until an accepted producer change is in force. Its transaction's id and height are unknown if the node started
  * from a later snapshot.
  */
-async function awaitEffect(
+async function awaitChangeInForce(
   { asked: { client, now, status: before }, proposal, told, json }: ApprovedChange,
   { id, height }: { readonly id?: string; readonly height?: number },
 ): Promise<ExitStatus> {
   const { producers, applicationVersion = 0 } = proposal;
   const { difference } = told;
   const at = height === undefined ? "" : ` at block ${height}`;
-  if (difference.cancelsWaiting === true && describeEffects(difference, 0, false).length === 0) {
+  if (difference.cancelsWaiting === true && describeChangeEffects(difference, 0, false).length === 0) {
     const text = `the waiting change was cancelled${at}; irreversible`;
     return printResult({ json }, { status: "cancelled", id, height, ...told }, () => text);
   }
   const mayWait = now.versions.rules >= NEWCOMER_RULES;
-  const waiting = mayWait ? await withStallNotice(client, awaitChangeStart(client, proposal)) : undefined;
+  const waiting = mayWait ? await withStallWarning(client, awaitChangeStart(client, proposal)) : undefined;
   if (waiting !== undefined) {
     if (json) printJson({ status: "waiting", id, height, producers, awaited: waiting.awaited, ...told });
-    const why = `proposed${at}; the change ${formatWaitingChange(waiting)}, and then begins automatically`;
+    const why = `proposed${at}; the change ${formatPendingProducerChange(waiting)}, and then begins automatically`;
     const remedy =
       "See cairn status on the new producers, or cancel the change: cairn producers propose DIR --cancel-waiting";
     throw new CliError(EXIT.no, `${why}\n${remedy}`);
@@ -126,7 +128,10 @@ async function awaitEffect(
   // A migration's outcome is known only in the new producer set's first block, so wait for that block too.
   const migrates = applicationVersion > 0 || (proposal.code !== undefined && before.migration !== undefined);
   const below = migrates ? 0 : 1;
-  const activeFrom = await withStallNotice(client, awaitActive(client, isActive, below, difference.leaves));
+  const activeFrom = await withStallWarning(
+    client,
+    awaitNewProducerSetActive(client, isActive, below, difference.leaves),
+  );
   if (activeFrom === "removed") {
     const text = "the change is in force: this node is removed, and the other nodes have disconnected it";
     return printResult({ json }, { status: "active", id, height, producers, ...told }, () => text);
@@ -138,7 +143,7 @@ async function awaitEffect(
   const { migration } = migrates && !isSkipped ? await client.status() : {};
   if (json) printJson({ status, id, height, activeFrom, producers, ...skipped, migration, ...told });
   else if (activeFrom !== undefined)
-    for (const line of describeEffects(difference, activeFrom, isSkipped, migration)) print(line);
+    for (const line of describeChangeEffects(difference, activeFrom, isSkipped, migration)) print(line);
   else printError(colourize("yellow", "cairn: the change is not in force yet; see cairn producers"));
   if (isSkipped)
     throw new CliError(
@@ -157,7 +162,7 @@ async function awaitEffect(
  * Lists the effects of a change that is in force from block `from`.
  * @param isSkipped whether the chain skips the new version of the application
  */
-function describeEffects(
+function describeChangeEffects(
   difference: ProducerDifference,
   from: number,
   isSkipped: boolean,
@@ -199,7 +204,7 @@ async function awaitChangeStart(client: CairnClient, proposal: ProducerProposal)
   const began = Date.now();
   let waiting: Producers["waiting"];
   for (let isTold = false; Date.now() < began + ACTIVATION_TIMEOUT_MS; await sleep(POLL_INTERVAL_MS)) {
-    const now = await client.producers({ timeoutMs: REQUEST_TIMEOUT_MS }).catch(ignoreUnavailable);
+    const now = await client.producers({ timeoutMs: REQUEST_TIMEOUT_MS }).catch(ignoreUnavailableError);
     // Ignore a response from before the change: after a failover, it may come from a node that lags behind.
     if (now === undefined || now.changes <= proposal.changesBefore) continue;
     if (now.changes > proposal.changesBefore + 1) {
@@ -211,7 +216,7 @@ async function awaitChangeStart(client: CairnClient, proposal: ProducerProposal)
     if (waiting === undefined) break;
     if (isTold || Date.now() < began + REQUEST_TIMEOUT_MS) continue;
     isTold = true;
-    printError(`cairn: the change ${formatWaitingChange(waiting)}`);
+    printError(`cairn: the change ${formatPendingProducerChange(waiting)}`);
   }
   return waiting;
 }
@@ -239,7 +244,7 @@ function isUnavailableError(error: unknown): boolean {
  * @param below 1: that block is enough; 0: the first block of the new set must be irreversible, too
  * @param leaving producers that the change removes. A private chain may disconnect them before they receive that block
  */
-async function awaitActive(
+async function awaitNewProducerSetActive(
   client: CairnClient,
   isActive: (now: Producers) => boolean,
   below: 0 | 1,

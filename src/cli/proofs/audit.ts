@@ -2,12 +2,12 @@
 import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { AuditLog } from "../../audit/auditLog.ts";
-import { compareEarlierChain } from "../../audit/earlierChain.ts";
-import { getNodeReports, type AuditRound, syncOnce, ALARMING_FINDINGS } from "../../audit/round.ts";
+import { compareWithPredecessorChain } from "../../audit/predecessorChain.ts";
+import { getNodeReports, type AuditRound, runAuditRound, ALARMING_FINDINGS } from "../../audit/auditRound.ts";
 import { CairnClient, ClientError, type ClientOptions } from "../../client/index.ts";
 import { LightClient, LightError, type NodeReport, trustedGenesis } from "../../client/light/index.ts";
 import { normalizeBaseUrl } from "../../client/request/nodePool.ts";
-import type { OnStale } from "../../client/request/stale.ts";
+import type { OnStale } from "../../client/request/staleResponses.ts";
 import { GENESIS_MAX_BYTES } from "../../directory/genesisFile.ts";
 import { shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
@@ -16,18 +16,18 @@ import { readJson } from "../../system/textFile.ts";
 import { resolveTokens } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { parseDurationFlag } from "../input.ts";
-import { isCutOff } from "../staleNodes.ts";
+import { isNodeCutOffFromChain } from "../staleNodes.ts";
 import { colourize, print, printError, printJson } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
 export async function auditCommand(urls: readonly string[], flags: Flags["audit"]): Promise<ExitStatus> {
   const intervalMs = parseDurationFlag("--interval", flags.interval, { bare: "ms", minMs: 1, maxMs: 3_600_000 });
-  for (const url of urls) requireUrl(url);
+  for (const url of urls) requireValidUrl(url);
   // Audited nodes are untrusted, so CAIRN_TOKEN is never sent to them.
   const token = resolveTokens({ url: urls, token: flags.token ?? [] });
   const client = new CairnClient(urls[0] as string, { token });
   const genesis = await loadGenesis(client, urls[0] as string, flags);
-  const log = openLog(flags.dir);
+  const log = openAuditLog(flags.dir);
   /** The errors of nodes that reported in this polling round that their data may be out of date, by URL. */
   const stale = new Map<string | undefined, ClientError>();
   const onStale: OnStale = (error) => void stale.set(error.details.url, error);
@@ -38,7 +38,7 @@ export async function auditCommand(urls: readonly string[], flags: Flags["audit"
   const end = (): void => stop.abort();
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, end);
   if (older !== undefined) {
-    const round = await syncOnce(older);
+    const round = await runAuditRound(older);
     if (round.kind === "forked") return reportFork(round.error, log, flags);
   }
   let { engine } = light;
@@ -46,9 +46,9 @@ export async function auditCommand(urls: readonly string[], flags: Flags["audit"
   let notKept: string | undefined;
   for (;;) {
     stale.clear();
-    const round = markStaleNodes(await syncOnce(light, log), stale);
+    const round = markStaleNodes(await runAuditRound(light, log), stale);
     if (round.kind === "forked") return reportFork(round.error, log, flags);
-    const text = formatRound(round) + saveFormerSetEvidence(round, log);
+    const text = formatAuditRound(round) + saveFormerProducersEvidence(round, log);
     if (light.engine !== engine && !flags.json)
       print(`the chain changed its engine from ${engine} to ${light.engine}: trusting that ${light.trust}`);
     ({ engine } = light);
@@ -63,7 +63,7 @@ export async function auditCommand(urls: readonly string[], flags: Flags["audit"
       const errors = getNodeReports(round).flatMap(({ url, height }) =>
         height === undefined ? [] : [stale.get(normalizeBaseUrl(url))],
       );
-      if (status === EXIT.ok && errors.every((error) => error !== undefined && isCutOff(error)))
+      if (status === EXIT.ok && errors.every((error) => error !== undefined && isNodeCutOffFromChain(error)))
         throw new CliError(EXIT.no, `the audit is not current: ${errors[0]?.message}`);
       return status === EXIT.ok && notKept !== undefined ? EXIT.unreachable : status;
     }
@@ -76,7 +76,7 @@ export async function auditCommand(urls: readonly string[], flags: Flags["audit"
  * Adds a warning for nodes that reported that their data may be out of date. A proof alone cannot show that a block is
  * the newest.
  */
-function markStaleNodes<R extends Awaited<ReturnType<typeof syncOnce>>>(
+function markStaleNodes<R extends Awaited<ReturnType<typeof runAuditRound>>>(
   round: R,
   stale: ReadonlyMap<string | undefined, ClientError>,
 ): R {
@@ -88,7 +88,7 @@ function markStaleNodes<R extends Awaited<ReturnType<typeof syncOnce>>>(
   return { ...round, report: { ...round.report, nodes } };
 }
 
-function openLog(dir: string): AuditLog {
+function openAuditLog(dir: string): AuditLog {
   try {
     return new AuditLog(dir);
   } catch (error) {
@@ -104,7 +104,7 @@ function computeExitStatus(round: AuditRound): ExitStatus {
   return nodes.every(({ verdict }) => verdict === "unreachable") ? EXIT.unreachable : EXIT.no;
 }
 
-function formatRound(round: AuditRound): string {
+function formatAuditRound(round: AuditRound): string {
   if (round.kind === "nothing") {
     const each = Object.entries(round.nodes ?? {}).map(([url, reason]) => `${url} ${reason}`);
     return `${colourize("red", "nothing proven")}: ${round.why}: ${each.join("; ")}`;
@@ -122,7 +122,7 @@ function formatRound(round: AuditRound): string {
  * Saves evidence that former producers signed a conflicting history. This raises no alarm, because the proofs of the
  * producer changes determine which history is valid.
  */
-function saveFormerSetEvidence(round: AuditRound, log: AuditLog): string {
+function saveFormerProducersEvidence(round: AuditRound, log: AuditLog): string {
   const evidence = getNodeReports(round).find((node) => node.evidence !== undefined)?.evidence;
   const file = evidence && log.saveEvidence("former-producers.json", evidence);
   return file === undefined ? "" : `\nevidence: ${file}; anybody can check it with cairn audit verify`;
@@ -143,7 +143,7 @@ function reportFork({ message, details }: LightError, log: AuditLog, flags: Flag
 }
 
 /** Throws CliError (exit status 2) for an invalid URL. */
-function requireUrl(url: string): void {
+function requireValidUrl(url: string): void {
   try {
     normalizeBaseUrl(url);
   } catch (error) {
@@ -184,7 +184,7 @@ async function openLightClients(
   { from, json, ...how }: Pick<Flags["audit"], "from" | "json"> & ClientOptions,
   log: AuditLog,
 ): Promise<readonly [LightClient, LightClient | undefined]> {
-  const before = existsSync(log.headFile) ? archiveEarlierHead(genesis, log) : undefined;
+  const before = existsSync(log.headFile) ? archivePredecessorChainHead(genesis, log) : undefined;
   if (before !== undefined && json !== true) print(before);
   const isKept = existsSync(log.headFile);
   const kept = await openLightClient(genesis, urls, how, isKept ? log.headFile : undefined);
@@ -220,8 +220,8 @@ async function openLightClient(
  * @returns a message for the user; undefined if the last audit was of this chain
  * @throws CliError (exit status 1) if the new chain begins below the audited head, or with a different block
  */
-function archiveEarlierHead(genesis: unknown, log: AuditLog): string | undefined {
-  const earlier = compareEarlierChain(genesis, readJson(log.headFile, STATE_PROOF_BYTES));
+function archivePredecessorChainHead(genesis: unknown, log: AuditLog): string | undefined {
+  const earlier = compareWithPredecessorChain(genesis, readJson(log.headFile, STATE_PROOF_BYTES));
   if (earlier === undefined) return undefined;
   const { continues, height, id, verdict } = earlier;
   const begins = `this chain continues ${continues.chainId} from block ${continues.height}`;

@@ -2,7 +2,7 @@
 import type { Command } from "@commander-js/extra-typings";
 import {
   CHANGES_FILE_HELP,
-  collectRepeated,
+  collectRepeatedOption,
   formatExamples,
   type ActionFactory,
   TOKENS_HELP,
@@ -20,7 +20,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--genesis <file>", "genesis.json of the chain (default: the genesis that the first node serves)")
     .option("--from <file>", "continue from the proof of a block, such as head.json of an earlier audit")
     .option("--dir <dir>", "directory for the newest proof, the log of heads and any evidence", "cairn-audit")
-    .option("--token <token>", TOKENS_HELP, collectRepeated)
+    .option("--token <token>", TOKENS_HELP, collectRepeatedOption)
     .option("--interval <duration>", "time between two rounds; a bare number is milliseconds", "1s")
     .option("--once", "exit after one round; exit status 1 if anything is wrong, 3 if no node can be reached")
     .option("--json", "print JSON, one object per round")

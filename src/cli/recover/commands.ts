@@ -1,6 +1,6 @@
 /** Declares `cairn recover`. */
 import type { Command } from "@commander-js/extra-typings";
-import { collectRepeated, type ActionFactory, type InferFlags } from "../flags.ts";
+import { collectRepeatedOption, type ActionFactory, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
@@ -12,17 +12,17 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option(
       "--lost <producer>",
       "a producer that is permanently lost, by name or key; may be repeated",
-      collectRepeated,
+      collectRepeatedOption,
     )
     .option(
       "--producer <producer>",
       "a producer of the new chain: the name of an old producer, or KEY,NAME,ADDRESS; may be repeated",
-      collectRepeated,
+      collectRepeatedOption,
     )
     .option(
       "--governance-key <producer=key>",
       "set the public key that decides for a producer of the new chain, or none; may be repeated (default: the old one)",
-      collectRepeated,
+      collectRepeatedOption,
     )
     .option("--out <dir>", "a new or empty directory; receives genesis.json and the state", "recovered")
     .option("--confirm", "proceed: you have read the conditions below")

@@ -1,5 +1,5 @@
 /**
- * `cairn recover DIR`: creates a new chain that continues the state of a chain that has permanently lost its quorum.
+ * `cairn writeSuccessorChainFiles DIR`: creates a new chain that continues the state of a chain that has permanently lost its quorum.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -10,25 +10,30 @@ import {
   DECISION_LOGS,
   type NodeDirectory,
   readNodeDirectory,
-} from "../../directory/directory.ts";
+} from "../../directory/nodeDirectory.ts";
 import { findNodeApplication } from "../../directory/findApplication.ts";
-import { FIRST_STATE_FILE } from "../../directory/firstStateFile.ts";
+import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
 import { findAddressFault } from "../../directory/publicAddress.ts";
-import { describeTolerance } from "../../governance/faultTolerance.ts";
+import { describeFaultTolerance } from "../../governance/faultTolerance.ts";
 import { withGovernanceKeys } from "../../governance/proposedClauses.ts";
-import { resolveProducer, formatProducerList, type ProposedEntry, readEntry } from "../../governance/proposedSet.ts";
-import { type LastBlock, readLastBlock } from "../../recovery/lastBlock.ts";
-import { buildRecoveryGenesis, recover } from "../../recovery/newChain.ts";
 import {
-  checkFirstRecovery,
+  resolveProducer,
+  formatProducerList,
+  type ProposedEntry,
+  readProducerEntry,
+} from "../../governance/proposedProducerSet.ts";
+import { type LastBlock, readLastBlock } from "../../recovery/lastBlock.ts";
+import { buildRecoveryGenesis, writeSuccessorChainFiles } from "../../recovery/successorChain.ts";
+import {
+  checkNoPreviousRecovery,
   checkQuorumLost,
   type SurveyedNode,
   type NamedNode,
   type RecoveryRefusal,
-  surveyNodes,
+  probeOldChainNodes,
   withStoppedNode,
-} from "../../recovery/safety.ts";
-import { locateDocuments } from "../../storage/documents/folder.ts";
+} from "../../recovery/recoverySafetyChecks.ts";
+import { getDocumentsDir } from "../../storage/documents/folder.ts";
 import { toPrintable, formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
 import { formatFields, print, printError, printJson, formatTable } from "../terminal.ts";
@@ -38,12 +43,12 @@ import type { Flags } from "./commands.ts";
 export async function recoverCommand(dir: string, flags: Flags["recover"]): Promise<ExitStatus> {
   if (!existsSync(dir)) throw new CliError(EXIT.unreachable, `${dir} does not exist`);
   const node = orThrow(readNodeDirectory(dir, {}));
-  const done = await withStoppedNode(node, () => recoverFrom(node, flags));
+  const done = await withStoppedNode(node, () => recoverFromNode(node, flags));
   if (done.ok) return done.value;
   throw createRefusalError(dir, done.error);
 }
 
-async function recoverFrom(node: NodeDirectory, flags: Flags["recover"]): Promise<ExitStatus> {
+async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Promise<ExitStatus> {
   const { dir, genesis } = node;
   const { out, json, confirm } = flags;
   const application = orThrow(findNodeApplication(genesis.application.name, dir), EXIT.usage);
@@ -63,15 +68,17 @@ async function recoverFrom(node: NodeDirectory, flags: Flags["recover"]): Promis
     flags.governanceKey ?? [],
   ).map(({ replaces: _, ...producer }) => producer);
   const recovery = { node, application, last, lost, producers: governed, nowMs: Date.now(), out };
-  checkProducers(recovery);
-  refuse(checkFirstRecovery(dir));
+  validateNewProducers(recovery);
+  refuse(checkNoPreviousRecovery(dir));
   orThrow(checkDirectoryEmpty(out));
 
   const { height, id, time, uncommitted, unproven, damaged } = last;
   const { engine = genesis.engine } = last.sets.current;
-  const { nodes, refusal } = await surveyNodes(recovery);
+  const { nodes, refusal } = await probeOldChainNodes(recovery);
   if (!json)
-    print(`${formatFindings(node, last, nodes)}\n\nthe new chain: ${describeTolerance(recovery.producers, engine)}`);
+    print(
+      `${formatRecoverySummary(node, last, nodes)}\n\nthe new chain: ${describeFaultTolerance(recovery.producers, engine)}`,
+    );
   else if (!confirm)
     printJson({ chainId: genesis.chainId, height, id, time, undecided: uncommitted, unproven, damaged, nodes });
   if (!json)
@@ -85,7 +92,9 @@ async function recoverFrom(node: NodeDirectory, flags: Flags["recover"]): Promis
     throw new CliError(EXIT.usage, `nothing was done: ${next}`);
   }
 
-  const made = await recover({ ...recovery, producers }).catch((error: unknown) => throwWriteError(out, error));
+  const made = await writeSuccessorChainFiles({ ...recovery, producers }).catch((error: unknown) =>
+    throwWriteError(out, error),
+  );
   const { chainId, continues, time: begins } = made;
   if (json) {
     printJson({ out, chainId, time: begins, continues, lost, producers });
@@ -97,7 +106,7 @@ async function recoverFrom(node: NodeDirectory, flags: Flags["recover"]): Promis
       `it accepts transactions from ${formatUtcTime(begins)} on, when all transactions of the old chain have expired`,
     );
   print(`next: a directory for each node, made with cairn join (docs/guides/recovery.md, "A lost majority")`);
-  if (existsSync(locateDocuments(dir)))
+  if (existsSync(getDocumentsDir(dir)))
     print(
       `then each holder moves its folder documents there (docs/reference/backups.md, "Documents after a recovery")`,
     );
@@ -120,7 +129,7 @@ function resolveNewProducers({ producers }: LastBlock, { producer: given = [] }:
   }
   const next = given.map((text) => {
     if (!text.includes(",")) return resolveProducer(producers, text, "--producer");
-    const entry = readEntry(text, "--producer");
+    const entry = readProducerEntry(text, "--producer");
     // Match an old producer by key or name, so that a producer with a new node key retains its governance key (which
     // approves proposals).
     const replaces = [
@@ -136,7 +145,7 @@ function resolveNewProducers({ producers }: LastBlock, { producer: given = [] }:
 }
 
 /** Validates the new producers by building a trial genesis. Throws CliError (exit status 2) if that fails. */
-function checkProducers(recovery: Parameters<typeof buildRecoveryGenesis>[0]): void {
+function validateNewProducers(recovery: Parameters<typeof buildRecoveryGenesis>[0]): void {
   try {
     buildRecoveryGenesis(recovery, { parts: 1, root: "0".repeat(64) });
   } catch (error) {
@@ -177,12 +186,12 @@ function describeRefusal(dir: string, refusal: RecoveryRefusal): string {
     case "BETTER_BLOCK": {
       const name = formatNameOrKey(refusal.node);
       const remedy = `start this node, stop ${name}, and recover from its directory`;
-      return `${name} has ${formatBlockRank(refusal.theirs)}, ${dir} only ${formatBlockRank(refusal.ours)}: ${remedy}`;
+      return `${name} has ${formatHeightAndView(refusal.theirs)}, ${dir} only ${formatHeightAndView(refusal.ours)}: ${remedy}`;
     }
   }
 }
 
-function formatFindings(
+function formatRecoverySummary(
   { dir, genesis }: NodeDirectory,
   { height, id, time, uncommitted, unproven, damaged }: LastBlock,
   nodes: readonly SurveyedNode[],
@@ -200,7 +209,7 @@ function formatFindings(
   return `${formatFields(lines)}\n\n${formatTable(["NODE", "ROLE", "STATE", "LAST BLOCK"], rows)}`;
 }
 
-function formatBlockRank({ view, height }: BlockRank): string {
+function formatHeightAndView({ view, height }: BlockRank): string {
   return `block ${height} of view ${view}`;
 }
 

@@ -43,13 +43,13 @@ export async function clockCommand(to: string | undefined, flags: Flags["clock"]
 async function awaitClockTarget(dir: string, remedy: string) {
   for (; ; await sleep(POLL_INTERVAL_MS)) {
     const clock = readClockFile(dir);
-    if (clock === undefined || !isRunning(clock.pid))
+    if (clock === undefined || !isProcessRunning(clock.pid))
       throw new CliError(EXIT.unreachable, `no node of cairn dev runs in ${dir}: ${remedy}`);
     if (clock.status !== "moving") return clock;
   }
 }
 
-function isRunning(pid: number): boolean {
+function isProcessRunning(pid: number): boolean {
   try {
     return process.kill(pid, 0);
   } catch {

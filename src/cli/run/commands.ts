@@ -22,7 +22,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--inspect [port]", "accept a debugger from this machine (default port: 9229)")
     .option("--run <command>", "also start this program, without a shell; it gets CAIRN_URL and CAIRN_GENESIS")
     .option("--trusted", "give the results of trusted code, and not those of isolated code")
-    // cairn dev passes these two to its child processes, which devChain.ts describes.
+    // cairn dev passes these two to its child processes, which devChildProcess.ts describes.
     .addOption(new Option("--replay").hideHelp())
     .addOption(new Option("--serve").hideHelp())
     .addHelpText(...formatExamples("cairn dev --application ./src/application.ts", "cairn dev --run vite"));

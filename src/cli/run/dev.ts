@@ -3,22 +3,22 @@
  * its transactions with the new code. If the new code fails to load, the old code keeps running. On an empty chain, the
  * project's seed script is run.
  */
-import { readWaitingRequests } from "../../application/requestSteps.ts";
+import { readWaitingRequests } from "../../application/approvalRequestSteps.ts";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { APPLICATION_NAMES } from "../../application/loading/applicationByName.ts";
-import { isDebuggedOrCovered } from "../../application/loading/isolatedSource.ts";
+import { hasDebuggerOrCoverage } from "../../application/loading/isolatedSource.ts";
 import { resolveSource } from "../../application/loading/loadApplication.ts";
 import { isPackedFile } from "../../application/loading/packedFile.ts";
 import { requestFromChild, Packer } from "../../application/packing/packer.ts";
-import { type Activity, watchActivity } from "../../devnet/activity.ts";
+import { type Activity, watchNodeActivity } from "../../devnet/nodeActivity.ts";
 import { FileWatcher } from "../../devnet/fileWatcher.ts";
 import { CompanionProcess } from "../../devnet/companionProcess.ts";
 import { buildCairnArguments, NodeProcess, assertNotRunning } from "../../devnet/nodeProcess.ts";
-import { NODE_FILES } from "../../directory/directory.ts";
+import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { readClockFile } from "../../node/devClock.ts";
 import { redactSecrets, toPrintable, formatUtcTime, elideCiphertext } from "../../system/displayText.ts";
@@ -26,7 +26,7 @@ import { listenToSignals } from "../../system/signals.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { parseIntegerFlag } from "../input.ts";
 import { replaceKeysWithNames } from "../setup/keyNames.ts";
-import { buildCorsEnvironment, findManifest, locateApplication, readProject } from "../setup/project.ts";
+import { buildCorsEnvironment, findPackageJson, locateApplication, readProject } from "../setup/project.ts";
 import { colourize, ignoreOutputErrors, print, printError, stopWhenPipesClose } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import {
@@ -35,8 +35,8 @@ import {
   type ReplayResultMessage,
   runReplayProcess,
   runServeProcess,
-} from "./devChain.ts";
-import { printReady } from "./ready.ts";
+} from "./devChildProcess.ts";
+import { printReadyMessage } from "./readyMessage.ts";
 
 /** Default port of the Node.js inspector. */
 const DEBUGGER_PORT = 9_229;
@@ -60,7 +60,7 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
     () => undefined,
   );
   stopWhenPipesClose(() => ending.resolve("end"));
-  const changes = new FileWatcher(findManifest);
+  const changes = new FileWatcher(findPackageJson);
   const companion = new CompanionProcess(flags.run, resolve(dir, NODE_FILES.genesis), (fault) => {
     if (fault !== undefined) printError(`cairn: ${fault}`);
     ending.resolve("end");
@@ -75,7 +75,7 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
       const outdated = new AbortController();
       void next.then(() => outdated.abort());
       const { signal } = outdated;
-      const isUpdated = await node.update({ startedAt: Date.now(), next, signal });
+      const isUpdated = await node.restartWithCurrentCode({ startedAt: Date.now(), next, signal });
       const { child } = node;
       if (!isUpdated && child !== undefined && !signal.aborted)
         printError("cairn: the node keeps running the code from before this change");
@@ -153,12 +153,14 @@ class DevNode {
    * Restarts the node with the current code, or prints why that fails.
    * @returns whether the node is running the new code
    */
-  async update(round: Reload): Promise<boolean> {
-    const source = await Promise.race([this.#pack(), round.next]);
+  async restartWithCurrentCode(round: Reload): Promise<boolean> {
+    const source = await Promise.race([this.#packApplication(), round.next]);
     if (round.signal.aborted) return false;
     const kept = source && this.#findReusableProcess();
     const code = { source };
-    const isEmpty = await (kept ? this.#replayInNode(kept, code, round) : this.#replayInNewProcess(code, round));
+    const isEmpty = await (kept
+      ? this.#replayInRunningProcess(kept, code, round)
+      : this.#replayInNewProcess(code, round));
     if (isEmpty === undefined) return false;
     const child = kept ?? this.#startProcess(code);
     const serves = await Promise.race([child.serving, round.next]);
@@ -171,10 +173,10 @@ class DevNode {
     const url = child.url as string;
     const { aheadMs = 0 } = readClockFile(this.#dir) ?? {};
     if (aheadMs > 0) print(`the clock shows ${formatUtcTime(Date.now() + aheadMs)}`);
-    printReady(url);
+    printReadyMessage(url);
     this.#onReady(url);
-    void printActivity(watchActivity(url, child.logFile, signal, kept !== undefined));
-    if (isEmpty) runSeed(url, this.#flags, this.#changes, signal);
+    void printActivity(watchNodeActivity(url, child.logFile, signal, kept !== undefined));
+    if (isEmpty) runSeedScript(url, this.#flags, this.#changes, signal);
     return true;
   }
 
@@ -190,8 +192,8 @@ class DevNode {
     await this.stop();
   }
 
-  async #pack(): Promise<CodeMessage["source"]> {
-    const file = this.#flags.trusted === true ? undefined : findSource(this.#flags);
+  async #packApplication(): Promise<CodeMessage["source"]> {
+    const file = this.#flags.trusted === true ? undefined : findApplicationSource(this.#flags);
     if (file === undefined) return undefined;
     const answer = await this.#packer.pack({ file });
     return answer && { file, ...answer };
@@ -203,7 +205,7 @@ class DevNode {
    */
   #findReusableProcess(): NodeProcess | undefined {
     const running = this.#running;
-    if (running === undefined || this.#flags.inspect !== undefined || isDebuggedOrCovered()) return undefined;
+    if (running === undefined || this.#flags.inspect !== undefined || hasDebuggerOrCoverage()) return undefined;
     const { child, env } = running;
     if (!child.channel.connected || !existsSync(child.logFile) || ++running.edits > EDITS_MAX) return undefined;
     try {
@@ -242,7 +244,11 @@ class DevNode {
     return round.signal.aborted ? undefined : prepared?.isEmpty;
   }
 
-  async #replayInNode(child: NodeProcess, code: CodeMessage, round: Reload): Promise<ReplayResultMessage["isEmpty"]> {
+  async #replayInRunningProcess(
+    child: NodeProcess,
+    code: CodeMessage,
+    round: Reload,
+  ): Promise<ReplayResultMessage["isEmpty"]> {
     const prepared = await this.#sendCode(child.channel, code, round, () => {
       this.#clientAbort.abort();
       child.expectRestart();
@@ -280,7 +286,7 @@ class DevNode {
 }
 
 /** Finds the source file of the application. Errors are ignored here, because the child process reports them. */
-function findSource({ application }: Flags["dev"]): string | undefined {
+function findApplicationSource({ application }: Flags["dev"]): string | undefined {
   try {
     const named = locateApplication(application);
     if (named === undefined || APPLICATION_NAMES.includes(named.name)) return undefined;
@@ -307,7 +313,7 @@ function buildDebuggerFlags({ inspect }: Flags["dev"]): readonly string[] {
 }
 
 /** Runs the project's seed script, if any, which submits the initial transactions to an empty chain. */
-function runSeed(url: string, { dir }: Flags["dev"], changes: FileWatcher, signal: AbortSignal): void {
+function runSeedScript(url: string, { dir }: Flags["dev"], changes: FileWatcher, signal: AbortSignal): void {
   const { seed, folder } = readProject() ?? {};
   if (seed === undefined || folder === undefined) return;
   const file = relative("", resolve(folder, seed));

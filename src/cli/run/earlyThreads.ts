@@ -1,7 +1,7 @@
 /** Starts the database worker threads early, so that they load their modules in parallel with the main thread. */
 import { CHAIN_WORKER } from "../../storage/chain/chainStore.ts";
 import { DERIVED_WORKER } from "../../storage/derived/derivedStore.ts";
-import { prepareThread } from "../../storage/threadStart.ts";
+import { prespawnThread } from "../../storage/threadStart.ts";
 
-prepareThread(CHAIN_WORKER);
-prepareThread(DERIVED_WORKER);
+prespawnThread(CHAIN_WORKER);
+prespawnThread(DERIVED_WORKER);

@@ -1,5 +1,5 @@
 /**
- * The worker thread that answers HTTP requests while a node starts (`startWatch.ts`). It imports few modules, because
+ * The worker thread that answers HTTP requests while a node starts (`startupMonitor.ts`). It imports few modules, because
  * imports slow down every startup.
  */
 import { writeSync } from "node:fs";

@@ -1,7 +1,7 @@
 /** Implements `cairn keys show` and `encrypt`. */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { NODE_FILES } from "../../directory/directory.ts";
+import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import { type NodeKey, encodeNodeKeyPem, readNodeKey } from "../../directory/keys.ts";
 import { preserveUnusedKeyMarker } from "../../directory/memberDirectory.ts";
 import { readNewPassphrase } from "../../directory/signing/passphrase.ts";

@@ -1,12 +1,12 @@
 /** `cairn keys rotate DIR`: replaces the key of a stopped node, or proposes the next key of a running producer. */
-import { findUnlistedFollowers } from "../../governance/formerFollowers.ts";
+import { findAdmissionsMissingFromFile } from "../../governance/replacedKeyFollowers.ts";
 import { prepareNextKey, type ReplacedKey, replaceKeyIfStopped } from "../../governance/keyRotation.ts";
-import { listGovernedProducers, readDirectoryKey } from "../../governance/signer.ts";
+import { listProducersWithGovernanceKeys, readNodeKeyFromDirectory } from "../../governance/signer.ts";
 import { formatNameOrKey, toPrintable, shortenId } from "../../system/displayText.ts";
 import { resolveUrls, type WithClientFlags } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { fetchNodeContext } from "../producers/checks.ts";
-import { resolveNodeFlags } from "../producers/ownNode.ts";
+import { fetchNodeContext } from "../producers/proposalChecks.ts";
+import { resolveUrlAndTokenFlags } from "../producers/localNodeClient.ts";
 import { parseLifetimeMs, producersProposeCommand } from "../producers/propose.ts";
 import { print, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
@@ -21,15 +21,15 @@ export async function keysRotateCommand(dir: string, flags: RotateFlags): Promis
 async function proposeNextKey(dir: string, { force, ...given }: RotateFlags): Promise<ExitStatus> {
   if (force) throw new CliError(EXIT.usage, `--force is for a stopped node, and a node runs in ${dir}`);
   parseLifetimeMs(given);
-  const flags = await resolveNodeFlags([dir], given);
+  const flags = await resolveUrlAndTokenFlags([dir], given);
   const { status, now } = await fetchNodeContext(flags, dir);
-  if (status.node.key !== readDirectoryKey(dir).publicKey)
+  if (status.node.key !== readNodeKeyFromDirectory(dir).publicKey)
     throw new CliError(
       EXIT.usage,
       `${resolveUrls(flags).join()} is not the node that runs in ${dir}; name that node with --url`,
     );
   const { key, name, address } = prepareNextKey(dir, now);
-  const unlisted = findUnlistedFollowers(dir).map(formatNameOrKey).join(", ");
+  const unlisted = findAdmissionsMissingFromFile(dir).map(formatNameOrKey).join(", ");
   if (unlisted !== "") {
     printError(`cairn: the present key admits followers that followers.json lacks, and they lose access: ${unlisted}`);
     printError(`cairn: if you have admitted them, keep them with: cairn followers keep ${dir}`);
@@ -39,7 +39,7 @@ async function proposeNextKey(dir: string, { force, ...given }: RotateFlags): Pr
     print("The node votes with its current key until the change is approved, and then switches automatically.\n");
   }
   const replace = `${status.node.key}=${key},${name},${address}`;
-  const own = listGovernedProducers(now).find((each) => each.key === status.node.key);
+  const own = listProducersWithGovernanceKeys(now).find((each) => each.key === status.node.key);
   if (flags.key !== undefined || own?.governanceKey === undefined)
     return producersProposeCommand([dir], { ...flags, replace: [replace] });
   return printResult(flags, { status: "not proposed", key, replace }, () =>

@@ -46,14 +46,14 @@ function withSubmitFlags(command: Command) {
 
 /** Options of a command that reads the state. */
 function withReadFlags(command: Command) {
-  return withAtFlag(command).option(
+  return withAtStateFlag(command).option(
     "--linearizable",
     "include every write that was irreversible when the command began; asks the leader, or under BFT all " +
       "producers",
   );
 }
 
-function withAtFlag(command: Command) {
+function withAtStateFlag(command: Command) {
   const at = new Option("--at <state>", "state to read").choices(["irreversible", "head"]);
   return withClientFlags(command).addOption(at.default("irreversible"));
 }
@@ -197,7 +197,7 @@ function addKvCommands(program: Command, runs: ActionFactory) {
     .description(`${ALIAS_PREFIX}cairn tx verify`)
     .argument("<file>")
     .action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
-  const kvList = withAtFlag(kv.command("list"))
+  const kvList = withAtStateFlag(kv.command("list"))
     .description("list keys with their versions and values, in order")
     .argument("[prefix]", "list only keys with this prefix", "")
     .option("--limit <n>", "maximum number of keys (default: all)")

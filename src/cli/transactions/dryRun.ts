@@ -1,11 +1,11 @@
 /** `cairn call --dry-run`: shows what an operation would do. */
-import { describeMissedApprovals } from "../../application/requestSteps.ts";
+import { describeFailedApprovals } from "../../application/approvalRequestSteps.ts";
 import type { DryRun } from "../../client/index.ts";
-import { escapeLine, formatUtcTime } from "../../system/displayText.ts";
+import { escapeForSingleLine, formatUtcTime } from "../../system/displayText.ts";
 import { createCliClient } from "../client.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { parseTime } from "../input.ts";
-import { readAuthorFromFlags, nameKeysOnTerminal } from "../setup/keyNames.ts";
+import { readAuthorFromFlags, replaceKeysWithNamesOnTty } from "../setup/keyNames.ts";
 import { printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
@@ -16,8 +16,10 @@ export async function dryRunCommand(operation: object, flags: Flags["call"]): Pr
   const client = createCliClient(flags);
   const { application } = await client.genesis();
   const answer = await client.for(application.name).dryRun(operation, { author, scheduled, time });
-  printResult(flags, answer, (each) => nameKeysOnTerminal(formatDryRun(each).map(escapeLine).join("\n")));
-  return answer.ok && describeMissedApprovals(answer).length === 0 ? EXIT.ok : EXIT.no;
+  printResult(flags, answer, (each) =>
+    replaceKeysWithNamesOnTty(formatDryRun(each).map(escapeForSingleLine).join("\n")),
+  );
+  return answer.ok && describeFailedApprovals(answer).length === 0 ? EXIT.ok : EXIT.no;
 }
 
 function formatDryRun(answer: DryRun): string[] {
@@ -33,7 +35,7 @@ function formatDryRun(answer: DryRun): string[] {
   const waits = answer.waiting?.map(({ operation }) => `it would wait for approvals: ${operation} was not tried`);
   return [
     ...(waits ?? [success]),
-    ...describeMissedApprovals(answer),
+    ...describeFailedApprovals(answer),
     ...answer.events.map((event) => `emits ${stringify(event)}`),
     ...answer.changes.map(({ collection, key, before, after, oldForm }) => {
       const entry = `${collection} ${stringify(key)}`;

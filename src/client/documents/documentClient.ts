@@ -17,16 +17,34 @@ import type { CairnClient } from "../client.ts";
 import { HttpCaller } from "../request/httpRequest.ts";
 import { isSameNode, NodePool } from "../request/nodePool.ts";
 import { newSalt } from "../salt.ts";
-import { INVALID_IDENTITY_MESSAGE, readIdentities } from "../sealed/identities.ts";
+import { INVALID_IDENTITY_MESSAGE, createDecrypterFromKeys } from "../sealed/secretKeys.ts";
 import type { EncryptionKeys } from "../sealed/index.ts";
-import { isHeight, isId, isListOf, isText, listOf, objectWith, orAbsent, orNull, parseJson } from "../shape.ts";
+import {
+  isNonNegativeInteger,
+  isHexId,
+  isListOf,
+  isText,
+  listOf,
+  objectWith,
+  orAbsent,
+  orNull,
+  parseJson,
+} from "../jsonGuards.ts";
 import type { Signer } from "../submit/signer.ts";
-import { ContentHash, decryptBody, encryptBody, type Header, padJson, readHeader, requireSize } from "./body.ts";
-import { DocumentError, makeBrokenError, throwIfAborted } from "./errors.ts";
-import { type Holder, Holders } from "./holders.ts";
-import { chooseKeys, hashAudience, makeKeyFile, openKeyFile } from "./keyFiles.ts";
-import { type DocumentProof, makeProof } from "./proof.ts";
-import { type Chunks, type DocumentContent, makeStream, readContent, readStream } from "./streams.ts";
+import {
+  ContentHash,
+  decryptBody,
+  encryptBody,
+  type Header,
+  padJson,
+  decryptHeader,
+  requireSizeWithinLimit,
+} from "./bodyEncryption.ts";
+import { DocumentError, createInvalidDocumentError, throwIfAborted } from "./errors.ts";
+import { type Holder, DocumentNodePool } from "./documentNodePool.ts";
+import { selectRecipientKeys, hashRecipientKeys, makeKeyFile, decryptKeyFile } from "./keyFiles.ts";
+import { type DocumentProof, buildDocumentProof } from "./proof.ts";
+import { type Chunks, type DocumentContent, toReadableStream, readContentChunks, readStream } from "./streams.ts";
 import { downloadFile, downloadFirstPart, uploadFile } from "./transfers.ts";
 
 export interface DocumentClientOptions {
@@ -119,22 +137,22 @@ const JSON_PADDING_BYTES = 256;
 const isRecord = objectWith<DocumentRecord>({
   by: isText,
   about: isText,
-  hash: isId,
-  size: isHeight,
-  files: listOf(objectWith<DocumentRecord["files"][number]>({ root: isId, bytes: isHeight })),
+  hash: isHexId,
+  size: isNonNegativeInteger,
+  files: listOf(objectWith<DocumentRecord["files"][number]>({ root: isHexId, bytes: isNonNegativeInteger })),
   recipients: listOf(objectWith<DocumentRecord["recipients"][number]>({ organisation: isText })),
 });
-const isCopy = objectWith<{ organisation: string; node: string }>({ organisation: isText, node: isId });
+const isCopy = objectWith<{ organisation: string; node: string }>({ organisation: isText, node: isHexId });
 const isStatus = objectWith<DocumentStatus>({
   id: isDocumentId,
   record: isRecord,
   state: isText,
-  heldFiles: listOf(isHeight),
+  heldFiles: listOf(isNonNegativeInteger),
   copies: orAbsent(listOf(isCopy)),
 });
 const isPage = objectWith<{ documents: readonly DocumentStatus[]; next: number | null }>({
   documents: listOf(isStatus),
-  next: orNull(isHeight),
+  next: orNull(isNonNegativeInteger),
 });
 const isEncryptionKeys = listOf(objectWith<EncryptionKeys[number]>({ name: isText }));
 
@@ -155,7 +173,7 @@ const isEncryptionKeys = listOf(objectWith<EncryptionKeys[number]>({ name: isTex
  * }
  */
 export class DocumentClient {
-  readonly #holders: Holders;
+  readonly #holders: DocumentNodePool;
   readonly #keys: EncryptionKeys | undefined;
   readonly #decrypter: Decrypter | undefined;
 
@@ -164,12 +182,13 @@ export class DocumentClient {
    * @param client a client of one node of your organisation; if it has several URLs, `ownNodes` selects among them
    */
   constructor(client: CairnClient, { signer, identities = [], ownNodes, keys }: DocumentClientOptions) {
-    if (client?.caller === undefined) refuseArgument("the first argument must be a CairnClient");
-    if (!isId(signer?.publicKey)) refuseArgument("signer must be the key of an account, such as await browserSigner()");
-    this.#holders = new Holders(selectOwnNodes(client.caller, ownNodes), signer);
+    if (client?.caller === undefined) throwInvalidArgument("the first argument must be a CairnClient");
+    if (!isHexId(signer?.publicKey))
+      throwInvalidArgument("signer must be the key of an account, such as await browserSigner()");
+    this.#holders = new DocumentNodePool(createOwnNodesCaller(client.caller, ownNodes), signer);
     this.#keys = keys;
     if (identities.length > 0)
-      this.#decrypter = readIdentities([identities].flat()) ?? refuseArgument(INVALID_IDENTITY_MESSAGE);
+      this.#decrypter = createDecrypterFromKeys([identities].flat()) ?? throwInvalidArgument(INVALID_IDENTITY_MESSAGE);
   }
 
   /**
@@ -180,23 +199,23 @@ export class DocumentClient {
     const blob: Partial<File> = content instanceof Blob ? content : {};
     const { about, name = blob.name, type = blob.type || undefined, signal, onProgress } = options;
     if (!isText(about) || about.length > SUBJECT_LENGTH_MAX)
-      refuseArgument(`about must be a text of at most ${SUBJECT_LENGTH_MAX} characters`);
+      throwInvalidArgument(`about must be a text of at most ${SUBJECT_LENGTH_MAX} characters`);
     const total = content instanceof Uint8Array ? content.length : blob.size;
-    requireSize(total ?? 0);
+    requireSizeWithinLimit(total ?? 0);
     const by = await this.#holders.findOrganisation(signal);
     const to = mergeRecipients([by], options.to);
-    const keys = await chooseKeys(await this.#listKeys(signal), to);
-    const holder = await this.#holders.choose(signal);
+    const keys = await selectRecipientKeys(await this.#fetchEncryptionKeys(signal), to);
+    const holder = await this.#holders.selectNode(signal);
     const [salt, identity] = [newSalt(), await generateX25519Identity()];
     const hash = new ContentHash(salt, { by, about });
-    const encrypted = await encryptBody(readContent(content), { salt, name, type }, identity, hash);
+    const encrypted = await encryptBody(readContentChunks(content), { salt, name, type }, identity, hash);
     const { id, ...body } = await uploadFile(this.#holders, readStream(encrypted, signal), {
       holder,
       signal,
-      findId: () => `${by}-${hash.finish()}`,
+      getDocumentId: () => `${by}-${hash.finish()}`,
       onSent: (bytes) => onProgress?.({ bytes: Math.min(bytes, hash.size), total }),
     });
-    const key = await this.#uploadKey(id, await makeKeyFile(id, identity, keys), holder, signal);
+    const key = await this.#uploadKeyFile(id, await makeKeyFile(id, identity, keys), holder, signal);
     onProgress?.({ bytes: hash.size, total: hash.size });
     return { id, by, about, to, hash: id.slice(by.length + 1), size: hash.size, body, key };
   }
@@ -204,9 +223,9 @@ export class DocumentClient {
   /** Attaches a JSON value of up to 16 MiB. */
   async attachJson(value: unknown, options: AttachOptions): Promise<DocumentReference> {
     if (value === undefined || findJsonLoss(value) !== undefined)
-      refuseArgument("JSON cannot keep this value; use text for it");
+      throwInvalidArgument("JSON cannot keep this value; use text for it");
     const json = padJson(value, JSON_PADDING_BYTES);
-    if (json.length > JSON_MAX_BYTES) refuseArgument("the JSON has more than 16 MiB; use attach for it");
+    if (json.length > JSON_MAX_BYTES) throwInvalidArgument("the JSON has more than 16 MiB; use attach for it");
     return this.attach(json, { type: "application/json", ...options });
   }
 
@@ -216,21 +235,26 @@ export class DocumentClient {
    * approval.
    */
   async open(document: Named, options: OpenOptions = {}): Promise<OpenedDocument> {
-    const unlocked = await this.#unlockForReading(document, options);
+    const unlocked = await this.#findDecryptionKeyForReading(document, options);
     const { name, type } = unlocked.header;
-    return { name, type, size: unlocked.record.size, stream: makeStream(this.#read(unlocked, options)) };
+    return {
+      name,
+      type,
+      size: unlocked.record.size,
+      stream: toReadableStream(this.#downloadAndDecrypt(unlocked, options)),
+    };
   }
 
   /** Opens a JSON value. Without a schema, nothing checks that the value has the type `T`. */
   async openJson<T = unknown>(document: Named, schema?: Schema<unknown, T>, options: OpenOptions = {}): Promise<T> {
-    const unlocked = await this.#unlockForReading(document, options);
-    if (unlocked.record.size > JSON_MAX_BYTES) throw makeBrokenError("it is too large for a JSON value");
+    const unlocked = await this.#findDecryptionKeyForReading(document, options);
+    if (unlocked.record.size > JSON_MAX_BYTES) throw createInvalidDocumentError("it is too large for a JSON value");
     const chunks: Uint8Array[] = [];
-    for await (const chunk of this.#read(unlocked, options)) chunks.push(chunk);
+    for await (const chunk of this.#downloadAndDecrypt(unlocked, options)) chunks.push(chunk);
     const value = parseJson(fromUtf8(concatBytes(...chunks)) ?? "");
-    if (value === undefined) throw makeBrokenError("its content is not JSON");
+    if (value === undefined) throw createInvalidDocumentError("its content is not JSON");
     const read = schema === undefined ? { value } : validate(schema, value);
-    if ("problem" in read) throw makeBrokenError("its content does not fit the schema");
+    if ("problem" in read) throw createInvalidDocumentError("its content does not fit the schema");
     return read.value as T;
   }
 
@@ -243,7 +267,7 @@ export class DocumentClient {
     { copies = false, signal }: Abortable & { readonly copies?: boolean } = {},
   ): Promise<DocumentStatus> {
     const id: unknown = isText(document) ? document : document?.id;
-    if (!isDocumentId(id)) refuseArgument("the id of a document is ORGANISATION-HASH, as its reference has it");
+    if (!isDocumentId(id)) throwInvalidArgument("the id of a document is ORGANISATION-HASH, as its reference has it");
     // Check the response against the id, which contains the content's hash, so that a node cannot substitute other
     // content.
     const isAnswer = (value: unknown): value is DocumentStatus =>
@@ -278,7 +302,7 @@ export class DocumentClient {
   ): Promise<void> {
     const { at, timeoutMs = COPY_TIMEOUT_MS, signal } = options;
     const own = await this.#holders.findOrganisation(signal);
-    for await (const [{ record, copies = [] }, waitedMs] of this.#poll(document, { copies: true, signal })) {
+    for await (const [{ record, copies = [] }, waitedMs] of this.#pollStatus(document, { copies: true, signal })) {
       const recipients = listRecipients(record);
       const wanted = at ?? recipients.filter((name) => name !== own);
       if (wanted.length === 0 || wanted.some((name) => !recipients.includes(name)))
@@ -304,18 +328,28 @@ export class DocumentClient {
   ): Promise<DocumentGrant> {
     const { signal } = options;
     const to = mergeRecipients([], options.to);
-    const { id, record, identity } = await this.#unlock(document, options);
-    const keys = await chooseKeys(await this.#listKeys(signal), to, mergeRecipients(listRecipients(record), to));
-    const holder = await this.#holders.choose(signal);
-    const key = await this.#uploadKey(id, await makeKeyFile(id, identity, keys), holder, signal);
-    return { document: id, by: await this.#holders.findOrganisation(signal), to, key, audience: hashAudience(keys) };
+    const { id, record, identity } = await this.#findDecryptionKey(document, options);
+    const keys = await selectRecipientKeys(
+      await this.#fetchEncryptionKeys(signal),
+      to,
+      mergeRecipients(listRecipients(record), to),
+    );
+    const holder = await this.#holders.selectNode(signal);
+    const key = await this.#uploadKeyFile(id, await makeKeyFile(id, identity, keys), holder, signal);
+    return {
+      document: id,
+      by: await this.#holders.findOrganisation(signal),
+      to,
+      key,
+      audience: hashRecipientKeys(keys),
+    };
   }
 
   /** Verifies a document's content, and creates a proof that a third party can check with {@link verifyDocument}. */
   async prove(document: Named, options: OpenOptions = {}): Promise<DocumentProof> {
-    const unlocked = await this.#unlock(document, options);
-    await makeStream(this.#read(unlocked, options)).pipeTo(new WritableStream());
-    return makeProof(this.#holders.caller, unlocked.id, unlocked.header.salt, options.signal);
+    const unlocked = await this.#findDecryptionKey(document, options);
+    await toReadableStream(this.#downloadAndDecrypt(unlocked, options)).pipeTo(new WritableStream());
+    return buildDocumentProof(this.#holders.caller, unlocked.id, unlocked.header.salt, options.signal);
   }
 
   /**
@@ -323,32 +357,37 @@ export class DocumentClient {
    * recipients' current public keys.
    */
   async *listUnrenewed(organisation: string, signal?: AbortSignal): AsyncGenerator<DocumentStatus, void, undefined> {
-    const [own, keys] = [await this.#holders.findOrganisation(signal), await this.#listKeys(signal)];
-    await chooseKeys(keys, [organisation]);
+    const [own, keys] = [await this.#holders.findOrganisation(signal), await this.#fetchEncryptionKeys(signal)];
+    await selectRecipientKeys(keys, [organisation]);
     for await (const status of this.list({ signal })) {
       const recipients = listRecipients(status.record);
       if (status.state === "erased" || !recipients.includes(organisation)) continue;
       const audience = status.record.files.findLast(({ by }) => by === own)?.audience;
-      if (audience === undefined || audience !== hashAudience(await chooseKeys(keys, [], recipients))) yield status;
+      if (audience === undefined || audience !== hashRecipientKeys(await selectRecipientKeys(keys, [], recipients)))
+        yield status;
     }
   }
 
-  async #listKeys(signal: AbortSignal | undefined): Promise<EncryptionKeys> {
+  async #fetchEncryptionKeys(signal: AbortSignal | undefined): Promise<EncryptionKeys> {
     return this.#keys ?? this.#holders.query("listOrganisations", {}, isEncryptionKeys, signal);
   }
 
-  async #uploadKey(
+  async #uploadKeyFile(
     id: string,
     file: Uint8Array,
     holder: Holder,
     signal: AbortSignal | undefined,
   ): Promise<FileReference> {
-    const { root, bytes } = await uploadFile(this.#holders, readContent(file), { holder, signal, findId: () => id });
+    const { root, bytes } = await uploadFile(this.#holders, readContentChunks(file), {
+      holder,
+      signal,
+      getDocumentId: () => id,
+    });
     return { root, bytes };
   }
 
   /** Polls a document's status, and yields it with the elapsed ms. Throws once the document is erased. */
-  async *#poll(
+  async *#pollStatus(
     document: Named,
     options: Abortable & { readonly copies?: boolean },
   ): AsyncGenerator<[DocumentStatus, number], never, undefined> {
@@ -368,15 +407,15 @@ export class DocumentClient {
    * Finds a document's decryption key. If no operation has attached the document yet, uses the upload in its reference.
    * `grant` must not use this fallback, since no operation has checked the upload's recipients.
    */
-  async #unlockForReading(document: Named, options: OpenOptions): Promise<UnlockedDocument> {
+  async #findDecryptionKeyForReading(document: Named, options: OpenOptions): Promise<UnlockedDocument> {
     try {
-      return await this.#unlock(document, options);
+      return await this.#findDecryptionKey(document, options);
     } catch (error) {
       if (!(error instanceof DocumentError) || error.code !== "NO_DOCUMENT" || !isDocument(document)) throw error;
       const { id, by, about, hash, size, body, key } = document;
       const files = [body, key].map((file) => ({ ...file, by }));
       const record = { by, about, hash, size, files, recipients: [], change: 0 };
-      return this.#unlock(id, options, { id, record, state: "held", heldFiles: [0, 1] });
+      return this.#findDecryptionKey(id, options, { id, record, state: "held", heldFiles: [0, 1] });
     }
   }
 
@@ -385,14 +424,14 @@ export class DocumentClient {
    * that an invalid copy cannot hide a valid one.
    * @param upload status of an upload that no operation has attached yet, used instead of polling the node
    */
-  async #unlock(
+  async #findDecryptionKey(
     document: Named,
     { timeoutMs, signal }: OpenOptions,
     upload?: DocumentStatus,
   ): Promise<UnlockedDocument> {
     const decrypter =
-      this.#decrypter ?? refuseArgument("this needs the option identities, your organisation's secret keys");
-    const statuses = this.#poll(document, { signal });
+      this.#decrypter ?? throwInvalidArgument("this needs the option identities, your organisation's secret keys");
+    const statuses = this.#pollStatus(document, { signal });
     const tried = new Set([0]);
     let firstPart: Uint8Array | undefined;
     for (;;) {
@@ -400,24 +439,24 @@ export class DocumentClient {
       for (const [at, file] of heldFiles.includes(0) ? record.files.entries() : []) {
         if (tried.has(at) || !heldFiles.includes(at)) continue;
         tried.add(at);
-        const identity = await openKeyFile(id, await downloadFirstPart(this.#holders, id, file, signal), decrypter);
+        const identity = await decryptKeyFile(id, await downloadFirstPart(this.#holders, id, file, signal), decrypter);
         if (identity === undefined) continue;
         firstPart ??= await downloadFirstPart(this.#holders, id, record.files[0] as FileReference, signal);
-        const header = await readHeader(firstPart, identity);
+        const header = await decryptHeader(firstPart, identity);
         if (header !== undefined) return { id, record, identity, header, firstPart };
       }
       const hasTime = waitedMs < (timeoutMs ?? (state === "fetching" ? Infinity : DELIVERY_TIMEOUT_MS));
       if (hasTime && tried.size < record.files.length) continue;
       if (state !== "held")
         throw new DocumentError("DOCUMENT_MISSING", `your node lacks the document: ${UNDELIVERED_REASONS[state]}`);
-      if (firstPart !== undefined) throw makeBrokenError("its key does not open it");
+      if (firstPart !== undefined) throw createInvalidDocumentError("its key does not open it");
       const remedy =
         "after a change of keys, give the earlier identities too, or ask a recipient to run cairn documents renew";
       throw new DocumentError("WRONG_IDENTITY", `no identity opens this document; ${remedy}`);
     }
   }
 
-  async *#read(
+  async *#downloadAndDecrypt(
     { id, record, identity, header, firstPart }: UnlockedDocument,
     { signal, onProgress }: Transfer,
   ): Chunks {
@@ -446,15 +485,16 @@ const UNDELIVERED_REASONS: Readonly<Record<string, string>> = {
  * Creates an HTTP caller limited to the nodes of the user's organisation. The user must list them, since any node could
  * claim to belong to it.
  */
-function selectOwnNodes(caller: HttpCaller, urls: readonly string[] | undefined): HttpCaller {
+function createOwnNodesCaller(caller: HttpCaller, urls: readonly string[] | undefined): HttpCaller {
   const { nodes, platform, onStale } = caller;
   if (urls === undefined && nodes.all.length === 1) return caller;
   if (!isListOf(urls, isText) || urls.length === 0)
-    refuseArgument(
+    throwInvalidArgument(
       "list the URLs of your organisation's nodes in ownNodes; another member's node could read your documents",
     );
   const own = urls.map(
-    (url) => nodes.all.find((node) => isSameNode(node.url, url)) ?? refuseArgument(`ownNodes: the client lacks ${url}`),
+    (url) =>
+      nodes.all.find((node) => isSameNode(node.url, url)) ?? throwInvalidArgument(`ownNodes: the client lacks ${url}`),
   );
   const token = Object.fromEntries(own.map((node) => [node.url, node.token]));
   return new HttpCaller(new NodePool(Object.keys(token), token, platform), platform, onStale);
@@ -465,11 +505,13 @@ function listRecipients({ recipients }: DocumentRecord): string[] {
 }
 
 function mergeRecipients(present: readonly string[], added: readonly string[] = []): string[] {
-  if (!isListOf(added, isText)) refuseArgument("to must be an array of names of organisations");
+  if (!isListOf(added, isText)) throwInvalidArgument("to must be an array of names of organisations");
   const all = [...new Set([...present, ...added])];
-  return all.length <= RECIPIENTS_MAX ? all : refuseArgument(`a document has at most ${RECIPIENTS_MAX} recipients`);
+  return all.length <= RECIPIENTS_MAX
+    ? all
+    : throwInvalidArgument(`a document has at most ${RECIPIENTS_MAX} recipients`);
 }
 
-function refuseArgument(message: string): never {
+function throwInvalidArgument(message: string): never {
   throw new DocumentError("INVALID_ARGUMENT", message);
 }

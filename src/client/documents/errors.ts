@@ -34,7 +34,7 @@ export class DocumentError extends Error {
   }
 }
 
-export function makeBrokenError(why: string): DocumentError {
+export function createInvalidDocumentError(why: string): DocumentError {
   return new DocumentError("DOCUMENT_BROKEN", `the document is not valid: ${why}; do not agree to it`);
 }
 

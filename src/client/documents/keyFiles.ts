@@ -15,7 +15,7 @@ import { DocumentError } from "./errors.ts";
  * @param optional organisations that are skipped if they have no valid key, so that they cannot block sharing a
  * document
  */
-export async function chooseKeys(
+export async function selectRecipientKeys(
   all: EncryptionKeys,
   required: readonly string[],
   optional: readonly string[] = [],
@@ -36,7 +36,7 @@ export async function chooseKeys(
   return keys;
 }
 
-export function hashAudience(keys: readonly string[]): string {
+export function hashRecipientKeys(keys: readonly string[]): string {
   return sha256Hex(utf8(keys.toSorted().join(","))).slice(0, 16);
 }
 
@@ -48,7 +48,7 @@ export function makeKeyFile(id: string, identity: string, keys: readonly string[
  * Decrypts a key file, and returns the age identity in it.
  * @returns undefined if decryption fails, and an empty string if the file has no identity for this document
  */
-export async function openKeyFile(id: string, file: Uint8Array, decrypter: Decrypter): Promise<string | undefined> {
+export async function decryptKeyFile(id: string, file: Uint8Array, decrypter: Decrypter): Promise<string | undefined> {
   const text = await decrypter.decrypt(file, "text").catch(() => undefined);
   if (text === undefined) return undefined;
   const [comment, identity = ""] = text.split("\n");

@@ -3,13 +3,13 @@ import { type DocumentRecord, isDocumentId } from "../../../chain/documents/reco
 import { formatShortMessage } from "../errors.ts";
 import { LightClient } from "../light/light.ts";
 import { checkSaved } from "../light/savedProof.ts";
-import { toProvenEntry } from "../light/state.ts";
+import { toProvenEntry } from "../light/verifiedStateReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
-import { createResponseParser, readWithFailover } from "../request/reads.ts";
-import { isObject } from "../shape.ts";
-import { ContentHash, isSalt } from "./body.ts";
+import { createResponseParser, readWithFailover } from "../request/failoverReads.ts";
+import { isObject } from "../jsonGuards.ts";
+import { ContentHash, isSalt } from "./bodyEncryption.ts";
 import { DocumentError, throwIfAborted } from "./errors.ts";
-import { type DocumentContent, readContent } from "./streams.ts";
+import { type DocumentContent, readContentChunks } from "./streams.ts";
 
 const FORMAT = "cairn-document/1";
 const RECORDS_COLLECTION = "documentRecords";
@@ -25,7 +25,7 @@ export interface DocumentProof {
   readonly proof: unknown;
 }
 
-export async function makeProof(
+export async function buildDocumentProof(
   caller: HttpCaller,
   id: string,
   salt: string,
@@ -78,7 +78,7 @@ export async function verifyDocument(
   const { value: record, height, time } = toProvenEntry<DocumentRecord>(verdict.proven);
   if (!record || `${record.by}-${record.hash}` !== id) throwNotProven("the proof shows no document with this id");
   const hash = new ContentHash(salt, record);
-  for await (const chunk of readContent(content)) hash.add(chunk);
+  for await (const chunk of readContentChunks(content)) hash.add(chunk);
   if (!hash.matches(record)) throwNotProven("the file is not the document that the proof names");
   return { ...record, id, height, time };
 }

@@ -12,7 +12,7 @@ export type Chunks = AsyncGenerator<Uint8Array, void, undefined>;
 /** Maximum size of a chunk, because encrypting one blocks the event loop. */
 const CHUNK_BYTES = 65_536;
 
-export async function* readContent(content: DocumentContent): Chunks {
+export async function* readContentChunks(content: DocumentContent): Chunks {
   const source = content instanceof Blob ? content.stream() : content;
   const chunks = source instanceof ReadableStream ? readStream(source) : source;
   for await (const chunk of Symbol.asyncIterator in Object(chunks) ? (chunks as AsyncIterable<unknown>) : [chunks]) {
@@ -39,7 +39,7 @@ export async function* readStream(stream: ReadableStream<Uint8Array>, signal?: A
   }
 }
 
-export function makeStream(chunks: Chunks): ReadableStream<Uint8Array> {
+export function toReadableStream(chunks: Chunks): ReadableStream<Uint8Array> {
   return new ReadableStream(
     {
       async pull(controller) {

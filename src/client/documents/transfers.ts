@@ -1,11 +1,11 @@
 /** Uploads and downloads the encrypted files of documents in parts, so that a retry repeats only one part. */
 import { toHex } from "../../../base/bytes.ts";
 import { sha256, sha256Parts } from "../../../base/hash.ts";
-import { countParts } from "../../../chain/documents/pieces.ts";
+import { countFileParts } from "../../../chain/documents/fileChunks.ts";
 import { type FileReference, PART_BYTES } from "../../../chain/documents/records.ts";
-import { isObject } from "../shape.ts";
+import { isObject } from "../jsonGuards.ts";
 import { DocumentError } from "./errors.ts";
-import type { Holder, Holders } from "./holders.ts";
+import type { Holder, DocumentNodePool } from "./documentNodePool.ts";
 import { type Chunks, splitIntoParts, readStream } from "./streams.ts";
 
 const PARTS_IN_FLIGHT = 4;
@@ -13,15 +13,15 @@ const PARTS_IN_FLIGHT = 4;
 interface Upload {
   readonly holder: Holder;
   /** Returns the document's id. It is called after the last part, because a new id depends on the whole content. */
-  readonly findId: () => string;
+  readonly getDocumentId: () => string;
   readonly signal: AbortSignal | undefined;
   readonly onSent?: (bytes: number) => void;
 }
 
 export async function uploadFile(
-  holders: Holders,
+  holders: DocumentNodePool,
   file: Chunks,
-  { holder, findId, signal, onSent }: Upload,
+  { holder, getDocumentId: findId, signal, onSent }: Upload,
 ): Promise<FileReference & { id: string }> {
   const name = toHex(holders.caller.platform.randomBytes(16));
   const ended = new AbortController();
@@ -53,7 +53,7 @@ export async function uploadFile(
 
 /** Downloads a file part by part. After a failure, retries the same part from the next node that stores the file. */
 export async function* downloadFile(
-  holders: Holders,
+  holders: DocumentNodePool,
   id: string,
   file: FileReference,
   signal: AbortSignal | undefined,
@@ -69,7 +69,7 @@ export async function* downloadFile(
   const readPart = async (holder: Holder, part: number): Promise<Uint8Array> => {
     try {
       source ??= { holder, parts: await connect(holder, part) };
-      const { value } = await holders.receive(source.holder, source.parts.next(), signal);
+      const { value } = await holders.awaitDataWithTimeout(source.holder, source.parts.next(), signal);
       if (value?.length === Math.min(PART_BYTES, file.bytes - (part - 1) * PART_BYTES)) return value;
       throw new DocumentError("UNREACHABLE", `${source.holder.entry.url} has sent a file of another length`);
     } catch (error) {
@@ -79,15 +79,15 @@ export async function* downloadFile(
     }
   };
   try {
-    for (let part = from; part <= countParts(file.bytes); part++)
-      yield await holders.retry((holder) => readPart(holder, part), signal);
+    for (let part = from; part <= countFileParts(file.bytes); part++)
+      yield await holders.retryWithFailover((holder) => readPart(holder, part), signal);
   } finally {
     connection.abort();
   }
 }
 
 export async function downloadFirstPart(
-  holders: Holders,
+  holders: DocumentNodePool,
   id: string,
   file: FileReference,
   signal: AbortSignal | undefined,

@@ -6,7 +6,7 @@ import { toBinaryString } from "../../../base/bytes.ts";
 import type { ProvenTransaction, TrustedGenesis } from "../../../consensus/proofs/proofs.ts";
 import { checkStateProof } from "../../../consensus/proofs/stateProof.ts";
 import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
-import { isObject, isText } from "../shape.ts";
+import { isObject, isText } from "../jsonGuards.ts";
 import { provenContent } from "./provenJson.ts";
 import { areSignaturesValid } from "./signatures.ts";
 
@@ -35,6 +35,6 @@ export async function resolveAuthorName(
 }
 
 /** Returns the text that tells the user whether the name of a transaction's author is backed by a state proof. */
-export function describeProofStatus({ isProven }: AuthorName): string {
+export function describeAuthorNameProof({ isProven }: AuthorName): string {
   return isProven ? "the name is proven" : "the name is NOT proven: only the file says so";
 }

@@ -6,7 +6,7 @@ import { fromBase64Url } from "../../../base/base64url.ts";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
-import { ALL_PROOFS_MAX_BYTES, type ProducersProof } from "../../../consensus/proofs/producersProof.ts";
+import { ALL_PROOFS_MAX_BYTES, type ProducersProof } from "../../../consensus/proofs/producerChangeProof.ts";
 
 /** Maximum number of responses, in case a node invents endless changes. Each response has up to 32 changes. */
 const RESPONSES_MAX = 4_096;

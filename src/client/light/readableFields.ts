@@ -12,10 +12,10 @@ import { PLAIN_FORM } from "../../application/json.ts";
 import { toDisplayPayload } from "../../application/displayJson.ts";
 import { KV_FORM } from "../../kv/kvJson.ts";
 import { decodeKvValue } from "../../kv/kvPayload.ts";
-import { isObject, isText } from "../shape.ts";
+import { isObject, isText } from "../jsonGuards.ts";
 import { provenContent, provenReceipt } from "./provenJson.ts";
-import { hasOneKey, toReadableEntry, toReadableKey } from "./readableState.ts";
-import { endsWithEntry } from "./state.ts";
+import { isSingleKeyRange, toReadableEntry, toReadableKey } from "./readableState.ts";
+import { endsAtLastEntry } from "./verifiedStateReads.ts";
 
 /** The content of a checked proof, by its kind. */
 export type Proven =
@@ -40,7 +40,7 @@ type FieldRules = Readonly<Record<string, FieldRule>>;
  * @param application name of the application in the genesis
  * @param authorName name of a transaction's author, if the file proves it
  */
-export function compareFields(
+export function compareFieldsWithProof(
   file: unknown,
   shown: Proven,
   application: string | undefined,
@@ -51,17 +51,17 @@ export function compareFields(
   const { header, height, engine, certifiedHeight, certifiedEngine, claims } = shown.proven;
   const rules: FieldRules = {
     // Fields that belong to another kind of proof must be absent.
-    ...Object.fromEntries(FIELDS_BY_KIND.map((name) => [name, createEqualsRule(undefined)])),
+    ...Object.fromEntries(FIELDS_BY_KIND.map((name) => [name, createEqualsCheck(undefined)])),
     proof: skipField,
     producers: skipField,
-    header: createObjectRule(createEqualsRules(header)),
-    claims: createEqualsRule(claims),
-    ...createEqualsRules({ height, time: header.time, certifiedHeight, certifiedEngine }),
-    engine: engine === undefined ? markUnproven : createEqualsRule(engine),
-    ...buildRules(shown, application),
-    ...(authorName !== undefined && { authorName: createEqualsRule(authorName), authorProof: skipField }),
+    header: createObjectCheck(createEqualsChecks(header)),
+    claims: createEqualsCheck(claims),
+    ...createEqualsChecks({ height, time: header.time, certifiedHeight, certifiedEngine }),
+    engine: engine === undefined ? markFieldUnproven : createEqualsCheck(engine),
+    ...buildFieldChecks(shown, application),
+    ...(authorName !== undefined && { authorName: createEqualsCheck(authorName), authorProof: skipField }),
   };
-  createObjectRule(rules)({ ...getImpliedFields(file, shown), ...file }, "", result);
+  createObjectCheck(rules)({ ...getFieldsImpliedByAbsence(file, shown), ...file }, "", result);
   return result;
 }
 
@@ -73,28 +73,28 @@ const FIELDS_BY_KIND = [...STATE_FIELDS, ...TRANSACTION_FIELDS, "headerBytes", "
  * Returns the fields whose absence is itself a claim to check: no `value` means no such key, and no `failure` means
  * success.
  */
-function getImpliedFields(file: Readonly<Record<string, unknown>>, { kind }: Proven): object {
+function getFieldsImpliedByAbsence(file: Readonly<Record<string, unknown>>, { kind }: Proven): object {
   if (kind === "transaction") return "claims" in file ? { failure: undefined } : {};
   return kind === "state" && ("key" in file || "height" in file) && !("entries" in file) ? { value: undefined } : {};
 }
 
-function buildRules({ kind, proven }: Proven, application: string | undefined): FieldRules {
+function buildFieldChecks({ kind, proven }: Proven, application: string | undefined): FieldRules {
   switch (kind) {
     case "transaction":
-      return buildTransactionRules(proven, application);
+      return buildTransactionFieldChecks(proven, application);
     case "state":
-      return buildStateRules(proven, application);
+      return buildStateFieldChecks(proven, application);
     case "block":
     case "head": {
-      const transactions = createPredicateRule(
+      const transactions = createPredicateCheck(
         (said) => computeTransactionsRoot(said) === proven.header.transactionRoot,
       );
-      return { ...createEqualsRules({ id: proven.id, headerBytes: proven.headerBytes }), transactions };
+      return { ...createEqualsChecks({ id: proven.id, headerBytes: proven.headerBytes }), transactions };
     }
   }
 }
 
-function buildTransactionRules(proven: ProvenTransaction, application: string | undefined): FieldRules {
+function buildTransactionFieldChecks(proven: ProvenTransaction, application: string | undefined): FieldRules {
   const { id, index, blockId, transaction: bytes, failure } = proven;
   const decoded = decodeTransaction(bytes);
   const { nonce, expiresAt, signature } = decoded.ok ? decoded.value : {};
@@ -104,8 +104,8 @@ function buildTransactionRules(proven: ProvenTransaction, application: string | 
   // unproven.
   const isOwnForm = application !== "kv";
   const { undecoded } = decoded.ok ? toDisplayPayload(decoded.value.payload, isOwnForm ? PLAIN_FORM : KV_FORM) : {};
-  const content = createObjectRule({
-    ...createEqualsRules({
+  const content = createObjectCheck({
+    ...createEqualsChecks({
       bytes,
       nonce: nonce && toHex(nonce),
       expiresAt,
@@ -115,50 +115,51 @@ function buildTransactionRules(proven: ProvenTransaction, application: string | 
       producerChange,
       scheduledFor,
     }),
-    operations: isOwnForm && (operations ?? producerChange) === undefined ? markUnproven : createEqualsRule(operations),
+    operations:
+      isOwnForm && (operations ?? producerChange) === undefined ? markFieldUnproven : createEqualsCheck(operations),
     undecoded: (said, ...rest) =>
-      (isOwnForm && said !== undecoded ? markUnproven : createEqualsRule(undecoded))(said, ...rest),
+      (isOwnForm && said !== undecoded ? markFieldUnproven : createEqualsCheck(undecoded))(said, ...rest),
   });
   // Receipts saved by earlier releases lack `applicationCode`, so both forms are accepted.
-  const decodedReceipt = createPredicateRule(
-    (said) => equalsProven(said, receipt) || equalsProven(said, failure && { ok: false, ...failure }),
+  const decodedReceipt = createPredicateCheck(
+    (said) => equalsProvenValue(said, receipt) || equalsProvenValue(said, failure && { ok: false, ...failure }),
   );
   return {
-    ...createEqualsRules({ id, status: "irreversible", index, blockId, failure }),
-    transaction: createBytesRule(bytes, content),
-    receipt: createBytesRule(proven.receipt, isOwnForm && isText(receipt) ? markUnproven : decodedReceipt),
+    ...createEqualsChecks({ id, status: "irreversible", index, blockId, failure }),
+    transaction: createBytesCheck(bytes, content),
+    receipt: createBytesCheck(proven.receipt, isOwnForm && isText(receipt) ? markFieldUnproven : decodedReceipt),
   };
 }
 
-function buildStateRules(proven: ProvenState, application: string | undefined): FieldRules {
+function buildStateFieldChecks(proven: ProvenState, application: string | undefined): FieldRules {
   const { entries, start } = proven;
   const [entry, last] = [entries[0], entries.at(-1)];
-  const isOneKey = hasOneKey(proven);
+  const isOneKey = isSingleKeyRange(proven);
   // A proof of one existing key can also serve as a one-entry page of a list, so `more` may be true or false.
-  const more = isOneKey && entry !== undefined ? [true, false] : [endsWithEntry(proven)];
+  const more = isOneKey && entry !== undefined ? [true, false] : [endsAtLastEntry(proven)];
   const list: FieldRules = {
     entries: (said, path, result) => {
       if (!Array.isArray(said) || said.length !== entries.length) return void result.wrong.push(path);
       for (const [i, one] of entries.entries())
-        createObjectRule(buildEntryRules(one, application))(said[i], `${path}[${i}]`, result);
+        createObjectCheck(buildEntryFieldChecks(one, application))(said[i], `${path}[${i}]`, result);
     },
-    more: createPredicateRule((said) => more.some((follows) => said === follows)),
-    next: createPredicateRule((said) => more.some((follows) => equalsProven(said, follows ? last?.key : null))),
+    more: createPredicateCheck((said) => more.some((follows) => said === follows)),
+    next: createPredicateCheck((said) => more.some((follows) => equalsProvenValue(said, follows ? last?.key : null))),
   };
   if (!isOneKey) return list;
-  if (entry !== undefined) return { ...list, ...buildEntryRules(entry, application) };
+  if (entry !== undefined) return { ...list, ...buildEntryFieldChecks(entry, application) };
   const name = toReadableKey(start, application);
   const { height } = proven;
   const messages = [
     describeMissingKey(name.key, height, proven.header.time),
     `there is no such key at height ${height}`,
   ];
-  const error = createObjectRule({
-    code: createEqualsRule("KEY_NOT_FOUND"),
-    message: createPredicateRule((said) => messages.some((message) => said === message)),
-    details: createObjectRule({ height: createEqualsRule(height), proof: skipField, producers: skipField }),
+  const error = createObjectCheck({
+    code: createEqualsCheck("KEY_NOT_FOUND"),
+    message: createPredicateCheck((said) => messages.some((message) => said === message)),
+    details: createObjectCheck({ height: createEqualsCheck(height), proof: skipField, producers: skipField }),
   });
-  return { ...list, ...createEqualsRules(name), error };
+  return { ...list, ...createEqualsChecks(name), error };
 }
 
 /** The message of `cairn kv get --verify` for an absent key. Saved files contain these words, so they cannot change. */
@@ -167,19 +168,19 @@ export function describeMissingKey(key: unknown, height: number, timeMs: number)
   return `it is proven that there is no key ${JSON.stringify(key)} after block ${height} of ${time}`;
 }
 
-function buildEntryRules(entry: StateRange["entries"][number], application: string | undefined): FieldRules {
+function buildEntryFieldChecks(entry: StateRange["entries"][number], application: string | undefined): FieldRules {
   const { collection, key, value, version } = toReadableEntry(entry, application);
   if (version === undefined) {
     // Files of releases up to 0.4.0 show an undecodable value as bare `{base64url}`, so that form is accepted too.
-    const isBytes = (said: unknown): boolean => equalsProven(said, { base64url: toBase64Url(entry.value) });
+    const isBytes = (said: unknown): boolean => equalsProvenValue(said, { base64url: toBase64Url(entry.value) });
     const isUndecoded = (): boolean => isObject(value) && isBytes({ base64url: value["base64url"] });
     return {
-      ...createEqualsRules({ collection, key, version, text: undefined }),
-      value: createPredicateRule((said) => equalsProven(said, value) || (isUndecoded() && isBytes(said))),
+      ...createEqualsChecks({ collection, key, version, text: undefined }),
+      value: createPredicateCheck((said) => equalsProvenValue(said, value) || (isUndecoded() && isBytes(said))),
     };
   }
   const { value: bytes } = decodeKvValue(entry.value);
-  return createEqualsRules({ collection, key, value: bytes, version, text: fromUtf8KeepingBom(bytes) });
+  return createEqualsChecks({ collection, key, value: bytes, version, text: fromUtf8KeepingBom(bytes) });
 }
 
 /** Computes the Merkle root of a list of encoded transactions; undefined if the value is not a list of byte strings. */
@@ -195,48 +196,50 @@ export function computeElementsRoot(elements: readonly Uint8Array[]): string {
 
 /** The rule for a field that is checked elsewhere. */
 const skipField: FieldRule = () => undefined;
-const markUnproven: FieldRule = (_, path, { unproven }) => void unproven.push(path);
+const markFieldUnproven: FieldRule = (_, path, { unproven }) => void unproven.push(path);
 
-function createPredicateRule(isRight: (said: unknown) => boolean): FieldRule {
+function createPredicateCheck(isRight: (said: unknown) => boolean): FieldRule {
   return (said, path, { wrong }) => void (isRight(said) || wrong.push(path));
 }
 
-function createEqualsRule(proven: unknown): FieldRule {
-  return createPredicateRule((said) => equalsProven(said, proven));
+function createEqualsCheck(proven: unknown): FieldRule {
+  return createPredicateCheck((said) => equalsProvenValue(said, proven));
 }
 
-function createEqualsRules(proven: object): FieldRules {
-  return Object.fromEntries(Object.entries(proven).map(([name, value]) => [name, createEqualsRule(value)]));
+function createEqualsChecks(proven: object): FieldRules {
+  return Object.fromEntries(Object.entries(proven).map(([name, value]) => [name, createEqualsCheck(value)]));
 }
 
 /** Creates a rule that checks the known fields of an object, and reports the other fields as unproven. */
-function createObjectRule(rules: FieldRules): FieldRule {
+function createObjectCheck(rules: FieldRules): FieldRule {
   return (said, path, result) => {
     if (!isObject(said)) return void result.wrong.push(path);
     for (const [name, value] of Object.entries(said)) {
-      const rule = Object.hasOwn(rules, name) ? (rules[name] as FieldRule) : markUnproven;
+      const rule = Object.hasOwn(rules, name) ? (rules[name] as FieldRule) : markFieldUnproven;
       rule(value, path === "" ? name : `${path}.${name}`, result);
     }
   };
 }
 
 /** Creates a rule for a field that a file may hold as raw bytes (from the light client) or decoded (from a node). */
-function createBytesRule(bytes: Uint8Array, decoded: FieldRule): FieldRule {
-  return (said, ...rest) => (parseBytes(said) === undefined ? decoded : createEqualsRule(bytes))(said, ...rest);
+function createBytesCheck(bytes: Uint8Array, decoded: FieldRule): FieldRule {
+  return (said, ...rest) => (parseBytes(said) === undefined ? decoded : createEqualsCheck(bytes))(said, ...rest);
 }
 
-function equalsProven(said: unknown, proven: unknown): boolean {
+function equalsProvenValue(said: unknown, proven: unknown): boolean {
   if (proven instanceof Uint8Array) {
     const bytes = parseBytes(said);
     return bytes !== undefined && toBase64Url(bytes) === toBase64Url(proven);
   }
   if (Array.isArray(proven))
-    return Array.isArray(said) && said.length === proven.length && proven.every((one, i) => equalsProven(said[i], one));
+    return (
+      Array.isArray(said) && said.length === proven.length && proven.every((one, i) => equalsProvenValue(said[i], one))
+    );
   if (!isObject(proven)) return said === proven;
   if (!isObject(said)) return false;
   const own = (object: Readonly<Record<string, unknown>>, name: string): unknown =>
     Object.hasOwn(object, name) ? object[name] : undefined;
-  return Object.keys({ ...said, ...proven }).every((name) => equalsProven(own(said, name), own(proven, name)));
+  return Object.keys({ ...said, ...proven }).every((name) => equalsProvenValue(own(said, name), own(proven, name)));
 }
 
 /** Reads bytes: base64url, or what `JSON.stringify` makes of a Uint8Array or a Buffer. */

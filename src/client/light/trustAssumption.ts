@@ -1,7 +1,7 @@
 /** Describes the trust assumption under which a proof is reliable (docs/guides/verify-proofs.md). */
 import type { EngineName } from "../../../chain/producers/engineName.ts";
 import type { CommittedBy } from "../../../consensus/proofs/proofs.ts";
-import type { KnownProducers } from "../../../consensus/proofs/provenSets.ts";
+import type { KnownProducers } from "../../../consensus/proofs/provenProducerSets.ts";
 
 /**
  * Describes the condition under which an engine's certificates are reliable.
@@ -17,7 +17,7 @@ export function describeTrustAssumption(engine: EngineName, { engine: first, cha
 }
 
 /** Says which engine committed a proven block, and under which assumption the proof holds. */
-export function describeCommitment(
+export function describeCommitGuarantee(
   { engine, certifiedHeight, certifiedEngine }: CommittedBy,
   known: KnownProducers,
 ): string {

@@ -1,8 +1,8 @@
 /** Dry runs: a node runs a transaction without submitting it. */
-import { readWaitingRequests } from "../../application/requestSteps.ts";
+import { readWaitingRequests } from "../../application/approvalRequestSteps.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
-import { type WithDeadline, readWithFailover, type ReadResult } from "../request/reads.ts";
-import { isHeight, isObject } from "../shape.ts";
+import { type WithDeadline, readWithFailover, type ReadResult } from "../request/failoverReads.ts";
+import { isNonNegativeInteger, isObject } from "../jsonGuards.ts";
 import type { DryRun, DryRunOptions } from "../typedApplication.ts";
 
 /** Requests a dry run, trying each node until one answers from a state at or above `minHeight`. Throws ClientError. */
@@ -13,7 +13,8 @@ export function fetchDryRun(
 ): Promise<DryRun> {
   const { author, at = "irreversible", linearizable = false, minHeight = caller.writtenHeight } = options;
   const take = (body: unknown): ReadResult<DryRun> => {
-    if (!isObject(body) || typeof body["ok"] !== "boolean" || !isHeight(body["height"])) return { kind: "invalid" };
+    if (!isObject(body) || typeof body["ok"] !== "boolean" || !isNonNegativeInteger(body["height"]))
+      return { kind: "invalid" };
     const height = body["height"];
     if (height < minHeight) return { kind: "behind", height, minHeight };
     return { kind: "value", value: { ...body, ...readWaitingRequests(body) } as never };

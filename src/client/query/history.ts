@@ -3,12 +3,12 @@
  * time.
  */
 import type { Conversion } from "../../application/history/versionConversion.ts";
-import { applyConversion } from "../../application/history/typedVersion.ts";
+import { applyConversion } from "../../application/history/convertedVersion.ts";
 import type { Version } from "../../application/history/entryVersions.ts";
 import type { Key } from "../../application/key.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
-import { type WithDeadline, readWithFailover, type ReadResult } from "../request/reads.ts";
-import { isHeight, isObject, isText } from "../shape.ts";
+import { type WithDeadline, readWithFailover, type ReadResult } from "../request/failoverReads.ts";
+import { isNonNegativeInteger, isObject, isText } from "../jsonGuards.ts";
 import type { EntryHistory, HistoryOptions } from "../typedApplication.ts";
 
 /** Fetches an entry's versions, trying each node until one has reached `minHeight`. Throws ClientError. */
@@ -20,7 +20,8 @@ export function fetchHistory(
 ): Promise<EntryHistory> {
   const { before, height, time, limit, at, minHeight = caller.writtenHeight } = options;
   const take = (body: unknown): ReadResult<EntryHistory> => {
-    if (!isObject(body) || !Array.isArray(body["versions"]) || !isHeight(body["height"])) return { kind: "invalid" };
+    if (!isObject(body) || !Array.isArray(body["versions"]) || !isNonNegativeInteger(body["height"]))
+      return { kind: "invalid" };
     if (body["height"] < minHeight) return { kind: "behind", height: body["height"], minHeight };
     if (!body["versions"].every(isObject)) return { kind: "invalid" };
     const versions = (body["versions"] as unknown as (Version & Conversion)[]).map((each) => {
@@ -44,7 +45,7 @@ export interface PastEntriesPage {
 const PAGE_ENTRIES = 1_000;
 
 /** Reads a page of a collection as of an earlier height or time. Throws ClientError. */
-export function fetchPastEntries(
+export function fetchEntriesAsOf(
   collection: string,
   cursor: string | undefined,
   options: PastEntriesOptions & WithDeadline,
@@ -59,7 +60,12 @@ export function fetchPastEntries(
     (body) => {
       const { entries, next, height: newest } = isObject(body) ? body : {};
       const goesOn = isText(next) && next !== cursor;
-      if (!Array.isArray(entries) || !entries.every(isObject) || !isHeight(newest) || !(goesOn || next === null))
+      if (
+        !Array.isArray(entries) ||
+        !entries.every(isObject) ||
+        !isNonNegativeInteger(newest) ||
+        !(goesOn || next === null)
+      )
         return { kind: "invalid" };
       return newest < minHeight
         ? { kind: "behind", height: newest, minHeight }

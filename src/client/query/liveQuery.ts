@@ -5,9 +5,9 @@
 import { ClientError } from "../errors.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { backoffMs } from "../request/platform.ts";
-import { withDeadline, type ReadOptions, TIMEOUT_MS } from "../request/reads.ts";
+import { withDeadline, type ReadOptions, TIMEOUT_MS } from "../request/failoverReads.ts";
 import type { LiveOptions } from "../typedApplication.ts";
-import { joinGroup, type GroupMember, POLL_MS } from "./liveQueryGroup.ts";
+import { joinLiveQueryGroup, type GroupedLiveQuery, POLL_MS } from "./liveQueryGroup.ts";
 import { sendQuery, type Query, type QueryResponse } from "./query.ts";
 
 /**
@@ -19,7 +19,7 @@ const REFRESH_MIN_MS = 100;
 /** A polled answer, with a STALE error if its node was stale. */
 type PollResult = QueryResponse & { readonly stale: ClientError | undefined };
 
-export class LiveQuery implements GroupMember {
+export class LiveQuery implements GroupedLiveQuery {
   readonly json: string;
   readonly #query: Query;
   readonly #onAnswer: (answer: unknown) => void;
@@ -79,7 +79,7 @@ export class LiveQuery implements GroupMember {
     for (let failures = 0; !signal.aborted; failures++) {
       try {
         await checkApplication({ signal });
-        if (!signal.aborted) signal.addEventListener("abort", joinGroup(this, this.#caller));
+        if (!signal.aborted) signal.addEventListener("abort", joinLiveQueryGroup(this, this.#caller));
         return;
       } catch (error) {
         this.#emitError(error as ClientError);
@@ -88,8 +88,8 @@ export class LiveQuery implements GroupMember {
     }
   }
 
-  accepts(answer: QueryResponse): boolean {
-    if (this.#newest !== undefined) return isNotOlder(answer, this.#newest);
+  acceptsResult(answer: QueryResponse): boolean {
+    if (this.#newest !== undefined) return isResultAtLeastAsNew(answer, this.#newest);
     // The client resets `writtenHeight` when its nodes switch to another chain, so require the lower of its initial and
     // current values.
     return answer.height >= Math.min(this.#writtenHeight, this.#caller.writtenHeight);
@@ -106,12 +106,12 @@ export class LiveQuery implements GroupMember {
     const { platform } = this.#caller;
     const askedAt = platform.now();
     try {
-      const answer = await this.#fetchPreferringChain();
+      const answer = await this.#fetchPreferringSameChain();
       const before = this.#newest;
       this.#silentSince = undefined;
       // Ignore an answer that is older than the last one: from a lower block, or from the same block with an earlier
       // node clock.
-      if (before !== undefined && before.chainId === answer.chainId && !isNotOlder(answer, before)) {
+      if (before !== undefined && before.chainId === answer.chainId && !isResultAtLeastAsNew(answer, before)) {
         if (answer.stale !== undefined) this.#emitError(answer.stale);
         return;
       }
@@ -130,7 +130,7 @@ export class LiveQuery implements GroupMember {
    * Polls the query, preferring nodes on the chain of the previous answer, because heights of different chains are not
    * comparable. Switches chains only if the previous chain has no up-to-date node, as after a recovery.
    */
-  async #fetchPreferringChain(): Promise<PollResult> {
+  async #fetchPreferringSameChain(): Promise<PollResult> {
     const before = this.#newest;
     if (before === undefined) return this.#fetchResult();
     const isAlone = this.#caller.nodes.all.length === 1;
@@ -180,7 +180,7 @@ export class LiveQuery implements GroupMember {
   }
 
   #emitError(error: ClientError): void {
-    const { onError = warn } = this.#options;
+    const { onError = warnOfQueryFailure } = this.#options;
     // STALE errors are deduplicated by code, because each stale node gives a different message.
     const what = error.code === "STALE" ? error.code : error.message;
     if (what === this.#lastEmitted.error) return;
@@ -199,12 +199,12 @@ export class LiveQuery implements GroupMember {
   }
 }
 
-function isNotOlder(answer: QueryResponse, before: QueryResponse): boolean {
+function isResultAtLeastAsNew(answer: QueryResponse, before: QueryResponse): boolean {
   if (answer.chainId !== before.chainId) return false;
   return answer.height === before.height ? (answer.now ?? 0) >= (before.now ?? 0) : answer.height > before.height;
 }
 
-function warn({ message }: ClientError): void {
+function warnOfQueryFailure({ message }: ClientError): void {
   // oxlint-disable-next-line no-console
   console.warn(`cairn: a live query failed, and is tried again: ${message}`);
 }

@@ -6,13 +6,13 @@
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { ClientError } from "../errors.ts";
-import { type HttpCaller, getSharingKey } from "../request/httpRequest.ts";
-import type { NodeEntry } from "../request/nodePool.ts";
-import { classifyFailure } from "../request/refusals.ts";
-import { isHeight, isObject, isText, parseJson } from "../shape.ts";
-import { EventConnection, IDLE_TIMEOUT_MS } from "../stream/eventSource.ts";
+import { type HttpCaller, getConnectionSharingKey } from "../request/httpRequest.ts";
+import type { PooledNode } from "../request/nodePool.ts";
+import { classifyFailure } from "../request/requestFailures.ts";
+import { isNonNegativeInteger, isObject, isText, parseJson } from "../jsonGuards.ts";
+import { SseConnection, IDLE_TIMEOUT_MS } from "../stream/sseConnection.ts";
 import { parseQueryResponse, type QueryResponse } from "./query.ts";
-import { getDocument, withConnection } from "./tabs.ts";
+import { getBrowserDocument, withConnectionLock } from "./tabConnectionLocks.ts";
 
 export const POLL_MS = 1_000;
 /** Polling interval in a hidden browser tab, which opens no stream. */
@@ -27,13 +27,13 @@ const OPEN_TIMEOUT_MS = 5_000;
 const QUERIES_MAX = 100;
 const BODY_BYTES = 250 * 1024;
 
-export interface GroupMember {
+export interface GroupedLiveQuery {
   /** The query as JSON for the request body. */
   readonly json: string;
   /** Polling interval while there is no stream. */
   readonly pollMs: number;
   /** Returns false if an answer is older than the query's latest answer, or comes from another chain. */
-  accepts(answer: QueryResponse): boolean;
+  acceptsResult(answer: QueryResponse): boolean;
   /** Receives an answer or an error from the stream. */
   onStreamResult(answer: QueryResponse, error: ClientError | undefined): void;
   /** Polls the query once. Never rejects. */
@@ -43,8 +43,8 @@ export interface GroupMember {
 const activeGroups = new Map<HttpCaller | string, Set<LiveQueryGroup>>();
 
 /** Adds a live query to a group, and returns the function that removes it. */
-export function joinGroup(member: GroupMember, caller: HttpCaller): () => void {
-  const key = getSharingKey(caller);
+export function joinLiveQueryGroup(member: GroupedLiveQuery, caller: HttpCaller): () => void {
+  const key = getConnectionSharingKey(caller);
   const groups = activeGroups.get(key) ?? new Set();
   activeGroups.set(key, groups);
   const bytes = utf8(member.json).length + 1;
@@ -59,9 +59,9 @@ export function joinGroup(member: GroupMember, caller: HttpCaller): () => void {
 
 class LiveQueryGroup {
   readonly #caller: HttpCaller;
-  readonly #page = getDocument();
+  readonly #page = getBrowserDocument();
   /** Maps each query to the time of its last poll, or to infinity while a poll is in flight. */
-  readonly #members = new Map<GroupMember, number>();
+  readonly #members = new Map<GroupedLiveQuery, number>();
   #bytes = 0;
   /** Aborts when the queries or the visibility of the page change. */
   #changeController = new AbortController();
@@ -84,14 +84,14 @@ class LiveQueryGroup {
     return this.#members.size < QUERIES_MAX && this.#bytes + bytes <= BODY_BYTES;
   }
 
-  add(member: GroupMember, bytes: number): void {
+  add(member: GroupedLiveQuery, bytes: number): void {
     this.#members.set(member, Number.NEGATIVE_INFINITY);
     this.#bytes += bytes;
     this.#change();
   }
 
   /** @returns the number of queries that are left */
-  remove(member: GroupMember, bytes: number): number {
+  remove(member: GroupedLiveQuery, bytes: number): number {
     this.#members.delete(member);
     this.#bytes -= bytes;
     if (this.#members.size === 0) {
@@ -110,11 +110,12 @@ class LiveQueryGroup {
       this.#changeController = new AbortController();
       const began = platform.now();
       if (began >= streamAt && this.#page?.hidden !== true) {
-        if ((await withConnection(this.#caller, () => this.#streamWithFailover())) === true || ended.aborted) continue;
+        if ((await withConnectionLock(this.#caller, () => this.#streamWithFailover())) === true || ended.aborted)
+          continue;
         failures = platform.now() - began > RETRY_MAX_MS ? 0 : failures + 1;
         streamAt = platform.now() + computeBackoffMs(POLL_MS, RETRY_MAX_MS, failures) * (0.5 + platform.random() / 2);
       }
-      await this.#poll(streamAt);
+      await this.#pollUntilStreamRetry(streamAt);
     }
   }
 
@@ -122,7 +123,7 @@ class LiveQueryGroup {
    * Polls until `streamAt`, and then until no request is in flight, so that a late response cannot overwrite a streamed
    * answer.
    */
-  async #poll(streamAt: number): Promise<void> {
+  async #pollUntilStreamRetry(streamAt: number): Promise<void> {
     const { platform } = this.#caller;
     let togetherAt = 0;
     for (let isFirst = true; !this.#endController.signal.aborted; isFirst = false) {
@@ -133,7 +134,7 @@ class LiveQueryGroup {
       if (isOver && !isAsking) return;
       this.#pauseController = new AbortController();
       let pauseMs = isHidden ? HIDDEN_TAB_POLL_MS : POLL_MS;
-      const due: GroupMember[] = [];
+      const due: GroupedLiveQuery[] = [];
       for (const [member, askedAt] of isOver ? [] : this.#members) {
         const waitMs = askedAt + (isHidden ? HIDDEN_TAB_POLL_MS : member.pollMs) - now;
         if (waitMs <= 0) due.push(member);
@@ -143,7 +144,7 @@ class LiveQueryGroup {
         if (await this.#pollBatch()) continue;
         togetherAt = platform.now() + POLL_MS;
       }
-      for (const member of due) if (this.#members.has(member)) void this.#pollMember(member);
+      for (const member of due) if (this.#members.has(member)) void this.#pollSingleQuery(member);
       await platform.sleep(pauseMs, this.#pauseController.signal);
     }
   }
@@ -159,7 +160,7 @@ class LiveQueryGroup {
     return true;
   }
 
-  async #pollMember(member: GroupMember): Promise<void> {
+  async #pollSingleQuery(member: GroupedLiveQuery): Promise<void> {
     this.#members.set(member, Number.POSITIVE_INFINITY);
     await member.poll();
     if (this.#members.has(member)) this.#members.set(member, this.#caller.platform.now());
@@ -173,7 +174,7 @@ class LiveQueryGroup {
   async #streamWithFailover(isOnce = false): Promise<boolean> {
     const caller = this.#caller;
     const { nodes } = caller;
-    const tried = new Set<NodeEntry>();
+    const tried = new Set<PooledNode>();
     for (
       let node = nodes.selectNode();
       node !== undefined;
@@ -183,17 +184,17 @@ class LiveQueryGroup {
       const members = [...this.#members.keys()];
       const queries = members.map(({ json }) => json).join();
       const request = { path: "/v1/live", body: `{"queries":[${queries}]${isOnce ? ',"once":true' : ""}}` };
-      const opened = await EventConnection.open(
+      const opened = await SseConnection.open(
         node,
         request,
         { timeoutMs: OPEN_TIMEOUT_MS, signal: this.#endController.signal },
         caller,
       );
       // A node that refuses a stream still answers single queries, so the refusal does not count as a failure.
-      if (opened instanceof EventConnection || opened.kind === "answer") node.breaker.onSuccess();
+      if (opened instanceof SseConnection || opened.kind === "answer") node.breaker.onSuccess();
       else classifyFailure(node, opened, nodes);
       if (this.#endController.signal.aborted) return true;
-      if (!(opened instanceof EventConnection)) continue;
+      if (!(opened instanceof SseConnection)) continue;
       try {
         if (!opened.isStale && (await this.#readStream(opened, node, members, isOnce))) return true;
       } finally {
@@ -208,15 +209,15 @@ class LiveQueryGroup {
    * invalid answer.
    */
   async #readStream(
-    connection: EventConnection,
-    node: NodeEntry,
-    members: readonly GroupMember[],
+    connection: SseConnection,
+    node: PooledNode,
+    members: readonly GroupedLiveQuery[],
     isOnce: boolean,
   ): Promise<boolean> {
     const { nodes, platform } = this.#caller;
     const { signal: changed } = this.#changeController;
     const unanswered = new Set(members);
-    const together = new Map<GroupMember, Parameters<GroupMember["onStreamResult"]>>();
+    const together = new Map<GroupedLiveQuery, Parameters<GroupedLiveQuery["onStreamResult"]>>();
     // Wait until this time for first answers before reopening the stream, so that a constantly changing group still
     // gets answers.
     const settledAt = isOnce ? Number.POSITIVE_INFINITY : platform.now() + POLL_MS;
@@ -233,14 +234,14 @@ class LiveQueryGroup {
       if (arrival.kind !== "event") continue;
       const { data = "", stale } = arrival.event;
       const body = parseJson(data);
-      if (stale !== undefined || !isObject(body) || !isHeight(body["index"])) return false;
+      if (stale !== undefined || !isObject(body) || !isNonNegativeInteger(body["index"])) return false;
       const error = toClientError(body["error"], node);
       const answer = parseQueryResponse(
         error === undefined ? body : { ...body, result: undefined },
         connection.chainId,
       );
       const member = members[body["index"]];
-      if (answer === undefined || member?.accepts(answer) !== true) return false;
+      if (answer === undefined || member?.acceptsResult(answer) !== true) return false;
       together.set(member, [answer, error]);
       if (body["more"] === true) continue;
       for (const [each, taken] of together) {
@@ -254,7 +255,7 @@ class LiveQueryGroup {
 }
 
 /** Converts a streamed error to the ClientError that a single query would throw. */
-function toClientError(error: unknown, { url }: NodeEntry): ClientError | undefined {
+function toClientError(error: unknown, { url }: PooledNode): ClientError | undefined {
   if (!isObject(error) || !isText(error["code"]) || !isText(error["message"])) return undefined;
   const { code: nodeCode, message, details: nodeDetails } = error;
   const { applicationCode } = isObject(nodeDetails) ? nodeDetails : {};

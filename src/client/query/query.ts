@@ -1,8 +1,8 @@
 /** Queries of an application. A short input goes into the URL, and a long input into the body of a POST. */
 import type { HttpCaller } from "../request/httpRequest.ts";
-import { type WithDeadline, readWithFailover, type ReadResult } from "../request/reads.ts";
-import type { OnStale } from "../request/stale.ts";
-import { isHeight, isObject } from "../shape.ts";
+import { type WithDeadline, readWithFailover, type ReadResult } from "../request/failoverReads.ts";
+import type { OnStale } from "../request/staleResponses.ts";
+import { isNonNegativeInteger, isObject } from "../jsonGuards.ts";
 import type { QueryOptions } from "../typedApplication.ts";
 import type { QueryBatcher } from "./queryBatcher.ts";
 
@@ -42,7 +42,7 @@ export async function sendQuery(
     return value.height < minHeight ? { kind: "behind", height: value.height, minHeight } : { kind: "value", value };
   };
   const { at = "irreversible", linearizable = false, batcher } = options;
-  if (options.prefersFirstNode) caller.nodes.preferFirst();
+  if (options.prefersFirstNode) caller.nodes.preferFirstNode();
   const state = `at=${at}${linearizable ? "&linearizable=true" : ""}`;
   const withInput = `/v1/query/${name}?input=${encodeURIComponent(input)}&${state}`;
   if (withInput.length <= URL_LENGTH_MAX) {
@@ -57,7 +57,7 @@ export async function sendQuery(
 
 /** Parses the response to a query; undefined if it is malformed. */
 export function parseQueryResponse(body: unknown, chainId: string | undefined): QueryResponse | undefined {
-  if (!isObject(body) || !("result" in body) || !isHeight(body["height"])) return undefined;
+  if (!isObject(body) || !("result" in body) || !isNonNegativeInteger(body["height"])) return undefined;
   const result = body["isUndefined"] === true ? undefined : body["result"];
   return { result, height: body["height"], chainId, now: typeof body["now"] === "number" ? body["now"] : undefined };
 }

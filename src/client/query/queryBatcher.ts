@@ -3,8 +3,8 @@
  * query that the batch does not answer falls back to its own request.
  */
 import type { NodeResponse, HttpCaller, HttpRequest, NoResponse } from "../request/httpRequest.ts";
-import type { NodeEntry } from "../request/nodePool.ts";
-import { canSendDirectly } from "../request/platform.ts";
+import type { PooledNode } from "../request/nodePool.ts";
+import { canBypassFetch } from "../request/platform.ts";
 
 /** Minimum and maximum number of queries in a batch. */
 const BATCH_MIN = 4;
@@ -37,7 +37,7 @@ interface WaitingQuery {
 export class QueryBatcher {
   readonly #caller: HttpCaller;
   readonly #waiting = new Map<string, WaitingQuery[]>();
-  readonly #pausedUntil = new Map<NodeEntry, number>();
+  readonly #pausedUntil = new Map<PooledNode, number>();
   #underWay = 0;
 
   constructor(caller: HttpCaller) {
@@ -49,7 +49,7 @@ export class QueryBatcher {
    * @param state the URL parameters that select the state to read
    */
   async exchange(
-    node: NodeEntry,
+    node: PooledNode,
     request: HttpRequest,
     json: string,
     state: string,
@@ -58,7 +58,7 @@ export class QueryBatcher {
     const began = platform.now();
     // Do not batch a query with an abort signal (it could not be aborted alone), a short timeout, or a custom `fetch`
     // (which may authorize each query differently).
-    const canShare = request.signal === undefined && request.timeoutMs >= TIMEOUT_MIN_MS && canSendDirectly(platform);
+    const canShare = request.signal === undefined && request.timeoutMs >= TIMEOUT_MIN_MS && canBypassFetch(platform);
     if (!canShare || began < (this.#pausedUntil.get(node) ?? 0)) return this.#caller.exchange(node, request);
     const answer = await new Promise<NodeResponse | NoResponse | undefined>((resolve) =>
       this.#enqueue(node, { json, request, resolve }, state),
@@ -69,7 +69,7 @@ export class QueryBatcher {
     );
   }
 
-  #enqueue(node: NodeEntry, query: WaitingQuery, state: string): void {
+  #enqueue(node: PooledNode, query: WaitingQuery, state: string): void {
     const { platform } = this.#caller;
     const key = `${Math.round(query.request.timeoutMs / TIMEOUT_STEP_MS)} ${state} ${node.url}`;
     const waiting = this.#waiting.get(key) ?? [];
@@ -84,13 +84,13 @@ export class QueryBatcher {
     waiting.push(query);
   }
 
-  async #resolveQueries(node: NodeEntry, queries: readonly WaitingQuery[], state: string): Promise<void> {
+  async #resolveQueries(node: PooledNode, queries: readonly WaitingQuery[], state: string): Promise<void> {
     const answers = queries.length < BATCH_MIN ? [] : await this.#sendBatch(node, queries, state);
     for (const [i, { resolve }] of queries.entries()) resolve(answers[i]);
   }
 
   async #sendBatch(
-    node: NodeEntry,
+    node: PooledNode,
     queries: readonly WaitingQuery[],
     state: string,
   ): Promise<(NodeResponse | NoResponse | undefined)[]> {
@@ -105,13 +105,13 @@ export class QueryBatcher {
       if (answer.status === 429 || answer.status === 503)
         return LINEARIZABLE_READ_ERRORS.test(answer.text) ? queries.map(() => answer) : [];
       const lines = answer.status === 200 ? answer.text.split("\n", queries.length + 2) : [];
-      if (lines.length === queries.length + 1) return lines.map((line) => readLine(line, answer));
+      if (lines.length === queries.length + 1) return lines.map((line) => parseBatchResponseLine(line, answer));
     } else if (answer.wasNotSent) return queries.map(() => answer);
     this.#pausedUntil.set(node, this.#caller.platform.now() + BATCHING_PAUSE_MS);
     return answer.kind === "lost" && answer.why === "timeout" ? queries.map(() => answer) : [];
   }
 
-  async #send(node: NodeEntry, request: HttpRequest): Promise<NodeResponse | NoResponse> {
+  async #send(node: PooledNode, request: HttpRequest): Promise<NodeResponse | NoResponse> {
     this.#underWay++;
     const answer = await this.#caller.exchange(node, request);
     this.#underWay--;
@@ -119,7 +119,7 @@ export class QueryBatcher {
   }
 }
 
-function readLine(text: string, batch: NodeResponse): NodeResponse | undefined {
+function parseBatchResponseLine(text: string, batch: NodeResponse): NodeResponse | undefined {
   const status = /^\{"status":(\d{3}),/.exec(text)?.[1];
   return status === undefined ? undefined : { ...batch, status: Number(status), text };
 }

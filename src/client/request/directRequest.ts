@@ -2,7 +2,7 @@
  * Sends a request directly through undici, the HTTP client behind Node.js's `fetch`. This skips the web streams and
  * signals of `fetch`, which dominate the time of a short request. Connections and errors are the same.
  */
-import { canSendDirectly, type Platform, TIMER_MAX_MS, WEB_PLATFORM } from "./platform.ts";
+import { canBypassFetch, type Platform, TIMER_MAX_MS, WEB_PLATFORM } from "./platform.ts";
 
 /** Global key under which every undici release stores its version 1 dispatcher after the first `fetch`. */
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
@@ -56,7 +56,7 @@ export function sendDirectly(
   platform: Platform,
 ): Promise<WholeResponse | "timeout"> | undefined {
   const dispatcher = Reflect.get(globalThis, DISPATCHER) as Dispatcher | undefined;
-  if (dispatcher === undefined || platform.sleep !== WEB_PLATFORM.sleep || !canSendDirectly(platform)) return undefined;
+  if (dispatcher === undefined || platform.sleep !== WEB_PLATFORM.sleep || !canBypassFetch(platform)) return undefined;
   return new Promise((resolve, reject) => {
     limits.signal?.throwIfAborted();
     const { origin, pathname, search } = new URL(url);

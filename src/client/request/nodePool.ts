@@ -11,7 +11,7 @@ const HALF_OPEN_POLL_MS = 50;
 /** One bearer token for all nodes, or the token of each node by its URL. */
 export type Tokens = string | Readonly<Record<string, string | undefined>>;
 
-export class NodeEntry {
+export class PooledNode {
   /** URL without a slash at its end. */
   readonly url: string;
   readonly token: string | undefined;
@@ -34,7 +34,7 @@ export class NodeEntry {
 }
 
 export class NodePool {
-  readonly all: readonly NodeEntry[];
+  readonly all: readonly PooledNode[];
   readonly #platform: Platform;
   #preferred: number;
 
@@ -42,7 +42,7 @@ export class NodePool {
   constructor(urls: readonly string[], tokens: Tokens | undefined, platform: Platform) {
     if (urls.length === 0) throw new ClientError("INVALID_ARGUMENT", "a client needs the URL of at least one node");
     this.all = [...new Set(urls.map(normalizeBaseUrl))].map(
-      (url) => new NodeEntry(url, findToken(tokens, url), platform),
+      (url) => new PooledNode(url, findToken(tokens, url), platform),
     );
     this.#platform = platform;
     this.#preferred = 0;
@@ -52,11 +52,11 @@ export class NodePool {
    * Selects the node for a request: the last node that answered, else the next available node, with `avoid` as the last
    * choice. Returns undefined if no node is available.
    */
-  selectNode(avoid?: NodeEntry): NodeEntry | undefined {
+  selectNode(avoid?: PooledNode): PooledNode | undefined {
     const now = this.#platform.now();
-    const preferred = this.all[this.#preferred] as NodeEntry;
+    const preferred = this.all[this.#preferred] as PooledNode;
     if (preferred !== avoid && preferred.notBefore <= now && preferred.breaker.tryAcquire()) return preferred;
-    const order = this.all.map((_, i) => this.all[(this.#preferred + i) % this.all.length] as NodeEntry);
+    const order = this.all.map((_, i) => this.all[(this.#preferred + i) % this.all.length] as PooledNode);
     if (avoid !== undefined) order.sort((a, b) => Number(a === avoid) - Number(b === avoid));
     return order.find((node) => node.notBefore <= now && node.breaker.tryAcquire());
   }
@@ -70,12 +70,16 @@ export class NodePool {
   }
 
   /** Like {@link acquire}, but returns undefined instead of waiting for a node to become available. */
-  tryAcquire(deadline: number, signal: AbortSignal | undefined, avoid?: NodeEntry): NodeEntry | undefined {
+  tryAcquire(deadline: number, signal: AbortSignal | undefined, avoid?: PooledNode): PooledNode | undefined {
     return signal?.aborted || this.#platform.now() >= deadline ? undefined : this.selectNode(avoid);
   }
 
   /** Waits for an available node. Undefined after the deadline, or when the signal aborts. */
-  async acquire(deadline: number, signal: AbortSignal | undefined, avoid?: NodeEntry): Promise<NodeEntry | undefined> {
+  async acquire(
+    deadline: number,
+    signal: AbortSignal | undefined,
+    avoid?: PooledNode,
+  ): Promise<PooledNode | undefined> {
     for (;;) {
       const now = this.#platform.now();
       if (signal?.aborted || now >= deadline) return undefined;
@@ -90,22 +94,22 @@ export class NodePool {
     return Math.max(1, Math.min(...times) - now);
   }
 
-  onSuccess(node: NodeEntry): void {
+  onSuccess(node: PooledNode): void {
     node.breaker.onSuccess();
     this.#preferred = this.all.indexOf(node);
   }
 
-  preferFirst(): void {
+  preferFirstNode(): void {
     this.#preferred = 0;
   }
 
-  onFailure(node: NodeEntry): void {
+  onFailure(node: PooledNode): void {
     node.breaker.onFailure();
-    this.preferNext(node);
+    this.preferNextNode(node);
   }
 
   /** Makes the next request go to another node, if there is one. */
-  preferNext(node: NodeEntry): void {
+  preferNextNode(node: PooledNode): void {
     if (this.all[this.#preferred] === node) this.#preferred = (this.#preferred + 1) % this.all.length;
   }
 
@@ -113,11 +117,11 @@ export class NodePool {
    * Backs off from a node that refused a request because it is overloaded. The circuit breaker does not count this as a
    * failure.
    */
-  onBusy(node: NodeEntry, retryAfterMs: number | undefined): void {
+  onBusy(node: PooledNode, retryAfterMs: number | undefined): void {
     node.breaker.onSuccess();
     const ms = Math.min(retryAfterMs ?? 0, RETRY_AFTER_MAX_MS);
     node.notBefore = Math.max(node.notBefore, this.#platform.now() + ms);
-    this.preferNext(node);
+    this.preferNextNode(node);
   }
 }
 

@@ -48,11 +48,11 @@ function randomBytes(count: number): Uint8Array {
  * Whether `fetch` is Node.js's unmodified default and may be bypassed. Bypassing it would ignore a replaced `fetch`, a
  * proxy or custom connection options.
  */
-export function canSendDirectly(platform: Pick<Platform, "fetch">): boolean {
+export function canBypassFetch(platform: Pick<Platform, "fetch">): boolean {
   if (platform.fetch !== WEB_PLATFORM.fetch || typeof fetch !== "function") return false;
   // Use `Function.prototype.toString`, because a wrapper's own `toString` may return the original's source.
   if (!Function.prototype.toString.call(fetch).includes("internal/deps/undici")) return false;
-  return DISPATCHERS.every((name) => isPlainAgent(Reflect.get(globalThis, name) as object | undefined));
+  return DISPATCHERS.every((name) => isDefaultUndiciAgent(Reflect.get(globalThis, name) as object | undefined));
 }
 
 /**
@@ -60,7 +60,7 @@ export function canSendDirectly(platform: Pick<Platform, "fetch">): boolean {
  */
 const DISPATCHERS = [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
 
-function isPlainAgent(dispatcher: object | undefined): boolean {
+function isDefaultUndiciAgent(dispatcher: object | undefined): boolean {
   // undici's `Dispatcher1Wrapper` only forwards to the version 2 dispatcher, which is checked separately.
   if (dispatcher === undefined || dispatcher.constructor.name.endsWith("Dispatcher1Wrapper")) return true;
   const isComposed = Reflect.get(dispatcher, "dispatch") !== Reflect.get(Object.getPrototypeOf(dispatcher), "dispatch");

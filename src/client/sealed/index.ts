@@ -18,8 +18,8 @@ import {
 import { findJsonLoss } from "../../application/jsonLoss.ts";
 import { type Schema, validate } from "../../application/schema.ts";
 import { newSalt } from "../salt.ts";
-import { isObject, isText, parseJson } from "../shape.ts";
-import { INVALID_IDENTITY_MESSAGE, readIdentities } from "./identities.ts";
+import { isObject, isText, parseJson } from "../jsonGuards.ts";
+import { INVALID_IDENTITY_MESSAGE, createDecrypterFromKeys } from "./secretKeys.ts";
 
 export { type Disclosure, isDisclosureOf, type Sealed } from "../../accounts/v2/sealedFormat.ts";
 
@@ -85,7 +85,7 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   if (lost !== undefined) throw new SealError("INVALID_ARGUMENT", "JSON cannot keep this value; use text for it");
   const { by, about } = options;
   const to = [...new Set([by, ...(options.to ?? [])])];
-  const organisations = "query" in keys ? await fetchKeys(keys) : keys;
+  const organisations = "query" in keys ? await fetchEncryptionKeys(keys) : keys;
   const findKey = (name: string): string => organisations.find((each) => each.name === name)?.encryptionKey ?? "";
   const encrypter = new Encrypter();
   encrypter.addRecipient({
@@ -122,7 +122,7 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
  * Fetches the encryption keys, preferring the first node even after a failover, because a node that returns false keys
  * could decrypt the value.
  */
-async function fetchKeys(source: KeySource): Promise<EncryptionKeys> {
+async function fetchEncryptionKeys(source: KeySource): Promise<EncryptionKeys> {
   const query: { listOrganisations(input: object, options: object): EncryptionKeys | Promise<EncryptionKeys> } =
     source.query;
   return query.listOrganisations({}, { prefersFirstNode: true });
@@ -147,7 +147,7 @@ export async function unseal<T>(
   schema?: Schema<unknown, T>,
 ): Promise<Disclosure<T>> {
   if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "this is no sealed value");
-  const decrypter = readIdentities([identities].flat());
+  const decrypter = createDecrypterFromKeys([identities].flat());
   if (decrypter === undefined) throw new SealError("INVALID_ARGUMENT", INVALID_IDENTITY_MESSAGE);
   const content = parseJson(await decryptSealed(sealed, decrypter));
   const { value, salt } = isObject(content) ? content : {};
@@ -157,13 +157,13 @@ export async function unseal<T>(
     findJsonLoss(value) !== undefined ||
     !isDisclosureOf(sealed, { value, salt })
   )
-    throw createBrokenSealError(`its content is not what ${sealed.by} has committed to`);
+    throw createInvalidSealError(`its content is not what ${sealed.by} has committed to`);
   const read = schema === undefined ? { value } : validate(schema, value);
-  if ("problem" in read) throw createBrokenSealError("its content does not fit the schema");
+  if ("problem" in read) throw createInvalidSealError("its content does not fit the schema");
   // Reject a value that the schema alters: operations hash the schema's output, which would not match the sealed
   // value's hash.
   if (!isDisclosureOf(sealed, { value: read.value, salt }))
-    throw createBrokenSealError("the schema changes its content, for instance by dropping a field");
+    throw createInvalidSealError("the schema changes its content, for instance by dropping a field");
   return { value: value as T, salt };
 }
 
@@ -171,12 +171,12 @@ async function decryptSealed({ age, to }: Sealed, decrypter: Decrypter): Promise
   try {
     return await decrypter.decrypt(armor.decode(age), "text");
   } catch (error) {
-    if (!String(error).includes("no identity matched")) throw createBrokenSealError("its age file is damaged");
+    if (!String(error).includes("no identity matched")) throw createInvalidSealError("its age file is damaged");
     const remedy = "after a change of keys, give the earlier identities, too";
     throw new SealError("NOT_A_RECIPIENT", `no identity opens this value, which names ${to.join(", ")}; ${remedy}`);
   }
 }
 
-function createBrokenSealError(why: string): SealError {
+function createInvalidSealError(why: string): SealError {
   return new SealError("SEAL_BROKEN", `the sealed value is not valid: ${why}; do not agree to it`);
 }

@@ -3,24 +3,24 @@
  * ends with an error if no node can, or if the parent of a block is not the block before it: then two nodes disagree on what
  * is irreversible.
  */
-import { type BlockAnswer, isBlock } from "../responseGuards.ts";
+import { type BlockAnswer, isBlockResponse } from "../responseGuards.ts";
 import { ClientError } from "../errors.ts";
 import type { NodeResponse, HttpCaller, NoResponse } from "../request/httpRequest.ts";
-import type { NodeEntry } from "../request/nodePool.ts";
+import type { PooledNode } from "../request/nodePool.ts";
 import { backoffMs } from "../request/platform.ts";
-import { classifyFailure } from "../request/refusals.ts";
-import { type OnStale, createStaleError } from "../request/stale.ts";
-import { isHeight, isId, isObject, parseJson } from "../shape.ts";
+import { classifyFailure } from "../request/requestFailures.ts";
+import { type OnStale, createStaleNodeError } from "../request/staleResponses.ts";
+import { isNonNegativeInteger, isHexId, isObject, parseJson } from "../jsonGuards.ts";
 import {
   createDroppedBlocksError,
   createRecoveryGapError,
-  ChainSuccessors,
+  SuccessorChainTracker,
   type Successor,
-  createOtherChainError,
-} from "./chainSuccessors.ts";
+  createChainMismatchError,
+} from "./successorChains.ts";
 import { isSameChain, type Position } from "./cursor.ts";
-import { EventConnection, IDLE_TIMEOUT_MS } from "./eventSource.ts";
-import { StreamFailures, createPrunedError, createNoReceiptsError } from "./streamFailures.ts";
+import { SseConnection, IDLE_TIMEOUT_MS } from "./sseConnection.ts";
+import { StreamFailures, createBlockPrunedError, createNoReceiptsError } from "./streamFailures.ts";
 import type { ServerSentEvent } from "./sse.ts";
 import type { ConnectionSlot, ConnectionSlots } from "./connectionSlots.ts";
 
@@ -59,7 +59,7 @@ export class BlockStream {
   readonly #wanted: BlockStreamOptions;
   readonly #caller: HttpCaller;
   readonly #onStale: OnStale;
-  readonly #chains = new ChainSuccessors();
+  readonly #chains = new SuccessorChainTracker();
   readonly #failures: StreamFailures;
   /** First height that the stream requested on its current chain. */
   #startHeight: number;
@@ -113,11 +113,11 @@ export class BlockStream {
   async *readSteps(turns: ConnectionSlots, signal: AbortSignal): AsyncGenerator<StreamStep, void, undefined> {
     const { nodes, platform } = this.#caller;
     const failures = this.#failures;
-    let node: NodeEntry | undefined;
-    let avoid: NodeEntry | undefined;
+    let node: PooledNode | undefined;
+    let avoid: PooledNode | undefined;
     for (;;) {
       while (this.#isAtEnd) {
-        yield this.#switchToSuccessor();
+        yield this.#switchToSuccessorChain();
         this.#lastServedAt = platform.now();
       }
       const waitsFrom = platform.now();
@@ -129,9 +129,9 @@ export class BlockStream {
         if (node === undefined) throw failures.createFinalError(signal);
         const unable = yield* this.#streamFromNode(node, turn);
         if (signal.aborted) throw failures.createFinalError(signal);
-        if (unable !== undefined) failures.markUnusable(node, unable);
+        if (unable !== undefined) failures.markNodeUnusable(node, unable);
         else if (turn.isOver) continue;
-        nodes.preferNext(node);
+        nodes.preferNextNode(node);
         avoid = node;
       } finally {
         turns.release(turn);
@@ -141,7 +141,7 @@ export class BlockStream {
   }
 
   /** Switches to block 1 of the successor chain. Throws if the recovery dropped blocks that the stream has passed. */
-  #switchToSuccessor(): StreamStep {
+  #switchToSuccessorChain(): StreamStep {
     const successor = this.#successor as Successor;
     const { next, lastId } = this.#place;
     const isOtherBlock = lastId !== undefined && successor.id !== undefined && lastId !== successor.id;
@@ -155,7 +155,7 @@ export class BlockStream {
 
   /** Streams from one node until its connection ends. Returns an error if the node cannot supply the next block. */
   async *#streamFromNode(
-    node: NodeEntry,
+    node: PooledNode,
     { signal }: ConnectionSlot,
   ): AsyncGenerator<StreamStep, ClientError | undefined, undefined> {
     const caller = this.#caller;
@@ -168,19 +168,19 @@ export class BlockStream {
     };
     const path = `/v1/stream?from=${place.next}${topic === undefined ? "" : `&topic=${topic}&encoding=base64url`}`;
     const lastEventId = place.next > this.#startHeight ? String(place.next - 1) : undefined;
-    const opened = await EventConnection.open(node, { path, lastEventId }, limits, caller);
+    const opened = await SseConnection.open(node, { path, lastEventId }, limits, caller);
     const chainId = "chainId" in opened ? opened.chainId : undefined;
     if (chainId !== undefined && !isSameChain(chainId, place.chainId)) {
-      if (opened instanceof EventConnection) opened.close();
+      if (opened instanceof SseConnection) opened.close();
       node.breaker.onSuccess();
-      if (await this.#chains.loadGenesis(node, chainId, limits, caller)) return this.#onOtherChain(node, chainId);
+      if (await this.#chains.loadGenesis(node, chainId, limits, caller)) return this.#onChainIdMismatch(node, chainId);
       this.#failures.record(`${node.url} belongs to another chain`);
       return undefined;
     }
-    if (!(opened instanceof EventConnection)) return this.#onRefusal(node, opened, chainId);
+    if (!(opened instanceof SseConnection)) return this.#onStreamRefused(node, opened, chainId);
     place.chainId = chainId ?? place.chainId;
     nodes.onSuccess(node);
-    this.#failures.markUsable(node);
+    this.#failures.markNodeUsable(node);
     try {
       const unable = yield* this.#readConnection(opened, node, signal);
       if (unable === undefined && this.#withheldHeight !== place.next) this.#lastServedAt = platform.now();
@@ -194,7 +194,7 @@ export class BlockStream {
    * Handles a connection that has again closed without delivering a block. This is harmless on an idle chain, where
    * proxies close connections. If the node has the next block, it is a failure that counts towards `giveUpMs`.
    */
-  async #onRepeatedEnd(node: NodeEntry, why: string, signal: AbortSignal): Promise<void> {
+  async #onRepeatedDisconnect(node: PooledNode, why: string, signal: AbortSignal): Promise<void> {
     const { next } = this.#place;
     if (this.#withheldHeight !== next) {
       if (!(await this.#isBetterNode(node, false, signal))) return;
@@ -204,19 +204,23 @@ export class BlockStream {
     this.#failures.record(`the stream of ${node.url} ends before block ${next} (${why}); see that node's log`);
   }
 
-  #onOtherChain({ url }: NodeEntry, chainId: string): ClientError | undefined {
+  #onChainIdMismatch({ url }: PooledNode, chainId: string): ClientError | undefined {
     const successor = this.#successor;
-    if (successor === undefined) return createOtherChainError(url, chainId, this.#position);
+    if (successor === undefined) return createChainMismatchError(url, chainId, this.#position);
     return this.#isAtEnd ? undefined : createRecoveryGapError(successor, this.#position);
   }
 
-  #onRefusal(node: NodeEntry, answer: NodeResponse | NoResponse, chainId: string | undefined): ClientError | undefined {
+  #onStreamRefused(
+    node: PooledNode,
+    answer: NodeResponse | NoResponse,
+    chainId: string | undefined,
+  ): ClientError | undefined {
     const { url } = node;
     if (answer.kind === "answer" && answer.status === 410) {
       node.breaker.onSuccess();
       // Pin the chain id, so that another chain's blocks are not mistaken for the pruned blocks.
       this.#place.chainId = chainId ?? this.#place.chainId;
-      const error = createPrunedError(url, this.#position, answer.text);
+      const error = createBlockPrunedError(url, this.#position, answer.text);
       const { nodeDetails, height } = error.details;
       if (!isObject(nodeDetails) || nodeDetails["stalled"] !== false) return error;
       this.#failures.record(`block ${height} is not at ${url} yet: that node is copying its older blocks`);
@@ -236,8 +240,8 @@ export class BlockStream {
    * date.
    */
   async *#readConnection(
-    connection: EventConnection,
-    node: NodeEntry,
+    connection: SseConnection,
+    node: PooledNode,
     signal: AbortSignal,
   ): AsyncGenerator<StreamStep, ClientError | undefined, undefined> {
     const { nodes, platform } = this.#caller;
@@ -246,7 +250,7 @@ export class BlockStream {
     while (!this.#isAtEnd) {
       const arrival = await connection.next(STALL_CHECK_MS);
       if (arrival.kind === "end" && !signal.aborted && this.#failures.count > 0)
-        await this.#onRepeatedEnd(node, arrival.why, signal);
+        await this.#onRepeatedDisconnect(node, arrival.why, signal);
       if (arrival.kind === "end" || signal.aborted) return undefined;
       const now = platform.now();
       if (arrival.kind === "event" || arrival.hadBytes) heardAt = now;
@@ -281,7 +285,7 @@ export class BlockStream {
    * Validates a streamed block's height and parent, and advances the position. Returns undefined for an event that
    * makes no progress.
    */
-  #onEvent({ id, data }: ServerSentEvent, { url }: NodeEntry): StreamStep | ClientError | undefined {
+  #onEvent({ id, data }: ServerSentEvent, { url }: PooledNode): StreamStep | ClientError | undefined {
     const place = this.#place;
     const { topic, needsReceipts } = this.#wanted;
     const height = id !== undefined && /^\d{1,15}$/.test(id) ? Number(id) : undefined;
@@ -293,7 +297,7 @@ export class BlockStream {
     }
     if (data === undefined) return undefined;
     const block = parseJson(data);
-    if (height === undefined || !isBlock(block) || block.height !== height || block.transactions === undefined)
+    if (height === undefined || !isBlockResponse(block) || block.height !== height || block.transactions === undefined)
       return new ClientError("ANSWER_INVALID", `${url} streams an invalid block`, { url, height: place.next });
     if (topic === undefined ? height !== place.next : height < place.next) {
       const message = `${url} streams block ${height} where ${place.next} belongs`;
@@ -313,12 +317,12 @@ export class BlockStream {
    * Tries to fail over from a stale node. Calls `onStale` if no node is more up to date, or if the stream already
    * failed over from this node.
    */
-  async #tryLeaveStaleNode(node: NodeEntry, reason: string, signal: AbortSignal): Promise<boolean> {
+  async #tryLeaveStaleNode(node: PooledNode, reason: string, signal: AbortSignal): Promise<boolean> {
     const { left } = this.#failures;
     let leaves = false;
     for (const other of this.#caller.nodes.all)
       leaves ||= other !== node && (await this.#isBetterNode(other, true, signal));
-    if (!signal.aborted && (!leaves || left.has(node))) this.#onStale(createStaleError(node.url, reason));
+    if (!signal.aborted && (!leaves || left.has(node))) this.#onStale(createStaleNodeError(node.url, reason));
     if (leaves) left.add(node);
     return leaves;
   }
@@ -327,23 +331,23 @@ export class BlockStream {
    * Checks whether another node has newer blocks, runs an unknown chain, or is current while the stream's node is
    * stale.
    */
-  async #isBetterNode(other: NodeEntry, isStale: boolean, signal: AbortSignal): Promise<boolean> {
+  async #isBetterNode(other: PooledNode, isStale: boolean, signal: AbortSignal): Promise<boolean> {
     const { nodes } = this.#caller;
     if (!other.breaker.tryAcquire()) return false;
     const asking = { path: "/v1/status", timeoutMs: STATUS_TIMEOUT_MS, maxBytes: STATUS_BYTES, signal };
     const answer = await this.#caller.exchange(other, asking);
     const body = answer.kind === "answer" && answer.status === 200 ? parseJson(answer.text) : undefined;
     const { irreversible, chainId } = isObject(body) ? body : {};
-    if (answer.kind !== "answer" || !isObject(irreversible) || !isHeight(irreversible["height"])) {
+    if (answer.kind !== "answer" || !isObject(irreversible) || !isNonNegativeInteger(irreversible["height"])) {
       classifyFailure(other, answer, nodes);
       return false;
     }
     other.breaker.onSuccess();
     const hasMore = irreversible["height"] >= this.#place.next || (isStale && answer.stale === undefined);
     const isBetter =
-      isId(chainId) && !isSameChain(chainId, this.#place.chainId)
+      isHexId(chainId) && !isSameChain(chainId, this.#place.chainId)
         ? !this.#chains.has(chainId)
-        : hasMore && !this.#failures.isUnusable(other);
+        : hasMore && !this.#failures.isNodeUnusable(other);
     if (isBetter) nodes.onSuccess(other);
     return isBetter;
   }

@@ -1,5 +1,5 @@
 /** Incremental parser for server-sent events (HTML standard, section 9.2). */
-import { parseStaleReason } from "../request/stale.ts";
+import { parseStaleReason } from "../request/staleResponses.ts";
 
 export interface ServerSentEvent {
   readonly id: string | undefined;
@@ -9,13 +9,13 @@ export interface ServerSentEvent {
   readonly stale?: string;
 }
 
-/** An event is larger than the limit of its {@link EventParser}. */
+/** An event is larger than the limit of its {@link SseParser}. */
 export class EventTooLargeError extends Error {
   override readonly name = "EventTooLargeError";
 }
 
 /** Parses chunks of text into events, buffering at most one incomplete event. An event ends with an empty line. */
-export class EventParser {
+export class SseParser {
   readonly #maxLength: number;
   /** Chunks of the current line. They are joined only at the line's end, so that many small chunks stay cheap. */
   #lineParts: string[] = [];

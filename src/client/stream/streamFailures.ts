@@ -1,7 +1,7 @@
 /** Collects the failures of nodes since a stream last made progress, and creates the stream's final error. */
 import { ClientError } from "../errors.ts";
-import type { NodeEntry } from "../request/nodePool.ts";
-import { isHeight, isObject, parseJson } from "../shape.ts";
+import type { PooledNode } from "../request/nodePool.ts";
+import { isNonNegativeInteger, isObject, parseJson } from "../jsonGuards.ts";
 import { formatCursor, type Position } from "./cursor.ts";
 
 const CAUSES_MAX = 8;
@@ -10,9 +10,9 @@ export class StreamFailures {
   readonly #nodes: number;
   readonly #messages: string[] = [];
   /** Nodes that respond but cannot supply the next block, each with its error. */
-  readonly #unusableNodes = new Map<NodeEntry, ClientError>();
+  readonly #unusableNodes = new Map<PooledNode, ClientError>();
   /** Nodes that the stream has failed over from because they were stale. */
-  readonly left = new Set<NodeEntry>();
+  readonly left = new Set<PooledNode>();
   #systemCode: string | undefined;
   count = 0;
 
@@ -34,16 +34,16 @@ export class StreamFailures {
     if (this.#messages.length > CAUSES_MAX) this.#messages.shift();
   }
 
-  isUnusable(node: NodeEntry): boolean {
+  isNodeUnusable(node: PooledNode): boolean {
     return this.#unusableNodes.has(node);
   }
 
-  markUsable(node: NodeEntry): void {
+  markNodeUsable(node: PooledNode): void {
     this.#unusableNodes.delete(node);
   }
 
   /** Records that a node cannot supply the next block. Throws once this is true of every node. */
-  markUnusable(node: NodeEntry, error: ClientError): void {
+  markNodeUnusable(node: PooledNode, error: ClientError): void {
     this.#unusableNodes.set(node, error);
     this.record(error.message);
     if (this.#unusableNodes.size < this.#nodes) return;
@@ -81,11 +81,11 @@ export function createAbortError(): ClientError {
  * Creates the error for a node that has pruned the block after a position.
  * @param text the node's response body
  */
-export function createPrunedError(url: string, { chainId, height: last }: Position, text: string): ClientError {
+export function createBlockPrunedError(url: string, { chainId, height: last }: Position, text: string): ClientError {
   const body = parseJson(text);
   const nodeDetails = isObject(body) && isObject(body["error"]) ? body["error"]["details"] : undefined;
   const height = last + 1;
-  const first = isObject(nodeDetails) && isHeight(nodeDetails["first"]) ? nodeDetails["first"] : height + 1;
+  const first = isObject(nodeDetails) && isNonNegativeInteger(nodeDetails["first"]) ? nodeDetails["first"] : height + 1;
   const cursor = formatCursor({ chainId, height: first - 1 });
   const remedy = `ask a node that has all blocks, or skip them with after: "${cursor}"`;
   const message = `no node keeps blocks ${height} to ${first - 1} any more; ${remedy}`;

@@ -3,15 +3,15 @@
  * their results.
  */
 import { ClientError, formatShortMessage } from "../errors.ts";
-import type { IdentityReader } from "../identity.ts";
+import type { ChainIdentityCache } from "../chainIdentity.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
-import { type Draft, type DraftOptions, computeExpiry, setExpiry } from "./draft.ts";
+import { type Draft, type DraftOptions, computeExpiry, withExpiry } from "./unsentTransaction.ts";
 import type { Outcome, Unknown, WaitFor } from "./outcome.ts";
 import { REQUEST_BYTES, REQUEST_TRANSACTIONS, RequestBatcher } from "./requestBatcher.ts";
 import { type QueuedItem, SendWindow } from "./sendWindow.ts";
 import { signEncodedTransaction } from "./signer.ts";
 import { settleWithoutOutcome, type SubmissionItem, type SubmissionResult, Submission } from "./submission.ts";
-import { computeFramedSize, EXPIRES_IN_MS, markUnsent, markSent, attachTransactionId } from "./transactions.ts";
+import { computeFramedSize, EXPIRES_IN_MS, markUnsent, markSent, attachTransactionId } from "./transactionEncoding.ts";
 
 export const SUBMIT_TIMEOUT_MS = 60_000;
 /** Maximum time that a migration adds to the default timeout, ms. A faulty node could report a migration for ever. */
@@ -65,7 +65,7 @@ interface Entry extends SubmissionItem, QueuedItem {
 
 export class Outbox {
   readonly #caller: HttpCaller;
-  readonly #identity: IdentityReader;
+  readonly #identity: ChainIdentityCache;
   readonly #requests: RequestBatcher;
   readonly #window: SendWindow<Entry>;
   #count = 0;
@@ -79,15 +79,15 @@ export class Outbox {
    */
   #migratingAt = 0;
 
-  constructor(caller: HttpCaller, identity: IdentityReader) {
+  constructor(caller: HttpCaller, identity: ChainIdentityCache) {
     this.#caller = caller;
     this.#identity = identity;
     this.#requests = new RequestBatcher(caller);
     this.#window = new SendWindow<Entry>(
       {
         send: (entries) => {
-          if (entries.length === 1) void this.#send(entries);
-          else for (const batch of splitIntoBatches(entries)) void this.#send(batch);
+          if (entries.length === 1) void this.#sendTransactions(entries);
+          else for (const batch of splitIntoBatches(entries)) void this.#sendTransactions(batch);
         },
         endIfCancelled: (entry, now) => this.#endIfCancelled(entry, now),
       },
@@ -97,7 +97,7 @@ export class Outbox {
 
   submitOne(draft: Draft, options: CallOptions, calledAt: number): Promise<Outcome> {
     return this.#submitAndWait([draft], options, calledAt).then((entries) =>
-      requireOutcome(readResult(entries[0] as Entry), options),
+      requireOutcome(getSubmissionResult(entries[0] as Entry), options),
     );
   }
 
@@ -105,7 +105,7 @@ export class Outbox {
     const entries = drafts.length === 0 ? [] : await this.#submitAndWait(drafts, options, calledAt);
     const first = entries[0]?.settled;
     if (first?.status === "dropped" && !entries.some(({ wasSent }) => wasSent)) throw first.error;
-    return entries.map((entry) => toOutcome(readResult(entry)));
+    return entries.map((entry) => toOutcome(getSubmissionResult(entry)));
   }
 
   #submitAndWait(drafts: readonly Draft[], options: CallOptions, calledAt: number): Promise<Entry[]> {
@@ -166,27 +166,27 @@ export class Outbox {
   }
 
   /** Signs and sends transactions of one submit call, until each has a result or is requeued. */
-  async #send(entries: readonly Entry[]): Promise<void> {
+  async #sendTransactions(entries: readonly Entry[]): Promise<void> {
     const { call } = entries[0] as Entry;
     const { wait = "irreversible", signal, drafting } = call.options;
     const deadline = this.#computeDeadline(call);
     const sentAt = this.#caller.platform.now();
     try {
       if (drafting === undefined) for (const entry of entries) this.#refreshExpiry(entry);
-      else await this.#sign(entries, drafting, deadline);
+      else await this.#signTransactions(entries, drafting, deadline);
     } catch (error) {
       call.failure = { error };
       for (const entry of entries) {
         entry.settled = { status: "dropped", id: entry.transaction.id, error };
-        this.#onSettled(entry, sentAt);
+        this.#onTransactionSettled(entry, sentAt);
       }
       return;
     }
     void new Submission<Entry>({ wait, deadline, signal }, this.#caller, this.#requests, {
-      onSettled: (entry) => this.#onSettled(entry, sentAt),
+      onSettled: (entry) => this.#onTransactionSettled(entry, sentAt),
       onNodeFull: (entry, retryAt) => this.#window.requeue(entry, retryAt),
       requeueWithNewExpiry: (entry) => this.#requeueWithNewExpiry(entry),
-      onMigrating: () => {
+      onWritesPausedByMigration: () => {
         this.#migratingAt = this.#caller.platform.now();
         return this.#computeDeadline(call);
       },
@@ -203,7 +203,7 @@ export class Outbox {
     if (isSealed && (draft.author !== "" || expiresAt <= transaction.expiresAt + RESEND_MAX_AGE_MS)) return false;
     const ageMs = expiresAt - draft.transaction.expiresAt;
     const isFresh = ageMs >= 0 && ageMs < EXPIRY_REUSE_MS && call.options.expiresInMs === undefined;
-    entry.transaction = isFresh ? draft.transaction : setExpiry(draft.transaction, expiresAt);
+    entry.transaction = isFresh ? draft.transaction : withExpiry(draft.transaction, expiresAt);
     entry.isSealed = true;
     return true;
   }
@@ -212,7 +212,11 @@ export class Outbox {
     return computeExpiry(calledAt, options.expiresInMs, this.#caller);
   }
 
-  async #sign(entries: readonly Entry[], { signer, identify }: DraftOptions, deadline: number): Promise<void> {
+  async #signTransactions(
+    entries: readonly Entry[],
+    { signer, fetchChainIdentity: identify }: DraftOptions,
+    deadline: number,
+  ): Promise<void> {
     const how = { ...(entries[0] as Entry).call.options, deadline };
     // Reading the chain's identity also measures the clock offset, which the expiry needs.
     const { chainId } = await (identify?.(how) ?? this.#identity.read(how));
@@ -236,12 +240,13 @@ export class Outbox {
     return true;
   }
 
-  #onSettled(entry: Entry, sentAt: number): void {
+  #onTransactionSettled(entry: Entry, sentAt: number): void {
     const { call } = entry;
     const settled = entry.settled as SubmissionResult;
     const isCertain = !UNCERTAIN_STATUSES.has(settled.status);
     if (isCertain) this.#progressAt = this.#caller.platform.now();
-    if (settled.status === "irreversible" && settled.chainId === undefined) this.#caller.recordWrite(settled.height);
+    if (settled.status === "irreversible" && settled.chainId === undefined)
+      this.#caller.recordWriteHeight(settled.height);
     this.#window.finish(entry, isCertain ? this.#progressAt - sentAt : undefined);
     if (--call.open === 0) call.resolve();
   }
@@ -254,7 +259,7 @@ const UNCERTAIN_STATUSES: ReadonlySet<SubmissionResult["status"]> = new Set([
   "dropped",
 ]);
 
-function readResult({ settled, warning }: SubmissionItem): SubmissionResult {
+function getSubmissionResult({ settled, warning }: SubmissionItem): SubmissionResult {
   return (warning === undefined ? settled : { ...settled, warning }) as SubmissionResult;
 }
 

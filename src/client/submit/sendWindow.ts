@@ -39,7 +39,7 @@ export interface QueuedItem {
   readonly number: number;
 }
 
-export interface WindowHost<T> {
+export interface SendWindowCallbacks<T> {
   /** Sends transactions. The host must later call `finish` or `requeue` for each. */
   send(items: readonly T[]): void;
   /**
@@ -57,7 +57,7 @@ interface AuthorQueue<T> {
 }
 
 export class SendWindow<T extends QueuedItem> {
-  readonly #host: WindowHost<T>;
+  readonly #host: SendWindowCallbacks<T>;
   readonly #platform: Pick<Platform, "now" | "sleep">;
   /** Non-empty queues by author, in round-robin order. */
   readonly #queues = new Map<string, AuthorQueue<T>>();
@@ -72,7 +72,7 @@ export class SendWindow<T extends QueuedItem> {
   #isScheduled = false;
   #isWatching = false;
 
-  constructor(host: WindowHost<T>, platform: Pick<Platform, "now" | "sleep">) {
+  constructor(host: SendWindowCallbacks<T>, platform: Pick<Platform, "now" | "sleep">) {
     this.#host = host;
     this.#platform = platform;
   }
@@ -88,7 +88,7 @@ export class SendWindow<T extends QueuedItem> {
       else this.#getAuthorQueue(item).back.push(item);
     }
     this.#host.send(sent);
-    this.#scheduleFill();
+    this.#scheduleRefill();
   }
 
   /** Removes a finished transaction from the window. `latencyMs` is undefined if it has no certain outcome. */
@@ -128,7 +128,7 @@ export class SendWindow<T extends QueuedItem> {
   #removeInFlight(item: T): void {
     this.#underWay--;
     this.#bytes -= item.bytes;
-    this.#scheduleFill();
+    this.#scheduleRefill();
   }
 
   #getAuthorQueue({ author }: T): AuthorQueue<T> {
@@ -141,17 +141,17 @@ export class SendWindow<T extends QueuedItem> {
    * Sends more queued transactions only after the whole response is handled, so that none overtakes a refused and
    * requeued transaction.
    */
-  #scheduleFill(): void {
+  #scheduleRefill(): void {
     if (this.#isScheduled || this.#queues.size === 0) return;
     this.#isScheduled = true;
     void this.#platform.sleep(0).then(() => {
       this.#isScheduled = false;
-      this.#fill();
+      this.#refillWindow();
       if (!this.#isWatching) void this.#pollCancellations();
     });
   }
 
-  #fill(): void {
+  #refillWindow(): void {
     const now = this.#platform.now();
     if (now < this.#pausedUntil) return;
     const sent: T[] = [];
@@ -159,14 +159,14 @@ export class SendWindow<T extends QueuedItem> {
     for (const [author, queue] of this.#queues) {
       if (!this.#hasRoom) break;
       const item = dequeue(queue);
-      if (this.#retainIfActive(item, now)) sent.push(this.#addInFlight(item));
+      if (this.#retainUnlessCancelled(item, now)) sent.push(this.#addInFlight(item));
       this.#queues.delete(author);
       if (queue.front.length + queue.back.length > 0) this.#queues.set(author, queue);
     }
     this.#host.send(sent.sort((a, b) => a.number - b.number));
   }
 
-  #retainIfActive(item: T, now: number): boolean {
+  #retainUnlessCancelled(item: T, now: number): boolean {
     const isOver = this.#host.endIfCancelled(item, now);
     if (isOver) addCount(this.#activeByAuthor, item.author, -1);
     return !isOver;
@@ -177,13 +177,13 @@ export class SendWindow<T extends QueuedItem> {
     while (this.#queues.size > 0) {
       await this.#platform.sleep(CHECK_INTERVAL_MS);
       const now = this.#platform.now();
-      const keep = (item: T): boolean => this.#retainIfActive(item, now);
+      const keep = (item: T): boolean => this.#retainUnlessCancelled(item, now);
       for (const [author, queue] of this.#queues) {
         filterInPlace(queue.front, keep);
         filterInPlace(queue.back, keep);
         if (queue.front.length + queue.back.length === 0) this.#queues.delete(author);
       }
-      this.#fill();
+      this.#refillWindow();
     }
     this.#isWatching = false;
   }

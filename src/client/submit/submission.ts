@@ -9,19 +9,19 @@
  */
 import type { NodeResponse, HttpCaller, NoResponse } from "../request/httpRequest.ts";
 import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
-import { type NodeEntry, RETRY_AFTER_MAX_MS } from "../request/nodePool.ts";
+import { type PooledNode, RETRY_AFTER_MAX_MS } from "../request/nodePool.ts";
 import {
   type Outcome,
-  toOutcomeIfReached,
-  readReplies,
+  toOutcomeIfStatusReached,
+  parseTransactionReplies,
   type Refusal,
   type Unknown,
   type WaitFor,
   type TransactionReply,
 } from "./outcome.ts";
 import { backoffMs } from "../request/platform.ts";
-import { classifyFailure } from "../request/refusals.ts";
-import { markUnsent, type PreparedTransaction } from "./transactions.ts";
+import { classifyFailure } from "../request/requestFailures.ts";
+import { markUnsent, type PreparedTransaction } from "./transactionEncoding.ts";
 import { isProvablyAbsent, lookUpTransaction } from "./transactionState.ts";
 
 /** Part of the time limit that is reserved for the transfer of the node's last response. */
@@ -95,7 +95,7 @@ export interface SubmissionItem {
 }
 
 /** Callbacks by which a submission settles, requeues or renews a transaction, or extends its deadline. */
-interface SubmissionHost<T> {
+interface SubmissionCallbacks<T> {
   onSettled(item: T): void;
   /**
    * Called when a node refuses a transaction for lack of capacity, and no node has accepted it. `retryAt` is in ms
@@ -108,7 +108,7 @@ interface SubmissionHost<T> {
    */
   requeueWithNewExpiry(item: T): boolean;
   /** Called when a node reports that a migration stops all writes. Returns the new deadline. */
-  onMigrating(): number;
+  onWritesPausedByMigration(): number;
 }
 
 /** Sets the result `notSent` or `unknown` for a transaction whose submit call ended without a definite outcome. */
@@ -130,7 +130,7 @@ export class Submission<T extends SubmissionItem> {
   readonly #target: SubmitTarget;
   readonly #caller: HttpCaller;
   readonly #requests: RequestBatcher;
-  readonly #host: SubmissionHost<T>;
+  readonly #host: SubmissionCallbacks<T>;
   /**
    * Start time of the submission, time of its last request, and earliest time for the next request, ms since the epoch.
    */
@@ -138,7 +138,7 @@ export class Submission<T extends SubmissionItem> {
   #askedAt = 0;
   #retryAt = 0;
 
-  constructor(target: SubmitTarget, caller: HttpCaller, requests: RequestBatcher, host: SubmissionHost<T>) {
+  constructor(target: SubmitTarget, caller: HttpCaller, requests: RequestBatcher, host: SubmissionCallbacks<T>) {
     this.#target = target;
     this.#caller = caller;
     this.#requests = requests;
@@ -150,9 +150,9 @@ export class Submission<T extends SubmissionItem> {
   async run(items: readonly T[]): Promise<void> {
     const { nodes, platform } = this.#caller;
     for (const item of items) item.owner = this;
-    let avoid: NodeEntry | undefined;
+    let avoid: PooledNode | undefined;
     let attemptsWithoutOutcome = 0;
-    for (let open = items; open.length > 0; open = this.#reportSettled(open)) {
+    for (let open = items; open.length > 0; open = this.#reportSettledTransactions(open)) {
       const { deadline, signal } = this.#target;
       if (attemptsWithoutOutcome > 0) {
         const pauseMs = Math.max(backoffMs(attemptsWithoutOutcome - 1, platform), this.#retryAt - platform.now());
@@ -167,23 +167,23 @@ export class Submission<T extends SubmissionItem> {
   }
 
   /** Calls `onSettled` for each transaction that has a result, and returns the transactions that still need one. */
-  #reportSettled(items: readonly T[]): T[] {
+  #reportSettledTransactions(items: readonly T[]): T[] {
     for (const item of items) {
       if (item.settled === undefined || item.owner !== this) continue;
       item.owner = undefined;
       this.#host.onSettled(item);
     }
-    return this.#listRemaining(items);
+    return this.#listRemainingTransactions(items);
   }
 
-  #listRemaining(items: readonly T[]): T[] {
+  #listRemainingTransactions(items: readonly T[]): T[] {
     return items.filter((item) => item.owner === this);
   }
 
   /** Handles a refusal for lack of capacity. Tries the next node, and backs off after each full round of nodes. */
-  #onNodeFull(node: NodeEntry, item: T, retryAfterMs: number | undefined): void {
+  #onNodeFull(node: PooledNode, item: T, retryAfterMs: number | undefined): void {
     const { nodes, platform } = this.#caller;
-    nodes.preferNext(node);
+    nodes.preferNextNode(node);
     const rounds = ++item.timesFull / nodes.all.length;
     // Count the retry delay from when the request was sent, because the response also waited for the batch's accepted
     // transactions.
@@ -201,7 +201,7 @@ export class Submission<T extends SubmissionItem> {
    * @param asked number of consecutive attempts without an outcome
    * @returns whether any transaction got an outcome
    */
-  async #sendToNode(node: NodeEntry, open: readonly T[], asked: number): Promise<boolean> {
+  async #sendToNode(node: PooledNode, open: readonly T[], asked: number): Promise<boolean> {
     const { wait, deadline, signal } = this.#target;
     this.#askedAt = this.#caller.platform.now();
     const leftMs = this.#caller.nodes.computeAttemptTimeout(deadline - this.#askedAt, asked);
@@ -211,12 +211,13 @@ export class Submission<T extends SubmissionItem> {
     const answer = await this.#requests.submit(node, { transactions, wait, waitMs, leftMs, signal });
     if (answer.kind !== "lost" || answer.wasNotSent !== true) for (const item of open) item.wasSent = true;
     if (answer.kind === "lines") return this.#onReplies(node, answer.lines, open);
-    if (answer.kind === "answer" && answer.status === 413 && open.length > 1) return this.#sendInHalves(node, open);
+    if (answer.kind === "answer" && answer.status === 413 && open.length > 1)
+      return this.#splitBatchAndSend(node, open);
     return this.#onRequestFailure(node, answer, open);
   }
 
   /** Sends a batch that is too large for the node in two halves. */
-  async #sendInHalves(node: NodeEntry, open: readonly T[]): Promise<boolean> {
+  async #splitBatchAndSend(node: PooledNode, open: readonly T[]): Promise<boolean> {
     this.#caller.nodes.onSuccess(node);
     const half = Math.ceil(open.length / 2);
     await this.run(open.slice(0, half));
@@ -225,7 +226,7 @@ export class Submission<T extends SubmissionItem> {
   }
 
   /** Handles a failure of the whole request. */
-  #onRequestFailure(node: NodeEntry, answer: NodeResponse | NoResponse, open: readonly T[]): boolean {
+  #onRequestFailure(node: PooledNode, answer: NodeResponse | NoResponse, open: readonly T[]): boolean {
     const failure = classifyFailure(node, answer, this.#caller.nodes);
     for (const item of open) {
       item.lastFailure = failure;
@@ -240,8 +241,8 @@ export class Submission<T extends SubmissionItem> {
     return open.some((item) => item.settled !== undefined);
   }
 
-  #onReplies(node: NodeEntry, lines: readonly string[], open: readonly T[]): boolean | Promise<boolean> {
-    const replies = readReplies(
+  #onReplies(node: PooledNode, lines: readonly string[], open: readonly T[]): boolean | Promise<boolean> {
+    const replies = parseTransactionReplies(
       lines,
       open.map((item) => item.transaction.id),
     );
@@ -255,25 +256,25 @@ export class Submission<T extends SubmissionItem> {
     }
     this.#caller.nodes.onSuccess(node);
     open.forEach((item, i) => this.#onReply(node, replies[i] as TransactionReply, item));
-    const remaining = this.#listRemaining(open);
-    return remaining.every(isComplete) || this.#resolveIncomplete(node, remaining);
+    const remaining = this.#listRemainingTransactions(open);
+    return remaining.every(hasCompleteOutcome) || this.#lookUpInconclusiveOutcomes(node, remaining);
   }
 
   /**
    * Looks up the transactions whose refusal is not conclusive, or whose receipt is missing.
    * @returns whether any transaction has an outcome
    */
-  async #resolveIncomplete(node: NodeEntry, open: readonly T[]): Promise<boolean> {
+  async #lookUpInconclusiveOutcomes(node: PooledNode, open: readonly T[]): Promise<boolean> {
     const unproven = open.filter((item) => item.settled === undefined && item.refusal !== undefined);
-    await runInParallel(unproven, PARALLEL_LOOKUPS, (item) => this.#lookUpRefused(node, item));
-    await runInParallel(this.#listRemaining(open).filter(lacksReceipt), PARALLEL_LOOKUPS, (item) =>
-      this.#findReceipt(node, item),
+    await runInParallel(unproven, PARALLEL_LOOKUPS, (item) => this.#lookUpRefusedTransaction(node, item));
+    await runInParallel(this.#listRemainingTransactions(open).filter(lacksReceipt), PARALLEL_LOOKUPS, (item) =>
+      this.#fetchMissingReceipt(node, item),
     );
-    if (open.some((item) => item.settled === undefined)) this.#caller.nodes.preferNext(node);
+    if (open.some((item) => item.settled === undefined)) this.#caller.nodes.preferNextNode(node);
     return open.some((item) => item.settled !== undefined);
   }
 
-  #onReply(node: NodeEntry, reply: TransactionReply, item: T): void {
+  #onReply(node: PooledNode, reply: TransactionReply, item: T): void {
     const { wait } = this.#target;
     const { id } = item.transaction;
     item.isPending = reply.kind === "accepted" || reply.kind === "pending" || reply.kind === "placed";
@@ -281,7 +282,7 @@ export class Submission<T extends SubmissionItem> {
     if (reply.warning !== undefined) item.warning = reply.warning;
     if (reply.isMigrating === true) {
       item.metMigration = true;
-      this.#target.deadline = this.#host.onMigrating();
+      this.#target.deadline = this.#host.onWritesPausedByMigration();
     }
     switch (reply.kind) {
       case "accepted":
@@ -290,7 +291,7 @@ export class Submission<T extends SubmissionItem> {
         item.mayBeAccepted = true;
         return;
       case "placed":
-        item.settled = toOutcomeIfReached(reply.placed, wait);
+        item.settled = toOutcomeIfStatusReached(reply.placed, wait);
         item.mayBeAccepted = true;
         return;
       case "expired":
@@ -319,13 +320,13 @@ export class Submission<T extends SubmissionItem> {
   }
 
   /** Looks up a refused transaction that an earlier attempt may have delivered, to see if it is included or expired. */
-  async #lookUpRefused(node: NodeEntry, item: T): Promise<void> {
+  async #lookUpRefusedTransaction(node: PooledNode, item: T): Promise<void> {
     const { wait, deadline, signal } = this.#target;
     const { id, expiresAt } = item.transaction;
     const state = await lookUpTransaction(id, node, this.#caller, { deadline, signal });
     if (state === undefined) return;
     if (state.status === "pending") item.isPending = true;
-    else if (state.status !== "unknown") item.settled = toOutcomeIfReached(state, wait);
+    else if (state.status !== "unknown") item.settled = toOutcomeIfStatusReached(state, wait);
     else if (isProvablyAbsent(state, expiresAt)) this.#onExpired(item);
     else if (
       item.refusal !== undefined &&
@@ -339,13 +340,13 @@ export class Submission<T extends SubmissionItem> {
   }
 
   /** Asks the other nodes for a transaction's receipt, which a node lacks if it started from a later snapshot. */
-  async #findReceipt(asked: NodeEntry, item: T): Promise<void> {
+  async #fetchMissingReceipt(asked: PooledNode, item: T): Promise<void> {
     const { wait, deadline, signal } = this.#target;
     for (const node of this.#caller.nodes.all) {
       if (node === asked || !node.breaker.tryAcquire()) continue;
       const state = await lookUpTransaction(item.transaction.id, node, this.#caller, { deadline, signal });
       if (state?.status !== "irreversible" || state.receipt === undefined) continue;
-      item.settled = toOutcomeIfReached(state, wait);
+      item.settled = toOutcomeIfStatusReached(state, wait);
       return;
     }
   }
@@ -383,7 +384,7 @@ export class Submission<T extends SubmissionItem> {
   }
 }
 
-function isComplete(item: SubmissionItem): boolean {
+function hasCompleteOutcome(item: SubmissionItem): boolean {
   return item.settled !== undefined && !lacksReceipt(item);
 }
 

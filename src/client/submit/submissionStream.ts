@@ -4,7 +4,7 @@
  */
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { RESULT_LINE_BYTES } from "../request/responseLimits.ts";
-import { encodeBatch, type PreparedTransaction } from "./transactions.ts";
+import { encodeBatch, type PreparedTransaction } from "./transactionEncoding.ts";
 
 /** Maximum size of a streamed transaction. */
 export const STREAMED_TRANSACTION_BYTES = 64 * 1024;

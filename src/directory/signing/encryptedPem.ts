@@ -21,8 +21,8 @@ export function encodeEncryptedPem(pkcs8: Uint8Array, publicKey: string, passphr
   const [salt, iv, rounds] = [randomBytes(16), randomBytes(16), Buffer.alloc(3)];
   rounds.writeUIntBE(PBKDF2_ROUNDS, 0, rounds.length);
   const cipher = createCipheriv("aes-256-cbc", pbkdf2Sync(passphrase, salt, PBKDF2_ROUNDS, 32, "sha256"), iv);
-  const hash = sequence(oid(OID.hmacWithSha256), der(5));
-  const derivation = sequence(oid(OID.pbkdf2), sequence(octets(salt), der(2, rounds), hash));
+  const hash = sequence(oid(OID.hmacWithSha256), encodeDer(5));
+  const derivation = sequence(oid(OID.pbkdf2), sequence(octets(salt), encodeDer(2, rounds), hash));
   const scheme = sequence(oid(OID.pbes2), sequence(derivation, sequence(oid(OID.aes256Cbc), octets(iv))));
   const lines = sequence(scheme, octets(cipher.update(pkcs8), cipher.final()))
     .toString("base64")
@@ -35,16 +35,16 @@ export function isEncryptedPem(text: string): boolean {
 }
 
 /** The public key that precedes an encrypted key; undefined if another program has written the file. */
-export function parseStatedPublicKey(text: string): string | undefined {
+export function parsePublicKeyComment(text: string): string | undefined {
   return isEncryptedPem(text) ? /^Public key: ([0-9a-f]{64})\b/.exec(text)?.[1] : undefined;
 }
 
 /** Encodes a DER value of less than 256 bytes. */
-function der(tag: number, ...parts: Uint8Array[]): Buffer {
+function encodeDer(tag: number, ...parts: Uint8Array[]): Buffer {
   const body = Buffer.concat(parts);
   return Buffer.concat([Buffer.from(body.length < 128 ? [tag, body.length] : [tag, 0x81, body.length]), body]);
 }
 
-const sequence = (...parts: Uint8Array[]): Buffer => der(0x30, ...parts);
-const octets = (...parts: Uint8Array[]): Buffer => der(4, ...parts);
-const oid = (hex: string): Buffer => der(6, Buffer.from(hex, "hex"));
+const sequence = (...parts: Uint8Array[]): Buffer => encodeDer(0x30, ...parts);
+const octets = (...parts: Uint8Array[]): Buffer => encodeDer(4, ...parts);
+const oid = (hex: string): Buffer => encodeDer(6, Buffer.from(hex, "hex"));

@@ -59,7 +59,7 @@ function readPassphrase(file: string, purpose: "open" | "encrypt"): Result<Uint8
  * Lists the passphrase variants to try. OpenSSL and release 0.4.0 encrypt with the raw bytes of the file's line,
  * including any byte order mark and carriage return.
  */
-export function listPassphraseForms(passphrase: Uint8Array): Uint8Array[] {
+export function listPassphraseEncodings(passphrase: Uint8Array): Uint8Array[] {
   const raw = rawLines.get(passphrase);
   return raw === undefined ? [passphrase] : [passphrase, raw];
 }

@@ -36,7 +36,7 @@ export function isPublicKey(hex: string): boolean {
 }
 
 /** Whether an argument is literal key material, rather than the name of a key or a file. */
-export function isKeyText(text: string): boolean {
+export function isLiteralKey(text: string): boolean {
   const forms = [/^(?:0x)?[0-9a-f]{48,}$|^[\w+/-]{43,}={1,2}$|^AGE-SECRET-KEY-|-----BEGIN /i, PRIVATE_KEY_LINE];
   return forms.some((form) => form.test(text.trim())) && !existsSync(text);
 }
@@ -61,7 +61,7 @@ export interface FoundKey {
  * for a file that may have a private key. Throws a Failure.
  */
 export function findPublicKey(key: string): FoundKey | undefined {
-  if (isKeyText(key)) {
+  if (isLiteralKey(key)) {
     if (isPublicKey(key)) return { publicKey: key.toLowerCase(), mayBeSecret: false };
     throw new Failure("invalid", `the key ${key.slice(0, 4)}... ${NOT_PUBLIC_KEY_MESSAGE}, or the name of a key file`);
   }

@@ -1,16 +1,16 @@
 /** Views of organisations and their accounts, each with the approval requests pending for it. */
 import { AUTHOR_NAMES, parseAuthorName } from "../../application/authorNames.ts";
-import { buildPageAddress, buildRequestPath } from "../address.ts";
+import { buildPageRoute, buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson, NodeError } from "../nodeApi.ts";
 import {
   getTableBody,
   formatCount,
-  renderCopyable,
+  renderWithCopyButton,
   renderDefinitionList,
   createElement,
-  renderJsonLinks,
+  renderApiLinks,
   renderLink,
-  renderName,
+  renderUntrustedName,
   renderRow,
   renderShortId,
   renderTable,
@@ -20,8 +20,8 @@ import {
 import { renderTransactionSearch } from "../transactions.ts";
 import { renderAccountLink } from "./authors.ts";
 import { withErrorFallback, renderPager } from "./controls.ts";
-import { fetchCollections, fetchEntryValue, buildEntryRequest } from "./state.ts";
-import { buildEntryAddress, getField } from "./values.ts";
+import { fetchCollections, fetchEntryValue, buildEntryRequest } from "./collectionRequests.ts";
+import { buildEntryRoute, getField } from "./values.ts";
 import { renderPendingRequests } from "./pendingRequests.ts";
 
 interface Account {
@@ -70,7 +70,7 @@ async function renderOrganisationList(): Promise<View> {
 
 function renderOrganisationTitle(organisation: unknown): HTMLElement {
   const title = getField(organisation, "title");
-  return renderName(typeof title === "string" ? title : "");
+  return renderUntrustedName(typeof title === "string" ? title : "");
 }
 
 async function renderCollectionList(
@@ -95,7 +95,7 @@ async function renderCollectionList(
 
 function renderRoles({ active, roles }: Account): HTMLElement {
   return active
-    ? renderName(roles.join(", ") || "none")
+    ? renderUntrustedName(roles.join(", ") || "none")
     : createElement("span", "warn", "none: the account was removed");
 }
 
@@ -110,12 +110,12 @@ async function renderOrganisationView(organisation: string): Promise<View> {
   return {
     title: organisation,
     content: [
-      createElement("p", "above", renderLink(buildPageAddress("account"), "all organisations")),
-      createElement("h2", "", renderName(organisation)),
+      createElement("p", "above", renderLink(buildPageRoute("account"), "all organisations")),
+      createElement("h2", "", renderUntrustedName(organisation)),
       found === undefined
         ? createElement("p", "warn", "There is no such organisation at present.")
         : createElement("p", "", renderOrganisationTitle(found)),
-      createElement("h3", "", "Requests that wait for ", renderName(organisation)),
+      createElement("h3", "", "Requests that wait for ", renderUntrustedName(organisation)),
       ...requests,
       createElement("h3", "", "Accounts"),
       ...accounts,
@@ -158,10 +158,10 @@ async function renderAccountView(name: string): Promise<View> {
       createElement(
         "div",
         "",
-        ...keys.map((key) => createElement("div", "", renderCopyable(key, "public key", renderShortId(key)))),
+        ...keys.map((key) => createElement("div", "", renderWithCopyButton(key, "public key", renderShortId(key)))),
       ),
     ],
-    ["proof", renderLink(buildEntryAddress("namedAccounts", name), "the entry of this account")],
+    ["proof", renderLink(buildEntryRoute("namedAccounts", name), "the entry of this account")],
   ]);
   return {
     title: name,
@@ -179,7 +179,7 @@ async function renderAccountView(name: string): Promise<View> {
       ...(isComplete
         ? []
         : [createElement("p", "warn", "Transactions of former keys may be missing. Search them by their key.")]),
-      renderJsonLinks(buildEntryRequest("namedAccounts", name)),
+      renderApiLinks(buildEntryRequest("namedAccounts", name)),
     ],
   };
 }

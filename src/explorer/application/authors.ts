@@ -1,24 +1,24 @@
 /** Shows the authors of transactions by name. */
 import { AUTHOR_NAMES, parseAuthorName } from "../../application/authorNames.ts";
-import { buildPageAddress } from "../address.ts";
+import { buildPageRoute } from "../pageRoutes.ts";
 import type { TransactionBody } from "../nodeApi.ts";
-import { type Child, createElement, renderLink, renderName, renderShortId } from "../dom.ts";
-import { fetchCollections, fetchEntryValue } from "./state.ts";
+import { type Child, createElement, renderLink, renderUntrustedName, renderShortId } from "../dom.ts";
+import { fetchCollections, fetchEntryValue } from "./collectionRequests.ts";
 
 /** Maximum number of author names fetched for a list, since each name needs its own request. */
 const LOOKUPS_MAX = 30;
 
 /** Renders a link to the page of an account or an organisation. */
 export function renderAccountLink(name: string): HTMLElement {
-  return renderLink(buildPageAddress("account", name), renderName(name));
+  return renderLink(buildPageRoute("account", name), renderUntrustedName(name));
 }
 
 /** Links to the author's account, or to the transactions of the key if the application has no accounts. */
 export function renderAuthorLink(author: string, name: string | undefined): HTMLElement {
   if (name !== undefined && /^[a-z0-9-]+\/[a-z0-9-]+$/.test(name) && hasAccounts) return renderAccountLink(name);
   return renderLink(
-    buildPageAddress("transactions", "", { author }),
-    name === undefined ? renderShortId(author) : renderName(name),
+    buildPageRoute("transactions", "", { author }),
+    name === undefined ? renderShortId(author) : renderUntrustedName(name),
   );
 }
 
@@ -48,7 +48,7 @@ export function renderWithAuthor(
 let hasAccounts = false;
 
 /** Fetches and caches whether the application has accounts. */
-export async function detectAccounts(): Promise<boolean> {
+export async function detectAccountsSupport(): Promise<boolean> {
   hasAccounts = (await fetchCollections()).collections.includes("namedAccounts");
   return hasAccounts;
 }

@@ -2,23 +2,23 @@
 import { indentJson } from "../../../base/indentedJson.ts";
 import type { DryRunAnswer } from "../../api/dryRun.ts";
 import { parseJson } from "../../application/parseJson.ts";
-import { readWaitingRequests } from "../../application/requestSteps.ts";
-import { buildPageAddress, buildRequestPath } from "../address.ts";
+import { readWaitingRequests } from "../../application/approvalRequestSteps.ts";
+import { buildPageRoute, buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson, postJson } from "../nodeApi.ts";
 import {
   type Child,
   renderDefinitionList,
-  renderDetails,
+  renderCollapsible,
   createElement,
   formatDateTime,
   renderUserText,
   type View,
 } from "../dom.ts";
 import { renderEvents, renderOperationLines } from "../operations.ts";
-import { renderChangeTable } from "./changes.ts";
-import { renderNavigationForm, renderLabelled, withErrorFallback, renderTabs } from "./controls.ts";
+import { renderChangeTable } from "./entryChanges.ts";
+import { renderNavigationForm, renderLabelledControl, withErrorFallback, renderTabs } from "./controls.ts";
 import { createInputForm, type JsonSchema } from "./inputForm.ts";
-import { fetchEntryValue } from "./state.ts";
+import { fetchEntryValue } from "./collectionRequests.ts";
 import { getField, renderFullValue } from "./values.ts";
 
 type Schemas = Readonly<Record<string, JsonSchema>>;
@@ -35,7 +35,7 @@ export async function renderCallView(asked: Readonly<Record<string, string>>): P
   const menu = (of: string, title: string): HTMLElement[] => [
     createElement("h3", "menu", title),
     renderTabs(listCallNames(of), of === kind ? name : "", (each) =>
-      buildPageAddress("run", "", { [of]: each, as: asked["as"] }),
+      buildPageRoute("run", "", { [of]: each, as: asked["as"] }),
     ),
   ];
   const menus = createElement("div", "", ...menu("query", "Queries"), ...menu("operation", "Operations, as dry runs"));
@@ -66,11 +66,11 @@ async function renderCallForm(
   const isQuery = kind === "query";
   const fields = isQuery
     ? labels
-    : [renderLabelled("Run as (account or public key; empty: unsigned)", author), ...labels];
+    : [renderLabelledControl("Run as (account or public key; empty: unsigned)", author), ...labels];
   const form = renderNavigationForm(
     "fields upright",
     [...fields, createElement("button", "", isQuery ? "Run query" : "Dry run")],
-    () => buildPageAddress("run", "", { [kind]: name, input: JSON.stringify(read()), as: author.value.trim() }),
+    () => buildPageRoute("run", "", { [kind]: name, input: JSON.stringify(read()), as: author.value.trim() }),
   );
   const answer = async (): Promise<HTMLElement[]> => {
     if (given === undefined) return [];
@@ -92,7 +92,7 @@ async function runQuery(name: string, input: unknown): Promise<HTMLElement[]> {
   return [
     createElement("h3", "", `Answer at block ${height}`),
     renderFullValue(result),
-    renderDetails("As JSON", renderUserText(indentJson(result, 1))),
+    renderCollapsible("As JSON", renderUserText(indentJson(result, 1))),
   ];
 }
 

@@ -1,16 +1,16 @@
 /** Shows a collection as a table that can be sorted and filtered by the collection's indexes, and saved as CSV. */
 import type { QueryAt } from "../../api/paths.ts";
-import { buildPageAddress, buildRequestPath } from "../address.ts";
+import { buildPageRoute, buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson, getErrorMessage } from "../nodeApi.ts";
 import {
   formatCount,
-  renderDetails,
+  renderCollapsible,
   createElement,
   renderFullTime,
-  renderJsonLinks,
+  renderApiLinks,
   renderLink,
   renderRow,
-  saveText,
+  downloadTextFile,
   renderShortId,
   renderTable,
   renderTextInput,
@@ -21,15 +21,15 @@ import { verifyEntries } from "../verify.ts";
 import { type Column, computeColumns, formatCsv, type DecimalMark, type Entry } from "./columns.ts";
 import {
   renderNavigationForm,
-  renderLabelled,
+  renderLabelledControl,
   makeTimeFields,
   withErrorFallback,
   renderPager,
   renderSelect,
   renderTabs,
 } from "./controls.ts";
-import { fetchCollections, renderOldFormNotice } from "./state.ts";
-import { buildEntryAddress, toKeyParts, renderShortValue } from "./values.ts";
+import { fetchCollections, renderOutdatedFormatWarning } from "./collectionRequests.ts";
+import { buildEntryRoute, toKeyParts, renderShortValue } from "./values.ts";
 
 /** Filter, order and time of a collection view, from the page's URL. */
 type CollectionFilter = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse" | "time", string | undefined>>>;
@@ -65,7 +65,7 @@ export async function renderCollectionsView(
     withErrorFallback(renderEntries(collection, selection)),
     renderOperationCounts(),
   ]);
-  const menu = renderTabs(all, shown, (each) => buildPageAddress("collections", each));
+  const menu = renderTabs(all, shown, (each) => buildPageRoute("collections", each));
   return { title: shown, content: [title, menu, renderFilterForm(collection, selection), ...list, ...statistics] };
 }
 
@@ -98,10 +98,10 @@ function renderFilterForm(
     reverse,
   );
   const fields = [
-    renderLabelled("By", by),
-    renderLabelled("Match", match),
-    renderLabelled("Value", typed),
-    renderLabelled("Order", order),
+    renderLabelledControl("By", by),
+    renderLabelledControl("Match", match),
+    renderLabelledControl("Value", typed),
+    renderLabelledControl("Order", order),
   ];
   const past = makeTimeFields(time);
   return renderNavigationForm(
@@ -110,7 +110,7 @@ function renderFilterForm(
     () => {
       if (by.value !== "" && past.readTime() !== "")
         throw new Error(`Indexes have no history: choose ${keyNames[0] ?? "key"} under By, or clear the day.`);
-      return buildPageAddress("collections", name, {
+      return buildPageRoute("collections", name, {
         index: by.value,
         [match.value]: typed.value,
         reverse: order.value,
@@ -159,11 +159,11 @@ async function renderEntries(collection: Collection, selection: CollectionFilter
     const page = await fetchEntries(path, { ...query, cursor: next });
     shown.push(...page.entries);
     next = page.next ?? undefined;
-    const [old, current] = [shown.filter(hasOldForm), shown.filter((entry) => !hasOldForm(entry))];
+    const [old, current] = [shown.filter(hasOutdatedFormat), shown.filter((entry) => !hasOutdatedFormat(entry))];
     const why = old[0]?.unconverted;
     const notice =
       why === undefined
-        ? renderOldFormNotice()
+        ? renderOutdatedFormatWarning()
         : createElement("p", "past", `The following has an earlier form: ${why}`);
     frame.replaceChildren(
       ...(current.length > 0 || old.length === 0 ? [renderEntryTable(collection, selection, current)] : []),
@@ -177,10 +177,10 @@ async function renderEntries(collection: Collection, selection: CollectionFilter
   });
   foot.append(...renderCsvButton(collection, path, query));
   const { index, reverse, value, prefix = "" } = query;
-  const source = renderJsonLinks(buildRequestPath(path, query));
+  const source = renderApiLinks(buildRequestPath(path, query));
   if (time !== undefined) {
     const present = renderLink(
-      buildPageAddress("collections", collection.name, { ...selection, time: "" }),
+      buildPageRoute("collections", collection.name, { ...selection, time: "" }),
       "Show the present entries",
     );
     return [
@@ -197,7 +197,7 @@ async function renderEntries(collection: Collection, selection: CollectionFilter
   return [frame, foot, renderProofButtons(collection.name, verify, proof), source];
 }
 
-function hasOldForm({ oldForm, unconverted }: Entry): boolean {
+function hasOutdatedFormat({ oldForm, unconverted }: Entry): boolean {
   return (oldForm ?? unconverted) !== undefined;
 }
 
@@ -211,7 +211,7 @@ function renderEntryTable(collection: Collection, selection: CollectionFilter, s
         const cell = renderShortValue(value, name);
         if (isKey)
           return renderLink(
-            buildEntryAddress(collection.name, entry.key, { time: selection.time ?? "" }),
+            buildEntryRoute(collection.name, entry.key, { time: selection.time ?? "" }),
             isHash(value) ? renderShortId(value) : cell,
           );
         return isNumber[at] === true ? { number: cell } : cell;
@@ -253,9 +253,9 @@ function renderColumnHeader(
   if (!isFirst && (isKey || !collection.indexes.includes(name))) return createElement("th", "", name);
   const index = isFirst ? undefined : name;
   if (index !== selection.index)
-    return createElement("th", "", renderLink(buildPageAddress("collections", collection.name, { index }), name));
+    return createElement("th", "", renderLink(buildPageRoute("collections", collection.name, { index }), name));
   const isReverse = selection.reverse === "true";
-  const turned = buildPageAddress("collections", collection.name, { ...selection, reverse: isReverse ? "" : "true" });
+  const turned = buildPageRoute("collections", collection.name, { ...selection, reverse: isReverse ? "" : "true" });
   const head = createElement("th", "", renderLink(turned, name));
   head.setAttribute("aria-sort", isReverse ? "descending" : "ascending");
   return head;
@@ -280,7 +280,7 @@ function renderCsvButton(
     query.time === undefined ? undefined : new Date(Number(query.time) || Date.parse(String(query.time))).toISOString();
   const save = async (): Promise<string> => {
     const [all, heights] = [[] as Entry[], [] as number[]];
-    const version = await fetchServingVersion();
+    const version = await fetchActiveApplicationVersion();
     for (let cursor: string | null = ""; cursor !== null;) {
       if (all.length >= CSV_ENTRIES_MAX)
         throw new Error(
@@ -289,16 +289,16 @@ function renderCsvButton(
       const request: typeof path = buildRequestPath(path, { ...query, cursor, limit: PAGE_MAX });
       const page = await fetchJson(request);
       if (page.entries.some(({ oldForm }) => oldForm)) throw new Error(MIXED_FORMS_NOTE);
-      const why = page.entries.find(hasOldForm)?.unconverted;
+      const why = page.entries.find(hasOutdatedFormat)?.unconverted;
       if (why !== undefined) throw new Error(`some entries have an earlier form: ${why}`);
       all.push(...page.entries);
       heights.push(page.height);
       cursor = page.next;
       told.textContent = `reading: ${formatCount(all.length, "entry", "entries")}`;
     }
-    if (version !== (await fetchServingVersion())) throw new Error(MIXED_FORMS_NOTE);
+    if (version !== (await fetchActiveApplicationVersion())) throw new Error(MIXED_FORMS_NOTE);
     const file = time === undefined ? name : `${name}-${time.replaceAll(":", "")}`;
-    saveText(`${file}.csv`, formatCsv(all, keyNames, mark.value as DecimalMark), "text/csv");
+    downloadTextFile(`${file}.csv`, formatCsv(all, keyNames, mark.value as DecimalMark), "text/csv");
     const [first, last] = [heights[0], heights.at(-1)];
     const when = first === last ? `at block ${first}` : `read while the chain went from block ${first} to ${last}`;
     return `saved ${formatCount(all.length, "entry", "entries")}, ${time === undefined ? when : `as of ${time}`}`;
@@ -313,7 +313,7 @@ function renderCsvButton(
   return [button, mark, told];
 }
 
-async function fetchServingVersion(): Promise<number | undefined> {
+async function fetchActiveApplicationVersion(): Promise<number | undefined> {
   const { versions } = await fetchJson("/v1/producers");
   return (await fetchJson("/v1/status")).migration?.serving ?? versions.application;
 }
@@ -332,5 +332,5 @@ async function renderOperationCounts(): Promise<HTMLElement[]> {
     ),
   );
   const counts = renderTable(["Operation", "#Executed", "#Failed", "#Mean time"], rows);
-  return [renderDetails("Operations since this node started", counts, renderJsonLinks(request))];
+  return [renderCollapsible("Operations since this node started", counts, renderApiLinks(request))];
 }

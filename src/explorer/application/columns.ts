@@ -1,5 +1,5 @@
 /** Splits collection entries into columns, for display in a table and for CSV export. */
-import { isObject } from "../../client/shape.ts";
+import { isObject } from "../../client/jsonGuards.ts";
 import { getField, toKeyParts } from "./values.ts";
 
 export interface Entry {
@@ -44,7 +44,7 @@ export type DecimalMark = "." | ",";
 /** Writes CSV (RFC 4180). Its byte order mark makes Excel read it as UTF-8. */
 export function formatCsv(entries: readonly Entry[], keyNames?: readonly string[], mark: DecimalMark = "."): string {
   const outer = computeColumns(entries, keyNames);
-  const columns = [...outer, ...outer.flatMap((column) => findNestedAmounts(entries, column))];
+  const columns = [...outer, ...outer.flatMap((column) => findNestedNumericColumns(entries, column))];
   const rows = [
     columns.map(({ name }) => formatCsvCell(name, true, mark)),
     ...entries.map((entry) => columns.map(({ getValue: of, isKey }) => formatCsvCell(of(entry), isKey, mark))),
@@ -56,9 +56,11 @@ export function formatCsv(entries: readonly Entry[], keyNames?: readonly string[
  * Adds a column such as `total.amount` for each numeric field of a nested object, since a spreadsheet cannot sum values
  * inside JSON.
  */
-function findNestedAmounts(entries: readonly Entry[], { name, getValue: of }: Column): Column[] {
+function findNestedNumericColumns(entries: readonly Entry[], { name, getValue: of }: Column): Column[] {
   const objects = entries.map(of).filter(isObject);
-  const names = new Set(objects.flatMap((each) => Object.keys(each).filter((field) => isAmount(each[field]))));
+  const names = new Set(
+    objects.flatMap((each) => Object.keys(each).filter((field) => isSpreadsheetNumber(each[field]))),
+  );
   if (names.size > FIELDS_MAX) return [];
   return [...names].map((field) => ({
     name: `${name}.${field}`,
@@ -71,7 +73,7 @@ function findNestedAmounts(entries: readonly Entry[], { name, getValue: of }: Co
  * Whether a value is a number, or numeric text with at most 15 integer digits (a spreadsheet's precision). `007` and
  * `+4930123` count as text.
  */
-function isAmount(value: unknown): value is number | string {
+function isSpreadsheetNumber(value: unknown): value is number | string {
   return (
     typeof value === "number" ||
     (typeof value === "string" && /^(?:-|\+(?=\d{1,15}\.))?(?:0|[1-9]\d{0,14})(?:\.\d{1,40})?$/.test(value))
@@ -100,7 +102,7 @@ const EMBEDDED_FORMULA = { ".": /([;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, ",":
 function formatCsvCell(value: unknown, isName: boolean, decimal: DecimalMark): string {
   if (value === undefined || value === null) return "";
   if (typeof value === "boolean") return String(value);
-  if (typeof value === "number" || (!isName && isAmount(value)))
+  if (typeof value === "number" || (!isName && isSpreadsheetNumber(value)))
     return String(value).replace(/^\+/, "").replace(".", decimal);
   const text = typeof value === "string" ? value : JSON.stringify(value);
   const mark =

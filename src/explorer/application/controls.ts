@@ -12,7 +12,7 @@ export function renderSelect(
   return made;
 }
 
-export function renderLabelled(label: Child, control: HTMLElement): HTMLLabelElement {
+export function renderLabelledControl(label: Child, control: HTMLElement): HTMLLabelElement {
   return createElement("label", "", createElement("span", "faint", label), control);
 }
 
@@ -58,7 +58,7 @@ export function makeTimeFields(
   }
   const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   return {
-    fields: [renderLabelled("As it was on", day), renderLabelled(`Time in ${zone} (optional)`, clock)],
+    fields: [renderLabelledControl("As it was on", day), renderLabelledControl(`Time in ${zone} (optional)`, clock)],
     // Use the end of the chosen minute, so that the view includes all versions written in that minute.
     readTime: () => day.value && new Date(`${day.value}T${clock.value || "23:59"}:59.999`).toISOString(),
   };

@@ -1,7 +1,7 @@
 /** An entry of a collection: its fields at present or at an earlier time, its history, and a proof. */
-import type { EntryHistoryAnswer } from "../../api/versions.ts";
+import type { EntryHistoryAnswer } from "../../api/entryVersions.ts";
 import { toHistoryName } from "../../application/history/entryVersions.ts";
-import { buildPageAddress, buildRequestPath } from "../address.ts";
+import { buildPageRoute, buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson, NodeError } from "../nodeApi.ts";
 import {
   getTableBody,
@@ -9,7 +9,7 @@ import {
   formatCount,
   createElement,
   renderFullTime,
-  renderJsonLinks,
+  renderApiLinks,
   renderLink,
   renderRow,
   renderTable,
@@ -22,8 +22,8 @@ import { renderProofButtons } from "../stateProof.ts";
 import { verifyEntry } from "../verify.ts";
 import { renderAccountLink, renderAuthorLink } from "./authors.ts";
 import { renderNavigationForm, makeTimeFields, withErrorFallback, renderPager } from "./controls.ts";
-import { fetchCollections, buildEntryRequest, renderOldFormNotice } from "./state.ts";
-import { renderDifference, buildEntryAddress, renderFullValue, toKeyParts, formatKey } from "./values.ts";
+import { fetchCollections, buildEntryRequest, renderOutdatedFormatWarning } from "./collectionRequests.ts";
+import { renderValueDiff, buildEntryRoute, renderFullValue, toKeyParts, formatKey } from "./values.ts";
 
 type Version = EntryHistoryAnswer["versions"][number];
 type Moment = Readonly<Partial<Record<"time" | "version", string>>>;
@@ -38,15 +38,15 @@ export async function renderEntryView(
   const isVersioned = (await fetchCollections()).versioned?.includes(collection) === true;
   const isPast = isVersioned && (moment["time"] ?? moment["version"]) !== undefined;
   const [fields, versions] = await Promise.all([
-    isPast ? withErrorFallback(renderPastFields(collection, key, moment)) : renderCurrentFields(collection, key),
+    isPast ? withErrorFallback(renderHistoricalFields(collection, key, moment)) : renderCurrentFields(collection, key),
     isVersioned
       ? withErrorFallback(renderHistory(collection, key))
       : [createElement("p", "faint", `${collection} keeps no history.`)],
   ]);
-  const above = createElement("p", "above", renderLink(buildPageAddress("collections", collection), collection));
+  const above = createElement("p", "above", renderLink(buildPageRoute("collections", collection), collection));
   const isAccount = (collection === "namedAccounts" || collection === "organisations") && typeof key === "string";
   if (isAccount) above.append(" · requests and transactions of ", renderAccountLink(key));
-  const mentions = buildPageAddress("transactions", "", { text: JSON.stringify(toKeyParts(key).at(-1)) });
+  const mentions = buildPageRoute("transactions", "", { text: JSON.stringify(toKeyParts(key).at(-1)) });
   return {
     title: `${formatKey(key)} in ${collection}`,
     content: [
@@ -57,7 +57,7 @@ export async function renderEntryView(
       ...(isVersioned ? [renderTimeForm(collection, key, moment)] : []),
       ...versions,
       createElement("p", "", renderLink(mentions, "Transactions that mention this key")),
-      renderJsonLinks(
+      renderApiLinks(
         buildEntryRequest(collection, key),
         ...(isVersioned ? [buildHistoryRequest(collection, key, {})] : []),
       ),
@@ -97,7 +97,7 @@ function isSameJson(one: unknown, other: unknown): boolean {
 
 async function renderCurrentFields(collection: string, key: unknown): Promise<HTMLElement[]> {
   const { value, oldForm } = (await fetchJson(buildEntryRequest(collection, key))).entries[0] ?? {};
-  if (oldForm) return [renderOldFormNotice(), createElement("div", "record", renderFullValue(value))];
+  if (oldForm) return [renderOutdatedFormatWarning(), createElement("div", "record", renderFullValue(value))];
   const what = value === undefined ? "that there is no such entry" : "that the entry has these fields";
   return [
     createElement("div", "record", value === undefined ? "There is no such entry." : renderFullValue(value)),
@@ -105,7 +105,11 @@ async function renderCurrentFields(collection: string, key: unknown): Promise<HT
   ];
 }
 
-async function renderPastFields(collection: string, key: unknown, { time, version }: Moment): Promise<HTMLElement[]> {
+async function renderHistoricalFields(
+  collection: string,
+  key: unknown,
+  { time, version }: Moment,
+): Promise<HTMLElement[]> {
   const before = version === undefined ? undefined : Number(version) + 1;
   const [found] = (await fetchJson(buildHistoryRequest(collection, key, { time, before, limit: 1 }))).versions;
   const when = time === undefined ? [] : ["On ", renderFullTime(Number(time) || Date.parse(time)), ": "];
@@ -116,7 +120,7 @@ async function renderPastFields(collection: string, key: unknown, { time, versio
       ...when,
       ...told,
       " ",
-      renderLink(buildEntryAddress(collection, key), "Show the present entry"),
+      renderLink(buildEntryRoute(collection, key), "Show the present entry"),
     );
   if (found === undefined) return [notice("the entry did not exist yet.")];
   const { number, authorName: _, converted, unconverted: __, pending, ...stored } = found;
@@ -126,9 +130,9 @@ async function renderPastFields(collection: string, key: unknown, { time, versio
   return [
     notice(
       `${time === undefined ? "This is" : "the entry had"} version ${number}${written} in `,
-      ...renderVersionCause(found),
+      ...renderVersionWriter(found),
       ".",
-      ...renderOldFormNote(found),
+      ...renderOutdatedFormatNote(found),
       ...renderRequestSigners(found),
     ),
     createElement("div", "record", found.deleted ? "The entry was deleted." : renderFullValue(found.value)),
@@ -149,7 +153,7 @@ async function renderPastFields(collection: string, key: unknown, { time, versio
   ];
 }
 
-function renderOldFormNote({ converted, unconverted, applicationVersion = 1 }: Version): HTMLElement[] {
+function renderOutdatedFormatNote({ converted, unconverted, applicationVersion = 1 }: Version): HTMLElement[] {
   if ((converted ?? unconverted) === undefined) return [];
   return [createElement("span", "faint", ` (in the form of version ${applicationVersion} of the application)`)];
 }
@@ -157,15 +161,15 @@ function renderOldFormNote({ converted, unconverted, applicationVersion = 1 }: V
 function renderTimeForm(collection: string, key: unknown, { time }: Moment): HTMLElement {
   const { fields, readTime } = makeTimeFields(time, true);
   return renderNavigationForm("fields", [...fields, createElement("button", "quiet", "Show")], () =>
-    buildEntryAddress(collection, key, { time: readTime() }),
+    buildEntryRoute(collection, key, { time: readTime() }),
   );
 }
 
 /** Renders the operation and the author that wrote a version of an entry. */
-function renderVersionCause({ transaction, operation = "a transaction", author, authorName, time }: Version): Child[] {
+function renderVersionWriter({ transaction, operation = "a transaction", author, authorName, time }: Version): Child[] {
   if (transaction === undefined) return [time === undefined ? "the genesis" : "an upgrade of the application"];
   const by = author === undefined ? [] : [" by ", renderAuthorLink(author, authorName)];
-  return [renderLink(buildPageAddress("tx", transaction), createElement("strong", "", operation)), ...by];
+  return [renderLink(buildPageRoute("tx", transaction), createElement("strong", "", operation)), ...by];
 }
 
 async function renderHistory(collection: string, key: unknown): Promise<HTMLElement[]> {
@@ -182,7 +186,7 @@ async function renderHistory(collection: string, key: unknown): Promise<HTMLElem
         : (await fetchJson(buildHistoryRequest(collection, key, { before, limit: 1 }))).versions;
     const rows = page.versions.map((version, at) => {
       const { number, time, value } = version;
-      const address = buildEntryAddress(collection, key, { version: String(number) });
+      const address = buildEntryRoute(collection, key, { version: String(number) });
       return renderRow(
         createElement(
           "div",
@@ -194,11 +198,11 @@ async function renderHistory(collection: string, key: unknown): Promise<HTMLElem
         createElement(
           "div",
           "",
-          ...renderVersionCause(version),
-          ...renderOldFormNote(version),
+          ...renderVersionWriter(version),
+          ...renderOutdatedFormatNote(version),
           ...renderRequestSigners(version),
         ),
-        renderDifference((page.versions[at + 1] ?? earlier[0])?.value, value),
+        renderValueDiff((page.versions[at + 1] ?? earlier[0])?.value, value),
       );
     });
     getTableBody(all).append(...rows);

@@ -4,8 +4,8 @@ import { fromBinaryString } from "../../../base/bytes.ts";
 import type { QueryAt } from "../../api/paths.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
 import { encodeKey, type Key, encodeTextPrefix } from "../../application/key.ts";
-import { isText, parseJson } from "../../client/shape.ts";
-import { buildRequestPath } from "../address.ts";
+import { isText, parseJson } from "../../client/jsonGuards.ts";
+import { buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson } from "../nodeApi.ts";
 import { hasWholeWords } from "../transactions.ts";
 import type { Entry } from "./columns.ts";
@@ -71,7 +71,7 @@ export function lookUpEntries(collection: string, index: string | undefined, tex
  * Finds keys whose second element matches `text`, such as `7` in `["north",7]` or `north/7`. Uses a skip scan over the
  * distinct first elements.
  */
-export async function lookUpInGroups(collection: string, text: string): Promise<Entry[]> {
+export async function lookUpBySkipScan(collection: string, text: string): Promise<Entry[]> {
   const found: Entry[] = [];
   let cursor: string | undefined;
   for (let groups = 0; groups < GROUPS_MAX && found.length <= HITS_MAX; groups++) {

@@ -1,8 +1,8 @@
 /** Fields of a form for the input of a query or an operation, made from its JSON Schema. */
 import { parseJson } from "../../application/parseJson.ts";
-import { isObject } from "../../client/shape.ts";
+import { isObject } from "../../client/jsonGuards.ts";
 import { createElement } from "../dom.ts";
-import { renderLabelled, renderSelect } from "./controls.ts";
+import { renderLabelledControl, renderSelect } from "./controls.ts";
 import { getField } from "./values.ts";
 
 export interface JsonSchema {
@@ -61,5 +61,8 @@ function createInputField(name: string, schema: JsonSchema, isRequired: boolean,
     if (json.ok) return json.value;
     throw new Error(isNumber ? `${name} is not a number that can be kept exactly` : `${name} ${json.error}`);
   };
-  return { labels: [renderLabelled(hints.length === 0 ? name : `${name} (${hints.join(", ")})`, control)], read };
+  return {
+    labels: [renderLabelledControl(hints.length === 0 ? name : `${name} (${hints.join(", ")})`, control)],
+    read,
+  };
 }

@@ -1,5 +1,5 @@
 /** Lists the requests that await approval. Supports both versions of the accounts module. */
-import { buildPageAddress, buildRequestPath } from "../address.ts";
+import { buildPageRoute, buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson } from "../nodeApi.ts";
 import {
   getTableBody,
@@ -15,7 +15,7 @@ import {
 import { renderRequestSigners, renderOperationLines } from "../operations.ts";
 import { renderAccountLink } from "./authors.ts";
 import { renderPager } from "./controls.ts";
-import { fetchCollections } from "./state.ts";
+import { fetchCollections } from "./collectionRequests.ts";
 
 /** Maximum number of pages without a match that one click fetches. */
 const PAGES_PER_CLICK_MAX = 20;
@@ -53,7 +53,7 @@ interface Page {
 /**
  * Converts a query result to a page. Version 1 of the accounts library returns a plain list, truncated at 100 requests.
  */
-function toPage(result: unknown): Page {
+function toPendingRequestsPage(result: unknown): Page {
   if (!Array.isArray(result)) return result as Page;
   return { requests: result as PendingRequest[], next: (result as PendingRequest[])[99]?.request };
 }
@@ -62,7 +62,7 @@ function toPage(result: unknown): Page {
  * Lists the required approvers (parties) of a request whose approval may still be missing. Parties that share an
  * organisation are always listed, because an approval counts for only one of them.
  */
-export function listAwaitedParties({
+export function listPartiesYetToApprove({
   parties = [],
   approvedBy = [],
 }: Pick<PendingRequest, "parties" | "approvedBy">): Party[] {
@@ -87,12 +87,12 @@ export async function renderPendingRequests(filter: {
   const isAwaited = (each: PendingRequest): boolean =>
     filter.organisation === undefined ||
     each.parties === undefined ||
-    listAwaitedParties(each).some(({ organisations }) => organisations.includes(filter.organisation ?? ""));
+    listPartiesYetToApprove(each).some(({ organisations }) => organisations.includes(filter.organisation ?? ""));
   const hasPreviews = (await fetchCollections()).collections.includes("requestDigests");
   const foot = await renderPager(async () => {
     for (let left = PAGES_PER_CLICK_MAX; left > 0; left--) {
       const input = JSON.stringify({ ...filter, after });
-      const page = toPage(
+      const page = toPendingRequestsPage(
         (await fetchJson(buildRequestPath(`/v1/query/${"pendingApprovals" as string}`, { input }))).result,
       );
       after = page.next;
@@ -118,15 +118,15 @@ function renderRequestRow(each: PendingRequest, hasPreview: boolean, reader: str
   );
   const approved = renderRequestSigners({ ...each, approvedBy: others });
   const asked = { operation: "previewRequest", input: JSON.stringify({ request }), as: reader ?? requester };
-  const preview = hasPreview ? [" · ", renderLink(buildPageAddress("run", "", asked), "Preview")] : [];
-  const awaited = each.parties === undefined ? ["further approvals"] : listAwaitedParties(each).map(renderParty);
+  const preview = hasPreview ? [" · ", renderLink(buildPageRoute("run", "", asked), "Preview")] : [];
+  const awaited = each.parties === undefined ? ["further approvals"] : listPartiesYetToApprove(each).map(renderParty);
   const what = renderOperationLines({ operations: [{ [operation]: input }], payload: "" });
   const made = renderRow(
     createElement(
       "div",
       "",
       ...what,
-      renderLink(buildPageAddress("transactions", "", { request }), renderShortId(request)),
+      renderLink(buildPageRoute("transactions", "", { request }), renderShortId(request)),
       ...preview,
     ),
     createElement("span", "", renderAccountLink(requester), ...approved),

@@ -1,11 +1,11 @@
 /** Renders an application's keys and values in readable form: fields by name, and text without quotes. */
 import { isSealed } from "../../accounts/v2/sealedFormat.ts";
-import { isObject } from "../../client/shape.ts";
-import { buildPageAddress } from "../address.ts";
+import { isObject } from "../../client/jsonGuards.ts";
+import { buildPageRoute } from "../pageRoutes.ts";
 import {
   type Child,
   renderDefinitionList,
-  renderDetails,
+  renderCollapsible,
   createElement,
   renderLink,
   formatDateTime,
@@ -28,12 +28,12 @@ export function formatKey(key: unknown): string {
   return toKeyParts(key).join(", ");
 }
 
-export function buildEntryAddress(collection: string, key: unknown, query: Record<string, string> = {}): string {
-  return buildPageAddress("entry", collection, { key: JSON.stringify(key), ...query });
+export function buildEntryRoute(collection: string, key: unknown, query: Record<string, string> = {}): string {
+  return buildPageRoute("entry", collection, { key: JSON.stringify(key), ...query });
 }
 
 export function renderEntryLink(collection: string, key: unknown): HTMLElement {
-  return renderLink(buildEntryAddress(collection, key), renderUserText(formatKey(key) || '""', CELL_LENGTH));
+  return renderLink(buildEntryRoute(collection, key), renderUserText(formatKey(key) || '""', CELL_LENGTH));
 }
 
 /**
@@ -43,27 +43,31 @@ export function renderEntryLink(collection: string, key: unknown): HTMLElement {
 export function renderShortValue(value: unknown, name = ""): HTMLElement {
   if (value === undefined) return createElement("span", "");
   if (value === null) return createElement("span", "faint", "none");
-  return renderIfTimestamp(value, name) ?? renderUserText(formatInline(value, 0), CELL_LENGTH);
+  return renderIfTimestamp(value, name) ?? renderUserText(formatValueInline(value, 0), CELL_LENGTH);
 }
 
-function formatInline(value: unknown, depth: number): string {
+function formatValueInline(value: unknown, depth: number): string {
   if (typeof value === "string" && value !== "") return value;
   if (typeof value !== "object" || value === null) return value === null ? "none" : JSON.stringify(value);
   if (isSealed(value)) return `(sealed for ${value.to.join(", ")})`;
   const isList = Array.isArray(value);
   const parts = Object.entries(value).slice(0, FIELDS_SHOWN);
-  const line = parts.map(([name, each]) => `${isList ? "" : `${name}: `}${formatInline(each, depth + 1)}`).join(", ");
+  const line = parts
+    .map(([name, each]) => `${isList ? "" : `${name}: `}${formatValueInline(each, depth + 1)}`)
+    .join(", ");
   if (depth === 0 && line !== "") return line;
   return isList ? `[${line}]` : `{${line}}`;
 }
 
 export function renderFullValue(value: unknown, name = "", depth = 0): HTMLElement {
   if (value === null || value === undefined) return renderShortValue(null);
-  if (typeof value !== "object") return renderIfTimestamp(value, name) ?? renderFoldedIfLong(formatInline(value, 0));
-  if (isSealed(value)) return renderDetails(formatInline(value, 0), renderUserText(JSON.stringify(value, null, 1)));
+  if (typeof value !== "object")
+    return renderIfTimestamp(value, name) ?? renderCollapsedIfLong(formatValueInline(value, 0));
+  if (isSealed(value))
+    return renderCollapsible(formatValueInline(value, 0), renderUserText(JSON.stringify(value, null, 1)));
   const fields = Object.entries(value);
   if (fields.length === 0 || fields.length > FIELDS_SHOWN || depth === DEPTH_SHOWN)
-    return renderFoldedIfLong(JSON.stringify(value));
+    return renderCollapsedIfLong(JSON.stringify(value));
   if (Array.isArray(value))
     return createElement(
       "div",
@@ -73,9 +77,9 @@ export function renderFullValue(value: unknown, name = "", depth = 0): HTMLEleme
   return renderDefinitionList(fields.map(([field, each]) => [field, renderFullValue(each, field, depth + 1)]));
 }
 
-function renderFoldedIfLong(text: string): HTMLElement {
+function renderCollapsedIfLong(text: string): HTMLElement {
   if (text.length <= UNFOLDED_LENGTH) return renderUserText(text);
-  return renderDetails(`${text.length.toLocaleString()} characters`, renderUserText(text));
+  return renderCollapsible(`${text.length.toLocaleString()} characters`, renderUserText(text));
 }
 
 /** Renders a number as a time if it lies in the years 2001 to 2286, and its field has a name like `expiresAt`. */
@@ -110,7 +114,7 @@ export function getField(value: unknown, name: string): unknown {
 }
 
 /** Shows a change in lines such as "owner  north → south". */
-export function renderDifference(before: unknown, after: unknown): HTMLElement {
+export function renderValueDiff(before: unknown, after: unknown): HTMLElement {
   const changes = listChangedFields(before, after);
   const lines = changes.slice(0, FIELDS_SHOWN).map(({ name, ...field }) => {
     const old: Child[] =

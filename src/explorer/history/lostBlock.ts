@@ -1,16 +1,16 @@
 /** The view of a block on an abandoned fork: why it lost, and the outcomes of its transactions. */
 import type { LostBlockAnswer, LostOutcome } from "../../api/history.ts";
-import { describeLostTransaction, describeLossReason } from "../../client/lostBlockText.ts";
-import { buildPageAddress } from "../address.ts";
+import { describeLostTransaction, describeWhyBlockLost } from "../../client/lostBlockText.ts";
+import { buildPageRoute } from "../pageRoutes.ts";
 import { fetchJson } from "../nodeApi.ts";
 import {
   renderBlockLink,
-  renderCopyable,
+  renderWithCopyButton,
   formatCount,
   renderDefinitionList,
   createElement,
   renderFullTime,
-  renderJsonLinks,
+  renderApiLinks,
   renderLink,
   renderProducerName,
   formatProducerName,
@@ -47,17 +47,17 @@ export async function renderLostBlockView(digits: string): Promise<View | undefi
   const { height, id, view, producer, time, transactions, outcomes, winner } = block;
   const kept = outcomes.length < transactions ? `, of which this node has kept the first ${outcomes.length}` : "";
   const content = [
-    createElement("p", "above", renderLink(buildPageAddress("forks"), "Forks")),
+    createElement("p", "above", renderLink(buildPageRoute("forks"), "Forks")),
     createElement("h2", "", `Block ${height}, lost`),
     createElement("p", "", renderFullTime(time), ", by ", renderProducerName(producer), `, in view ${view}`),
-    createElement("p", "", describeLossReason(block, formatProducerName)),
+    createElement("p", "", describeWhyBlockLost(block, formatProducerName)),
     renderDefinitionList([
-      ["id", renderCopyable(id, "block id")],
+      ["id", renderWithCopyButton(id, "block id")],
       ["lost to", renderBlockLink(winner.id, `block ${winner.height}`)],
     ]),
     createElement("h3", "", `${formatCount(transactions, "transaction")}${kept}`),
     ...(outcomes.length === 0 ? [] : [renderOutcomesTable(outcomes)]),
-    renderJsonLinks(`/v1/forks/lost/${id}`),
+    renderApiLinks(`/v1/forks/lost/${id}`),
   ];
   return { title: `Lost block ${height}`, content };
 }
@@ -67,7 +67,7 @@ export function renderOutcomesTable(outcomes: readonly LostOutcome[]): HTMLEleme
     const { id, height, transaction } = each;
     const outcome = describeLostTransaction(each, formatDateTime);
     return renderRow(
-      height === undefined ? renderShortId(id) : renderLink(buildPageAddress("tx", id), renderShortId(id)),
+      height === undefined ? renderShortId(id) : renderLink(buildPageRoute("tx", id), renderShortId(id)),
       transaction === undefined
         ? createElement("span", "faint", "not kept")
         : renderOperationsCell(transaction, undefined),

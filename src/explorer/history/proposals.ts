@@ -7,7 +7,7 @@ import {
   type ProducerDifference,
   formatShortName,
 } from "../../../chain/producers/producerDifference.ts";
-import { buildPageAddress } from "../address.ts";
+import { buildPageRoute } from "../pageRoutes.ts";
 import { fetchJson, type Status } from "../nodeApi.ts";
 import {
   renderBlockLink,
@@ -17,7 +17,7 @@ import {
   createElement,
   renderFullTime,
   renderLink,
-  renderName,
+  renderUntrustedName,
   renderShortId,
 } from "../dom.ts";
 
@@ -28,7 +28,7 @@ const CLOSED_SHOWN_MAX = 5;
  * Creates the proposal and history sections. They are redrawn only when their data changes, so that a text selection
  * survives.
  */
-export function createChangesSection(): { readonly shown: HTMLElement; refresh(): Promise<void> } {
+export function createProducerChangesSection(): { readonly shown: HTMLElement; refresh(): Promise<void> } {
   const shown = createElement("div", "");
   let known = "";
   const refresh = async (): Promise<void> => {
@@ -37,7 +37,7 @@ export function createChangesSection(): { readonly shown: HTMLElement; refresh()
       fetchJson("/v1/producers/history"),
     ]);
     const data = JSON.stringify([proposals, history]);
-    if (data !== known) shown.replaceChildren(...renderProposalList(proposals), ...renderSetHistory(history));
+    if (data !== known) shown.replaceChildren(...renderProposalList(proposals), ...renderProducerSetHistory(history));
     known = data;
   };
   return { shown, refresh };
@@ -58,7 +58,7 @@ function renderProposalList(proposals: readonly ProposalView[]): HTMLElement[] {
         "faint",
         renderShortId(id),
         " (",
-        renderName(summarizeDifference(difference)),
+        renderUntrustedName(summarizeDifference(difference)),
         `) ${state}${why}`,
       );
     }),
@@ -73,9 +73,9 @@ function renderProposalCard(view: ProposalView): HTMLElement {
     ["no answer from", undecided],
   ] as const;
   const facts: (readonly [string, Child])[] = [
-    ...renderDifferenceFields(difference),
+    ...renderProposalDiffFields(difference),
     ...lists.flatMap(([label, list]) =>
-      list.length === 0 ? [] : [[label, renderName(list.map(formatShortName).join(", "))] as const],
+      list.length === 0 ? [] : [[label, renderUntrustedName(list.map(formatShortName).join(", "))] as const],
     ),
     ["expires", renderFullTime(expiresAt)],
     ["to approve", createElement("code", "", `cairn producers approve ${id.slice(0, 12)} DIR`)],
@@ -85,7 +85,7 @@ function renderProposalCard(view: ProposalView): HTMLElement {
     "",
     renderShortId(id),
     " by ",
-    renderName(formatShortName(proposer)),
+    renderUntrustedName(formatShortName(proposer)),
     " ",
     createElement("strong", "", formatMissingApprovals(missing)),
   );
@@ -95,9 +95,9 @@ function renderProposalCard(view: ProposalView): HTMLElement {
 /**
  * Lists the producer sets, newest first. In `sets`, each change is a joint (transitional) set followed by the new set.
  */
-function renderSetHistory({ sets, producers }: ProducerHistoryAnswer): HTMLElement[] {
+function renderProducerSetHistory({ sets, producers }: ProducerHistoryAnswer): HTMLElement[] {
   const renderNames = (keys: readonly string[]): Child =>
-    renderName(
+    renderUntrustedName(
       keys.map((key) => formatShortName(producers.find((each) => each.key === key) ?? { key, name: "" })).join(", "),
     );
   const at = (height: number): Child => renderBlockLink(height, `block ${height}`);
@@ -118,15 +118,15 @@ function renderSetHistory({ sets, producers }: ProducerHistoryAnswer): HTMLEleme
       createElement("strong", "", ...state),
       createElement("span", "faint", ", begun in ", at(from - 1)),
     );
-    const facts = difference === undefined ? [] : renderDifferenceFields(difference);
+    const facts = difference === undefined ? [] : renderProposalDiffFields(difference);
     if (next !== undefined) facts.unshift(["producers", renderNames(next.members)]);
     return createElement("div", "change", title, renderDefinitionList(facts));
   });
   return [createElement("h3", "", "History of the producer set"), ...cards.toReversed()];
 }
 
-function renderDifferenceFields(difference: ProducerDifference): [string, Child][] {
-  return formatDifferenceLines(difference).map(([label, text]) => [label, renderName(text)]);
+function renderProposalDiffFields(difference: ProducerDifference): [string, Child][] {
+  return formatDifferenceLines(difference).map(([label, text]) => [label, renderUntrustedName(text)]);
 }
 
 function formatMissingApprovals(missing: number): string {
@@ -134,14 +134,14 @@ function formatMissingApprovals(missing: number): string {
 }
 
 /** Renders one list item for each open proposal, for the overview page. */
-export function renderProposalItems({ proposals = [] }: Status): HTMLElement[] {
+export function renderOpenProposalLines({ proposals = [] }: Status): HTMLElement[] {
   return proposals.map(({ id, summary, missing }) =>
     createElement(
       "li",
       "",
-      createElement("strong", "", "proposal: ", renderName(summary)),
+      createElement("strong", "", "proposal: ", renderUntrustedName(summary)),
       " ",
-      renderLink(buildPageAddress("producers"), id.slice(0, 12)),
+      renderLink(buildPageRoute("producers"), id.slice(0, 12)),
       ` ${formatMissingApprovals(missing)}.`,
     ),
   );

@@ -1,9 +1,9 @@
 /** The chain's settings that the producers decide by proposal: engine, versions and access. */
 import type { Producers } from "../../api/node.ts";
-import { describeCap, describeRemainingCap } from "../../../chain/producers/caps.ts";
+import { describeCap, describeRemainingQuota } from "../../../chain/producers/usageCaps.ts";
 import { CLAUSE, parseClauses, getGovernanceKey, listClausesByPrefix } from "../../../chain/producers/clauses.ts";
 import type { Status } from "../nodeApi.ts";
-import { renderBlockLink, type Child, renderDefinitionList, createElement, renderName } from "../dom.ts";
+import { renderBlockLink, type Child, renderDefinitionList, createElement, renderUntrustedName } from "../dom.ts";
 
 export function renderChainSettings(set: Producers, { node, consensus, migration }: Status): HTMLElement {
   const { producers, versions, engine, terms, approval, activeFrom, change, waiting } = set;
@@ -25,7 +25,7 @@ export function renderChainSettings(set: Producers, { node, consensus, migration
   const next = change ?? waiting;
   if (next !== undefined) {
     const names = next.producers.map(({ key, name }) => name || key.slice(0, 12)).join(", ");
-    facts.push([change === null ? "waiting set" : "next set", renderName(names)]);
+    facts.push([change === null ? "waiting set" : "next set", renderUntrustedName(names)]);
   }
   return renderDefinitionList(facts);
 }
@@ -38,13 +38,16 @@ function renderClauseFields({ producers, terms, caps = [] }: Producers): (readon
     const decider = getGovernanceKey(clauses, key);
     const shown =
       decider === undefined ? createElement("span", "faint", "its node key") : createElement("code", "", decider);
-    return line(renderName(name || key.slice(0, 12)), ": ", shown);
+    return line(renderUntrustedName(name || key.slice(0, 12)), ": ", shown);
   });
   const lists = {
     "governance keys": listClausesByPrefix(clauses, CLAUSE.governanceKey).length === 0 ? [] : deciders,
     "changed limits": listClausesByPrefix(clauses, CLAUSE.limit).map(([name, value]) => line(`${name}: ${value}`)),
     caps: caps.map((cap) =>
-      line(renderName(cap.name || cap.key.slice(0, 12)), `: ${describeCap(cap)}; ${describeRemainingCap(cap)}`),
+      line(
+        renderUntrustedName(cap.name || cap.key.slice(0, 12)),
+        `: ${describeCap(cap)}; ${describeRemainingQuota(cap)}`,
+      ),
     ),
     "barred nodes": listClausesByPrefix(clauses, CLAUSE.barred).map(([key]) => line(createElement("code", "", key))),
   };

@@ -25,7 +25,7 @@ export function computeTimeTicks(from: number, to: number): number[] {
 const PEAK_FACTOR = 10;
 
 /** Returns the largest value that is not an outlier, so that one block delayed by an outage does not set the scale. */
-export function findMaxWithoutPeaks(values: readonly number[]): number {
+export function findMaxIgnoringOutliers(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   const quartile = sorted[Math.floor(0.75 * (sorted.length - 1))] ?? 0;
   return sorted.findLast((value) => value <= PEAK_FACTOR * Math.max(1, quartile)) ?? 0;

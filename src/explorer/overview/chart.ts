@@ -1,7 +1,7 @@
 /** A line chart over time, with a grid and marked outages. The mouse, a finger or the arrow keys select a value. */
 import { formatTimeOfDay, createElement, createSvgElement } from "../dom.ts";
-import { type Outage, groupIntoRuns } from "../lastHour.ts";
-import { findMaxWithoutPeaks, computeTimeTicks, computeValueTicks } from "./axes.ts";
+import { type Outage, groupConsecutiveByKind } from "../lastHourSamples.ts";
+import { findMaxIgnoringOutliers, computeTimeTicks, computeValueTicks } from "./axes.ts";
 
 export interface Point {
   /** Start of the point's interval, ms. */
@@ -71,7 +71,7 @@ export class Chart {
     const { formatValue: write, smallestStep, clipsPeaks } = this.#options;
     const values = points.flatMap(({ value }) => value ?? []);
     const largest = Math.max(0, ...values);
-    const ticks = computeValueTicks(1.05 * (clipsPeaks ? findMaxWithoutPeaks(values) : largest), smallestStep);
+    const ticks = computeValueTicks(1.05 * (clipsPeaks ? findMaxIgnoringOutliers(values) : largest), smallestStep);
     const top = ticks.at(-1) ?? 1;
     const y = (value: number): number => HEIGHT - (HEIGHT * Math.min(value, top)) / top;
     const width = Math.max(1, points.length);
@@ -96,35 +96,35 @@ export class Chart {
       ...[...kinds].map((kind) => createElement("span", `key ${kind}`, OUTAGE_TEXTS[kind])),
       ...(largest > top ? [createElement("span", "key peak", `off the scale, up to ${write(largest)}`)] : []),
     );
-    this.#showValue();
+    this.#showSelectedValue();
   }
 
   #addListeners(): void {
     const plot = this.#plot;
     const look = ({ clientX }: PointerEvent): void => {
       const { left, width } = plot.getBoundingClientRect();
-      this.#select(Math.floor(((clientX - left) / width) * this.#points.length));
+      this.#selectPoint(Math.floor(((clientX - left) / width) * this.#points.length));
     };
     plot.addEventListener("pointermove", look);
     plot.addEventListener("pointerdown", look);
-    plot.addEventListener("pointerleave", () => this.#select(undefined));
-    plot.addEventListener("blur", () => this.#select(undefined));
+    plot.addEventListener("pointerleave", () => this.#selectPoint(undefined));
+    plot.addEventListener("blur", () => this.#selectPoint(undefined));
     plot.addEventListener("keydown", (event) => {
       const last = this.#points.length - 1;
       const step = { ArrowLeft: -1, ArrowRight: 1, PageUp: -10, PageDown: 10, Home: -last, End: last }[event.key];
-      if (step !== undefined) this.#select((this.#selectedIndex ?? last) + step);
-      else if (event.key === "Escape") this.#select(undefined);
+      if (step !== undefined) this.#selectPoint((this.#selectedIndex ?? last) + step);
+      else if (event.key === "Escape") this.#selectPoint(undefined);
       else return;
       event.preventDefault();
     });
   }
 
-  #select(at: number | undefined): void {
+  #selectPoint(at: number | undefined): void {
     this.#selectedIndex = at === undefined ? undefined : Math.min(Math.max(0, at), this.#points.length - 1);
-    this.#showValue();
+    this.#showSelectedValue();
   }
 
-  #showValue(): void {
+  #showSelectedValue(): void {
     const { formatValue: write } = this.#options;
     const last = this.#points.length - 1;
     const newest = this.#points.findLastIndex(({ value }) => value !== undefined);
@@ -153,14 +153,14 @@ export class Chart {
  * Shades the intervals of outages. The "degraded" state, in which blocks still commit, gets only a strip at the top.
  */
 function renderOutageBands(points: readonly Point[]): SVGElement[] {
-  return groupIntoRuns(points, ({ outage }) => outage?.kind).map(({ kind, from, to }) =>
+  return groupConsecutiveByKind(points, ({ outage }) => outage?.kind).map(({ kind, from, to }) =>
     createSvgElement("rect", { class: kind, x: from, width: to - from, height: kind === "degraded" ? 4 : HEIGHT }),
   );
 }
 
 /** Draws each run of consecutive values as a line, with an area if it is long and with dots if it is short. */
 function renderSeries(points: readonly Point[], y: (value: number) => number): SVGElement[] {
-  const runs = groupIntoRuns(points, ({ value }) => (value === undefined ? undefined : "value"));
+  const runs = groupConsecutiveByKind(points, ({ value }) => (value === undefined ? undefined : "value"));
   const short = runs.filter(({ from, to }) => to - from < AREA_POINTS_MIN);
   const paths = runs.flatMap((run) => {
     const { from, to } = run;

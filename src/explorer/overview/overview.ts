@@ -1,12 +1,12 @@
 /** The overview: status, charts of the last hour, producers and followers. */
 import type { Peer, Problem, Producer, Status } from "../nodeApi.ts";
-import { formatCount, createElement, renderName, getPageElement, renderRow, renderShortId } from "../dom.ts";
-import { renderProposalItems } from "../history/proposals.ts";
-import { fetchLastHour, computeLatency, findOutage, computeThroughput } from "../lastHour.ts";
+import { formatCount, createElement, renderUntrustedName, getPageElement, renderRow, renderShortId } from "../dom.ts";
+import { renderOpenProposalLines } from "../history/proposals.ts";
+import { fetchLastHourSamples, computeLatency, findOutage, computeThroughput } from "../lastHourSamples.ts";
 import { formatRoundTrip } from "../network.ts";
 import { renderProducerState } from "../producers.ts";
 import { Chart } from "./chart.ts";
-import { showUsage } from "./usage.ts";
+import { showStepUsage } from "./stepUsage.ts";
 
 export function showStatus(status: Status, producers: readonly Producer[], peers: readonly Peer[]): void {
   getPageElement("status").replaceChildren(...renderStatusTiles(status));
@@ -14,8 +14,8 @@ export function showStatus(status: Status, producers: readonly Producer[], peers
   // silent producers.
   const told = [status.health.code, ...(status.health.code === "QUORUM_UNREACHABLE" ? ["PRODUCER_SILENT"] : [])];
   const others = status.problems.filter(({ code }) => !told.includes(code));
-  getPageElement("problems").replaceChildren(...others.map(renderProblem), ...renderProposalItems(status));
-  showUsage(status);
+  getPageElement("problems").replaceChildren(...others.map(renderProblem), ...renderOpenProposalLines(status));
+  showStepUsage(status);
   const peerOf = new Map(peers.map((peer) => [peer.key, peer]));
   const rows = producers.map((each) => renderProducerRow(each, status.consensus.leader, peerOf.get(each.key)));
   getPageElement("producers").replaceChildren(...rows);
@@ -70,14 +70,14 @@ function renderTile(name: string, value: string, more = "", kind = ""): HTMLElem
 function renderProducerRow(producer: Producer, leader: string | null, peer: Peer | undefined): HTMLElement {
   const { key, name, state } = producer;
   const trip = state === "self" ? createElement("span", "faint", "this node") : formatRoundTrip(peer?.rttMs);
-  return renderRow(renderName(name), { wide: renderShortId(key) }, renderProducerState(producer, leader), {
+  return renderRow(renderUntrustedName(name), { wide: renderShortId(key) }, renderProducerState(producer, leader), {
     number: trip,
   });
 }
 
 function renderPeerRow({ key, name, rttMs, height }: Peer): HTMLElement {
   const at = height === undefined ? "" : `at block ${height}`;
-  return renderRow(renderName(name), { wide: renderShortId(key) }, at, { number: formatRoundTrip(rttMs) });
+  return renderRow(renderUntrustedName(name), { wide: renderShortId(key) }, at, { number: formatRoundTrip(rttMs) });
 }
 
 const throughputChart = new Chart({
@@ -98,7 +98,7 @@ const latencyChart = new Chart({
 export async function refreshCharts(): Promise<void> {
   const charts = getPageElement("charts");
   if (charts.childElementCount === 0) charts.append(throughputChart.element, latencyChart.element);
-  const intervals = await fetchLastHour();
+  const intervals = await fetchLastHourSamples();
   const points = intervals.map((interval) => ({ interval, time: interval.time, outage: findOutage(interval) }));
   const lengthMs = intervals[0]?.lengthMs ?? 1;
   throughputChart.show(

@@ -14,10 +14,10 @@ import {
 } from "../../api/documents/routes.ts";
 import { BYTES_TYPE } from "../../api/schemas.ts";
 import type { DocumentService, Download } from "../../node/documents/documentService.ts";
-import { describeConsent, describeNaming } from "../../node/documents/holderSteps.ts";
+import { formatConfigSetupHint, formatRegisterNodesHint } from "../../node/documents/storageSetupHints.ts";
 import type { HttpContext } from "../context.ts";
 import { createHttpError } from "../errors.ts";
-import { detachBody } from "../guards/bodies.ts";
+import { detachBody } from "../guards/requestBodies.ts";
 import { splitBuffer } from "../json/blockJson.ts";
 import { serveRoute } from "../serve.ts";
 
@@ -30,7 +30,7 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
     void reply.header("cache-control", "no-store");
     const service = api.documents?.();
     if (service !== undefined) return service;
-    const steps = `${describeConsent("ORGANISATION")}. Unless they have, ${describeNaming("ORGANISATION", [api.status().node.key])}`;
+    const steps = `${formatConfigSetupHint("ORGANISATION")}. Unless they have, ${formatRegisterNodesHint("ORGANISATION", [api.status().node.key])}`;
     throw createHttpError("NOT_A_HOLDER", `this node holds no documents. Ask one that does, or ${steps}`);
   };
   /** Backups always require a token, even on a node without tokens, which otherwise grants every right to everybody. */

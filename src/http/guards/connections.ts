@@ -4,7 +4,7 @@
  */
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
-import { toClientKey } from "./budget.ts";
+import { toClientKey } from "./resourceBudget.ts";
 
 interface Connection {
   /** Key of the client; undefined on loopback, which has no limit per client. */

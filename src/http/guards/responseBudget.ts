@@ -6,13 +6,13 @@ import type { ServerResponse } from "node:http";
 import { Readable, Stream } from "node:stream";
 import { setImmediate as eventLoop } from "node:timers/promises";
 import type { FastifyInstance, FastifyReply } from "fastify";
-import { ANSWER_TEXT_BYTES, CHUNK_BYTES, SMALL_ANSWER_BYTES } from "../../directory/limits.ts";
-import { splitBuffer, coalescePieces } from "../json/blockJson.ts";
-import { Budget } from "./budget.ts";
-import { isReadRequest } from "./requests.ts";
+import { ANSWER_TEXT_BYTES, CHUNK_BYTES, SMALL_ANSWER_BYTES } from "../../directory/httpLimits.ts";
+import { splitBuffer, coalesceIntoChunks } from "../json/blockJson.ts";
+import { ResourceBudget } from "./resourceBudget.ts";
+import { isReadRequest } from "./activeRequests.ts";
 
 export class ResponseBudget {
-  readonly #budget: Budget;
+  readonly #budget: ResourceBudget;
   readonly #smallBytes: number;
   /** Responses for which the route has reserved memory. */
   readonly #reserved = new WeakSet<ServerResponse>();
@@ -27,7 +27,7 @@ export class ResponseBudget {
    */
   constructor(total: number, clientPercent: number, smallBytes = SMALL_ANSWER_BYTES) {
     this.#smallBytes = smallBytes;
-    this.#budget = new Budget({
+    this.#budget = new ResourceBudget({
       total,
       clientPercent,
       unit: "bytes of answers under way",
@@ -53,7 +53,7 @@ export class ResponseBudget {
    * data, because JSON can be many times as long.
    */
   sendText(reply: FastifyReply, type: string, pieces: Iterable<string>): FastifyReply {
-    const text = reply.request.method === "HEAD" ? [] : coalescePieces(pieces);
+    const text = reply.request.method === "HEAD" ? [] : coalesceIntoChunks(pieces);
     return reply.type(type).send(Readable.from(this.#streamChunks(reply.raw, text)));
   }
 

@@ -3,20 +3,25 @@
  * the operator.
  */
 import type { FastifyReply } from "fastify";
-import { STREAMS_RESERVED } from "../../directory/limits.ts";
+import { STREAMS_RESERVED } from "../../directory/httpLimits.ts";
 import type { HttpContext } from "../context.ts";
-import { Budget } from "./budget.ts";
+import { ResourceBudget } from "./resourceBudget.ts";
 
 export class StreamBudget {
-  readonly #open: Budget;
-  readonly #reserve: Budget;
+  readonly #open: ResourceBudget;
+  readonly #reserve: ResourceBudget;
   readonly #hasToken: HttpContext["hasToken"];
 
   /** @param unit name of the counted resource, such as "streams", for error messages */
   constructor(total: number, unit: string, { clientPercent, hasToken }: HttpContext) {
     const message = `this node serves ${total} ${unit} at once; try again`;
-    this.#open = new Budget({ total, clientPercent, unit, full: ["TOO_MANY_STREAMS", message] });
-    this.#reserve = new Budget({ total: STREAMS_RESERVED, clientPercent, unit, full: ["TOO_MANY_STREAMS", message] });
+    this.#open = new ResourceBudget({ total, clientPercent, unit, full: ["TOO_MANY_STREAMS", message] });
+    this.#reserve = new ResourceBudget({
+      total: STREAMS_RESERVED,
+      clientPercent,
+      unit,
+      full: ["TOO_MANY_STREAMS", message],
+    });
     this.#hasToken = hasToken;
   }
 

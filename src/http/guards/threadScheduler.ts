@@ -1,13 +1,13 @@
 /** Shares the threads for long queries and dry runs among clients. */
 import { availableParallelism } from "node:os";
-import { READER_THREADS } from "../../directory/limits.ts";
+import { READER_THREADS } from "../../directory/httpLimits.ts";
 import { FairQueue } from "./fairQueue.ts";
 
 export class ThreadScheduler {
   readonly #queue = new FairQueue<() => Promise<void>>();
   #free: number;
 
-  /** By default, the thread count leaves one CPU core free for consensus. */
+  /** The default thread count leaves one CPU core free for consensus. */
   constructor(threads = Math.max(1, Math.min(READER_THREADS, availableParallelism() - 1))) {
     this.#free = threads;
   }

@@ -3,10 +3,10 @@ import { setImmediate as turn } from "node:timers/promises";
 import type { FastifyInstance } from "fastify";
 import { blockSignersRoute, lostBlockRoute, producerHistoryRoute } from "../../api/history.ts";
 import type { TransactionState } from "../../node/api.ts";
-import type { KeptLostBlock } from "../../node/reads/lostBlocks.ts";
+import type { KeptLostBlock } from "../../node/reads/discardedBlockLog.ts";
 import type { HttpContext } from "../context.ts";
 import { createHttpError } from "../errors.ts";
-import { keepReservedDuring } from "../guards/budget.ts";
+import { holdReservationsUntilDone } from "../guards/resourceBudget.ts";
 import { requireBlock } from "../routes/blockRoutes.ts";
 import { serveRoute } from "../serve.ts";
 import { toLostBlockJson } from "./lostBlockJson.ts";
@@ -18,18 +18,22 @@ const LOST_BLOCK_RESPONSE_BYTES = 1024 * 1024;
 export function addHistoryRoutes(app: FastifyInstance, { api, answers }: HttpContext): void {
   const history = new ProducerHistory(api);
 
-  serveRoute(app, producerHistoryRoute, (_, reply) => keepReservedDuring(reply.raw, history.getHistory()));
+  serveRoute(app, producerHistoryRoute, (_, reply) => holdReservationsUntilDone(reply.raw, history.getHistory()));
 
   serveRoute(app, blockSignersRoute, async ({ params }, reply) => {
     const { block, certificate } = requireBlock(api, params.ref);
-    return describeBlockSigners(block.header, certificate, await keepReservedDuring(reply.raw, history.getHistory()));
+    return describeBlockSigners(
+      block.header,
+      certificate,
+      await holdReservationsUntilDone(reply.raw, history.getHistory()),
+    );
   });
 
   serveRoute(app, lostBlockRoute, async ({ params: { id } }, reply) => {
     const kept = api.lostBlock(id);
     if (kept === undefined) throw createHttpError("BLOCK_NOT_FOUND", `this node has no record of a lost block ${id}`);
     answers.reserve(reply, LOST_BLOCK_RESPONSE_BYTES);
-    return toLostBlockJson(kept, await keepReservedDuring(reply.raw, readTransactionStates(kept)), api.json);
+    return toLostBlockJson(kept, await holdReservationsUntilDone(reply.raw, readTransactionStates(kept)), api.json);
   });
 
   async function readTransactionStates({ transactions }: KeptLostBlock): Promise<TransactionState[]> {

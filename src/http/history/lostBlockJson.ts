@@ -6,7 +6,7 @@ import { fromBase64Url } from "../../../base/base64url.ts";
 import type { JsonForm } from "../../../chain/execution/application.ts";
 import type { LostBlockAnswer, LostOutcome } from "../../api/history.ts";
 import type { TransactionState } from "../../node/api.ts";
-import type { KeptLostBlock } from "../../node/reads/lostBlocks.ts";
+import type { KeptLostBlock } from "../../node/reads/discardedBlockLog.ts";
 import { toTransactionContentJson } from "../json/blockJson.ts";
 
 /**
@@ -25,14 +25,17 @@ export function toLostBlockJson(
     return {
       id,
       expiresAt,
-      ...toLostOutcome(state, expiresAt),
+      ...toLostTransactionOutcome(state, expiresAt),
       ...(transaction && { transaction }),
     };
   });
   return { ...block, outcomes } as LostBlockAnswer;
 }
 
-function toLostOutcome(state: TransactionState, expiresAt: number): Pick<LostOutcome, "status" | "height" | "index"> {
+function toLostTransactionOutcome(
+  state: TransactionState,
+  expiresAt: number,
+): Pick<LostOutcome, "status" | "height" | "index"> {
   switch (state.status) {
     case "irreversible":
     case "included":

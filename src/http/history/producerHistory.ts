@@ -16,7 +16,7 @@ import type { ProducerHistoryAnswer, SignersAnswer } from "../../api/history.ts"
 import { toProducerChangeJson } from "../../application/producerChangeJson.ts";
 import type { NodeApi } from "../../node/api.ts";
 import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
-import { computePastDifferences } from "../../node/proposals/pastChanges.ts";
+import { computePastSettingChanges } from "../../node/proposals/settingChangeHistory.ts";
 import { findProducerEntry } from "../../../chain/producers/governedSettings.ts";
 import { type SearchSource, TransactionSearch } from "../routes/transactionSearch.ts";
 
@@ -70,7 +70,7 @@ export class ProducerHistory {
         name: findProducerEntry(key, record, genesis).name || (await this.#findNameInBlocks(key, joined)),
       });
     }
-    const differences = this.#findDifferences(history, record, producers);
+    const differences = this.#computeSettingChanges(history, record, producers);
     const withDifference = (set: (typeof sets)[number]): ProducerHistoryAnswer["sets"][number] => {
       const difference = differences.get(set.from);
       return difference === undefined ? set : { ...set, difference };
@@ -78,13 +78,13 @@ export class ProducerHistory {
     return { sets: sets.map(withDifference), producers };
   }
 
-  #findDifferences(
+  #computeSettingChanges(
     history: readonly SetsFrom[],
     record: ProducerSetRecord,
     named: ProducerHistoryAnswer["producers"],
   ): ReadonlyMap<number, ProducerDifference> {
     const source = this.#source;
-    return computePastDifferences(
+    return computePastSettingChanges(
       history,
       source.genesis,
       (key) => ({ ...findProducerEntry(key, record, source.genesis), ...named.find((each) => each.key === key) }),
@@ -100,13 +100,13 @@ export class ProducerHistory {
    * latest producer change.
    */
   #findNameInBlocks(key: string, joined: number): Promise<string> {
-    const name = this.#namesByKey.get(key) ?? this.#searchName(key, joined);
+    const name = this.#namesByKey.get(key) ?? this.#scanBlocksForName(key, joined);
     this.#namesByKey.set(key, name);
     name.catch(() => this.#namesByKey.delete(key));
     return name;
   }
 
-  async #searchName(key: string, joined: number): Promise<string> {
+  async #scanBlocksForName(key: string, joined: number): Promise<string> {
     const nameIn = (payload: Uint8Array): string => {
       const change = toProducerChangeJson(payload);
       return change?.confirms === true ? "" : (change?.producers.find((each) => each.key === key)?.name ?? "");

@@ -3,19 +3,19 @@ import type { FastifyInstance, FastifyReply } from "fastify";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
-import { entryHistoryRoute, transactionChangesRoute } from "../../api/versions.ts";
+import { entryHistoryRoute, transactionChangesRoute } from "../../api/entryVersions.ts";
 import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
 import { toTransactionPrefix, type Version, EntryVersions } from "../../application/history/entryVersions.ts";
 import { decodeKey, encodeKey } from "../../application/key.ts";
-import { LIST_BYTES } from "../../directory/limits.ts";
+import { LIST_BYTES } from "../../directory/httpLimits.ts";
 import type { HttpContext } from "../context.ts";
 import { JSON_TYPE } from "../errors.ts";
-import { keepReservedDuring } from "../guards/budget.ts";
-import { parseKeyParam } from "../json/receiptText.ts";
+import { holdReservationsUntilDone } from "../guards/resourceBudget.ts";
+import { parseKeyParam } from "../json/receiptJson.ts";
 import { encodeKeyParam } from "../routes/applicationRoutes.ts";
 import { getStateHeight, createStateView } from "../routes/stateList.ts";
 import { serveRoute } from "../serve.ts";
-import { readVersions, requireHistory } from "./versionForms.ts";
+import { readVersions, requireCollectionHistory } from "./entryVersionReader.ts";
 
 export function addVersionRoutes(app: FastifyInstance, context: HttpContext): void {
   const { api } = context;
@@ -28,10 +28,10 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
 
   serveRoute(app, entryHistoryRoute, async ({ params: { name }, query: { key, at, ...range } }, reply) => {
     const state = createStateView(api, at);
-    const { since } = requireHistory(api, name, range.height, at);
+    const { since } = requireCollectionHistory(api, name, range.height, at);
     const height = getStateHeight(api, at);
     const versions = new EntryVersions(state, name, encodeKeyParam(key));
-    const found = await keepReservedDuring(reply.raw, readVersions(context, reply, versions, { ...range, at }));
+    const found = await holdReservationsUntilDone(reply.raw, readVersions(context, reply, versions, { ...range, at }));
     const page = buildPage(found.versions, range.limit, (version) => withAuthorName(version, state));
     const next = page.last !== undefined && page.last.number > 1 ? page.last.number : null;
     return send(reply, "versions", page, {
@@ -53,7 +53,7 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
         const found = start < end ? state.range(start, end, limit + 1) : [];
         return found.map(({ key: place }) => ({ collection, place, key: place.slice(prefix.length) }));
       });
-    const page = buildPage(rows, limit, ({ collection, key }) => readChange(state, collection, key));
+    const page = buildPage(rows, limit, ({ collection, key }) => readBeforeAndAfterValues(state, collection, key));
     const next = page.last !== undefined && page.last !== rows.at(-1) ? page.last.place : undefined;
     const rest = {
       next: next === undefined ? null : toBase64Url(fromBinaryString(next)),
@@ -92,7 +92,7 @@ function withAuthorName(version: Version, state: StateView): object {
  * Returns an entry's value before and after one version.
  * @param versionKey the entry's encoded key, followed by the encoded version number
  */
-function readChange(state: StateView, collection: string, versionKey: string): object {
+function readBeforeAndAfterValues(state: StateView, collection: string, versionKey: string): object {
   const number = (decodeKey(versionKey) as readonly unknown[]).at(-1) as number;
   const key = versionKey.slice(0, -encodeKey(number).length);
   const versions = new EntryVersions(state, collection, key);

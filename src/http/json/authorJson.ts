@@ -4,7 +4,7 @@ import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { StateProof } from "../../../consensus/proofs/stateProof.ts";
 import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
 import type { NodeApi } from "../../node/api.ts";
-import { type HttpContext, isKv } from "../context.ts";
+import { type HttpContext, isKvApplication } from "../context.ts";
 
 /** Limits for the proof of a single author name. */
 const PROOF_LIMITS = { entries: 1, bytes: 4_096 };
@@ -13,7 +13,7 @@ const PROOF_LIMITS = { entries: 1, bytes: 4_096 };
  * Builds the response field `authorName`; empty if the application has no name for the key that signed the transaction.
  */
 export function buildAuthorNameField(context: HttpContext, transaction: Uint8Array): { readonly authorName?: string } {
-  const key = isKv(context) ? undefined : getAuthorStateKey(transaction);
+  const key = isKvApplication(context) ? undefined : getAuthorStateKey(transaction);
   const authorName = key && parseAuthorName(context.api.read(fromBinaryString(key), "head"));
   return authorName === undefined ? {} : { authorName };
 }

@@ -1,9 +1,9 @@
 /** The JSON of queries and their results or errors, for single, batched and live queries. */
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
-import type { QueryRefusal } from "../../node/queries/readerCall.ts";
+import type { QueryRefusal } from "../../node/queries/readOnlyCall.ts";
 import { createHttpError } from "../errors.ts";
-import { detachBody } from "../guards/bodies.ts";
+import { detachBody } from "../guards/requestBodies.ts";
 
 /**
  * Validates a request body that lists queries, and removes it from the request so that it can be freed. Throws

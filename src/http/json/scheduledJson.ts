@@ -1,10 +1,10 @@
 /** Converts waiting scheduled calls, failed calls and background jobs to the JSON of `/v1/scheduled`. */
 import { toBinaryString, utf8 } from "../../../base/bytes.ts";
-import { readNonceTime } from "../../../chain/block/scheduledCall.ts";
+import { readDueTimeFromNonce } from "../../../chain/block/scheduledCall.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { listFailedCalls } from "../../../chain/execution/failedCalls.ts";
 import { parseQueueEntry, hasPriority } from "../../../chain/execution/schedule.ts";
-import { isJobName, listJobs } from "../../application/jobs/progress.ts";
+import { isJobName, listJobs } from "../../application/jobs/jobRecords.ts";
 import { toDisplayValue } from "../../application/displayJson.ts";
 import { summarizeJob } from "../../node/health/scheduledCallMonitor.ts";
 import { createHttpError } from "../errors.ts";
@@ -14,7 +14,9 @@ export function toWaitingCallJson(entry: { readonly key: Uint8Array; readonly va
   if (call === undefined) return [];
   const { key, nonce, payload, steps, party: scheduler } = call;
   const operation = toDisplayValue(utf8(payload));
-  return [{ key, scheduledFor: readNonceTime(nonce), operation, hasPriority: hasPriority(call), steps, scheduler }];
+  return [
+    { key, scheduledFor: readDueTimeFromNonce(nonce), operation, hasPriority: hasPriority(call), steps, scheduler },
+  ];
 }
 
 export function readFailedCallsPage(state: StateView, limit: number, cursor: string | undefined) {

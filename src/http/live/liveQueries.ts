@@ -4,19 +4,19 @@
  */
 import type { Readable } from "node:stream";
 import type { FastifyReply } from "fastify";
-import { LIVE_BYTES } from "../../directory/limits.ts";
+import { LIVE_BYTES } from "../../directory/httpLimits.ts";
 import type { HttpContext } from "../context.ts";
 import { createHttpError } from "../errors.ts";
 import { StreamBudget } from "../guards/streamBudget.ts";
-import { LiveLane } from "./liveLane.ts";
-import { COALESCE_BYTES, LiveStream } from "./liveStream.ts";
-import { type LiveQueryRequest, toLiveQueryKey } from "./sharedQuery.ts";
+import { LiveQueryRunner } from "./liveQueryRunner.ts";
+import { COALESCE_BYTES, LiveQueryStream } from "./liveQueryStream.ts";
+import { type LiveQueryRequest, toLiveQueryKey } from "./sharedLiveQuery.ts";
 
 export class LiveQueries {
   readonly #context: HttpContext;
   readonly #budget: StreamBudget;
   readonly #maxBytes: number;
-  readonly #lanes: readonly [short: LiveLane, long: LiveLane];
+  readonly #lanes: readonly [short: LiveQueryRunner, long: LiveQueryRunner];
   readonly #unsubscribe: () => void;
 
   /**
@@ -28,8 +28,11 @@ export class LiveQueries {
     this.#budget = new StreamBudget(limit, "live queries", context);
     this.#maxBytes = maxBytes;
     const isFull = (): boolean => this.#freeBytes < 0;
-    const long = new LiveLane(context, { isFull });
-    this.#lanes = [new LiveLane(context, { isFull, onLongQuery: (stream, keys) => long.add(stream, keys) }), long];
+    const long = new LiveQueryRunner(context, { isFull });
+    this.#lanes = [
+      new LiveQueryRunner(context, { isFull, onLongQuery: (stream, keys) => long.add(stream, keys) }),
+      long,
+    ];
     this.#unsubscribe = context.api.onIrreversible((_, changedKeys) => {
       for (const lane of this.#lanes) lane.onIrreversible(changedKeys);
     });
@@ -48,7 +51,7 @@ export class LiveQueries {
       throw createHttpError("TOO_MANY_STREAMS", "live queries take all the memory that they may; try again");
     if (!isOnce) this.#budget.reserve(reply, keys.length);
     this.#context.answers.reserve(reply, COALESCE_BYTES);
-    const stream = new LiveStream(reply, this.#context.answers, isOnce);
+    const stream = new LiveQueryStream(reply, this.#context.answers, isOnce);
     short.add(stream, keys);
     reply.raw.once("close", () => {
       for (const lane of this.#lanes) lane.remove(stream);
@@ -59,6 +62,6 @@ export class LiveQueries {
 
   close(): void {
     this.#unsubscribe();
-    for (const lane of this.#lanes) lane.endAll();
+    for (const lane of this.#lanes) lane.endAllStreams();
   }
 }

@@ -1,9 +1,9 @@
 /** `POST /v1/live`: the answers of queries as server-sent events. */
 import type { FastifyInstance } from "fastify";
-import { liveBody, liveRoute } from "../../api/live.ts";
+import { liveBody, liveRoute } from "../../api/liveQueries.ts";
 import { EVENT_STREAM } from "../../api/schemas.ts";
 import type { HttpContext } from "../context.ts";
-import type { ActiveRequests } from "../guards/requests.ts";
+import type { ActiveRequests } from "../guards/activeRequests.ts";
 import { parseQueriesBody } from "../json/queryJson.ts";
 import { serveRoute } from "../serve.ts";
 import type { LiveQueries } from "./liveQueries.ts";
@@ -23,7 +23,7 @@ export function addLiveRoutes(
     // as an ordinary request.
     if (data.once !== true) {
       bodies.forceReserve(reply.raw, 0);
-      requests.exempt(reply.raw);
+      requests.exemptFromLimit(reply.raw);
       void reply.header("connection", "close");
     }
     return reply.type(EVENT_STREAM).header("x-accel-buffering", "no").send(events);

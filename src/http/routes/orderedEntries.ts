@@ -8,13 +8,13 @@ import type { collectionRoute } from "../../api/collections.ts";
 import type { ParsedRequestPart } from "../../api/route.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
 import { toIndexPrefix } from "../../application/indexes.ts";
-import { decodeKey, encodeParts, isEncodedKey, type Key, encodeTextPrefix } from "../../application/key.ts";
+import { decodeKey, encodeKeyParts, isEncodedKey, type Key, encodeTextPrefix } from "../../application/key.ts";
 import { parseJson } from "../../application/parseJson.ts";
-import { createOldFormPredicate, createIndexView } from "../../application/upgrading/storedForms.ts";
-import { KV_PAGE, LIST_BYTES } from "../../directory/limits.ts";
+import { createOldFormatPredicate, createActiveIndexView } from "../../application/upgrading/midMigrationReads.ts";
+import { KV_PAGE, LIST_BYTES } from "../../directory/httpLimits.ts";
 import type { NodeApi } from "../../node/api.ts";
 import { createHttpError } from "../errors.ts";
-import { parseKeyParam } from "../json/receiptText.ts";
+import { parseKeyParam } from "../json/receiptJson.ts";
 import { createStateView } from "./stateList.ts";
 
 type Query = ParsedRequestPart<typeof collectionRoute, "query">;
@@ -48,8 +48,8 @@ export function readOrderedEntries(
       `index: ${collection} has no such index, it has ${known.join(", ") || "none"}`,
     );
   const begin = index === undefined ? toCollectionPrefix(collection) : toIndexPrefix(collection, index);
-  const state = createIndexView(createStateView(api, at));
-  const hasOldForm = createOldFormPredicate(state);
+  const state = createActiveIndexView(createStateView(api, at));
+  const hasOldForm = createOldFormatPredicate(state);
   const toListedEntry = (row: string, stored: Uint8Array): ListedEntry | undefined => {
     if (index === undefined) return { key: decodeKey(row), value: stored, oldForm: hasOldForm(begin + row) };
     const length = Number(fromUtf8(stored));
@@ -61,7 +61,7 @@ export function readOrderedEntries(
       ? { key: decodeKey(key), value, indexed: decodeKey(indexed), oldForm: hasOldForm(place) }
       : undefined;
   };
-  let [start, end] = selectRange(begin, query);
+  let [start, end] = selectKeyRange(begin, query);
   const entries: ListedEntry[] = [];
   let [rows, bytes, last] = [0, 0, ""];
   while (start < end) {
@@ -81,10 +81,10 @@ export function readOrderedEntries(
 }
 
 /** Returns the key range that a request selects within the prefix `begin`. */
-export function selectRange(begin: string, { value, prefix, cursor, reverse }: Query): [start: string, end: string] {
+export function selectKeyRange(begin: string, { value, prefix, cursor, reverse }: Query): [start: string, end: string] {
   if (value !== undefined && prefix !== "") throw createHttpError("INVALID_REQUEST", "give either value or prefix");
   const start =
-    begin + (value === undefined ? (prefix === "" ? "" : encodeTextPrefix(prefix)) : encodeValueParam(value));
+    begin + (value === undefined ? (prefix === "" ? "" : encodeTextPrefix(prefix)) : encodeIndexValueParam(value));
   // In an encoded key, the byte after a prefix is always below 0xff, so this bound covers every match.
   const end = `${start}\xff`;
   if (cursor === undefined) return [start, end];
@@ -93,7 +93,7 @@ export function selectRange(begin: string, { value, prefix, cursor, reverse }: Q
   return [last < start ? start : `${last}\0`, end];
 }
 
-function encodeValueParam(text: string): string {
+function encodeIndexValueParam(text: string): string {
   const json = parseJson(text);
   if (!json.ok)
     throw createHttpError(
@@ -101,7 +101,9 @@ function encodeValueParam(text: string): string {
       `value: ${json.error}; give a number, a boolean, a string in quotes, or an array of these`,
     );
   try {
-    return encodeParts((Array.isArray(json.value) ? json.value : [json.value]) as Parameters<typeof encodeParts>[0]);
+    return encodeKeyParts(
+      (Array.isArray(json.value) ? json.value : [json.value]) as Parameters<typeof encodeKeyParts>[0],
+    );
   } catch (error) {
     throw createHttpError("INVALID_REQUEST", `value: ${(error as Error).message}`);
   }

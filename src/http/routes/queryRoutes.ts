@@ -9,14 +9,14 @@ import { NDJSON } from "../../api/schemas.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { decodeTransaction, type Transaction } from "../../../chain/block/transaction.ts";
 import { parseJson } from "../../application/parseJson.ts";
-import { LIST_BYTES } from "../../directory/limits.ts";
-import type { QueryCall, ReaderCall, ReaderOutcome } from "../../node/queries/readerCall.ts";
+import { LIST_BYTES } from "../../directory/httpLimits.ts";
+import type { QueryCall, ReaderCall, ReaderOutcome } from "../../node/queries/readOnlyCall.ts";
 import { ReadInterrupted } from "../../node/queries/statePins.ts";
 import type { PinnedState } from "../../node/api.ts";
-import { type HttpContext, isKv } from "../context.ts";
+import { type HttpContext, isKvApplication } from "../context.ts";
 import { toErrorBody, HttpError, createHttpError, JSON_TYPE } from "../errors.ts";
-import { detachBody } from "../guards/bodies.ts";
-import { toClientKey, keepReservedDuring } from "../guards/budget.ts";
+import { detachBody } from "../guards/requestBodies.ts";
+import { toClientKey, holdReservationsUntilDone } from "../guards/resourceBudget.ts";
 import { toRefusalJson, serializeQueryResult, parseQueriesBody, createQueryTooLargeError } from "../json/queryJson.ts";
 import { NoncePool, transactionFromJson } from "../json/transactionJson.ts";
 import { serveRoute } from "../serve.ts";
@@ -47,7 +47,10 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
     reply: FastifyReply,
   ) => {
     if (query.linearizable) await awaitLinearizable(api, query.at);
-    const outcome = await keepReservedDuring(reply.raw, runCall(context, reply, { name, input }, query.at));
+    const outcome = await holdReservationsUntilDone(
+      reply.raw,
+      runQueryOrDryRun(context, reply, { name, input }, query.at),
+    );
     const members = formatQueryAnswer(name, outcome, outcome.height);
     if (!members.ok) throw new HttpError(members.error);
     return reply.type(JSON_TYPE).send(`{${members.value}}`);
@@ -68,7 +71,7 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
     const calls = parseQueriesBody(request, queryBatchBody).queries.map(({ name, input = {} }) => ({ name, input }));
     const { at, linearizable } = request.query;
     if (linearizable) await awaitLinearizable(api, at);
-    const text = await keepReservedDuring(reply.raw, runBatch(context, reply, calls, at));
+    const text = await holdReservationsUntilDone(reply.raw, runQueryBatch(context, reply, calls, at));
     return reply.type(NDJSON).send(text);
   });
 
@@ -79,7 +82,7 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
     if (linearizable) await awaitLinearizable(api, at);
     const { transactionBytes } = context;
     const call = { payload, author: isScheduled ? undefined : author, isScheduled, time, transactionBytes };
-    const { json, height } = await keepReservedDuring(reply.raw, runCall(context, reply, call, at));
+    const { json, height } = await holdReservationsUntilDone(reply.raw, runQueryOrDryRun(context, reply, call, at));
     if (!json.ok) throw new HttpError({ statusCode: 400, ...json.error });
     const text = `${json.value?.slice(0, -1)},"height":${height}}`;
     if (text.length > LIST_BYTES)
@@ -113,7 +116,7 @@ function pinState({ api, closing }: HttpContext, { raw }: FastifyReply, at: "irr
  * Runs a batch of queries on the consensus thread. Skips a long-running query, because it would delay all other
  * answers.
  */
-async function runBatch(
+async function runQueryBatch(
   context: HttpContext,
   reply: FastifyReply,
   calls: readonly QueryCall[],
@@ -149,7 +152,7 @@ async function runBatch(
  * Runs a short query or dry run on the consensus thread, and a long one in a worker. The state is pinned only when the
  * call starts.
  */
-export async function runCall(
+export async function runQueryOrDryRun(
   context: HttpContext,
   reply: FastifyReply,
   call: ReaderCall,
@@ -183,7 +186,7 @@ export async function runCall(
 
 /** Parses the transaction in the body of a dry run. Throws HttpError. */
 function parseDryRunBody(body: unknown, context: HttpContext, nonces: NoncePool): Transaction {
-  if (isKv(context)) throw createHttpError("NO_COLLECTIONS", "the built-in application has no dry runs");
+  if (isKvApplication(context)) throw createHttpError("NO_COLLECTIONS", "the built-in application has no dry runs");
   if (body === undefined || Buffer.isBuffer(body))
     throw createHttpError("UNSUPPORTED_MEDIA_TYPE", 'the body must be application/json, such as {"open":{"id":"a"}}');
   const bytes = transactionFromJson(body, nonces, 1);

@@ -20,16 +20,16 @@ import {
   isMember,
   type ProducerLookup,
   type ProducerSets,
-  getChildSetsOfIrreversible,
+  getSetsAfterFinalizedBlock,
   getSetsAt,
   type SetsFrom,
-  startsEngine,
-  getSetVersions,
+  isParentOfNewEngine,
+  getProducerSetVersions,
 } from "../../../chain/producers/producerSets.ts";
-import { type StoredSets, toStoredSets } from "../../../chain/storedRecords.ts";
-import { listBlockClaims, findRuleViolation } from "../../../chain/validity.ts";
-import { findEraAbove } from "../../../consensus/engineChange.ts";
-import { type EngineKit, createEngineKit, getFirstEra } from "../../../consensus/engines.ts";
+import { type StoredSets, toStoredProducerSets } from "../../../chain/storedRecords.ts";
+import { listBlockSignatures, findRuleViolation } from "../../../chain/blockValidity.ts";
+import { findEngineAboveHeight } from "../../../consensus/engineChange.ts";
+import { type EngineAdapter, createEngineAdapter, getGenesisEngineEra } from "../../../consensus/engineAdapters.ts";
 import {
   type Check,
   type VerifiedCounts,
@@ -37,7 +37,7 @@ import {
   type FaultKind,
   type FaultLocation,
   describeBadSignature,
-} from "../report.ts";
+} from "../verificationReport.ts";
 import { SignatureQueue } from "./signatureQueue.ts";
 import type { InvalidReason } from "../../../chain/forkDatabase.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
@@ -84,7 +84,7 @@ export class ChainVerifier {
   /** Frontier of the Merkle tree over all block ids, excluding the last block that was added. */
   frontierBelow: Frontier;
   /** Rules of the engine that commits the next block. */
-  kit: EngineKit;
+  kit: EngineAdapter;
   readonly #signatures = new SignatureQueue();
   /** Ids of the last blocks, by height. */
   readonly #recentIds = new Map<number, string>();
@@ -135,9 +135,11 @@ export class ChainVerifier {
       if (header.closing) refs.set(header.height, toBlockRef({ ...header, id }));
       if (header.height > height - RECENT_BLOCKS) this.#recentIds.set(header.height, id);
     }
-    const era = findEraAbove(height, getFirstEra(genesis, genesisBlock.id), this.#setsFrom, (at) => refs.get(at));
-    this.kit = createEngineKit(genesis, genesisBlock.id, this.#lookup, era);
-    if (anchor !== undefined) this.addAnchor(anchor);
+    const era = findEngineAboveHeight(height, getGenesisEngineEra(genesis, genesisBlock.id), this.#setsFrom, (at) =>
+      refs.get(at),
+    );
+    this.kit = createEngineAdapter(genesis, genesisBlock.id, this.#lookup, era);
+    if (anchor !== undefined) this.adoptStartingCheckpoint(anchor);
   }
 
   get producerSets(): readonly SetsFrom[] {
@@ -161,7 +163,7 @@ export class ChainVerifier {
   get setsBegun(): StoredSets | undefined {
     const { from, sets: setsAfter } = this.#setsFrom.at(-1) as SetsFrom;
     const { height } = this.#block.header;
-    return from === height + 1 ? toStoredSets({ height, block: this.#block, setsAfter }) : undefined;
+    return from === height + 1 ? toStoredProducerSets({ height, block: this.#block, setsAfter }) : undefined;
   }
 
   get counts(): VerifiedCounts {
@@ -200,7 +202,7 @@ export class ChainVerifier {
     const { height, historyRoot } = block.header;
     const { sets } = this.#setsFrom.at(-1) as SetsFrom;
     const hasParent = this.#block.header.height === this.height;
-    const broken = hasParent ? this.#checkChild(block, sets) : this.#checkFirst(block, sets);
+    const broken = hasParent ? this.#checkChildBlock(block, sets) : this.#checkFirstBlock(block, sets);
     if (broken !== undefined && broken.code !== "HISTORY_ROOT")
       throw new FaultFound("header rule", `${broken.code}: ${broken.detail}`, { height, id });
     if (broken !== undefined && this.hasFrontier) {
@@ -211,16 +213,16 @@ export class ChainVerifier {
     // Without the parent, the `entry` (consensus data) of an engine's first block cannot be decoded, so its signatures
     // are skipped. Later block ids still authenticate it.
     const { entry: _, ...withoutEntry } = block;
-    if (!this.#ignoresSignatures) this.addSignatures(hasParent ? block : withoutEntry, false, onSpoiled);
+    if (!this.#ignoresSignatures) this.queueBlockSignatures(hasParent ? block : withoutEntry, false, onSpoiled);
     this.height = height;
     this.frontierBelow = this.#frontier;
     this.#block = block;
-    const following = getChildSetsOfIrreversible(sets, block.header, block.nextConfiguration);
+    const following = getSetsAfterFinalizedBlock(sets, block.header, block.nextConfiguration);
     if (following !== sets) this.#setsFrom.push({ from: height + 1, sets: following });
-    if (startsEngine({ sets, setsAfter: following })) {
+    if (isParentOfNewEngine({ sets, setsAfter: following })) {
       const { engine = this.genesis.engine } = following.current;
       const root = toBlockRef({ ...block.header, id });
-      this.kit = createEngineKit(this.genesis, this.#genesisId, this.#lookup, { engine, root });
+      this.kit = createEngineAdapter(this.genesis, this.#genesisId, this.#lookup, { engine, root });
     }
     this.#recentIds.set(height, id);
     this.#recentIds.delete(height - RECENT_BLOCKS);
@@ -228,7 +230,7 @@ export class ChainVerifier {
     this.#transactions += block.transactions.count;
   }
 
-  #checkChild(block: Block, sets: ProducerSets): InvalidReason | undefined {
+  #checkChildBlock(block: Block, sets: ProducerSets): InvalidReason | undefined {
     const { height, parent } = block.header;
     if (parent !== this.#block.id) {
       const values = { expected: this.#block.id, found: parent };
@@ -241,7 +243,7 @@ export class ChainVerifier {
       : broken;
   }
 
-  #checkFirst({ header }: Block, sets: ProducerSets): InvalidReason | undefined {
+  #checkFirstBlock({ header }: Block, sets: ProducerSets): InvalidReason | undefined {
     const { height, configuration, producer, historyRoot } = header;
     if (height !== this.height + 1) return { code: "WRONG_HEIGHT", detail: `block ${this.height + 1} is missing` };
     if (configuration !== sets.hash) return { code: "WRONG_CONFIGURATION", detail: configuration };
@@ -257,19 +259,19 @@ export class ChainVerifier {
    * @param isReversible the block is uncommitted, so its consensus data may be signed by a producer set that is not
    * known yet
    */
-  addSignatures(block: Block, isReversible = false, onSpoiled?: () => void): void {
+  queueBlockSignatures(block: Block, isReversible = false, onSpoiled?: () => void): void {
     const { id } = block;
     const { height } = block.header;
     const { chainId } = this.genesis;
-    const attached = this.kit.listAttachmentClaims(block);
+    const attached = this.kit.listAttachmentSignatures(block);
     if (!attached.ok && !(isReversible && attached.error.code === "PRODUCERS_UNKNOWN"))
       throw new FaultFound("header rule", attached.error.detail, { height, id });
     for (const claim of attached.ok ? attached.value : []) {
       const detail = `one in its entry or proof is not of producer ${claim.key}`;
       this.#signatures.add(claim, () => new FaultFound("signature", detail, { height, id }));
     }
-    const { rules } = getSetVersions(getSetsAt(this.#setsFrom, height), this.genesis.versions);
-    for (const claim of listBlockClaims(chainId, block, rules)) {
+    const { rules } = getProducerSetVersions(getSetsAt(this.#setsFrom, height), this.genesis.versions);
+    for (const claim of listBlockSignatures(chainId, block, rules)) {
       const { key, transaction: index } = claim;
       this.#signatures.add(claim, () => {
         if (index !== undefined) {
@@ -309,7 +311,7 @@ export class ChainVerifier {
    * Adds the certificate supplied with {@link block}. Skips a certificate for a higher block, because it is supplied
    * again with that block.
    */
-  offerCertificate(encoded: Uint8Array): void {
+  addCertificateIfForBlock(encoded: Uint8Array): void {
     const header = headerMessage.decode(findCertifiedHeader(encoded) ?? this.#block.headerBytes);
     if (!header.ok || header.value.height <= this.height) this.addCertificate(encoded);
   }
@@ -318,7 +320,11 @@ export class ChainVerifier {
    * Checks that {@link block} is the already verified block passed in, and adopts its certified height and signers.
    * Throws FaultFound.
    */
-  addAnchor({ block: { id }, certifiedHeight, signers }: Pick<Anchor, "block" | "certifiedHeight" | "signers">): void {
+  adoptStartingCheckpoint({
+    block: { id },
+    certifiedHeight,
+    signers,
+  }: Pick<Anchor, "block" | "certifiedHeight" | "signers">): void {
     const values = { height: this.height, expected: id, found: this.#block.id };
     if (id !== this.#block.id) throw new FaultFound("block id", "it is not the block of the signed snapshot", values);
     this.#certifiedHeight = certifiedHeight;
@@ -331,15 +337,15 @@ export class ChainVerifier {
   }
 
   /** Waits until the signature queue has capacity, which bounds memory. Throws FaultFound for an invalid signature. */
-  async awaitCapacity(): Promise<void> {
+  async awaitSignatureQueueCapacity(): Promise<void> {
     await this.#signatures.awaitCapacity();
-    this.#throwSignatureFault();
+    this.#throwIfSignatureInvalid();
   }
 
   /** Waits until every signature is checked. Throws FaultFound for a wrong one. */
   async awaitSignatureChecks(): Promise<void> {
     await this.#signatures.awaitAllChecked();
-    this.#throwSignatureFault();
+    this.#throwIfSignatureInvalid();
   }
 
   /** Waits until every signature is checked, and finds the first wrong one. */
@@ -348,7 +354,7 @@ export class ChainVerifier {
     return this.#signatures.fault;
   }
 
-  #throwSignatureFault(): void {
+  #throwIfSignatureInvalid(): void {
     const { fault } = this.#signatures;
     if (fault !== undefined) throw fault;
   }

@@ -6,11 +6,11 @@ import type { Block } from "../../../chain/block/block.ts";
 import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
 import { hashReceipts } from "../../../chain/history/historyPage.ts";
 import type { LoadedBlock } from "../exportChain.ts";
-import { FaultFound, listCheck, type VerificationReport } from "../report.ts";
-import { AuditError } from "./audit.ts";
-import type { ReplayBase } from "./replayBase.ts";
+import { FaultFound, listCheckIfRangeNonEmpty, type VerificationReport } from "../verificationReport.ts";
+import { AuditError } from "./resumableAudit.ts";
+import type { ReplayBase } from "./replayStartState.ts";
 import { ChainVerifier } from "./chainVerifier.ts";
-import { Reexecution } from "./reexecution.ts";
+import { BlockReexecutor } from "./blockReexecutor.ts";
 
 /** Time after which an audit saves a checkpoint, ms. An interruption loses that much work. */
 const CHECKPOINT_INTERVAL_MS = 2_000;
@@ -22,15 +22,15 @@ export type BlockStreamReader = (from: number) => AsyncIterable<LoadedBlock> | I
 export interface ReplaySink {
   /** True to skip signature verification, when only the execution results are needed. */
   readonly ignoresSignatures?: boolean;
-  onStart?(run: Replay): Promise<void> | void;
+  onStart?(run: ChainReplay): Promise<void> | void;
   /** Called instead of raising a fault when an irreversible block has an invalid producer signature. */
   readonly onSpoiled?: ((height: number) => void) | undefined;
   /** Called after each transaction, and with an undefined index after a block's migration. */
-  onTransaction?(run: Replay, index: number | undefined): void;
+  onTransaction?(run: ChainReplay, index: number | undefined): void;
   /** Called after each block. If the block was executed, `read` has the recomputed receipts. */
-  onBlock?(run: Replay, read: LoadedBlock): Promise<void> | void;
+  onBlock?(run: ChainReplay, read: LoadedBlock): Promise<void> | void;
   /** Called when the state of the last block is in its database. */
-  onEnd?(run: Replay): Promise<void> | void;
+  onEnd?(run: ChainReplay): Promise<void> | void;
 }
 
 /**
@@ -50,13 +50,13 @@ export async function replay(
     sink.ignoresSignatures,
   );
   const { dir } = base;
-  const execution = dir === undefined ? undefined : await Reexecution.start({ ...base, dir }, genesisBlock);
-  const run = new Replay(base, verifier, execution, sink);
+  const execution = dir === undefined ? undefined : await BlockReexecutor.start({ ...base, dir }, genesisBlock);
+  const run = new ChainReplay(base, verifier, execution, sink);
   try {
-    if (base.audit?.anchor === undefined) execution?.openTree();
-    if (execution !== undefined) base.audit?.checkState(execution);
+    if (base.audit?.anchor === undefined) execution?.loadStateTree();
+    if (execution !== undefined) base.audit?.checkStateRoot(execution);
     await sink.onStart?.(run);
-    await run.addAll(blocks);
+    await run.replayAllBlocks(blocks);
     await sink.onEnd?.(run);
     await verifier.awaitSignatureChecks();
     return { ...run.buildReport(), signers: [...verifier.signers] };
@@ -69,9 +69,9 @@ export async function replay(
   }
 }
 
-export class Replay {
+export class ChainReplay {
   readonly verifier: ChainVerifier;
-  readonly execution: Reexecution | undefined;
+  readonly execution: BlockReexecutor | undefined;
   readonly #base: ReplayBase;
   readonly #sink: ReplaySink;
   /** Heights of the first block that is checked, and of the first that is executed. */
@@ -80,7 +80,7 @@ export class Replay {
   #current: Block | undefined;
   #newestSpoiled = Number.NEGATIVE_INFINITY;
 
-  constructor(base: ReplayBase, verifier: ChainVerifier, execution: Reexecution | undefined, sink: ReplaySink) {
+  constructor(base: ReplayBase, verifier: ChainVerifier, execution: BlockReexecutor | undefined, sink: ReplaySink) {
     this.#base = base;
     this.verifier = verifier;
     this.execution = execution;
@@ -89,7 +89,7 @@ export class Replay {
     this.#executedFrom = execution ? (base.anchor?.block.header.height ?? 0) + 1 : Number.POSITIVE_INFINITY;
   }
 
-  async addAll(blocks: BlockStreamReader): Promise<void> {
+  async replayAllBlocks(blocks: BlockStreamReader): Promise<void> {
     const { verifier } = this;
     const { audit, anchor } = this.#base;
     // A resumed audit rereads its checkpoint's block to confirm that it is on this chain, since no child may exist yet.
@@ -99,13 +99,13 @@ export class Replay {
     for await (const read of blocks(from)) {
       const { height } = read.block.header;
       if (height < from && this.#current === undefined) continue;
-      if (!isBound) this.#checkCheckpointLink(read);
+      if (!isBound) this.#checkContinuesCheckpoint(read);
       isBound = true;
       if (height < this.#checkedFrom && this.#current === undefined) continue;
       const receipts = await this.add(read, true);
       if (height >= this.#executedFrom) audit?.addBlock(read.block);
       await this.#sink.onBlock?.(this, { ...read, receipts });
-      if (verifier.isBusy) await verifier.awaitCapacity();
+      if (verifier.isBusy) await verifier.awaitSignatureQueueCapacity();
       const isDue = audit !== undefined && performance.now() > flushedAt + CHECKPOINT_INTERVAL_MS;
       if (!isDue && this.execution?.isBatchFull !== true) continue;
       await this.#flush();
@@ -133,11 +133,14 @@ export class Replay {
     const { height, receiptRoot } = block.header;
     const { anchor } = this.#base;
     this.#current = block;
-    verifier.add(block, isIrreversible && this.#sink.onSpoiled ? () => this.#onSpoiled(height) : undefined);
-    if (certificate !== undefined) verifier.offerCertificate(certificate);
+    verifier.add(
+      block,
+      isIrreversible && this.#sink.onSpoiled ? () => this.#onInvalidBlockSignature(height) : undefined,
+    );
+    if (certificate !== undefined) verifier.addCertificateIfForBlock(certificate);
     if (receipts !== undefined && hashReceipts(receipts) !== receiptRoot)
       throw new FaultFound("receipts", "they do not have the root in the block's header", { height, id });
-    if (height === anchor?.block.header.height) verifier.addAnchor(anchor);
+    if (height === anchor?.block.header.height) verifier.adoptStartingCheckpoint(anchor);
     if (height < this.#executedFrom) return receipts;
     const outcome = this.execution?.execute(block, (index) => this.#sink.onTransaction?.(this, index));
     // Before running application code that this block introduces, waits until its approval signatures are verified.
@@ -148,9 +151,9 @@ export class Replay {
   /** Reports what has been checked so far. */
   buildReport(height = this.verifier.height): VerificationReport {
     const checks = [
-      ...listCheck("signatures", this.#checkedFrom, Math.min(height, this.#executedFrom - 1)),
+      ...listCheckIfRangeNonEmpty("signatures", this.#checkedFrom, Math.min(height, this.#executedFrom - 1)),
       ...(this.#base.anchor?.checks ?? []),
-      ...listCheck("executed", this.#executedFrom, height),
+      ...listCheckIfRangeNonEmpty("executed", this.#executedFrom, height),
     ];
     return { ok: true, ...this.verifier.counts, checks };
   }
@@ -168,7 +171,7 @@ export class Replay {
     return found;
   }
 
-  #onSpoiled(height: number): void {
+  #onInvalidBlockSignature(height: number): void {
     this.#newestSpoiled = Math.max(this.#newestSpoiled, height);
     this.#sink.onSpoiled?.(height);
   }
@@ -181,7 +184,7 @@ export class Replay {
   }
 
   /** Checks that the first block read is the audit checkpoint's block, or its child. */
-  #checkCheckpointLink({ block: { id, header }, certificate }: LoadedBlock): void {
+  #checkContinuesCheckpoint({ block: { id, header }, certificate }: LoadedBlock): void {
     const { height, block } = this.verifier;
     if (header.height > height + 1) throw this.#createAuditError(`the blocks here begin with ${header.height}`);
     const found = header.height === height ? id : header.parent;
@@ -190,7 +193,7 @@ export class Replay {
         "the audit has executed another block at this height. Keep both, and compare them with other nodes";
       throw new FaultFound("block id", detail, { height, expected: block.id, found });
     }
-    if (certificate !== undefined) this.verifier.offerCertificate(certificate);
+    if (certificate !== undefined) this.verifier.addCertificateIfForBlock(certificate);
   }
 
   #createAuditError(why: string): AuditError {

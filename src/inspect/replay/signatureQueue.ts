@@ -1,7 +1,7 @@
 /** Checks signatures in batches on other threads. Remembers the first invalid one. */
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
-import { verifySignatures } from "../../system/signatures.ts";
-import type { FaultFound } from "../report.ts";
+import { verifySignatures } from "../../system/signatureThreadPool.ts";
+import type { FaultFound } from "../verificationReport.ts";
 
 /** Number of signatures that a thread checks together, which takes some milliseconds. */
 const BATCH_SIZE = 256;

@@ -15,13 +15,13 @@ export async function withAuthorName<T extends AuthoredTransaction>(chain: Chain
   const key = toAuthorNameKey(author);
   // Ignores errors of the fallback lookup, such as a missing application, so that the transaction is shown without a
   // name.
-  const value = chain.read(fromBinaryString(key)) ?? (await findUnappliedValue(chain, key).catch(() => undefined));
+  const value = chain.read(fromBinaryString(key)) ?? (await readValueViaStateProof(chain, key).catch(() => undefined));
   const authorName = parseAuthorName(value);
   return authorName === undefined ? shown : { ...shown, authorName };
 }
 
 /** Reads a state entry through a state proof, which also covers blocks not yet applied to state.db. */
-async function findUnappliedValue(chain: ChainDirectory, key: string): Promise<Uint8Array | undefined> {
+async function readValueViaStateProof(chain: ChainDirectory, key: string): Promise<Uint8Array | undefined> {
   if (chain.application.describe?.().collections?.includes(AUTHOR_NAMES) !== true) return undefined;
   const answer = await chain.proveState(fromBinaryString(key), fromBinaryString(`${key}\0`), {
     entries: 1,

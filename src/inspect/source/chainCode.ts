@@ -6,18 +6,18 @@ import { err } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
-import { findFetchableCode, writeCodeTo } from "../../directory/codeFiles.ts";
+import { findFetchableGenesisCode, writeCodeToFolder } from "../../directory/codeFiles.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
 import { getCodeFolder, createFileCodeSource } from "../../directory/codeSources.ts";
-import type { ChainSource } from "./source.ts";
+import type { ChainSource } from "./chainSource.ts";
 
 const ADVICE = "The node does not give it as isolated code; name a node's directory that has it with --application";
 
 export interface ChainCode {
   readonly application: Application;
   /** Fetches the application code that a block references by hash. Must be called before the block is executed. */
-  readonly fetchForBlock: (block: Pick<Block, "nextConfiguration">) => Promise<void>;
+  readonly fetchCodeForBlock: (block: Pick<Block, "nextConfiguration">) => Promise<void>;
 }
 
 /**
@@ -27,7 +27,7 @@ export interface ChainCode {
  * upgrade to isolated code.
  */
 export async function loadChainCode(
-  source: Pick<ChainSource, "code">,
+  source: Pick<ChainSource, "findPackedCode">,
   genesis: GenesisFile,
   given?: Application,
 ): Promise<ChainCode | undefined> {
@@ -35,17 +35,17 @@ export async function loadChainCode(
     err(ADVICE),
   );
   const fetch = async (hash: string | undefined): Promise<Packed | undefined> =>
-    hash === undefined ? undefined : installed.fetch(hash, () => source.code(hash));
-  const follow: ChainCode["fetchForBlock"] = async ({ nextConfiguration }) =>
+    hash === undefined ? undefined : installed.fetch(hash, () => source.findPackedCode(hash));
+  const follow: ChainCode["fetchCodeForBlock"] = async ({ nextConfiguration }) =>
     void (await fetch(nextConfiguration?.code));
   const { code } = genesis.terms;
   if (given !== undefined) {
     if (given.withCode !== undefined || (code !== undefined && code !== given.code)) return undefined;
-    return { application: installed.withFallback(given), fetchForBlock: follow };
+    return { application: installed.withFallback(given), fetchCodeForBlock: follow };
   }
-  if ((await fetch(findFetchableCode(genesis))) === undefined) return undefined;
+  if ((await fetch(findFetchableGenesisCode(genesis))) === undefined) return undefined;
   installed.current = () => installed.loadByHash(code, genesis.application.version);
-  return { application: installed.application, fetchForBlock: follow };
+  return { application: installed.application, fetchCodeForBlock: follow };
 }
 
 /**
@@ -53,17 +53,17 @@ export async function loadChainCode(
  * errors.
  * @returns the folder, if any file was written, and the hashes that the source lacks
  */
-export async function copyIsolatedFiles(
-  source: Pick<ChainSource, "code">,
+export async function copyIsolatedCodeFiles(
+  source: Pick<ChainSource, "findPackedCode">,
   codes: Iterable<string>,
   file: string,
 ): Promise<{ readonly folder: string | undefined; readonly lacking: readonly string[] }> {
   let folder: string | undefined;
   const lacking: string[] = [];
   for (const code of codes) {
-    const packed = await source.code(code);
+    const packed = await source.findPackedCode(code);
     if (packed === undefined) lacking.push(code);
-    else if (packed.isIsolated) writeCodeTo((folder = getCodeFolder(file)), packed);
+    else if (packed.isIsolated) writeCodeToFolder((folder = getCodeFolder(file)), packed);
   }
   return { folder, lacking };
 }

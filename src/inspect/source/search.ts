@@ -4,12 +4,12 @@ import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { ForkView } from "../../api/chain.ts";
 import type { SearchAnswer, SearchQuery } from "../../api/transactions.ts";
-import { SEARCH_LIMIT } from "../../directory/limits.ts";
+import { SEARCH_LIMIT } from "../../directory/httpLimits.ts";
 import { buildSearchFilter } from "../../http/routes/searchRoutes.ts";
 import { ClientError } from "../../client/errors.ts";
 import { SourceError } from "./error.ts";
-import { explainMissingHistory, explainMissingReceipts } from "./gaps.ts";
-import type { ChainSource } from "./source.ts";
+import { explainMissingHistory, explainMissingReceipts } from "./missingHistoryMessages.ts";
+import type { ChainSource } from "./chainSource.ts";
 
 export type FoundTransaction = SearchAnswer["transactions"][number];
 export type SearchFilter = Omit<SearchQuery, "before" | "limit">;
@@ -34,7 +34,7 @@ export async function findIdsByPrefix(
   onSearch?: OnSearchProgress,
 ): Promise<string[]> {
   const ids = new Set<string>();
-  for (const { id } of await searchUncommitted(source, { id: digits })) ids.add(id);
+  for (const { id } of await searchUncommittedBlocks(source, { id: digits })) ids.add(id);
   const enough = digits.length < UNIQUE_DIGITS ? 2 : 1;
   if (ids.size >= enough) return [...ids];
   for await (const { transactions } of searchPages(source, { id: digits }, undefined, 2, onSearch)) {
@@ -45,7 +45,7 @@ export async function findIdsByPrefix(
 }
 
 /** Searches the uncommitted blocks of the best chain for transactions, newest first. */
-export async function searchUncommitted(source: ChainSource, query: SearchFilter): Promise<FoundTransaction[]> {
+export async function searchUncommittedBlocks(source: ChainSource, query: SearchFilter): Promise<FoundTransaction[]> {
   const { matches } = buildSearchFilter(query);
   const found: FoundTransaction[] = [];
   const next = (block: ForkView): ForkView | undefined => block.children.find(({ onBestChain }) => onBestChain);
@@ -72,7 +72,7 @@ async function* searchPages(
 ): AsyncGenerator<SearchAnswer, void, undefined> {
   try {
     for (let before = highest === undefined ? undefined : String(highest + 1); ;) {
-      const page = await source.search({ ...wanted, limit, ...(before !== undefined && { before }) });
+      const page = await source.searchTransactions({ ...wanted, limit, ...(before !== undefined && { before }) });
       yield page;
       if (page.next === null) return;
       if (before !== undefined && !isCursorBelow(page.next, before))
@@ -112,7 +112,7 @@ export interface Coverage {
 export const LIST_LENGTH_MAX = 128 * 1024 * 1024;
 
 /** Finds the newest transactions within a range of blocks. */
-export async function searchRange(
+export async function searchBlockRange(
   source: ChainSource,
   wanted: SearchFilter,
   { from, to, limit }: SearchRange,

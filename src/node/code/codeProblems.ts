@@ -1,7 +1,7 @@
 /**
  * Detects application code problems: this node lacks code that the chain references, or producers run different code.
  */
-import { formatInstallAdvice, formatSupplyAdvice } from "../../directory/codeFiles.ts";
+import { formatInstallAdvice, formatManualInstallAdvice } from "../../directory/codeFiles.ts";
 
 interface Code {
   readonly version: number;
@@ -52,7 +52,7 @@ export const NO_ACTION = "No action is needed: the node continues when the file 
 export function findCodeProblem(facts: CodeFacts, isSynced: boolean): CodeProblem | undefined {
   const { dir, inForce, awaited, lacking } = facts;
   const adviceFor = ({ code, state }: MissingCode): string =>
-    (state === "notGiven" ? formatSupplyAdvice : formatInstallAdvice)(dir, code);
+    (state === "notGiven" ? formatManualInstallAdvice : formatInstallAdvice)(dir, code);
   if (awaited !== undefined) {
     const message = `this node is waiting for the application code ${shortenHash(awaited.code)}, which ${REASON_TEXTS[awaited.state]}`;
     const action =

@@ -13,18 +13,24 @@ import { getSupportedVersions } from "../../../chain/versions.ts";
 import { CodeExchange } from "../../../consensus/replica/gossip/codeExchange.ts";
 import { GOSSIP_TICK_MS } from "../../../consensus/replica/gossip/host.ts";
 import { decodeGossip, findFrameFeature } from "../../../consensus/replica/gossip/messages.ts";
-import { MemberGate } from "../../../consensus/replica/membership/memberGate.ts";
-import { LinkLayer } from "../../../net/link/layer.ts";
+import { MemberAdmission } from "../../../consensus/replica/membership/memberAdmission.ts";
+import { LinkLayer } from "../../../net/link/linkLayer.ts";
 import type { Init } from "../../../net/link/types.ts";
-import { decodePacked } from "../../application/loading/packedFile.ts";
-import { getCodePath, findFetchableCode, findCode, formatInstallAdvice, writeCode } from "../../directory/codeFiles.ts";
-import { awaitsGenesisCode, completeDirectory } from "../../directory/directory.ts";
+import { decodePackedFile } from "../../application/loading/packedFile.ts";
+import {
+  getCodePath,
+  findFetchableGenesisCode,
+  findCode,
+  formatInstallAdvice,
+  writeCode,
+} from "../../directory/codeFiles.ts";
+import { awaitsGenesisCode, createDeferredChainDb } from "../../directory/nodeDirectory.ts";
 import { openInstalledCode } from "../../directory/findApplication.ts";
 import { toGenesis } from "../../directory/genesisFile.ts";
-import { BANNED_PEERS, OperatorList } from "../../directory/operatorList.ts";
+import { BANNED_PEERS, OperatorBlocklist } from "../../directory/operatorBlocklist.ts";
 import { computeGenesisFrontier } from "../../storage/chain/storedBlocks.ts";
-import { verifySignature } from "../../system/signatures.ts";
-import { describeRefusedLink, toRefusedLink } from "../health/refusedLinks.ts";
+import { verifySignature } from "../../system/signatureThreadPool.ts";
+import { describeRefusedLink, toRefusedLink } from "../health/refusedLinkAdvice.ts";
 import { StartError, type StartOptions } from "../startTypes.ts";
 import { toVersionFeatures, PROTOCOL_VERSION } from "../version.ts";
 
@@ -36,7 +42,7 @@ const CODE_FETCH_FEATURE = "code/1";
  */
 export async function obtainGenesisCode(options: StartOptions): Promise<void> {
   const { dir, genesis, config } = options;
-  const code = findFetchableCode(genesis);
+  const code = findFetchableGenesisCode(genesis);
   if (code === undefined) return;
   const { name, version } = genesis.application;
   const first = () => openInstalledCode(name, config.applicationModule, dir).loadByHash(code, version);
@@ -49,7 +55,7 @@ export async function obtainGenesisCode(options: StartOptions): Promise<void> {
     const where = `The node has fetched it to ${getCodePath(dir, "received", code)}`;
     throw new StartError("UNKNOWN_APPLICATION", `${why}. ${where}. ${formatInstallAdvice(dir, code)}`);
   }
-  const completed = completeDirectory(options, application);
+  const completed = createDeferredChainDb(options, application);
   if (!completed.ok) throw new StartError("UNKNOWN_APPLICATION", completed.error.messages.join("\n"));
 }
 
@@ -63,10 +69,10 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
     send: (to, { lane, frame }) => void layer.send(to, lane, [frame]),
     reportFault: (peer, _, detail) => layer.close(peer, "misbehaviour", detail),
     store: { has: () => false, read: () => undefined, isReferenced: () => false },
-    listReferencedCodes: () => [code],
+    listReferencedCodeHashes: () => [code],
     storeCode: (_, file) => arrived.resolve(new Uint8Array(file)),
   });
-  const gate = createGenesisGate(options);
+  const gate = createGenesisPeerAdmission(options);
   const init = buildInitMessage(options);
   const layer: LinkLayer = await LinkLayer.start(
     {
@@ -76,7 +82,7 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
       getInit: () => init,
       maxPeers: config.p2p.maxPeers,
       gate,
-      off: OperatorList.open(BANNED_PEERS, dir).ids,
+      off: OperatorBlocklist.open(BANNED_PEERS, dir).ids,
       log: log.layer("net"),
     },
     {
@@ -93,9 +99,9 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
     },
   );
   try {
-    for (const address of config.p2p.peers) layer.setTarget(address);
+    for (const address of config.p2p.peers) layer.setDialTarget(address);
     for (const each of genesis.producers)
-      if (each.key !== key.publicKey && each.address !== "") layer.setTarget(each.address, each.key);
+      if (each.key !== key.publicKey && each.address !== "") layer.setDialTarget(each.address, each.key);
     while (!isHere()) {
       onProgress?.(
         `fetches the application code ${code.slice(0, 12)} from its peers${describeLinks(layer, options)}`,
@@ -104,10 +110,11 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
       gate.tick();
       exchange.tick();
       // Redial and accept any key, because all producers may have rotated their keys since the genesis.
-      for (const { reason, address } of layer.listRefusals()) if (reason === "otherKey") layer.dialWithAnyKey(address);
+      for (const { reason, address } of layer.listConnectFailures())
+        if (reason === "otherKey") layer.dialWithAnyKey(address);
       const file = await Promise.race([arrived.promise, sleep(GOSSIP_TICK_MS)]);
       if (file === undefined) continue;
-      const packed = decodePacked(file);
+      const packed = decodePackedFile(file);
       if (!packed.ok)
         throw new StartError("UNKNOWN_APPLICATION", `the file of code ${code} is unusable: ${packed.error}`);
       writeCode(dir, packed.value.isIsolated ? "installed" : "received", packed.value);
@@ -124,7 +131,7 @@ function describeLinks(layer: LinkLayer, { dir, genesis, config, key }: StartOpt
     return `, and is linked with ${links}. If none has the file, supply it: cairn code install ${dir} FILE`;
   const findProducerName = (peer: string): string | undefined =>
     genesis.producers.find((each) => each.key === peer)?.name;
-  const refusals = layer.listRefusals();
+  const refusals = layer.listConnectFailures();
   const refusal = refusals.find(({ reason }) => reason === "notAdmitted") ?? refusals[0];
   if (refusal === undefined) return ", and has no link yet";
   const refused = toRefusedLink(refusal, findProducerName, { key: key.publicKey, name: config.name });
@@ -135,7 +142,7 @@ function describeLinks(layer: LinkLayer, { dir, genesis, config, key }: StartOpt
  * Creates the peer admission check for a node that has only block 0. The check needs only the genesis producers, and no
  * state.
  */
-function createGenesisGate({ genesis: file, key }: StartOptions): MemberGate {
+function createGenesisPeerAdmission({ genesis: file, key }: StartOptions): MemberAdmission {
   const genesis = toGenesis(file);
   const { block } = makeGenesisBlock(genesis, { initialize: () => undefined } as unknown as Application);
   const sets = makeSingleSet(genesis.configuration);
@@ -146,7 +153,7 @@ function createGenesisGate({ genesis: file, key }: StartOptions): MemberGate {
   });
   const isProducer = (peer: string): boolean => isMember(sets, peer);
   const ledger = { oldest, irreversible: oldest, head: oldest, isProducer, read: () => undefined };
-  return new MemberGate({
+  return new MemberAdmission({
     genesis,
     self: key.publicKey,
     sign: (digest) => key.sign(digest),
@@ -155,7 +162,7 @@ function createGenesisGate({ genesis: file, key }: StartOptions): MemberGate {
     replica: { ledger, newestCertificate: undefined },
     findChangeProof: () => undefined,
     kept: [],
-    saveFrames: () => undefined,
+    saveAdmissionProofs: () => undefined,
   });
 }
 

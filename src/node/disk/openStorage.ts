@@ -1,23 +1,23 @@
 /** The first phase of node startup: opens the files in the node's directory, and restores the chain from them. */
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
-import { type ProducerSets, getSetsAt, getSetVersions } from "../../../chain/producers/producerSets.ts";
+import { type ProducerSets, getSetsAt, getProducerSetVersions } from "../../../chain/producers/producerSets.ts";
 import { ISOLATION_RULES } from "../../../chain/versions.ts";
 import { findCode } from "../../directory/codeFiles.ts";
 import { openInstalledCode } from "../../directory/findApplication.ts";
 import { toGenesis } from "../../directory/genesisFile.ts";
 import { KnownPeers } from "../../directory/knownPeers.ts";
-import { BANNED_PEERS, OperatorList, REJECTED_BLOCKS } from "../../directory/operatorList.ts";
-import { removeRestoredKeyFile, hasForeignKey } from "../../directory/restoredNode.ts";
+import { BANNED_PEERS, OperatorBlocklist, REJECTED_BLOCKS } from "../../directory/operatorBlocklist.ts";
+import { removeRestoredKeyMarker, wasKeyReplacedAfterRestore } from "../../directory/restoredNode.ts";
 import type { ChainReader } from "../../storage/chain/chainReader.ts";
 import { StartError, type StartOptions } from "../startTypes.ts";
-import { type DiskEvents, NodeDisk } from "./disk.ts";
+import { type DiskEvents, NodeDatabases } from "./nodeDatabases.ts";
 import { rebuildState } from "./rebuildState.ts";
 import { type RestoredState, restoreFromDisk, findVoteRecordWarning } from "./restoreFromDisk.ts";
 import { ok } from "../../../base/result.ts";
 import { resolveApplication, getCodeHash } from "../../../chain/execution/codeSelection.ts";
 import { applicationByName } from "../../application/loading/applicationByName.ts";
-import { openNodeCode } from "../../directory/codeSources.ts";
+import { openNodeCodeSource } from "../../directory/codeSources.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
 
 export interface NodeStorage {
@@ -26,12 +26,12 @@ export interface NodeStorage {
   /** The installed code; undefined for a built-in application. */
   readonly installed: InstalledCode | undefined;
   /** Blocks that the operator rejected. */
-  readonly rejected: OperatorList;
+  readonly rejected: OperatorBlocklist;
   /** Peers that the operator has banned. */
-  readonly off: OperatorList;
+  readonly off: OperatorBlocklist;
   readonly knownPeers: KnownPeers;
   /** The open databases. The caller closes them. */
-  readonly disk: NodeDisk;
+  readonly disk: NodeDatabases;
   readonly restored: RestoredState;
 }
 
@@ -44,18 +44,18 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
   onProgress("loads its application");
   const genesis = toGenesis(options.genesis);
   const { chainId } = genesis;
-  const { application, installed } = applicationOf(options, genesis);
-  const rejected = OperatorList.open(REJECTED_BLOCKS, dir);
-  const off = OperatorList.open(BANNED_PEERS, dir);
+  const { application, installed } = resolveNodeApplication(options, genesis);
+  const rejected = OperatorBlocklist.open(REJECTED_BLOCKS, dir);
+  const off = OperatorBlocklist.open(BANNED_PEERS, dir);
   const knownPeers = await KnownPeers.open(dir, chainId, log);
   onProgress("makes state.db from a snapshot or the first state, if it is missing");
   await rebuildState(dir, genesis, application, log);
   const { collections } = application.describe?.() ?? {};
   onProgress("opens its databases: replays the journal, converts older formats and checks them");
-  const disk = await NodeDisk.open({ dir, chainId, index: config.index.enabled, collections }, events, log);
+  const disk = await NodeDatabases.open({ dir, chainId, index: config.index.enabled, collections }, events, log);
   try {
     installed?.onLoad((each) => disk.derived.addCollections(each.describe?.().collections ?? []));
-    await dropForeignRecord(disk, options);
+    await dropVoteRecordIfKeyChanged(disk, options);
     const restored = await restoreFromDisk(genesis, application, disk, log, {
       onProgress: (doing) => onProgress(doing, true),
       canStartWithoutCode: (next) => wasRunning || canFetchCode(dir, genesis, next, installed),
@@ -85,14 +85,14 @@ function canFetchCode(
 ): boolean {
   const code = getCodeHash(next, genesis);
   if (code === undefined || installed?.has(code) === true) return false;
-  return getSetVersions(next, genesis.versions).rules >= ISOLATION_RULES && !findCode(dir, code);
+  return getProducerSetVersions(next, genesis.versions).rules >= ISOLATION_RULES && !findCode(dir, code);
 }
 
 /** Drops the vote record created when the directory was restored, if the node's key has changed since then [S12]. */
-async function dropForeignRecord(disk: NodeDisk, { dir, key, log }: StartOptions): Promise<void> {
-  if (!hasForeignKey(dir, key.publicKey)) return;
+async function dropVoteRecordIfKeyChanged(disk: NodeDatabases, { dir, key, log }: StartOptions): Promise<void> {
+  if (!wasKeyReplacedAfterRestore(dir, key.publicKey)) return;
   await disk.chain.dropVoteRecord();
-  removeRestoredKeyFile(dir);
+  removeRestoredKeyMarker(dir);
   const what = `${dir} was restored with a new key, and has another key now`;
   log.write("error", "storage", `${what}. The node does not know the votes of this key, so it follows without voting`);
 }
@@ -108,7 +108,7 @@ function assertTrustedBlock(chain: ChainReader, { config: { trustedBlock } }: St
   throw new StartError("OTHER_CHAIN", `${message}: this node is not on the chain that you trust`);
 }
 
-function applicationOf(options: StartOptions, first: Genesis): Pick<NodeStorage, "application" | "installed"> {
+function resolveNodeApplication(options: StartOptions, first: Genesis): Pick<NodeStorage, "application" | "installed"> {
   const { dir, config, application: given } = options;
   const { name } = options.genesis.application;
   const builtIn = applicationByName(name);
@@ -116,7 +116,7 @@ function applicationOf(options: StartOptions, first: Genesis): Pick<NodeStorage,
   const installed =
     given === undefined
       ? openInstalledCode(name, config.applicationModule, dir)
-      : new InstalledCode(name, openNodeCode(dir, undefined), () => ok(given));
+      : new InstalledCode(name, openNodeCodeSource(dir, undefined), () => ok(given));
   const { application } = installed;
   const ofGenesis = resolveApplication(application, { current: first.configuration }, first);
   if (!ofGenesis.ok) throw new StartError("UNKNOWN_APPLICATION", ofGenesis.error);

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Application } from "../../../chain/execution/application.ts";
 import { type Genesis, getGenesisStateFile } from "../../../chain/genesis.ts";
 import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
-import type { StateSource } from "../../snapshot/fillDatabases.ts";
+import type { StateSource } from "../../snapshot/buildDatabases.ts";
 import { getSnapshotPath, listSnapshotHeights, StoredSnapshot } from "../../storage/storedSnapshot.ts";
 import { ChainReader } from "../../storage/chain/chainReader.ts";
 import { listMissingCode } from "../../snapshot/snapshotCode.ts";
@@ -13,7 +13,7 @@ import { getFileSize } from "../../storage/fileCheck.ts";
 import { getStateDbPath } from "../../storage/derived/stateDatabase.ts";
 import { StorageError } from "../../storage/types.ts";
 import type { Logger } from "../../system/logging.ts";
-import { FIRST_STATE_FILE, checkFirstState } from "../../directory/firstStateFile.ts";
+import { FIRST_STATE_FILE, checkGenesisState } from "../../directory/genesisStateFile.ts";
 
 /**
  * Creates a missing state.db if replaying blocks is not enough. Uses the initial state file, or a local snapshot if
@@ -28,14 +28,14 @@ export async function rebuildState(
   if ((getFileSize(getStateDbPath(dir)) ?? 0) > 0) return;
   const first = join(dir, FIRST_STATE_FILE);
   const height = findUsableSnapshot(dir, genesis, getGenesisStateFile(genesis) === undefined || existsSync(first));
-  if (height === undefined) return fillFirstState(dir, genesis, application, first);
+  if (height === undefined) return importGenesisState(dir, genesis, application, first);
   const why = "state.db is missing, and so are old blocks, their code or the initial state: starting from a snapshot";
   log.write("warn", "storage", why, { height });
   await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file: getSnapshotPath(dir, height) });
 }
 
 /** Creates state.db from the initial state file, if the genesis specifies one. Rejects with a StorageError. */
-export async function fillFirstState(
+export async function importGenesisState(
   dir: string,
   genesis: Genesis,
   application: Application,
@@ -47,7 +47,7 @@ export async function fillFirstState(
     const why = `${file} is missing: this chain began with the state in that file`;
     throw new StorageError("CANNOT_OPEN", file, `${why}; copy it from the directory of another node`);
   }
-  checkFirstState(file, state);
+  checkGenesisState(file, state);
   const { id } = makeGenesisBlock(genesis, application).block;
   await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file, first: { height: 0, id } });
 }

@@ -2,18 +2,18 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { utf8 } from "../../../base/bytes.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
-import { countParts } from "../../../chain/documents/pieces.ts";
+import { countFileParts } from "../../../chain/documents/fileChunks.ts";
 import { type DocumentRecord, PART_BYTES } from "../../../chain/documents/records.ts";
 import type { DocumentCopy, DocumentsView } from "../../../consensus/replica/documents/types.ts";
 import type { documentBackupRoute, DocumentStatus, listDocumentsRoute } from "../../api/documents/routes.ts";
 import type { RouteAnswer } from "../../api/route.ts";
 import type { DocumentStore } from "../../storage/documents/documentStore.ts";
-import { hasApplied } from "../../storage/documents/fileIndex.ts";
+import { areFeedsAppliedUpTo } from "../../storage/documents/documentFileIndex.ts";
 import { DocumentRefusal } from "../../storage/documents/folder.ts";
-import type { DocumentFile } from "../../storage/documents/heldFiles.ts";
-import { verifySignature } from "../../system/signatures.ts";
+import type { DocumentFile } from "../../storage/documents/encryptedFileStore.ts";
+import { verifySignature } from "../../system/signatureThreadPool.ts";
 import type { ReadVerdict } from "../reads/pendingReads.ts";
-import { describeConsent, describeNaming } from "./holderSteps.ts";
+import { formatConfigSetupHint, formatRegisterNodesHint } from "./storageSetupHints.ts";
 
 const AUTH_HEADER_PATTERN = /^([0-9a-f]{64})\.(\d{1,16})\.([\w-]{86})$/;
 const HEADER_LIFETIME_MS = 300_000;
@@ -61,19 +61,19 @@ export class DocumentService {
     const view = this.#host.getView();
     // Waits for a linearizable read only if the upload would otherwise be refused. Accepting on stale state is safe,
     // since `finishUpload` rechecks the account.
-    if (!view.holdsFor.includes(view.readState().findOrganisation(key) ?? "")) await this.#catchUp();
+    if (!view.holdsFor.includes(view.readState().findOrganisation(key) ?? "")) await this.#awaitLinearizableRead();
     await this.#store.uploadPart(this.#requireOrganisation(key), `${key}.${upload}`, part, data);
   }
 
   async finishUpload(header: AuthHeader, upload: string, file: DocumentFile): Promise<void> {
     const key = this.#authenticate(header, "upload");
     const name = `${key}.${upload}`;
-    await this.#catchUp();
+    await this.#awaitLinearizableRead();
     try {
       const organisation = this.#requireOrganisation(key);
       const record = this.#host.getView().readState().findRecord(file.id);
       if (record !== undefined) requireRecipient(record, organisation);
-      else if (parseSender(file.id) !== organisation)
+      else if (parseSenderFromDocumentId(file.id) !== organisation)
         throw new DocumentRefusal(
           "UPLOAD_INVALID",
           `the id of a new document of ${organisation} is ${organisation}-HASH`,
@@ -92,13 +92,13 @@ export class DocumentService {
     wanted?: DocumentStatus["state"],
   ): Promise<RouteAnswer<typeof listDocumentsRoute>> {
     const key = this.#authenticate(header, "list");
-    await this.#catchUp();
+    await this.#awaitLinearizableRead();
     const organisation = this.#requireOrganisation(key);
-    const state = this.#requireCurrent().readState();
+    const state = this.#requireUpToDateView().readState();
     const rows = state.listChanges(organisation, after, PAGE_ROWS);
     const documents = rows.flatMap(({ id }) => {
       const record = state.findRecord(id);
-      return record === undefined ? [] : this.#describe(id, record, organisation);
+      return record === undefined ? [] : this.#buildDocumentStatus(id, record, organisation);
     });
     return {
       documents: documents.filter((each) => wanted === undefined || each.state === wanted),
@@ -108,23 +108,26 @@ export class DocumentService {
 
   async readStatus(header: AuthHeader, id: string, withCopies: boolean): Promise<DocumentStatus> {
     const key = this.#authenticate(header, id);
-    await this.#catchUp();
+    await this.#awaitLinearizableRead();
     const organisation = this.#requireOrganisation(key);
-    const status = this.#describe(id, this.#requireRecord(id, organisation), organisation);
-    if (status.heldFiles.length < status.record.files.length && this.#store.listPayers().length > 0)
+    const status = this.#buildDocumentStatus(id, this.#requireRecord(id, organisation), organisation);
+    if (status.heldFiles.length < status.record.files.length && this.#store.listPayersOfMissingFiles().length > 0)
       this.#store.index.scheduleRetry(id);
     return withCopies ? { ...status, copies: await this.#host.findCopies(id) } : status;
   }
 
   async download(header: AuthHeader, id: string, root: string, from: number): Promise<Download> {
     const key = this.#authenticate(header, id);
-    await this.#catchUp();
+    await this.#awaitLinearizableRead();
     const upload = await this.#store.findUpload(id, root);
     // Until a transaction records the document on the chain, the sending organisation's accounts may read the upload in
     // order to approve it.
     const requireFile = (): DocumentFile => {
       const organisation = this.#requireOrganisation(key);
-      if (parseSender(id) !== organisation || this.#requireCurrent().readState().findRecord(id) !== undefined)
+      if (
+        parseSenderFromDocumentId(id) !== organisation ||
+        this.#requireUpToDateView().readState().findRecord(id) !== undefined
+      )
         return this.#requireFile(id, root, organisation);
       if (upload !== undefined) return upload;
       throw new DocumentRefusal(
@@ -133,25 +136,29 @@ export class DocumentService {
       );
     };
     return openDownload(requireFile, from, (file, part) =>
-      file === upload ? this.#store.readUploadPart(upload, part) : this.#store.readPiece(file, part),
+      file === upload ? this.#store.readUploadPart(upload, part) : this.#store.readChunk(file, part),
     );
   }
 
   /** Lists the files and erasures after a backup's cursor, including every erasure committed before the request. */
   async listForBackup(after: number): Promise<RouteAnswer<typeof documentBackupRoute>> {
-    await this.#catchUp();
+    await this.#awaitLinearizableRead();
     const cursors = this.#store.readCursors();
     const last = this.#host.getView().readState().readLastChange();
-    for (let tries = 0; cursors.size > 0 && !hasApplied(this.#requireCurrent().readState(), cursors, last); tries++) {
+    for (
+      let tries = 0;
+      cursors.size > 0 && !areFeedsAppliedUpTo(this.#requireUpToDateView().readState(), cursors, last);
+      tries++
+    ) {
       if (tries === FEED_WAIT.tries) throw new DocumentRefusal("DOCUMENTS_BEHIND");
       await sleep(FEED_WAIT.ms);
     }
-    return { ...this.#store.index.listSettled(after), organisations: [...this.#store.organisations] };
+    return { ...this.#store.index.listStoredAndErased(after), organisations: [...this.#store.organisations] };
   }
 
   downloadForBackup(id: string, root: string): Promise<Download> {
     const requireFile = (): DocumentFile => this.#requireFile(id, root);
-    return openDownload(requireFile, 1, (file, part) => this.#store.readPiece(file, part));
+    return openDownload(requireFile, 1, (file, part) => this.#store.readChunk(file, part));
   }
 
   #requireFile(id: string, root: string, organisation?: string): DocumentFile {
@@ -161,8 +168,8 @@ export class DocumentService {
     return { id, root, bytes: found.bytes };
   }
 
-  #describe(id: string, record: DocumentRecord, organisation: string): DocumentStatus {
-    const states = record.files.map(({ root }) => this.#store.findState(id, root) ?? "fetching");
+  #buildDocumentStatus(id: string, record: DocumentRecord, organisation: string): DocumentStatus {
+    const states = record.files.map(({ root }) => this.#store.findFileState(id, root) ?? "fetching");
     const needed = [states[0], states[record.recipients.find((each) => each.organisation === organisation)?.file ?? 0]];
     const state = record.erased ? "erased" : (STATES_BY_SEVERITY.find((each) => needed.includes(each)) ?? "held");
     return { id, record, state, heldFiles: states.flatMap((each, at) => (each === "held" ? at : [])) };
@@ -189,11 +196,11 @@ export class DocumentService {
     throw new DocumentRefusal("ACCOUNT_REQUIRED", `Cairn-Account has no valid signature of "${text}"`);
   }
 
-  async #catchUp(): Promise<void> {
+  async #awaitLinearizableRead(): Promise<void> {
     if ((await this.#host.awaitLinearizable()) !== "readable") throw new DocumentRefusal("DOCUMENTS_BEHIND");
   }
 
-  #requireCurrent(): DocumentsView {
+  #requireUpToDateView(): DocumentsView {
     const view = this.#host.getView();
     if (!view.isCurrent) throw new DocumentRefusal("DOCUMENTS_BEHIND");
     return view;
@@ -210,8 +217,8 @@ export class DocumentService {
     if (name === undefined) throw new DocumentRefusal("ACCOUNT_REQUIRED", `the key ${key} signs for no account`);
     const nodes = state.listNodes(name);
     const steps = [
-      ...(organisations.includes(name) || organisations.includes("*") ? [] : [describeConsent(name)]),
-      ...(nodes.includes(self) ? [] : [describeNaming(name, [...nodes, self])]),
+      ...(organisations.includes(name) || organisations.includes("*") ? [] : [formatConfigSetupHint(name)]),
+      ...(nodes.includes(self) ? [] : [formatRegisterNodesHint(name, [...nodes, self])]),
     ];
     if (steps.length === 0) return name;
     throw new DocumentRefusal(
@@ -225,7 +232,7 @@ export class DocumentService {
    * backup
    */
   #requireRecord(id: string, organisation?: string): DocumentRecord {
-    const record = this.#requireCurrent().readState().findRecord(id);
+    const record = this.#requireUpToDateView().readState().findRecord(id);
     if (record === undefined) throw new DocumentRefusal("NO_DOCUMENT");
     if (organisation !== undefined) requireRecipient(record, organisation);
     return record;
@@ -246,12 +253,12 @@ async function openDownload(
   const first = await read(from);
   const readParts = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
     yield first;
-    for (let part = from + 1; part <= countParts(file.bytes); part++) yield await read(part);
+    for (let part = from + 1; part <= countFileParts(file.bytes); part++) yield await read(part);
   };
   return { bytes: file.bytes - (from - 1) * PART_BYTES, parts: readParts() };
 }
 
-function parseSender(id: string): string {
+function parseSenderFromDocumentId(id: string): string {
   return id.slice(0, id.lastIndexOf("-"));
 }
 

@@ -3,7 +3,7 @@ import type { Ledger } from "../../../chain/ledger.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
 import type { MigrationStatus } from "../../api/node.ts";
 import { formatErrorWithLocation } from "../../application/faultMessages.ts";
-import { findServingVersion, readMigration } from "../../application/upgrading/progress.ts";
+import { findActiveVersion, readMigrationProgress } from "../../application/upgrading/migrationRecord.ts";
 
 /**
  * A migration still counts as blocking writes for this long after its last step, because its large block is slow to
@@ -38,15 +38,15 @@ export class MigrationMonitor {
     const ledger = this.#ledger;
     const [named, version] = [ledger.getVersionsAt("irreversible").application, ledger.nextVersions.application];
     const state = { get: (key: string) => ledger.read(key, "irreversible") };
-    const serving = ledger.hasSchedule ? findServingVersion(state, named) : named;
+    const serving = ledger.hasSchedule ? findActiveVersion(state, named) : named;
     const progress = ledger.preparations?.progress;
     const yields = progress?.version === version ? progress.yields : 0;
     if (yields !== this.#last.yields) this.#last = { yields, at: now };
     const runsHere = yields > 0 && now < this.#last.at + BLOCKING_GRACE_MS;
     if (version > named && (runsHere || isReported))
       return { status: { version, serving, phase: "blocking", entries: yields }, runsHere };
-    const background = ledger.hasSchedule ? readMigration(state) : undefined;
-    if (background === undefined) return this.#findSkipped(serving);
+    const background = ledger.hasSchedule ? readMigrationProgress(state) : undefined;
+    if (background === undefined) return this.#findSkippedMigration(serving);
     const { phase, entries, collection, failure } = background;
     return {
       status: {
@@ -60,7 +60,7 @@ export class MigrationMonitor {
     };
   }
 
-  #findSkipped(serving: number): MigrationFacts | undefined {
+  #findSkippedMigration(serving: number): MigrationFacts | undefined {
     const { version = 0 } = readProducerSetRecord(this.#ledger.read(PRODUCER_SET_KEY, "irreversible")).skipped ?? {};
     if (version <= serving) return undefined;
     const progress = this.#ledger.preparations?.progress;

@@ -1,7 +1,7 @@
-/** Operator-facing messages and advice for the reason codes of `consensus/reasons.ts`. */
+/** Operator-facing messages and advice for the reason codes of `consensus/reasonCodes.ts`. */
 import { unreachable } from "../../../base/result.ts";
-import { describeMissingRequirement } from "../../../chain/execution/codeSelection.ts";
-import type { AbstentionReason, HaltReason, StallReason } from "../../../consensus/reasons.ts";
+import { describeMissingVersionOrCode } from "../../../chain/execution/codeSelection.ts";
+import type { AbstentionReason, HaltReason, StallReason } from "../../../consensus/reasonCodes.ts";
 import type { ProducerSetEnd } from "../../../consensus/sync/chainComparison.ts";
 
 export interface Explanation {
@@ -15,7 +15,7 @@ export function describeHalt(halt: HaltReason): string {
   switch (halt.code) {
     case "VERSION_MISSING":
     case "CODE_MISSING":
-      return describeMissingRequirement("this node", halt);
+      return describeMissingVersionOrCode("this node", halt);
     case "EXECUTION_DIFFERS":
     case "OPERATOR_REJECTED":
       return `block ${halt.id} is certified and not valid here: ${halt.cause.detail}`;
@@ -33,13 +33,13 @@ export function describeHalt(halt: HaltReason): string {
       return `block ${halt.height} of this chain is ${halt.own}, but the trusted one is ${halt.other}`;
     case "TWO_CHAINS":
       return (
-        `neighbours show two chains, and producers of this one have signed both: ${describeChainEnd(halt.first)}; ` +
-        `${describeChainEnd(halt.second)}. ${ASK_ADVICE}, and start this node with --trust HEIGHT:ID`
+        `neighbours show two chains, and producers of this one have signed both: ${describeProducerHandover(halt.first)}; ` +
+        `${describeProducerHandover(halt.second)}. ${ASK_ADVICE}, and start this node with --trust HEIGHT:ID`
       );
     case "FALSE_CHAIN":
       return (
         `this node has a false chain, which former producers continued after their end: block ${halt.end.height} is ` +
-        `${halt.own} here, and ${describeChainEnd(halt.end)}. ${ASK_ADVICE}, and make a new directory with --trust HEIGHT:ID`
+        `${halt.own} here, and ${describeProducerHandover(halt.end)}. ${ASK_ADVICE}, and make a new directory with --trust HEIGHT:ID`
       );
     case "INVARIANT_VIOLATED":
       return `this invariant is violated, which is a bug to report: ${halt.invariant}`;
@@ -56,7 +56,7 @@ export function getHaltAdvice({ code }: HaltReason): string {
   return `. Compare the application's files and packages with those of the other nodes: ${commands}`;
 }
 
-function describeChainEnd({ height, id, signers, next }: ProducerSetEnd): string {
+function describeProducerHandover({ height, id, signers, next }: ProducerSetEnd): string {
   if (signers === undefined || next.producers === undefined)
     return `block ${height} ${id} hands over to the producer set ${next.hash}`;
   return `block ${height} ${id}, signed by ${formatKeyList(signers)}, makes ${formatKeyList(next.producers)} the producers`;
@@ -98,7 +98,7 @@ export const STALL_TEXTS: Readonly<Record<StallReason["code"], Explanation>> = {
 };
 
 /** Explains why a producer does not vote. @param namesOf formats a list of producers */
-export function explainAbstention(
+export function explainWhyNotVoting(
   abstention: AbstentionReason,
   namesOf: (keys: readonly string[]) => string,
 ): Explanation {

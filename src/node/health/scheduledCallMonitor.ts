@@ -6,13 +6,13 @@ import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { countFailedCalls, listFailedCalls } from "../../../chain/execution/failedCalls.ts";
 import { countCalls } from "../../../chain/execution/schedule.ts";
-import { decodeFailure } from "../../../chain/execution/failure.ts";
+import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import type { NodeStatus } from "../../api/node.ts";
-import { JOB_OPERATION, listJobs } from "../../application/jobs/progress.ts";
-import { MIGRATION_CALL } from "../../application/upgrading/progress.ts";
+import { JOB_OPERATION, listJobs } from "../../application/jobs/jobRecords.ts";
+import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
 import { toDisplayValue } from "../../application/displayJson.ts";
 import type { Logger } from "../../system/logging.ts";
 
@@ -73,7 +73,7 @@ export class ScheduledCallMonitor {
   #readState(): StoredCalls {
     const ledger = this.#ledger;
     if (!ledger.hasSchedule) return {};
-    return (this.#cachedSummary ??= readCalls({
+    return (this.#cachedSummary ??= readScheduleSummary({
       get: (key) => ledger.read(key, "irreversible"),
       range: (start, end, limit, reverse) => ledger.readRange(start, end, limit, "irreversible", reverse),
     }));
@@ -97,7 +97,7 @@ export class ScheduledCallMonitor {
   }
 
   /** Logs how many failures were not logged individually. The node calls this every second. */
-  sample(): void {
+  logSuppressedFailures(): void {
     const count = this.#sinceSample - LOG_LINES_MAX;
     if (count > 0) this.#log.write("warn", "application", "further scheduled calls have failed", { count });
     this.#sinceSample = 0;
@@ -129,7 +129,7 @@ function describeCall(payload: Uint8Array): string {
   return (isJob ? `the job ${name} ${JSON.stringify(id)}` : `the scheduled call ${operation}`).slice(0, NAME_MAX);
 }
 
-function readCalls(state: StateView): StoredCalls {
+function readScheduleSummary(state: StateView): StoredCalls {
   const [waiting, failed] = [countCalls(state).reduce((sum, count) => sum + count), countFailedCalls(state)];
   if (!(waiting + failed > 0)) return {};
   // Skip the migration call, because a failed migration is reported as a separate problem.

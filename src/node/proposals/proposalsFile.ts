@@ -1,10 +1,10 @@
 /** The file in which a node stores its proposals. */
 import { join } from "node:path";
 import { z } from "zod";
-import type { ProposalBoard } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import type { ProposalBoard } from "../../../consensus/replica/gossip/storedProposals.ts";
 import { differenceSchema, endSchema, namedKeySchema, signedProposalSchema } from "../../api/proposals.ts";
 import { count, hex } from "../../api/schemas.ts";
-import { NotKeptError } from "../../directory/operatorList.ts";
+import { NotKeptError } from "../../directory/operatorBlocklist.ts";
 import { getSystemErrorCode, describeWriteError } from "../../system/systemError.ts";
 import { readJsonValue } from "../../system/textFile.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";

@@ -1,12 +1,16 @@
 /** Worker thread that runs queries and dry runs of sandboxed code, one at a time, on its own connection to state.db. */
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import type { Application } from "../../../chain/execution/application.ts";
-import { loadIsolatedApplication, type Output, recordOutput } from "../../application/isolation/isolatedApplication.ts";
+import {
+  loadIsolatedApplication,
+  type Output,
+  createOutputRecordingOptions,
+} from "../../application/isolation/isolatedApplication.ts";
 import type { IsolatedCode } from "../../application/isolation/loadMachine.ts";
 import { getStateDbPath, StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import { markOpen } from "../../storage/fileCheck.ts";
-import { type CallWithContext, type ReaderOutcome, runCall } from "./readerCall.ts";
-import { overlayValues } from "./savedValues.ts";
+import { type CallWithContext, type ReaderOutcome, runReadOnlyCall } from "./readOnlyCall.ts";
+import { overlayValues } from "./pinnedStateOverlay.ts";
 
 export interface ReaderTask {
   readonly call: CallWithContext;
@@ -32,11 +36,12 @@ const output: Output[] = [];
 let application: Application;
 
 function runTask({ call, code, tracesStops, values }: ReaderTask): ReaderReport {
-  if (code !== undefined) application = loadIsolatedApplication(code, { tracesStops, ...recordOutput(output) });
+  if (code !== undefined)
+    application = loadIsolatedApplication(code, { tracesStops, ...createOutputRecordingOptions(output) });
   const state = overlayValues(toCoreStateReader(database), () => receiveMessageOnPort(values)?.message as ArrayBuffer);
   const countSteps = application.usedSteps as () => number;
   const before = countSteps();
-  const outcome = runCall(application, state, call);
+  const outcome = runReadOnlyCall(application, state, call);
   values.close();
   return { outcome, output: output.splice(0), steps: countSteps() - before };
 }

@@ -8,14 +8,14 @@ import type { StateView } from "../../../chain/execution/application.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import type { StateChange } from "../../../chain/state/state.ts";
-import { scaleToMemory } from "../../system/processLimits.ts";
-import { countPackedBytes, overlayValues, packValues } from "./savedValues.ts";
+import { scaleToMemoryLimit } from "../../system/memoryLimits.ts";
+import { countPackedBytes, overlayValues, packValues } from "./pinnedStateOverlay.ts";
 
 /**
  * Limits for one pinned state: the number of keys copied at once (copying blocks the consensus thread), and the total
  * bytes copied.
  */
-const LIMITS = { keysAtOnce: 20_000, bytes: scaleToMemory(64 * 1024 * 1024) };
+const LIMITS = { keysAtOnce: 20_000, bytes: scaleToMemoryLimit(64 * 1024 * 1024) };
 /** Memory overhead of each value that a pin copies, bytes. */
 const ENTRY_OVERHEAD_BYTES = 128;
 
@@ -93,7 +93,7 @@ export class StatePin {
 
   /** Returns the pinned state, which is valid until the replica's next step. Throws ReadInterrupted. */
   getView(): StateView {
-    this.assertHeld();
+    this.assertStillPinned();
     if (this.#keys === undefined) return this.#pins.ledger.getStateAfter(this.node.height);
     let next = 0;
     return (this.#overlay ??= overlayValues(this.#pins.database, () => this.#saved[next] && this.#saved[next++]));
@@ -110,7 +110,7 @@ export class StatePin {
   }
 
   /** Throws ReadInterrupted if the pin is invalid, in which case earlier reads may have seen another state. */
-  assertHeld(): void {
+  assertStillPinned(): void {
     if (this.#failure !== undefined) throw this.#failure;
     if (!this.#pins.open.has(this)) throw new ReadInterrupted("its state has been released");
     if (this.#keys === undefined && !this.#isIrreversible && this.node.block !== this.#pins.ledger.tip.block)
@@ -126,16 +126,16 @@ export class StatePin {
   onFlush(height: number, keys: readonly string[], read: Read): void {
     if (this.#keys === undefined && height <= this.node.height) return;
     this.#detachFromLedger();
-    this.#save(keys, read);
+    this.#saveOldValues(keys, read);
   }
 
   #detachFromLedger(): void {
     const state = this.getView();
     if (this.#keys === undefined)
-      this.#save(this.#pins.ledger.listUnflushedKeys(this.node.height), (key) => state.get(key));
+      this.#saveOldValues(this.#pins.ledger.listUnflushedKeys(this.node.height), (key) => state.get(key));
   }
 
-  #save(keys: Iterable<string>, read: Read): void {
+  #saveOldValues(keys: Iterable<string>, read: Read): void {
     const { keysAtOnce, bytes } = this.#pins.limits;
     const known = (this.#keys ??= new Set());
     const fresh: string[] = [];

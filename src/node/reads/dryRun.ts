@@ -10,7 +10,7 @@ import type {
   ApplicationRefusal,
   StateView,
 } from "../../../chain/execution/application.ts";
-import { INITIAL_CREDIT } from "../../../chain/execution/calls/creditPlacement.ts";
+import { INITIAL_CREDIT } from "../../../chain/execution/calls/legacyCallAdmission.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import type { NextCall } from "../../../chain/execution/calls/nextCalls.ts";
 import { resolveApplication } from "../../../chain/execution/codeSelection.ts";
@@ -21,8 +21,8 @@ import {
   type ExecutionEnvironment,
   readTransaction,
 } from "../../../chain/execution/execution.ts";
-import { decodeFailure } from "../../../chain/execution/failure.ts";
-import { hasSchedule } from "../../../chain/execution/schedule.ts";
+import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
+import { supportsScheduledCalls } from "../../../chain/execution/schedule.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { getVersionsInForce } from "../../../chain/producers/producerChange.ts";
 import { State } from "../../../chain/state/state.ts";
@@ -31,10 +31,10 @@ import { withApplicationCode } from "../../application/failureCode.ts";
 import { toHistoryName } from "../../application/history/entryVersions.ts";
 import { decodeJson, type SuccessReceipt } from "../../application/json.ts";
 import { decodeKey } from "../../application/key.ts";
-import { createOldFormPredicate } from "../../application/upgrading/storedForms.ts";
+import { createOldFormatPredicate } from "../../application/upgrading/midMigrationReads.ts";
 import { countedSteps } from "../../application/trusted/steps.ts";
-import { describeTooLarge } from "../../application/transactionSize.ts";
-import { withQueryReadLimits, QueryTooLarge } from "./queryState.ts";
+import { describeTransactionTooLarge } from "../../application/transactionSize.ts";
+import { withQueryReadLimits, QueryTooLarge } from "./queryReadLimits.ts";
 
 const NEEDS_STEPS_MESSAGE = `a call of more than ${SCHEDULE_LIMITS.steps} steps fails unless it is scheduled with the option steps`;
 
@@ -102,7 +102,7 @@ function executeDryRun(setting: DryRunSetting, bounded: StateView, request: DryR
   const signed = author !== undefined && { author, signature: new Uint8Array(SIGNATURE_BYTES) };
   const bytes = encodeTransaction({ payload, nonce: new Uint8Array(NONCE_BYTES), expiresAt: next.time, ...signed });
   if (bytes.length > transactionBytes) {
-    const message = describeTooLarge(bytes.length, transactionBytes, block.limits.transactionBytes);
+    const message = describeTransactionTooLarge(bytes.length, transactionBytes, block.limits.transactionBytes);
     return toFailedDryRun({ code: "TRANSACTION_TOO_LARGE", message });
   }
   const { application: version, rules } = getVersionsInForce(next.sets, setting.versions, state);
@@ -110,8 +110,8 @@ function executeDryRun(setting: DryRunSetting, bounded: StateView, request: DryR
   const transaction = readTransaction(bytes, limits, rules);
   if (!transaction.ok) return toFailedDryRun({ code: transaction.error.code, message: transaction.error.detail });
 
-  const call = isScheduled ? makeCall(payload, next) : undefined;
-  if (call !== undefined && !hasSchedule(application, rules))
+  const call = isScheduled ? makeImmediateScheduledCall(payload, next) : undefined;
+  if (call !== undefined && !supportsScheduledCalls(application, rules))
     return toFailedDryRun({ code: "INVALID_SCHEDULE", message: "this chain has no scheduled calls" });
   if (call?.payload.startsWith("{") === false)
     return toFailedDryRun({ code: "INVALID_SCHEDULE", message: "a scheduled call is one operation, not a list" });
@@ -145,7 +145,7 @@ function executeDryRun(setting: DryRunSetting, bounded: StateView, request: DryR
 }
 
 /** Creates a scheduled call that is due immediately and has the maximum step budget. */
-function makeCall(payload: Uint8Array, { height, time }: DryRunSetting["next"]): NextCall {
+function makeImmediateScheduledCall(payload: Uint8Array, { height, time }: DryRunSetting["next"]): NextCall {
   return {
     key: "dry-run",
     payload: Buffer.from(payload).toString(),
@@ -206,7 +206,7 @@ function listEntryChanges(
 ): DryRun["changes"] {
   const histories = new Set(described?.versioned?.map(toHistoryName));
   const collections = new Set(described?.collections).difference(histories);
-  const hasOldForm = createOldFormPredicate(state);
+  const hasOldForm = createOldFormatPredicate(state);
   return [...written.keys()].sort().flatMap((place) => {
     const collection = place.slice(0, place.indexOf("\0"));
     if (!collections.has(collection)) return [];

@@ -8,7 +8,7 @@ import type { Ledger } from "../../../chain/ledger.ts";
 import { type EngineHistoryEntry, buildEngineHistory } from "../../../chain/producers/engineHistory.ts";
 import type { ProducerSets, SetsFrom } from "../../../chain/producers/producerSets.ts";
 import type { ChainReader } from "../../storage/chain/chainReader.ts";
-import { decodeStoredSets } from "../../storage/chain/storedBlocks.ts";
+import { decodeStoredProducerSets } from "../../storage/chain/storedBlocks.ts";
 
 export class ProducerSetHistory {
   readonly #genesis: Genesis;
@@ -38,7 +38,7 @@ export class ProducerSetHistory {
     const { oldest, irreversible } = this.#ledger;
     if (this.#cached?.newest === irreversible.setsAfter) return this.#cached;
     // chain.db is complete only up to the oldest block in memory, so later producer sets come from the ledger.
-    const stored = decodeStoredSets(this.#chain.file, this.#genesis, this.#chain.readProducerSets());
+    const stored = decodeStoredProducerSets(this.#chain.file, this.#genesis, this.#chain.readProducerSets());
     const sets = stored.filter(({ from }) => from <= oldest.height + 1);
     for (const { height, sets: before, setsAfter } of listBranch(oldest, irreversible))
       if (setsAfter !== before) sets.push({ from: height + 1, sets: setsAfter.successor ?? setsAfter });

@@ -23,15 +23,15 @@ import {
   CHANGES_MAX,
   makeProducersProof,
   type ProducersProof,
-} from "../../../consensus/proofs/producersProof.ts";
+} from "../../../consensus/proofs/producerChangeProof.ts";
 import type { BlockView, ProofAnswer } from "../api.ts";
 import type { ChainReader } from "../../storage/chain/chainReader.ts";
-import { splitHashes } from "../../storage/chain/deletedBlocks.ts";
+import { splitHashes } from "../../storage/chain/blockPruner.ts";
 import type { StoredCertificate } from "../../../chain/storedRecords.ts";
 import {
   listProducerChangeSpans,
   decodeStoredBlock,
-  readDeletedIds,
+  readPrunedIdsSummary,
   readIdsWithGenesis,
 } from "../../storage/chain/storedBlocks.ts";
 
@@ -45,9 +45,9 @@ export interface ProofSource {
   findCertificate(height: number): StoredCertificate | undefined;
   readNewestCertificate(): StoredCertificate | undefined;
   /** Returns the Merkle summary of the ids of pruned blocks; undefined if it is unknown. */
-  readDeletedIds(): PrunedIdsSummary | undefined;
+  readPrunedIdsSummary(): PrunedIdsSummary | undefined;
   /** Returns the stored proof data of the producer change that began at a pruned block. */
-  findDeletedChange(began: number): ChangeProofInput | undefined;
+  findPrunedProducerChange(began: number): ChangeProofInput | undefined;
   /** Heights of the blocks that began and ended the changes of the producer set, oldest first. */
   listProducerChanges(): readonly { readonly began: number; readonly ended: number | undefined }[];
   /** An irreversible block. */
@@ -59,8 +59,8 @@ export function createStoredProofSource(chain: ChainReader, genesis: Block): Pro
   return {
     idsFrom: (height, count) => readIdsWithGenesis(chain, genesis, height, count),
     findChunkRoot: (index) => chain.findChunkRoot(index),
-    readDeletedIds: () => readDeletedIds(chain),
-    findDeletedChange: (began) => findDeletedChange(chain, began),
+    readPrunedIdsSummary: () => readPrunedIdsSummary(chain),
+    findPrunedProducerChange: (began) => findPrunedProducerChange(chain, began),
     findCertificate: (height) => chain.findCertificate(height),
     readNewestCertificate: () => chain.readNewestCertificate(),
     listProducerChanges: () => listProducerChangeSpans(chain.readProducerSets()),
@@ -71,8 +71,8 @@ export function createStoredProofSource(chain: ChainReader, genesis: Block): Pro
   };
 }
 
-function findDeletedChange(chain: ChainReader, began: number): ChangeProofInput | undefined {
-  const kept = chain.findDeletedChange(began);
+function findPrunedProducerChange(chain: ChainReader, began: number): ChangeProofInput | undefined {
+  const kept = chain.findPrunedProducerChange(began);
   const sets = chain.readProducerSetsAbove(began, 1)[0]?.sets;
   const next = sets && decodeProducerSets(sets)?.next?.configuration;
   if (kept?.began !== began || next === undefined) return undefined;
@@ -99,7 +99,7 @@ export class ProofBuilder {
   constructor(chainId: string, source: ProofSource) {
     this.#chainId = chainId;
     this.#source = source;
-    this.#history = new HistoryTree(source.idsFrom, () => source.readDeletedIds(), source.findChunkRoot);
+    this.#history = new HistoryTree(source.idsFrom, () => source.readPrunedIdsSummary(), source.findChunkRoot);
   }
 
   /** Builds a transaction's inclusion proof. The first proof loads the history tree, and yields between chunks. */
@@ -144,12 +144,12 @@ export class ProofBuilder {
   }
 
   /** Proves the producer set changes above a height, oldest first, at most CHANGES_MAX. */
-  async proveProducers(above: number): Promise<ProofAnswer<ProducersProof>> {
+  async proveProducerChanges(above: number): Promise<ProofAnswer<ProducersProof>> {
     const changes: ChangeProofInput[] = [];
     for (const { began, ended } of this.#source.listProducerChanges().filter((each) => each.began > above)) {
       if (changes.length === CHANGES_MAX) break;
       const block = this.#source.readBlock(began);
-      const kept = block === undefined ? this.#source.findDeletedChange(began) : undefined;
+      const kept = block === undefined ? this.#source.findPrunedProducerChange(began) : undefined;
       if (kept !== undefined) changes.push(kept);
       if (kept !== undefined) continue;
       const next = block?.nextConfiguration;

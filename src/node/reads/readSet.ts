@@ -74,7 +74,7 @@ export class ReadSet {
   }
 
   /** Whether new blocks may have changed the query's answer. @param keys the keys that these blocks wrote, sorted */
-  isOutdatedBy(keys: readonly string[]): boolean {
+  isInvalidatedBy(keys: readonly string[]): boolean {
     return this.hasReadBlock || this.containsAnyKey(keys);
   }
 

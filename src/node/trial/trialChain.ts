@@ -38,7 +38,7 @@ export class TrialChain {
     let longestStepMs = 0;
     for (let isDone = false; !isDone;) {
       const stepBegan = performance.now();
-      isDone = block.prepare();
+      isDone = block.runMigrationStep();
       longestStepMs = Math.max(longestStepMs, performance.now() - stepBegan);
     }
     const preparedAt = performance.now();
@@ -50,7 +50,7 @@ export class TrialChain {
    * Executes one block with the next scheduled call, if one is due.
    * @returns the state values that the block wrote
    */
-  runCall(): ReadonlyMap<string, Uint8Array | null> {
+  runNextScheduledCall(): ReadonlyMap<string, Uint8Array | null> {
     const block = this.#beginBlock();
     this.thrown = undefined;
     const call = block.findNextCall();

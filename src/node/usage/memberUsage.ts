@@ -7,7 +7,7 @@ import { addCount } from "../../../base/counts.ts";
 import { ANONYMOUS_PAYER } from "../../../consensus/mempool/fairScheduler.ts";
 import { type NodeReport, REPORTED_PAYER_LIMITS } from "../../../consensus/replica/gossip/messages.ts";
 import { REPORTED_USE_FACTOR } from "../../../consensus/replica/gossip/healthReports.ts";
-import { listHeaviest, UNKNOWN_PAYER } from "./usageWindow.ts";
+import { listTopConsumers, UNKNOWN_PAYER } from "./usageWindow.ts";
 
 type ReportedPayers = NonNullable<NodeReport["included"]>["payers"];
 
@@ -15,9 +15,9 @@ type ReportedPayers = NonNullable<NodeReport["included"]>["payers"];
  * Lists the members charged the most steps in this node's own blocks, for its health report. Sums the rest as
  * UNKNOWN_PAYER.
  */
-export function listReportedPayers(payers: ReadonlyMap<string, number>): ReportedPayers {
+export function listTopPayersForReport(payers: ReadonlyMap<string, number>): ReportedPayers {
   const sums = new Map<string, number>();
-  for (const [rank, [payer, steps]] of listHeaviest(payers).entries())
+  for (const [rank, [payer, steps]] of listTopConsumers(payers).entries())
     addCount(sums, rank < REPORTED_PAYER_LIMITS.count - 1 ? shortenPayerKey(payer) : UNKNOWN_PAYER, steps);
   return [...sums].map(([payer, steps]) => ({ payer, steps }));
 }
@@ -26,7 +26,7 @@ export function listReportedPayers(payers: ReadonlyMap<string, number>): Reporte
  * Divides the execution steps (gas) of each leader's blocks among the members, {@link ANONYMOUS_PAYER} and
  * {@link UNKNOWN_PAYER}.
  */
-export function divideAmongMembers(
+export function attributeStepsToMembers(
   leaders: ReadonlyMap<string, number>,
   findIncluded: (leader: string) => ReportedPayers | undefined,
   members: readonly string[],

@@ -59,7 +59,7 @@ export class UsageWindow {
       const author = hasSignatureField(buffer, start, end) ? readAuthor(getElement(transactions, index)) : "";
       total += cost;
       if (author === "") unsigned += cost;
-      else addAuthor(interval.authors, author, cost);
+      else addAuthorSteps(interval.authors, author, cost);
       if (payers !== undefined) addCount(interval.payers, payers[index] ?? UNKNOWN_PAYER, cost);
       const parsing = FEES.transaction + FEES.byte * (end - start);
       const chance = interval.parsingSteps < PARSING_STEPS ? 1 : Math.min(1, cost / (SAMPLING_INTERVAL * parsing));
@@ -68,7 +68,7 @@ export class UsageWindow {
       const names = this.#listOperations(getElement(transactions, index));
       for (const name of names) addCount(interval.operations, name, cost / chance / names.length);
     }
-    addAuthor(interval.authors, "", unsigned);
+    addAuthorSteps(interval.authors, "", unsigned);
     addCount(interval.leaders, header.producer, total);
   }
 
@@ -108,14 +108,14 @@ export class UsageWindow {
   }
 }
 
-function addAuthor(authors: Map<string, number>, author: string, steps: number): void {
+function addAuthorSteps(authors: Map<string, number>, author: string, steps: number): void {
   addCount(authors, author, steps);
   if (authors.size < AUTHORS_MAX) return;
-  for (const [lighter] of listHeaviest(authors).slice(AUTHORS_MAX / 2)) authors.delete(lighter);
+  for (const [lighter] of listTopConsumers(authors).slice(AUTHORS_MAX / 2)) authors.delete(lighter);
 }
 
 /** Lists keys with their rounded step counts, heaviest first. */
-export function listHeaviest(sums: ReadonlyMap<string, number>, most = sums.size): [key: string, steps: number][] {
+export function listTopConsumers(sums: ReadonlyMap<string, number>, most = sums.size): [key: string, steps: number][] {
   const sorted = [...sums].sort(([, a], [, b]) => b - a);
   return sorted.slice(0, most).map(([key, steps]) => [key, Math.round(steps)]);
 }

@@ -43,7 +43,7 @@ export class DurableFile {
   }
 
   /** Whether an append of `bytes` after {@link rewind} would end before `position`, padding included. */
-  fitsBefore(bytes: number, position: number): boolean {
+  fitsAfterRewind(bytes: number, position: number): boolean {
     return roundUpToPage(this.#head.length + bytes) <= position;
   }
 

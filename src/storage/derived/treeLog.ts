@@ -10,8 +10,8 @@
 import { crc32 } from "node:zlib";
 import { ROOT_ID } from "../../../chain/state/tree/stateBranch.ts";
 import type { Connection } from "../connection.ts";
-import { visitTreeRows } from "./derivedMessage.ts";
-import { prepareTreeReads, prepareTreeWrites } from "./treeTable.ts";
+import { visitTreeRows } from "./derivedWritePacking.ts";
+import { createTreeRowReader, createTreeRowWriter } from "./treeTable.ts";
 
 /**
  * Size limits of `tree_log`: about twice the size of the table `tree`, and a fixed maximum, because startup reads the
@@ -24,8 +24,8 @@ const LOG_BYTES_MAX = 8 * 1024 * 1024;
 type Rows = Map<number, Buffer | null>;
 
 /** Creates both tables. @returns a function that writes packed rows within the caller's transaction */
-export function prepareLoggedWrites(connection: Connection): (rows: Buffer) => void {
-  const writeRow = prepareTreeWrites(connection);
+export function createTreeLogWriter(connection: Connection): (rows: Buffer) => void {
+  const writeRow = createTreeRowWriter(connection);
   // A record's `position` is the total size of the log up to and including that record.
   connection.exec(
     "CREATE TABLE IF NOT EXISTS tree_log (position INTEGER PRIMARY KEY, crc INTEGER NOT NULL, content BLOB NOT NULL)",
@@ -49,8 +49,8 @@ export function prepareLoggedWrites(connection: Connection): (rows: Buffer) => v
  * Returns a function that reads a tree row, from `tree_log` or else from `tree`. The log is reloaded only when the root
  * is read, because `TreeStore` asks only for rows that no flush has changed since it read the root.
  */
-export function prepareLoggedReads(connection: Connection): (id: number) => string | undefined {
-  const readRow = prepareTreeReads(connection);
+export function createTreeLogReader(connection: Connection): (id: number) => string | undefined {
+  const readRow = createTreeRowReader(connection);
   if (connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'tree_log'").get() === undefined) return readRow;
   let log: Rows | undefined;
   return (id) => {
@@ -66,17 +66,17 @@ function readRecords(connection: Connection): Buffer[] {
 
 function replacesTree(record: Buffer): boolean {
   let replaces = false;
-  visitTreeRows(record, (id, content) => (replaces ||= deletesAll(id, content)));
+  visitTreeRows(record, (id, content) => (replaces ||= isTreeResetRow(id, content)));
   return replaces;
 }
 
 function mergeRecords(records: readonly Buffer[]): Rows {
   const rows: Rows = new Map();
   for (const record of records)
-    visitTreeRows(record, (id, content) => (deletesAll(id, content) ? rows.clear() : rows.set(id, content)));
+    visitTreeRows(record, (id, content) => (isTreeResetRow(id, content) ? rows.clear() : rows.set(id, content)));
   return rows;
 }
 
-function deletesAll(id: number, content: Buffer | null): boolean {
+function isTreeResetRow(id: number, content: Buffer | null): boolean {
   return id === ROOT_ID && content === null;
 }

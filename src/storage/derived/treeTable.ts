@@ -7,7 +7,7 @@ import { ROOT_ID } from "../../../chain/state/tree/stateBranch.ts";
 import type { Connection } from "../connection.ts";
 
 /** Creates the table. @returns a function that writes a `TreeRow` within the caller's transaction */
-export function prepareTreeWrites(connection: Connection): (id: number, content: Uint8Array | null) => void {
+export function createTreeRowWriter(connection: Connection): (id: number, content: Uint8Array | null) => void {
   connection.exec(
     "CREATE TABLE IF NOT EXISTS tree (id INTEGER PRIMARY KEY, crc INTEGER NOT NULL, content BLOB NOT NULL)",
   );
@@ -21,7 +21,7 @@ export function prepareTreeWrites(connection: Connection): (id: number, content:
 }
 
 /** Returns a function that reads a tree row by id, and returns undefined for a missing or damaged row. */
-export function prepareTreeReads(connection: Connection): (id: number) => string | undefined {
+export function createTreeRowReader(connection: Connection): (id: number) => string | undefined {
   if (connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'tree'").get() === undefined) return () => undefined;
   const get = connection.prepare<[number], unknown[]>("SELECT crc, content FROM tree WHERE id = ?").raw();
   return (id) => {

@@ -5,7 +5,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
-import { countParts } from "../../../chain/documents/pieces.ts";
+import { countFileParts } from "../../../chain/documents/fileChunks.ts";
 import {
   type DocumentIndex,
   type DocumentTask,
@@ -13,18 +13,18 @@ import {
   type FileState,
   type StoredFile,
 } from "../../../consensus/replica/documents/types.ts";
-import { FileIndex } from "./fileIndex.ts";
+import { DocumentFileIndex } from "./documentFileIndex.ts";
 import { DocumentRefusal } from "./folder.ts";
 import {
   type DocumentFile,
-  HeldFiles,
+  EncryptedFileStore,
   listNames,
   readPart,
   removePath,
   removeWithHashList,
-  sealFile,
-  writePiece,
-} from "./heldFiles.ts";
+  checkLengthAndSync,
+  writeFileChunk,
+} from "./encryptedFileStore.ts";
 import { type Upload, Uploads } from "./uploads.ts";
 
 interface StoreOptions {
@@ -35,14 +35,14 @@ interface StoreOptions {
 }
 
 export class DocumentStore implements DocumentIndex {
-  readonly index: FileIndex;
+  readonly index: DocumentFileIndex;
   readonly hasSpace: StoreOptions["hasSpace"];
   /** Number of documents whose files were deleted since the start. */
   erasedCount = 0;
   /** The organisations whose documents may be stored in this node's documents folder. */
   readonly organisations: Set<string>;
   readonly #onDamaged: StoreOptions["onDamaged"];
-  readonly #files: HeldFiles;
+  readonly #files: EncryptedFileStore;
   readonly #uploads: Uploads;
   readonly #cursors: Map<string, number>;
   /** The tail of the task queue of each document or upload. The replica and the HTTP server bound the queues. */
@@ -53,9 +53,9 @@ export class DocumentStore implements DocumentIndex {
   constructor(folder: string, { chainId, quotaBytes, hasSpace, onDamaged }: StoreOptions) {
     this.hasSpace = hasSpace;
     this.#onDamaged = onDamaged;
-    this.#files = new HeldFiles(folder);
+    this.#files = new EncryptedFileStore(folder);
     this.#uploads = new Uploads(this.#files, quotaBytes);
-    this.index = new FileIndex(folder, chainId, "write");
+    this.index = new DocumentFileIndex(folder, chainId, "write");
     this.organisations = new Set(this.#files.listOrganisations());
     this.#cursors = this.index.readCursors([...this.organisations]);
   }
@@ -70,21 +70,21 @@ export class DocumentStore implements DocumentIndex {
     return this.#cursors;
   }
 
-  findState(id: string, root: string): FileState | undefined {
+  findFileState(id: string, root: string): FileState | undefined {
     return this.index.findFile(id, root)?.state;
   }
 
-  listPayers(): string[] {
-    const wanted = this.index.listTotals().filter(({ state }) => state !== "held" && state !== "erased");
+  listPayersOfMissingFiles(): string[] {
+    const wanted = this.index.listUsageTotals().filter(({ state }) => state !== "held" && state !== "erased");
     return [...new Set(wanted.map(({ payer }) => payer))];
   }
 
-  listDue(payer: string, time: number, limit: number): (StoredFile & { readonly tries: number })[] {
-    return this.index.listDue(payer, time, limit);
+  listFilesDueForFetch(payer: string, time: number, limit: number): (StoredFile & { readonly tries: number })[] {
+    return this.index.listFilesDueForFetch(payer, time, limit);
   }
 
-  countBytes(payer: string): number {
-    const held = this.index.listTotals().find((total) => total.payer === payer && total.state === "held");
+  countStoredBytes(payer: string): number {
+    const held = this.index.listUsageTotals().find((total) => total.payer === payer && total.state === "held");
     return held === undefined ? 0 : held.bytes + held.files * FILE_OVERHEAD_BYTES;
   }
 
@@ -93,12 +93,12 @@ export class DocumentStore implements DocumentIndex {
    * DocumentRefusal or a system error.
    */
   async run(task: DocumentTask): Promise<Uint8Array | undefined> {
-    if (task.kind === "read") return this.readPiece({ ...task.file, id: task.id }, task.piece);
+    if (task.kind === "read") return this.readChunk({ ...task.file, id: task.id }, task.piece);
     if (task.kind === "apply")
       await this.#enqueue([...task.erased, ...task.files.map(({ id }) => id), task.organisation], () =>
-        this.#apply(task),
+        this.#applyFeedBatch(task),
       );
-    else await this.#enqueue([task.file.id], () => this.#transfer(task));
+    else await this.#enqueue([task.file.id], () => this.#runTransferTask(task));
     return undefined;
   }
 
@@ -106,14 +106,14 @@ export class DocumentStore implements DocumentIndex {
    * Reads and verifies a chunk of a file; index 0 is the list of chunk hashes. A damaged file is marked to be fetched
    * again.
    */
-  readPiece(file: DocumentFile, piece: number): Promise<Uint8Array> {
+  readChunk(file: DocumentFile, piece: number): Promise<Uint8Array> {
     return this.#enqueue([file.id], async () => {
-      const parts = countParts(file.bytes);
-      if (this.#findExactState(file) === "held" && piece >= (parts > 1 ? 0 : 1) && piece <= parts) {
-        let data = await this.#files.readPiece(file, piece);
-        if (data === undefined && (await this.#files.repair(file))) data = await this.#files.readPiece(file, piece);
+      const parts = countFileParts(file.bytes);
+      if (this.#findStateIfSizeMatches(file) === "held" && piece >= (parts > 1 ? 0 : 1) && piece <= parts) {
+        let data = await this.#files.readChunk(file, piece);
+        if (data === undefined && (await this.#files.repair(file))) data = await this.#files.readChunk(file, piece);
         if (data !== undefined) return data;
-        this.#onDamaged(this.#files.locate(file));
+        this.#onDamaged(this.#files.getFilePath(file));
         this.index.setState(file, "fetching");
       }
       throw new DocumentRefusal("DOCUMENT_MISSING");
@@ -130,10 +130,10 @@ export class DocumentStore implements DocumentIndex {
    */
   async readUploadPart(upload: Upload, part: number): Promise<Uint8Array> {
     const data = await this.#enqueue([upload.id], async () => {
-      const isThere = this.#uploads.find(upload) === upload && part <= countParts(upload.bytes);
-      return isThere ? readPart(this.#uploads.locate(upload), upload, part) : undefined;
+      const isThere = this.#uploads.find(upload) === upload && part <= countFileParts(upload.bytes);
+      return isThere ? readPart(this.#uploads.getUploadPath(upload), upload, part) : undefined;
     });
-    return data ?? this.readPiece(upload, part);
+    return data ?? this.readChunk(upload, part);
   }
 
   /**
@@ -152,10 +152,10 @@ export class DocumentStore implements DocumentIndex {
     return this.#enqueue([name, file.id], async () => {
       try {
         if (this.index.isErased(file.id)) throw new DocumentRefusal("DOCUMENT_ERASED");
-        const state = this.#findExactState(file);
+        const state = this.#findStateIfSizeMatches(file);
         if (state === "held") return;
         if (this.#uploads.find(file) === undefined) await this.#uploads.finish(name, file);
-        if (state !== undefined && (await this.#adopt(file))) this.index.setState(file, "held");
+        if (state !== undefined && (await this.#moveUploadToStore(file))) this.index.setState(file, "held");
       } finally {
         await this.#uploads.dropUnfinished(name);
       }
@@ -173,10 +173,10 @@ export class DocumentStore implements DocumentIndex {
    */
   async expireUploads(time: number, isCurrent: boolean): Promise<void> {
     await this.#load();
-    for (const name of this.#uploads.listIdle(time)) await this.dropUpload(name);
+    for (const name of this.#uploads.listIdleUploads(time)) await this.dropUpload(name);
     if (!isCurrent) return;
     const isExpired = ({ expiresAt }: Upload): boolean => expiresAt <= time;
-    for (const id of this.#uploads.listIds(isExpired))
+    for (const id of this.#uploads.listDocumentIds(isExpired))
       await this.#enqueue([id], () => this.#uploads.drop(id, isExpired));
   }
 
@@ -184,12 +184,16 @@ export class DocumentStore implements DocumentIndex {
    * Compares the index with the disk, which an operator may have changed while the node was stopped. An erased document that
    * was copied back is deleted, and a lost file is fetched again.
    */
-  async checkFiles(): Promise<void> {
-    for (let page = this.index.listSettled(0); page.entries.length > 0; page = this.index.listSettled(page.cursor)) {
+  async reconcileIndexWithDisk(): Promise<void> {
+    for (
+      let page = this.index.listStoredAndErased(0);
+      page.entries.length > 0;
+      page = this.index.listStoredAndErased(page.cursor)
+    ) {
       for (const entry of page.entries)
         await this.#enqueue([entry.id], async () => {
           if ("erased" in entry) await this.#files.erase(entry.id);
-          else if (this.#findExactState(entry) === "held" && !(await this.#files.has(entry)))
+          else if (this.#findStateIfSizeMatches(entry) === "held" && !(await this.#files.has(entry)))
             this.index.setState(entry, "fetching");
         });
       // Yields to the event loop, because a batch of erased documents may need no asynchronous I/O and would otherwise
@@ -198,7 +202,12 @@ export class DocumentStore implements DocumentIndex {
     }
   }
 
-  async #apply({ organisation, cursor, files, erased }: Extract<DocumentTask, { kind: "apply" }>): Promise<void> {
+  async #applyFeedBatch({
+    organisation,
+    cursor,
+    files,
+    erased,
+  }: Extract<DocumentTask, { kind: "apply" }>): Promise<void> {
     // Writes nothing if the organisation has no document changes yet, so that a chain without documents gets no
     // documents folder.
     if (cursor === 0) return void this.#cursors.set(organisation, 0);
@@ -211,41 +220,41 @@ export class DocumentStore implements DocumentIndex {
     }
     const added: (StoredFile & { isHeld: boolean })[] = [];
     for (const file of files)
-      if (this.findState(file.id, file.root) === undefined && !this.index.isErased(file.id))
-        added.push({ ...file, isHeld: await this.#adopt(file) });
-    this.index.apply(organisation, cursor, added, erased);
+      if (this.findFileState(file.id, file.root) === undefined && !this.index.isErased(file.id))
+        added.push({ ...file, isHeld: await this.#moveUploadToStore(file) });
+    this.index.applyFeedBatch(organisation, cursor, added, erased);
     this.#cursors.set(organisation, cursor);
   }
 
-  async #transfer(task: Extract<DocumentTask, { file: StoredFile }>): Promise<void> {
+  async #runTransferTask(task: Extract<DocumentTask, { file: StoredFile }>): Promise<void> {
     const { file } = task;
     const path = join(this.#files.partial, `${file.id}.${file.root}`);
-    const state = this.#findExactState(file);
+    const state = this.#findStateIfSizeMatches(file);
     if (state === undefined || state === "held") return removeWithHashList(path);
     switch (task.kind) {
       case "write":
         this.#requireDiskSpace(task.data.length);
         // Sets the state back to "fetching" when data arrives, because clients stop waiting for a "missing" file.
         if (state !== "fetching") this.index.setState(file, "fetching");
-        return writePiece(path, task.piece, task.data);
+        return writeFileChunk(path, task.piece, task.data);
       case "finish":
-        await sealFile(file, path);
-        await this.#files.adopt(file, path);
+        await checkLengthAndSync(file, path);
+        await this.#files.moveIntoStore(file, path);
         return this.index.setState(file, "held");
       case "defer":
         await removeWithHashList(path);
         // Check the disk first: after a power loss, a file may exist that the index does not list as stored.
-        if (await this.#adopt(file)) return this.index.setState(file, "held");
+        if (await this.#moveUploadToStore(file)) return this.index.setState(file, "held");
         return this.index.setState(file, task.state, task.dueAt);
     }
   }
 
   /** Moves a matching upload into permanent storage. @returns whether the file is stored there */
-  async #adopt(file: DocumentFile): Promise<boolean> {
+  async #moveUploadToStore(file: DocumentFile): Promise<boolean> {
     const upload = this.#uploads.find(file);
     if (upload !== undefined) {
-      const path = this.#uploads.locate(upload);
-      if (existsSync(path)) await this.#files.adopt(file, path);
+      const path = this.#uploads.getUploadPath(upload);
+      if (existsSync(path)) await this.#files.moveIntoStore(file, path);
       await this.#uploads.drop(file.id, (each) => each === upload);
     }
     return this.#files.has(file);
@@ -255,7 +264,7 @@ export class DocumentStore implements DocumentIndex {
    * Returns a file's indexed state only if its length matches too, so that a request with a wrong length cannot get the
    * file marked as damaged.
    */
-  #findExactState({ id, root, bytes }: DocumentFile): FileState | undefined {
+  #findStateIfSizeMatches({ id, root, bytes }: DocumentFile): FileState | undefined {
     const known = this.index.findFile(id, root);
     return known?.bytes === bytes ? known.state : undefined;
   }

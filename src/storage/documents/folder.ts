@@ -4,7 +4,7 @@
 import { join } from "node:path";
 
 /** Returns the path of the documents folder in a node's directory or in a backup. */
-export function locateDocuments(dir: string): string {
+export function getDocumentsDir(dir: string): string {
   return join(dir, "documents");
 }
 

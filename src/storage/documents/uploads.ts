@@ -6,21 +6,21 @@ import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { addCount } from "../../../base/counts.ts";
 import { HASH_BYTES, sha256Into } from "../../../base/hash.ts";
-import { countParts, isValidPiece } from "../../../chain/documents/pieces.ts";
+import { countFileParts, isValidFileChunk } from "../../../chain/documents/fileChunks.ts";
 import { BODY_MAX_BYTES, PART_BYTES } from "../../../chain/documents/records.ts";
 import { syncDirectoryInBackground } from "../../system/diskSync.ts";
 import { DocumentRefusal } from "./folder.ts";
 import {
   type DocumentFile,
-  type HeldFiles,
+  type EncryptedFileStore,
   HASH_LIST_SUFFIX,
   listNames,
   moveFile,
   removePath,
   removeWithHashList,
-  sealFile,
-  writePiece,
-} from "./heldFiles.ts";
+  checkLengthAndSync,
+  writeFileChunk,
+} from "./encryptedFileStore.ts";
 
 /** Lifetime of a finished upload: the default lifetime of an approval request (one week), plus one day. */
 const UPLOAD_LIFETIME_MS = 8 * 86_400_000;
@@ -31,7 +31,7 @@ const IDLE_MS = 600_000;
  */
 const WAITING_MAX = 50_000;
 const UNFINISHED_MAX = 256;
-const PARTS_MAX = countParts(BODY_MAX_BYTES);
+const PARTS_MAX = countFileParts(BODY_MAX_BYTES);
 
 interface UnfinishedUpload {
   readonly organisation: string;
@@ -48,7 +48,7 @@ export interface Upload extends DocumentFile {
 }
 
 export class Uploads {
-  readonly #files: HeldFiles;
+  readonly #files: EncryptedFileStore;
   readonly #folder: string;
   readonly #quotaBytes: number;
   readonly #unfinished = new Map<string, UnfinishedUpload>();
@@ -61,7 +61,7 @@ export class Uploads {
     unfinished: new Map<string, number>(),
   };
 
-  constructor(files: HeldFiles, quotaBytes: number) {
+  constructor(files: EncryptedFileStore, quotaBytes: number) {
     this.#files = files;
     this.#folder = join(files.folder, "uploads");
     this.#quotaBytes = quotaBytes;
@@ -93,7 +93,7 @@ export class Uploads {
     upload.expiresAt = Date.now() + IDLE_MS;
     addCount(this.#quotaUsage.bytes, upload.organisation, growth);
     upload.lengths[part - 1] = 0;
-    await writePiece(join(this.#files.partial, name), part, data);
+    await writeFileChunk(join(this.#files.partial, name), part, data);
     upload.lengths[part - 1] = data.length;
     sha256Into(data, upload.list, (part - 1) * HASH_BYTES);
   }
@@ -121,20 +121,20 @@ export class Uploads {
         "this upload is unknown, perhaps after a restart; upload the file again",
       );
     const { organisation, lengths, bytes } = unfinished;
-    const parts = countParts(file.bytes);
+    const parts = countFileParts(file.bytes);
     const list = unfinished.list.subarray(0, parts * HASH_BYTES);
     const isWhole = lengths
       .subarray(0, parts)
       .every((length, at) => length === Math.min(PART_BYTES, bytes - at * PART_BYTES));
-    if (bytes !== file.bytes || !isWhole || !isValidPiece(file, 0, list))
+    if (bytes !== file.bytes || !isWhole || !isValidFileChunk(file, 0, list))
       throw new DocumentRefusal(
         "UPLOAD_INVALID",
         "the parts do not match the root and the length; upload the file again",
       );
     const upload = { ...file, organisation, expiresAt: Date.now() + UPLOAD_LIFETIME_MS };
     const path = join(this.#files.partial, name);
-    await sealFile(file, path, list);
-    await moveFile(file, path, this.locate(upload));
+    await checkLengthAndSync(file, path, list);
+    await moveFile(file, path, this.getUploadPath(upload));
     this.#add(upload);
   }
 
@@ -155,23 +155,23 @@ export class Uploads {
     return this.list(id).find((each) => each.root === root && each.bytes === bytes);
   }
 
-  locate({ id, organisation, root }: Upload): string {
+  getUploadPath({ id, organisation, root }: Upload): string {
     return join(this.#folder, `${id}.${organisation}.${root}`);
   }
 
-  listIdle(time: number): string[] {
+  listIdleUploads(time: number): string[] {
     return [...this.#unfinished].flatMap(([name, { expiresAt }]) => (expiresAt <= time ? name : []));
   }
 
   /** Lists the ids of the documents that have an upload which matches the predicate. */
-  listIds(isChosen: (upload: Upload) => boolean): string[] {
+  listDocumentIds(isChosen: (upload: Upload) => boolean): string[] {
     return [...this.#waiting.keys()].filter((id) => this.list(id).some(isChosen));
   }
 
   async drop(id: string, isChosen: (upload: Upload) => boolean = () => true): Promise<void> {
     const { true: chosen, false: kept } = Object.groupBy(this.list(id), (each) => `${isChosen(each)}`);
     if (chosen === undefined) return;
-    for (const upload of chosen) await removeWithHashList(this.locate(upload));
+    for (const upload of chosen) await removeWithHashList(this.getUploadPath(upload));
     await syncDirectoryInBackground(this.#folder);
     for (const upload of chosen) this.#updateQuotaUsage(upload, -1);
     if (kept === undefined) this.#waiting.delete(id);

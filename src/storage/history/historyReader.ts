@@ -68,7 +68,7 @@ export class HistoryReader implements RetainedBlocks {
   /**
    * Finds up to two block ids with a hex prefix in each store, which is enough to tell whether the prefix is ambiguous.
    */
-  findIds(prefix: string): Set<string> {
+  findBlockIdsByPrefix(prefix: string): Set<string> {
     return new Set([this.chain, this.archive].flatMap((store) => store.findIdsByPrefix(prefix, 2)));
   }
 

@@ -4,13 +4,13 @@
  */
 import { setImmediate as eventLoop } from "node:timers/promises";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
-import { toBlockClaim } from "../../../chain/block/block.ts";
+import { toBlockSignatureClaim } from "../../../chain/block/block.ts";
 import { type VerifiedHistoryPage, verifyHistoryPageInSteps } from "../../../chain/history/historyPage.ts";
-import { verifySignatures } from "../../system/signatures.ts";
+import { verifySignatures } from "../../system/signatureThreadPool.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
-import type { Archive, LocalSource } from "../archive.ts";
-import { LocalPages } from "./localPages.ts";
-import type { MissingBlock, StoredHistory } from "./storedHistory.ts";
+import type { Archive, LocalHistorySource } from "../archive.ts";
+import { LocalHistorySources } from "./localHistorySources.ts";
+import type { MissingBlock, BackfillWriter } from "./backfillWriter.ts";
 
 /** Maximum time to work before yielding to the event loop, ms. */
 const YIELD_INTERVAL_MS = 3;
@@ -34,19 +34,24 @@ interface CheckedPage {
 }
 
 export class LocalBackfill {
-  readonly #history: StoredHistory;
+  readonly #history: BackfillWriter;
   readonly #options: LocalBackfillOptions;
-  readonly pages: LocalPages;
+  readonly pages: LocalHistorySources;
   /**
    * The height at which each source last failed to supply receipts or blocks. The source is not read again for that
    * height.
    */
-  readonly #failedAt = { receipts: new WeakMap<LocalSource, number>(), blocks: new WeakMap<LocalSource, number>() };
+  readonly #failedAt = {
+    receipts: new WeakMap<LocalHistorySource, number>(),
+    blocks: new WeakMap<LocalHistorySource, number>(),
+  };
 
-  constructor(history: StoredHistory, options: LocalBackfillOptions) {
+  constructor(history: BackfillWriter, options: LocalBackfillOptions) {
     this.#history = history;
     this.#options = options;
-    this.pages = new LocalPages(options.dir, options.archive, (error) => options.onFault(getErrorMessage(error)));
+    this.pages = new LocalHistorySources(options.dir, options.archive, (error) =>
+      options.onFault(getErrorMessage(error)),
+    );
   }
 
   /**
@@ -57,7 +62,9 @@ export class LocalBackfill {
   async copyPage(wants: (block: MissingBlock) => boolean): Promise<boolean> {
     const history = this.#history;
     for (const need of ["receipts", "blocks"] as const) {
-      const missing = history.findMissingBelow(need === "receipts" ? history.firstWithReceipts : history.firstBlock);
+      const missing = history.findMissingBlockBelow(
+        need === "receipts" ? history.firstWithReceipts : history.firstBlock,
+      );
       if (missing === undefined || !wants(missing)) continue;
       const { height } = missing;
       for (const source of this.pages.sources) {
@@ -80,12 +87,12 @@ export class LocalBackfill {
    * Deletes the local files and archive folders whose blocks and receipts have all been copied.
    * @param height height of the newest irreversible block
    */
-  async removeCopied(height: number): Promise<void> {
+  async removeCopiedSources(height: number): Promise<void> {
     const { firstWithReceipts: firstWhole } = this.#history;
     const copied = this.pages.sources.filter(({ from, to }) => from >= firstWhole && to <= height);
     if (copied.length > 0) await this.#history.makeDurable();
     for (const source of copied) {
-      const id = this.#history.findId(source.to);
+      const id = this.#history.findBlockId(source.to);
       if (id === undefined) continue;
       const kept = await source.preserveIfForked?.(id);
       if (kept === undefined) await source.remove();
@@ -97,7 +104,7 @@ export class LocalBackfill {
   }
 
   /** Reads and verifies a page that ends at the given block. Rejects if it is damaged or does not match the chain. */
-  async #readVerifiedPage(source: LocalSource, { height, id }: MissingBlock): Promise<CheckedPage | undefined> {
+  async #readVerifiedPage(source: LocalHistorySource, { height, id }: MissingBlock): Promise<CheckedPage | undefined> {
     const read = await source.readPage(height);
     if (read === undefined) return undefined;
     const steps = verifyHistoryPageInSteps({
@@ -117,7 +124,9 @@ export class LocalBackfill {
     const { chainId, takesSpoiled } = this.#options;
     const { firstBlock } = this.#history;
     const news = entries.filter(({ block }) => block.header.height < firstBlock);
-    const spoiled = (await verifySignatures(news.map(({ block }) => toBlockClaim(chainId, block)))).indexOf(false);
+    const spoiled = (await verifySignatures(news.map(({ block }) => toBlockSignatureClaim(chainId, block)))).indexOf(
+      false,
+    );
     const spoiledFrom = spoiled === -1 ? undefined : frontier.size + spoiled;
     if (spoiledFrom !== undefined) {
       const what = `${source.path} has block ${spoiledFrom} with a wrong signature`;

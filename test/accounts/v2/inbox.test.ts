@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { accounts, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import { collection, fail } from "../../../src/application/index.ts";
-import { requestStepsOf, readWaitingRequests } from "../../../src/application/requestSteps.ts";
+import { requestStepsOf, readWaitingRequests } from "../../../src/application/approvalRequestSteps.ts";
 import { newEncryptionKey, seal, unseal } from "../../../src/client/sealed/index.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 import { defineOffice } from "./office.ts";

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { countRequests } from "../../../src/accounts/v2/forecast.ts";
+import { countRequestsByUpgradeOutcome } from "../../../src/accounts/v2/upgradeForecast.ts";
 import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import { application, collection } from "../../../src/application/index.ts";
-import { requestStepsOf } from "../../../src/application/requestSteps.ts";
+import { requestStepsOf } from "../../../src/application/approvalRequestSteps.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 
 const ASKERS = Array.from({ length: 10 }, (_, index) => `a${index}`);
@@ -33,7 +33,7 @@ function begin() {
 const listEnds = ({ ran }: { ran: readonly unknown[] }) =>
   ran.flatMap(requestStepsOf).map(({ operation, status }) => `${operation} ${status}`);
 const forecast = ({ query }: { query: object }) =>
-  countRequests(
+  countRequestsByUpgradeOutcome(
     (name, input) => ({ ok: true, value: (Reflect.get(query, name) as (input: unknown) => unknown)(input) }),
     1,
   );

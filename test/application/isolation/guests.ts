@@ -5,12 +5,12 @@ import { RULES_VERSION } from "../../../chain/versions.ts";
 import { loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { buildIsolatedContent } from "../../../src/application/packing/guestLibrary.ts";
-import { encodePacked, type Packed, type PackedContent } from "../../../src/application/loading/packedFile.ts";
+import { encodePackedFile, type Packed, type PackedContent } from "../../../src/application/loading/packedFile.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
 import { contextOf } from "../../fixtures/naiveChain.ts";
 
 function packed(content: PackedContent): Packed {
-  const encoded = encodePacked(content);
+  const encoded = encodePackedFile(content);
   if (!encoded.ok) throw new Error(encoded.error);
   return encoded.value;
 }

@@ -1,15 +1,15 @@
 /** The node checks everything that isolated code gives it, since such code need not use the library. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { createHost, parseGuestJson } from "../../../src/application/isolation/hostFunctions.ts";
+import { createHostFunctions, parseGuestJson } from "../../../src/application/isolation/hostFunctions.ts";
 import { isEncodedKey } from "../../../src/application/key.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { BudgetedState } from "../../../chain/execution/executionBudget.ts";
-import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { StateReadError } from "../../../chain/state/tree/leafCache.ts";
 import { loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { LINES_PER_MINUTE, createConsolePrinter } from "../../../src/application/isolation/consolePrinter.ts";
-import { createPayloadTrimmer } from "../../../src/node/reads/payloadTrimmer.ts";
+import { createUnknownFieldStripper } from "../../../src/node/reads/unknownFieldStripper.ts";
 import { BATCH_STEPS_MAX } from "../../../consensus/replica/requests/submissionThrottle.ts";
 import { BLOCK, fromScript, hostile, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
 
@@ -126,7 +126,7 @@ it("Only code whose first line says so can propose producers", async () => {
 
 it("The search for unknown fields in a batch ends after a limit of steps, until the next turn of the event loop", async () => {
   const slow = hostile("() => { for (const text = 'a'.repeat(1e5); ; ) host.log(text); }");
-  const trim = createPayloadTrimmer(slow, () => 1);
+  const trim = createUnknownFieldStripper(slow, () => 1);
   const stepsOf = (count: number): number => {
     const before = slow.usedSteps();
     for (let i = 0; i < count; i++) trim(utf8("1"));
@@ -168,7 +168,9 @@ it("A range whose values exceed the runtime's memory fails the call, and not the
 
 it("Code under rules 6 can neither write the progress of a job nor retry a call", () => {
   const scheduler = { schedule: () => undefined, cancel: () => false, retry: () => true };
-  const [old, present] = [6, 7].map((rules) => createHost({ write: newState(), scheduler, rules }, () => undefined));
+  const [old, present] = [6, 7].map((rules) =>
+    createHostFunctions({ write: newState(), scheduler, rules }, () => undefined),
+  );
   for (const call of [
     ["put", "\0job/r", "1"],
     ["schedule", "a", "retry"],
@@ -179,7 +181,7 @@ it("Code under rules 6 can neither write the progress of a job nor retry a call"
 });
 
 it("The border stores exactly the keys that can be decoded, and the values that are finite JSON", () => {
-  const host = createHost({ write: newState() }, () => undefined);
+  const host = createHostFunctions({ write: newState() }, () => undefined);
   const succeeds = (run: () => unknown): boolean => {
     try {
       run();

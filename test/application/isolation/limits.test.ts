@@ -1,7 +1,7 @@
 /** The runtime ends whatever goes on for too long, and nothing of a call stays. */
 import { describe, expect, it } from "vitest";
 import type { Scheduler } from "../../../chain/execution/application.ts";
-import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { formatErrorWithLocation } from "../../../src/application/faultMessages.ts";
 import { loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";

@@ -2,10 +2,13 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { findIsolate, loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import {
+  findIsolatedCallHandle,
+  loadIsolatedApplication,
+} from "../../../src/application/isolation/isolatedApplication.ts";
 import { packIsolated } from "../../../src/application/packing/packIsolated.ts";
 import { createGenesisFile } from "../../../src/directory/newGenesis.ts";
-import { draftProposal } from "../../../src/governance/draft.ts";
+import { buildProposal } from "../../../src/governance/buildProposal.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { HEAD, outcomeOf, sourceOfBodies } from "../isolation/guests.ts";
 import { write } from "../sandbox/written.ts";
@@ -59,7 +62,7 @@ it("Only a file of format 3 has the deeper stack, only while it loads, and only 
   for (const each of [application, loadIsolatedApplication(packed, { isFounding: true })])
     expect(outcomeOf(each, { run: 0 })).toBe('{"ok":true,"result":2300}');
   expect(outcomeOf(application, { run: 1 })).toMatch(/^TOO_DEEP/);
-  expect(findIsolate(application)?.code.loadsDeeply).toBe(true);
+  expect(findIsolatedCallHandle(application)?.code.loadsDeeply).toBe(true);
   expect(loadIsolatedApplication({ ...packed, code: "other", loadsDeeply: undefined }).unfit).toContain("too many");
 
   const file = join(dir, "deep.cairn");
@@ -73,7 +76,7 @@ it("Only a file of format 3 has the deeper stack, only while it loads, and only 
       producers: [{ key: "a".repeat(64), name: "a", address: "127.0.0.1:1" }],
       versions: { rules, application: 1 },
     };
-    return draftProposal({ now } as never, { application: file }, 0);
+    return buildProposal({ now } as never, { application: file }, 0);
   };
   expect(() => propose(6)).toThrow("from version 7 on");
   expect(propose(7).code).toBe(packed.code);

@@ -3,8 +3,8 @@ import { z } from "zod";
 import { createSeededRandom } from "../../../base/random.ts";
 import { collection, fail } from "../../../src/application/index.ts";
 import { decodeKey, encodeKey } from "../../../src/application/key.ts";
-import { awaitsRewrite, isUnfinished } from "../../../src/application/upgrading/progress.ts";
-import { toSandboxed } from "../../../tools/sim/world/sandboxedApplication.ts";
+import { isEntryAwaitingRewrite, isScanUnfinished } from "../../../src/application/upgrading/migrationRecord.ts";
+import { loadSandboxedCopy } from "../../../tools/sim/world/sandboxedApplication.ts";
 import { hostile } from "../isolation/guests.ts";
 import { ENTRIES, first, HEAVY, LOOPS, makeKey, RARE, second, secondParts, third, THROWS } from "./stock.ts";
 import { TwinChains } from "./twinChains.ts";
@@ -53,7 +53,7 @@ describe("a migration in the background", () => {
       const below = (bound: number) => random.below(bound);
       const chains = new TwinChains(first);
       const seen = new Set<string>();
-      chains.upgrade(second, isIsolated ? { tested: toSandboxed(second, {}) } : {});
+      chains.upgrade(second, isIsolated ? { tested: loadSandboxedCopy(second, {}) } : {});
       let piecesBeforeThird = isIsolated ? Infinity : below(16);
       while (chains.migration !== undefined) {
         const { phase, cursor, sweeps } = chains.migration;
@@ -94,7 +94,7 @@ describe("a migration in the background", () => {
 
   it("is not outrun by appends", () => {
     const chains = reachPhase("building");
-    for (let round = 1; chains.migration?.passes.slice(0, 1).some(isUnfinished) === true; round++) {
+    for (let round = 1; chains.migration?.passes.slice(0, 1).some(isScanUnfinished) === true; round++) {
       const writes = Array.from({ length: 150 }, (_, i) => ({ name: "items", place: 1_000 * round + i, amount: 1 }));
       chains.compare((chain) => chain.submit(writes.map((each) => ({ write: each }))));
       chains.runPiece();
@@ -132,7 +132,8 @@ describe("a migration in the background", () => {
     const chains = reachPhase("converting");
     write(chains, 400, 1);
     const awaits = (place: number) =>
-      chains.migration && awaitsRewrite(chains.tested.state, chains.migration, "items", encodeKey(makeKey(place)));
+      chains.migration &&
+      isEntryAwaitingRewrite(chains.tested.state, chains.migration, "items", encodeKey(makeKey(place)));
     expect([0, 400, 401, ENTRIES].map(awaits)).toEqual([false, false, true, false]);
   });
 });
@@ -169,11 +170,11 @@ describe("a conversion that fails", () => {
     const chains = new TwinChains(first);
     write(chains, 0, HEAVY);
     write(chains, 1, LOOPS);
-    chains.upgrade(second, { tested: toSandboxed(second, {}) });
+    chains.upgrade(second, { tested: loadSandboxedCopy(second, {}) });
     expect(runToFailure(chains)).toMatch(/^TOO_MANY_STEPS.*entry \["a",1\] of items/);
     write(chains, 0, LOOPS);
     for (const place of [0, 1]) write(chains, place, 1);
-    chains.upgrade(second, { tested: { ...toSandboxed(second, {}), code: "ab".repeat(32) } });
+    chains.upgrade(second, { tested: { ...loadSandboxedCopy(second, {}), code: "ab".repeat(32) } });
     expect([chains.migration?.failure, chains.runPiece()]).toEqual([undefined, true]);
   }, 120_000);
 

@@ -13,7 +13,7 @@ import { type ProducerSets, makeSingleSet } from "../../../chain/producers/produ
 import { State } from "../../../chain/state/state.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { encodePayload } from "../../../src/application/json.ts";
-import { readMigration, readStateVersion } from "../../../src/application/upgrading/progress.ts";
+import { readMigrationProgress, readStateVersion } from "../../../src/application/upgrading/migrationRecord.ts";
 import { DEFAULT_LIMITS } from "../../../src/directory/genesisFile.ts";
 
 const rules = RULES_VERSION;
@@ -123,8 +123,8 @@ export class TwinChains {
     this.#reference = first;
   }
 
-  get migration(): ReturnType<typeof readMigration> {
-    return readMigration(this.tested.state);
+  get migration(): ReturnType<typeof readMigrationProgress> {
+    return readMigrationProgress(this.tested.state);
   }
 
   get version(): number {

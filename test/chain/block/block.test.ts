@@ -3,7 +3,7 @@ import {
   assembleBlock,
   type Block,
   estimateBlockBytes,
-  toBlockClaim,
+  toBlockSignatureClaim,
   decodeBlock,
   encodeBlockParts,
   encodeBody,
@@ -12,7 +12,7 @@ import {
 } from "../../../chain/block/block.ts";
 import { getElement, encodeList } from "../../../chain/block/byteList.ts";
 import { ATTACHMENTS_MAX_BYTES, HARD_LIMITS } from "../../../chain/constants.ts";
-import { compareRefs, headerMessage } from "../../../chain/block/header.ts";
+import { compareBlockRefs, headerMessage } from "../../../chain/block/header.ts";
 import { hashLeaf } from "../../../chain/history/merkle.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { concatBytes, equalBytes, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
@@ -182,7 +182,7 @@ describe("block headers", () => {
   });
 
   it("The producer signs the id for this kind and this chain [S8]", () => {
-    const claim = toBlockClaim(CHAIN_ID, full);
+    const claim = toBlockSignatureClaim(CHAIN_ID, full);
     expect(claim).toEqual({
       key: full.header.producer,
       digest: computeSigningDigest("block", CHAIN_ID, fromTrustedHex(full.id)),
@@ -200,6 +200,6 @@ describe("block headers", () => {
     });
     const ascending = [ref(1, 9, "ff"), ref(2, 1, "aa"), ref(2, 1, "ab"), ref(2, 2, "00"), ref(3, 0, "00")];
     for (const [i, a] of ascending.entries())
-      for (const [j, b] of ascending.entries()) expect(Math.sign(compareRefs(a, b))).toBe(Math.sign(i - j));
+      for (const [j, b] of ascending.entries()) expect(Math.sign(compareBlockRefs(a, b))).toBe(Math.sign(i - j));
   });
 });

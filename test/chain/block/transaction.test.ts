@@ -9,7 +9,7 @@ import {
   encodeTransaction,
   hasSignatureField,
   type Transaction,
-  toTransactionClaim,
+  toAuthorSignatureClaim,
   computeTransactionId,
 } from "../../../chain/block/transaction.ts";
 import { CHAIN_ID, fakeSignature, KEYS } from "../../fixtures/naiveChain.ts";
@@ -152,7 +152,7 @@ describe("transaction id and signature", () => {
 
   it("The author signs everything except the signature field, for this kind and this chain [S8]", () => {
     const encoded = encodeTransaction(signed);
-    const claim = toTransactionClaim(CHAIN_ID, encoded, signed);
+    const claim = toAuthorSignatureClaim(CHAIN_ID, encoded, signed);
     const content = encoded.subarray(0, encoded.length - 66);
     expect(claim).toEqual({
       key: signed.author,
@@ -164,7 +164,7 @@ describe("transaction id and signature", () => {
       computeSigningDigest("transaction", KEYS[2] as string, content),
     ];
     for (const other of others) expect(claim?.digest).not.toEqual(other);
-    expect(toTransactionClaim(CHAIN_ID, encodeTransaction(unsigned), unsigned)).toBeUndefined();
+    expect(toAuthorSignatureClaim(CHAIN_ID, encodeTransaction(unsigned), unsigned)).toBeUndefined();
   });
 
   it("Signed transactions are recognized anywhere in a buffer", () => {

@@ -1,9 +1,9 @@
 import { describe, expect, it, vi } from "vitest";
-import { decodeFailure, type TransactionFailure } from "../../../chain/execution/failure.ts";
+import { decodeFailure, type TransactionFailure } from "../../../chain/execution/failureReceipt.ts";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { encodeChangeReceipt } from "../../../chain/producers/producerChange.ts";
 import { BlockExecution, type ExecutionEnvironment } from "../../../chain/execution/execution.ts";
-import { BLOCK_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { BLOCK_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   CHUNK_LEAVES,
-  extendPrunedSummary,
+  extendPrunedIdsSummary,
   HistoryTree,
   EMPTY_PRUNED_SUMMARY,
 } from "../../../chain/history/historyTree.ts";
@@ -103,7 +103,7 @@ describe("proofs of the history tree", () => {
 describe("the history tree of a node that deletes old blocks", () => {
   const all = ids.map(fromTrustedHex);
   const deleted = [EMPTY_PRUNED_SUMMARY];
-  for (const id of all) deleted.push(extendPrunedSummary(deleted.at(-1)!, [id]));
+  for (const id of all) deleted.push(extendPrunedIdsSummary(deleted.at(-1)!, [id]));
 
   /** History tree that holds the ids from height `first()` on, and the summary of the deleted ones below. */
   const deletedBelow = (first: () => number) =>
@@ -113,7 +113,7 @@ describe("the history tree of a node that deletes old blocks", () => {
     );
 
   it("The summary is the same whether blocks are deleted one by one or together", () => {
-    expect(extendPrunedSummary(EMPTY_PRUNED_SUMMARY, all.slice(0, 1_000))).toEqual(deleted[1_000]);
+    expect(extendPrunedIdsSummary(EMPTY_PRUNED_SUMMARY, all.slice(0, 1_000))).toEqual(deleted[1_000]);
     expect(deleted[1_000]!.frontier).toEqual(frontiers[1_000]);
   });
 

@@ -1,6 +1,6 @@
 /** Proposals change limits, governance keys and barred nodes through clauses. */
 import { describe, expect, it } from "vitest";
-import { formatClauses, getWindowExtensionMs, limitsUnder } from "../../../chain/producers/clauses.ts";
+import { formatClauses, getDedupExtensionMs, getLimitsInForce } from "../../../chain/producers/clauses.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { encodeProducerChange, validateProducerChange } from "../../../chain/producers/producerChange.ts";
 import { formatDifferenceLines, diffProposal } from "../../../chain/producers/producerDifference.ts";
@@ -87,8 +87,8 @@ describe("clauses", () => {
   it("The duplicate window grows with the expiry, and no proposal shortens it", () => {
     const longer = judged({ "limit/expiryAheadMs": "100000" });
     const shorter = judged({ keptLongerMs: "0", "limit/expiryAheadMs": "50000" }, { configuration: longer });
-    expect([longer, shorter].map(getWindowExtensionMs)).toEqual([40_000, 40_000]);
-    expect(limitsUnder(shorter, { limits: DEFAULT_LIMITS })).toEqual({ ...DEFAULT_LIMITS, expiryAheadMs: 50_000 });
+    expect([longer, shorter].map(getDedupExtensionMs)).toEqual([40_000, 40_000]);
+    expect(getLimitsInForce(shorter, { limits: DEFAULT_LIMITS })).toEqual({ ...DEFAULT_LIMITS, expiryAheadMs: 50_000 });
   });
 
   it("An approver is shown every clause that changes, also a governance key that is dropped with a new node key", () => {

@@ -8,8 +8,8 @@ import {
   canLead,
   type ProducerSets,
   computeQuorumSize,
-  computeChildSets,
-  getChildSetsOfIrreversible,
+  computeNextBlockVoterSets,
+  getSetsAfterFinalizedBlock,
   makeSingleSet,
 } from "../../../chain/producers/producerSets.ts";
 import { ENGINE_RULES } from "../../../chain/versions.ts";
@@ -58,10 +58,10 @@ describe("a change of the engine", () => {
   });
 
   it("The new set takes over when the last block of the old engine is irreversible [E1]", () => {
-    const after = computeChildSets(joint, ending, undefined);
+    const after = computeNextBlockVoterSets(joint, ending, undefined);
     expect([after.hash, after.successor]).toEqual([joint.hash, makeSingleSet(next)]);
-    expect(computeChildSets(after, { height: 3, irreversibleHeight: 1 }, undefined)).toBe(after);
-    expect(getChildSetsOfIrreversible(joint, ending, undefined)).toEqual(makeSingleSet(next));
+    expect(computeNextBlockVoterSets(after, { height: 3, irreversibleHeight: 1 }, undefined)).toBe(after);
+    expect(getSetsAfterFinalizedBlock(joint, ending, undefined)).toEqual(makeSingleSet(next));
   });
 
   it("The first block of the new engine proves that its parent is irreversible [E2]", () => {
@@ -71,7 +71,7 @@ describe("a change of the engine", () => {
   });
 
   it("A carrier of the old engine names the new set, closes its view, and is empty [E1]", () => {
-    const after = computeChildSets(joint, ending, undefined);
+    const after = computeNextBlockVoterSets(joint, ending, undefined);
     const carrier = { configuration: joint.hash, irreversibleHeight: 1, nextConfiguration: next.hash, closing: true };
     expect(verdict(after, carrier)).toBeUndefined();
     expect(verdict(after, { ...carrier, closing: false })).toBe("CHANGE_NOT_CLOSED");

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import {
-  listApprovalClaims,
+  listApprovalSignatures,
   computeApprovalDigest,
   countRequiredApprovals,
   type ChangeValidationState,
@@ -15,7 +15,7 @@ import {
   type ProducerProposal,
 } from "../../../chain/producers/producerChange.ts";
 import { encodeTransaction } from "../../../chain/block/transaction.ts";
-import { mayHaveSignatures, listTransactionClaims } from "../../../chain/producers/transactionClaims.ts";
+import { mayHaveSignatures, listTransactionSignatures } from "../../../chain/producers/transactionSignatures.ts";
 import { ENGINE_NAMES } from "../../../chain/producers/engineName.ts";
 import { ENGINE_RULES, VERSION_MAX } from "../../../chain/versions.ts";
 import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
@@ -158,19 +158,19 @@ describe("approvals", () => {
     const plain = encodeTransaction({ payload, nonce, expiresAt: 1 });
     const digest = computeApprovalDigest(CHAIN_ID, PROPOSAL);
     const claims = THREE.map((producer) => ({ key: producer, digest, signature: fakeSignature(producer) }));
-    expect(listApprovalClaims(CHAIN_ID, payload, 1)).toEqual(claims);
-    expect(listApprovalClaims(CHAIN_ID, payloadOf([...THREE, ...THREE]), 1)).toEqual(claims);
-    expect(listTransactionClaims(CHAIN_ID, plain)).toEqual(claims);
+    expect(listApprovalSignatures(CHAIN_ID, payload, 1)).toEqual(claims);
+    expect(listApprovalSignatures(CHAIN_ID, payloadOf([...THREE, ...THREE]), 1)).toEqual(claims);
+    expect(listTransactionSignatures(CHAIN_ID, plain)).toEqual(claims);
     const author = KEYS[0] as string;
     const signed = encodeTransaction({ payload, nonce, expiresAt: 1, author, signature: fakeSignature("a") });
-    expect(listTransactionClaims(CHAIN_ID, signed).map((claim) => claim.key)).toEqual([author, ...THREE]);
+    expect(listTransactionSignatures(CHAIN_ID, signed).map((claim) => claim.key)).toEqual([author, ...THREE]);
     for (const bytes of [plain, signed]) {
       const buffer = concatBytes(new Uint8Array(7), bytes);
       expect(mayHaveSignatures(buffer, 7, buffer.length)).toBe(true);
     }
     const other = encodeTransaction({ payload: utf8("no change"), nonce, expiresAt: 1 });
     expect(mayHaveSignatures(other, 0, other.length)).toBe(false);
-    expect(listTransactionClaims(CHAIN_ID, other)).toEqual([]);
+    expect(listTransactionSignatures(CHAIN_ID, other)).toEqual([]);
   });
 });
 

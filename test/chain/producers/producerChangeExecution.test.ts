@@ -1,14 +1,14 @@
 /** Execution of producer set changes in blocks. */
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../chain/block/block.ts";
-import { decodeFailure } from "../../../chain/execution/failure.ts";
+import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import {
   decodeChangeReceipt,
   CONFIRMATION_TTL_MS,
   decodeProducerChange,
-  encodeConfirmation,
+  encodeJoinConfirmation,
   encodeProducerChange,
   PRODUCER_SET_KEY,
   type ProducerEntry,
@@ -285,7 +285,7 @@ describe("versions that producers decide on", () => {
         closing: false,
       };
       ledger.startBlock(template);
-      ledger.blockBuilder.prepare();
+      ledger.blockBuilder.runPreBlockStep();
       ledger.abortBlock();
       expect(stateOf(ledger)).toEqual(["-", "-", "first"]);
     }
@@ -334,7 +334,7 @@ describe("versions that producers decide on", () => {
     const old = ledgerWith(1);
     for (let height = 1; height <= 4; height++) old.add(blockAt(ledger, height));
     settle(old);
-    expect([old.head.height, old.findMissingForChildren(old.head)]).toEqual([
+    expect([old.head.height, old.findCodeMissingForChildren(old.head)]).toEqual([
       2,
       { code: "VERSION_MISSING", of: "application", version: 2 },
     ]);
@@ -369,7 +369,7 @@ describe("a change with newcomers [N1]", () => {
       ),
     ]);
   const confirmation = (ledger: Ledger): Uint8Array =>
-    encodeConfirmation(ledger.head.setsAfter.current, recordOf(ledger));
+    encodeJoinConfirmation(ledger.head.setsAfter.current, recordOf(ledger));
   const confirm = (ledger: Ledger, author?: string, payload = confirmation(ledger)): string[] =>
     produce(ledger, [payload], 0, author);
   const begun = (ledger: Ledger): readonly string[] | undefined => ledger.head.block.nextConfiguration?.producers;

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { assembleBlock, encodeBody } from "../../../chain/block/block.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { decodeFailure } from "../../../chain/execution/failure.ts";
+import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
 import { type Header, headerMessage } from "../../../chain/block/header.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import {
@@ -11,7 +11,7 @@ import {
   hasMajority,
   isMember,
   makeJointSets,
-  computeMajorityValue,
+  computeMajorityWatermark,
   type ProducerSets,
   makeSingleSet,
 } from "../../../chain/producers/producerSets.ts";
@@ -158,9 +158,9 @@ describe("producer sets along a chain (docs/design/protocol.md, section 4)", () 
     // Blocks that the former sets certified are still in memory.
     for (const { hash } of [old, both]) {
       expect(ledger.findProducerSets(hash, 9)).toBeUndefined();
-      expect(ledger.isFormerSet(hash)).toBe(true);
+      expect(ledger.isFormerProducerSet(hash)).toBe(true);
     }
-    expect(ledger.isFormerSet(NEW.hash)).toBe(false);
+    expect(ledger.isFormerProducerSet(NEW.hash)).toBe(false);
     settle(ledger);
     ledger.pruneBelow(after);
     expect(ledger.findProducerSets(NEW.hash, 9)).toBe(after.sets);
@@ -183,7 +183,7 @@ describe("counting votes", () => {
       false,
       false,
     ]);
-    expect(computeMajorityValue(sets, (key) => ({ [A]: 5, [B]: 4, [C]: 3, [D]: 9 })[key] ?? 0)).toBe(3);
+    expect(computeMajorityWatermark(sets, (key) => ({ [A]: 5, [B]: 4, [C]: 3, [D]: 9 })[key] ?? 0)).toBe(3);
     expect(sets.members).toEqual([A, B, C, D]);
     expect(isMember(sets, E)).toBe(false);
   });

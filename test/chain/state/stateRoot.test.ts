@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import { type BlockUndo, computeNextStateHash, State } from "../../../chain/state/state.ts";
 import { LeafCache } from "../../../chain/state/tree/leafCache.ts";
-import { growTree, StateRoot, TREE_RULES } from "../../../chain/state/stateRoot.ts";
+import { buildTreeForTimeSlice, StateRootBuilder, TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
 import { cases } from "../../fixtures/cases.ts";
 import { rangeOf } from "../../fixtures/naiveChain.ts";
@@ -15,9 +15,9 @@ type Writes = Readonly<Record<string, string | null>>;
 /** Executes a block. @returns its state hash, what undoes it, and the number of steps before its transactions */
 function execute(state: State, height: number, writes: Writes, rules = TREE_RULES) {
   state.beginBlock(height);
-  const root = new StateRoot(state, rules);
+  const root = new StateRootBuilder(state, rules);
   let steps = 1;
-  while (!root.prepare()) steps++;
+  while (!root.advanceTreeBuild()) steps++;
   for (const [key, value] of Object.entries(writes)) {
     if (value === null) state.delete(key);
     else state.put(key, utf8(value));
@@ -69,14 +69,15 @@ describe("the state hash from version 3 of the rules on", () => {
       return entries;
     };
     const state = new State({ get: (key) => base.get(key), range }, 0);
-    while (!growTree(state));
+    while (!buildTreeForTimeSlice(state));
     expect(Math.max(...read.slice(1))).toBeLessThanOrEqual(4);
     expect(state.tree.stateHash).toBe(hashOf(state));
   });
 
   it("A tree that grows under earlier rules is there when these begin", () => {
     const state = filled(1_000);
-    for (let height = 1; !growTree(state); height++) execute(state, height, { [`k${height}`]: null }, TREE_RULES - 1);
+    for (let height = 1; !buildTreeForTimeSlice(state); height++)
+      execute(state, height, { [`k${height}`]: null }, TREE_RULES - 1);
     expect(execute(state, 9, { a: "b" })).toMatchObject({ steps: 1, stateHash: hashOf(state) });
   });
 
@@ -101,8 +102,8 @@ describe("the state hash from version 3 of the rules on", () => {
   it("A block goes on reading the state where an aborted one ended", () => {
     const state = filled(1_000);
     state.beginBlock(1);
-    const root = new StateRoot(state, TREE_RULES);
-    expect([root.prepare(), root.prepare(), root.prepare()]).toEqual([false, false, false]);
+    const root = new StateRootBuilder(state, TREE_RULES);
+    expect([root.advanceTreeBuild(), root.advanceTreeBuild(), root.advanceTreeBuild()]).toEqual([false, false, false]);
     state.abortBlock();
     const { steps } = execute(filled(1_000), 1, {});
     expect(execute(state, 1, { a: "b" })).toMatchObject({ steps: steps - 3, stateHash: hashOf(state) });
@@ -126,7 +127,7 @@ describe("the state hash from version 3 of the rules on", () => {
     base.apply(Array.from({ length: 200 }, (_, i) => ({ key: `k${i}`, value: utf8(`${i}`) })));
     const leaves = new LeafCache(200_000);
     const state = new State(base, 0, undefined, leaves);
-    while (!growTree(state));
+    while (!buildTreeForTimeSlice(state));
     state.beginBlock(1);
     state.commitTransaction();
     leaves.clear();
@@ -180,7 +181,7 @@ describe("the state hash from version 3 of the rules on", () => {
           };
           const before = new Map(values);
           state.beginBlock(index + 1);
-          while (!growTree(state));
+          while (!buildTreeForTimeSlice(state));
           for (const [name, value] of writes) {
             if (value === null) values.delete(name);
             else values.set(name, utf8(value));
@@ -215,7 +216,7 @@ describe("the state hash from version 3 of the rules on", () => {
       return base.range(...bounds);
     };
     const state = new State({ get: (key) => base.get(key), range }, 0, undefined, new LeafCache(0));
-    while (!growTree(state));
+    while (!buildTreeForTimeSlice(state));
     reads = 0;
     state.beginBlock(1);
     const readsOf = [1, 1_000, 2_000].map((n) => {
@@ -281,7 +282,7 @@ describe("the state hash from version 3 of the rules on", () => {
               undos.push(undo);
               models.push(model);
             }
-            while (!growTree(state));
+            while (!buildTreeForTimeSlice(state));
             const hashes = models.slice(-undos.length - 1).map(naiveStateHash);
             expect(state.tree.stateHash).toBe(hashes.at(-1));
             const entries = state.range("", undefined, Number.POSITIVE_INFINITY);

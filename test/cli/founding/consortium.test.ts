@@ -2,7 +2,7 @@
 import { cpSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
-import { readNodeDirectory } from "../../../src/directory/directory.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import Database from "better-sqlite3";
 import { beforeAll, expect, test, vi } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
-import { readNodeDirectory } from "../../../src/directory/directory.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { expect, test, vi } from "vitest";
 import { RULES_VERSION } from "../../../chain/versions.ts";
-import { readNodeDirectory } from "../../../src/directory/directory.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
 import { type Answer, answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";

@@ -11,7 +11,7 @@ import { readNewPassphrase } from "../../../src/directory/signing/passphrase.ts"
 import { isPublicKey } from "../../../src/directory/signing/publicKey.ts";
 import { openSigner } from "../../../src/directory/signing/signer.ts";
 import { encodeSshKeyBlob } from "../../../src/directory/signing/sshAgent.ts";
-import { readEntry } from "../../../src/governance/proposedSet.ts";
+import { readProducerEntry } from "../../../src/governance/proposedProducerSet.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { SAVED_FORMS } from "../../system/savedText.ts";
@@ -61,7 +61,7 @@ test("Digits that are no public key are refused for administrators, followers an
     `followers admit . ${otherSeed}`,
   ])
     expect(await expectRefusal(otherSeed, line)).toContain("not a public key");
-  expect(() => readEntry(`${otherSeed},east`, "--add")).toThrow("not a public key");
+  expect(() => readProducerEntry(`${otherSeed},east`, "--add")).toThrow("not a public key");
 });
 
 test("A mistyped key in a member file founds no chain", async () => {

@@ -3,7 +3,7 @@ import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
-import { readNodeDirectory } from "../../../src/directory/directory.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { startHttp } from "../../../src/http/server.ts";
 import { startNode } from "../../../src/node/startNode.ts";
 import { acquireLock } from "../../../src/storage/lock.ts";

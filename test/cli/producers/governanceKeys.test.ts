@@ -12,9 +12,9 @@ import {
 import { EXIT } from "../../../src/cli/error.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
-import { readNodeDirectory } from "../../../src/directory/directory.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { addApproval } from "../../../src/governance/proposalFile.ts";
-import { readDirectoryKey } from "../../../src/governance/signer.ts";
+import { readNodeKeyFromDirectory } from "../../../src/governance/signer.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
@@ -157,7 +157,7 @@ test("A rotation needs no governance key on the server", async () => {
 });
 
 test("A thief of a node key can neither propose, approve nor withdraw, and the member replaces the key", async () => {
-  const stolen = readDirectoryKey(join(root, "west"));
+  const stolen = readNodeKeyFromDirectory(join(root, "west"));
   const { api, url } = nodes.north;
   const { chainId } = api.genesis;
   const refused = { status: EXIT.no, err: expect.stringContaining("decides by its governance key") };
@@ -178,7 +178,7 @@ test("A thief of a node key can neither propose, approve nor withdraw, and the m
     createSignedProposal(chainId, proposal, times, stolen),
   ])
     expect(api.publishProposal(forged)).toMatchObject({ error: expect.stringContaining("governance key decides") });
-  const { approvals } = [stolen, readDirectoryKey(join(root, "north"))].reduce(addApproval, {
+  const { approvals } = [stolen, readNodeKeyFromDirectory(join(root, "north"))].reduce(addApproval, {
     chainId,
     proposal,
     approvals: [],

@@ -1,5 +1,5 @@
 /** A start whose main thread never gets to its event loop again. The arguments are its directory and the port of HTTP. */
-import { monitorStartup } from "../../../src/cli/run/startWatch.ts";
+import { monitorStartup } from "../../../src/cli/run/startupMonitor.ts";
 import type { Config } from "../../../src/directory/config.ts";
 
 const http = { host: "127.0.0.1", port: Number(process.argv[3]), tls: undefined } as Config["http"];

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { toBlockRef } from "../../../chain/block/header.ts";
-import { buildFirstRecord } from "../../../consensus/engineChange.ts";
+import { buildVoteRecordForNewEngine } from "../../../consensus/engineChange.ts";
 import { checkEvidence, LightClient } from "../../../src/client/light/index.ts";
 import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
 import { parseBlockJson } from "../../../src/inspect/exportChain.ts";
@@ -180,7 +180,7 @@ describe.each([
     cpSync(join(root, from, "changed"), dir, { recursive: true });
     const { block } = real().viewAt(LAST) as BlockView;
     const last = toBlockRef({ ...block.header, id: block.id });
-    const record = Buffer.from(buildFirstRecord({ engine: to, root: last }, { view: 1, ackedHead: last }));
+    const record = Buffer.from(buildVoteRecordForNewEngine({ engine: to, root: last }, { view: 1, ackedHead: last }));
     const database = new Database(join(dir, "chain.db"));
     database.prepare("UPDATE record SET bytes = ?, sha256 = ?").run(record, hashVoteRecord(record));
     database.close();

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { z } from "zod";
 import { application, collection } from "../../../src/application/index.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
-import { LIST_BYTES } from "../../../src/directory/limits.ts";
+import { LIST_BYTES } from "../../../src/directory/httpLimits.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";

@@ -1,7 +1,7 @@
 /** The light client with honest nodes, and with every forgery that docs/proofs.md mentions. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { createProvenSetLookup } from "../../../consensus/proofs/provenSets.ts";
+import { createProvenSetLookup } from "../../../consensus/proofs/provenProducerSets.ts";
 import type { ProofBuilder } from "../../../src/node/reads/proofBuilder.ts";
 import {
   checkEvidence,

@@ -7,10 +7,10 @@ import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
 import { ackMessage } from "../../../consensus/leading/messages.ts";
-import { makeProducersProof } from "../../../consensus/proofs/producersProof.ts";
+import { makeProducersProof } from "../../../consensus/proofs/producerChangeProof.ts";
 import { makeHeadProof } from "../../../consensus/proofs/proofs.ts";
-import { LightNode } from "../../../src/client/light/lightNode.ts";
-import { Trust } from "../../../src/client/light/trust.ts";
+import { LightNode } from "../../../src/client/light/proofFetcher.ts";
+import { TrustAnchor } from "../../../src/client/light/trustAnchor.ts";
 import { trustedGenesis } from "../../../src/client/light/trustedGenesis.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
@@ -176,7 +176,7 @@ function serveChanges(count, changesAPage, onPage = () => undefined) {
   const ask = (now) =>
     new LightNode(URL_OF_IT, { platform: { fetch, now } }, 10_000).fetchBlock(
       last.height,
-      new Trust(trustedGenesis(file.value)),
+      new TrustAnchor(trustedGenesis(file.value)),
     );
   return { genesis: file.value, ask };
 }

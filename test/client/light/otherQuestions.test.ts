@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { checkSaved, LightClient, LightError } from "../../../src/client/light/index.ts";
-import { toEntriesRange, toEntryRange } from "../../../src/client/light/state.ts";
+import { toEntriesRange, toEntryRange } from "../../../src/client/light/verifiedStateReads.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { SHOP } from "../../fixtures/shop.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";

@@ -12,7 +12,7 @@ import {
   type TrustedGenesis,
 } from "../../../consensus/proofs/proofs.ts";
 import { checkStateProof } from "../../../consensus/proofs/stateProof.ts";
-import { checkProducersProof } from "../../../consensus/proofs/producersProof.ts";
+import { checkProducersProof } from "../../../consensus/proofs/producerChangeProof.ts";
 import { isUsableKey } from "../../../chain/block/ed25519.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import type { Result } from "../../../base/result.ts";
@@ -27,7 +27,7 @@ import {
 } from "../../../src/client/light/index.ts";
 import { isValidSignature } from "../../../src/client/light/ed25519.ts";
 import { areSignaturesValid } from "../../../src/client/light/signatures.ts";
-import { verifySignature } from "../../../src/system/signatures.ts";
+import { verifySignature } from "../../../src/system/signatureThreadPool.ts";
 import { makeVectors, readVectors, type Vector, VECTORS_FILE } from "../../vectors/make.ts";
 
 const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));

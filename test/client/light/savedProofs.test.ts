@@ -17,7 +17,7 @@ import { listen, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { FakeNode } from "../../http/fakeNode.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
-import { createDirectorySource } from "../../../src/inspect/source/source.ts";
+import { createDirectorySource } from "../../../src/inspect/source/chainSource.ts";
 import { forksRoute } from "../../../src/api/chain.ts";
 
 const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));

@@ -8,8 +8,8 @@ import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { sha256 } from "../../../base/hash.ts";
 import { areSignaturesValid } from "../../../src/client/light/signatures.ts";
 import { loadBestLibrary, NODE_CRYPTO } from "../../../src/system/ed25519Libraries.ts";
-import { verifyWith } from "../../../src/system/signatureCheck.ts";
-import { verifySignature, verifySignatures } from "../../../src/system/signatures.ts";
+import { verifyWithLibrary } from "../../../src/system/signatureCheck.ts";
+import { verifySignature, verifySignatures } from "../../../src/system/signatureThreadPool.ts";
 import { signatureVectors } from "../../vectors/signatures.ts";
 
 const { Point } = ed25519;
@@ -22,7 +22,7 @@ afterEach(() => vi.unstubAllGlobals());
 /** Returns the verdicts of a node, after checking that all other verifiers give the same. */
 async function agreedVerdicts(claims: readonly SignatureClaim[]): Promise<boolean[]> {
   const ofNode = claims.map(verifySignature);
-  expect(claims.map((claim) => verifyWith(NODE_CRYPTO, claim))).toEqual(ofNode);
+  expect(claims.map((claim) => verifyWithLibrary(NODE_CRYPTO, claim))).toEqual(ofNode);
   expect(await verifySignatures([...claims, ...claims, ...claims])).toEqual([...ofNode, ...ofNode, ...ofNode]);
   expect(await Promise.all(claims.map((claim) => areSignaturesValid([claim])))).toEqual(ofNode);
   vi.stubGlobal("crypto", {});
@@ -91,10 +91,10 @@ it("libsodium and node:crypto make the same signature, and refuse it with any bi
   for (const library of [loadBestLibrary(), NODE_CRYPTO]) {
     const signature = Uint8Array.from(library.createSigner(seed)(digest));
     expect(signature).toEqual(ed25519.sign(digest, seed));
-    expect(verifyWith(library, { key, digest, signature })).toBe(true);
+    expect(verifyWithLibrary(library, { key, digest, signature })).toBe(true);
     for (let bit = 0; bit < 512; bit++) {
       const changed = signature.with(bit >> 3, signature[bit >> 3] ^ (1 << (bit & 7)));
-      expect(verifyWith(library, { key, digest, signature: changed })).toBe(false);
+      expect(verifyWithLibrary(library, { key, digest, signature: changed })).toBe(false);
     }
   }
 });

@@ -12,7 +12,7 @@ import { LightClient, type LightError } from "../../../src/client/light/index.ts
 import { StoredCollection } from "../../../src/application/collection.ts";
 import { describeKeyRange, toReadableKey, describeWriteHeight } from "../../../src/client/light/readableState.ts";
 import { checkSaved } from "../../../src/client/light/savedProof.ts";
-import { toProvenEntries, toEntriesRange } from "../../../src/client/light/state.ts";
+import { toProvenEntries, toEntriesRange } from "../../../src/client/light/verifiedStateReads.ts";
 import { verifyValue } from "../../../src/explorer/verify.ts";
 import { readProvenRange } from "../../../src/node/reads/provenRange.ts";
 import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
@@ -261,7 +261,7 @@ describe("proofs of the state", () => {
       const collection = new StoredCollection<{ title: string }, string>(name, access);
       for (const each of keys) collection.set(each, { title: `of ${each}` });
     }
-    const tree = StateTree.createIncomplete().extendCoverage(100, range);
+    const tree = StateTree.createIncomplete().withMoreEntriesIndexed(100, range);
     const pageAfter = (after?: string) => {
       const { start, end } = toEntriesRange("tickets", after === undefined ? {} : { after });
       const proven = readProvenRange({ tree, ...access }, start, end, { entries: 2, bytes: 1_000_000 });

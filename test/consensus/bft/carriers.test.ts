@@ -2,8 +2,8 @@
 import { expect, it } from "vitest";
 import { headerMessage } from "../../../chain/block/header.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { encodeQuorumCertificate, encodeTimeoutEntry } from "../../../consensus/bft/certificates.ts";
-import { carriesReportedAncestor } from "../../../consensus/bft/headerRule.ts";
+import { encodeQuorumCertificate, encodeTimeoutJustification } from "../../../consensus/bft/certificates.ts";
+import { extendsSameBlockAsHighQc } from "../../../consensus/bft/headerRule.ts";
 import { makeLedger } from "../../fixtures/memoryLedger.ts";
 import { testGenesis } from "../../fixtures/naiveChain.ts";
 
@@ -28,6 +28,6 @@ it.each([
   const highQc = { view: 7, height: below.height + 1, id: "5".repeat(64) };
   const reported = headerMessage.encode({ ...header, view: 7, height: highQc.height, parent: below.id });
   const report = { signer: 0, highQc, signature: new Uint8Array(64) };
-  const entry = encodeTimeoutEntry(8, [report], encodeQuorumCertificate(false, reported, []));
-  expect(carriesReportedAncestor(nodeOf("6", LAST, entry), ledger)).toBe(isPrepared);
+  const entry = encodeTimeoutJustification(8, [report], encodeQuorumCertificate(false, reported, []));
+  expect(extendsSameBlockAsHighQc(nodeOf("6", LAST, entry), ledger)).toBe(isPrepared);
 });

@@ -5,16 +5,16 @@ import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { BlockRef } from "../../../chain/block/header.ts";
 import {
-  decodeEntry,
+  decodeViewJustification,
   decodeQuorumCertificate,
   encodeQuorumCertificate,
   entryMessage,
-  encodeHandoffEntry,
+  encodeHandoffJustification,
   quorumCertificateMessage,
   type SignedReport,
-  encodeTimeoutEntry,
+  encodeTimeoutJustification,
 } from "../../../consensus/bft/certificates.ts";
-import { createStaticLookup, makeSingleSet } from "../../../chain/producers/producerSets.ts";
+import { createStaticProducerLookup, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { QC_MAX_BYTES, hashViewChange, hashVote } from "../../../consensus/bft/messages.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { utf8 } from "../../../base/bytes.ts";
@@ -25,9 +25,9 @@ const zero = naiveGenesis(genesis);
 const one = naiveChild(genesis, zero, { view: 1 });
 const two = naiveChild(genesis, one, { view: 1 });
 const root: BlockRef = { view: 0, height: 0, id: zero.id };
-const { findProducerSets } = createStaticLookup(genesis.configuration);
+const { findProducerSets } = createStaticProducerLookup(genesis.configuration);
 const context = { chainId: CHAIN_ID, findProducerSets, genesis: root };
-const open = (entry: Uint8Array) => decodeEntry(entry, context, makeSingleSet(genesis.configuration));
+const open = (entry: Uint8Array) => decodeViewJustification(entry, context, makeSingleSet(genesis.configuration));
 const sign = (signer: number) => ({ signer, signature: fakeSignature(`${signer}`) });
 const refOf = ({ view, height, id }: BlockRef): BlockRef => ({ view, height, id });
 const prepared = (block: typeof one, signers = [0, 1, 2]) =>
@@ -66,7 +66,7 @@ describe("the certificate of a block", () => {
     expect(
       decodeQuorumCertificate(prepared(one), {
         ...context,
-        findProducerSets: createStaticLookup(others).findProducerSets,
+        findProducerSets: createStaticProducerLookup(others).findProducerSets,
       }).ok,
     ).toBe(false);
   });
@@ -89,41 +89,41 @@ describe("the entry that permits a block to open its view", () => {
       ["its height alone", forged(one.id, { view: one.view }), prepared(one)],
       ["its view alone", forged(one.id, { height: one.height }), prepared(one)],
     ] as const)
-      expect(open(encodeTimeoutEntry(5, [...others, forgery], certificate)).ok, name).toBe(false);
+      expect(open(encodeTimeoutJustification(5, [...others, forgery], certificate)).ok, name).toBe(false);
     // A valid certificate of the greatest block does not make the forged report valid.
-    expect(open(encodeTimeoutEntry(5, [...others, forged(one.id)], prepared(two))).ok).toBe(false);
+    expect(open(encodeTimeoutJustification(5, [...others, forged(one.id)], prepared(two))).ok).toBe(false);
   });
 
   it("A timeout certificate contains the certificate of its greatest report [B8]", () => {
     const reports = [report(0, one), report(1, two), report(3, root)];
-    const entry = open(encodeTimeoutEntry(5, reports, prepared(two)));
+    const entry = open(encodeTimeoutJustification(5, reports, prepared(two)));
     if (!entry.ok) throw new Error(entry.error.detail);
     expect(entry.value.opening).toEqual({ kind: "timeout", view: 5, highest: refOf(two) });
     // The claims are three reports and three prepare votes.
     expect(entry.value.claims.length).toBe(6);
     expect(entry.value.claims[1]?.digest).toEqual(hashViewChange(CHAIN_ID, { view: 5, highQc: refOf(two) }));
-    expect(open(encodeTimeoutEntry(5, reports, prepared(one))).ok).toBe(false);
+    expect(open(encodeTimeoutJustification(5, reports, prepared(one))).ok).toBe(false);
   });
 
   it("A timeout certificate contains no certificate if only block 0 is certified", () => {
     const reports = [0, 1, 2].map((signer) => report(signer, root));
-    const entry = open(encodeTimeoutEntry(2, reports, new Uint8Array(0)));
+    const entry = open(encodeTimeoutJustification(2, reports, new Uint8Array(0)));
     expect(entry.ok && entry.value.opening).toEqual({ kind: "timeout", view: 2, highest: root });
   });
 
   it("A timeout certificate with a report of a later view, too few reports, or a commit certificate is refused", () => {
     const reports = [0, 1, 2].map((signer) => report(signer, one));
-    expect(open(encodeTimeoutEntry(2, reports, prepared(one))).ok).toBe(true);
-    expect(open(encodeTimeoutEntry(1, reports, prepared(one))).ok).toBe(false);
-    expect(open(encodeTimeoutEntry(2, reports.slice(1), prepared(one))).ok).toBe(false);
+    expect(open(encodeTimeoutJustification(2, reports, prepared(one))).ok).toBe(true);
+    expect(open(encodeTimeoutJustification(1, reports, prepared(one))).ok).toBe(false);
+    expect(open(encodeTimeoutJustification(2, reports.slice(1), prepared(one))).ok).toBe(false);
     const commits = encodeQuorumCertificate(true, one.block.headerBytes, [0, 1, 2].map(sign));
-    expect(open(encodeTimeoutEntry(2, reports, commits)).ok).toBe(false);
+    expect(open(encodeTimeoutJustification(2, reports, commits)).ok).toBe(false);
   });
 
   it("A handoff contains the prepare certificate of the parent, except for block 0", () => {
-    const entry = open(encodeHandoffEntry(prepared(one)));
+    const entry = open(encodeHandoffJustification(prepared(one)));
     expect(entry.ok && entry.value.opening).toEqual({ kind: "handoff", certified: refOf(one) });
-    const first = open(encodeHandoffEntry(new Uint8Array(0)));
+    const first = open(encodeHandoffJustification(new Uint8Array(0)));
     expect(first.ok && first.value.opening).toEqual({ kind: "handoff", certified: root });
   });
 

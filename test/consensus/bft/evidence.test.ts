@@ -3,14 +3,14 @@ import { describe, expect, it } from "vitest";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { type BlockRef, headerMessage } from "../../../chain/block/header.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
-import { createStaticLookup } from "../../../chain/producers/producerSets.ts";
+import { createStaticProducerLookup } from "../../../chain/producers/producerSets.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { MisbehaviourDetector } from "../../../consensus/bft/misbehaviour.ts";
 import {
   decodeEvidence,
   evidenceMessage,
   encodeBlockEvidence,
-  encodeReportEvidence,
+  encodeViewChangeEvidence,
   encodeVoteEvidence,
   type SignedHeader,
 } from "../../../consensus/bft/evidence.ts";
@@ -46,7 +46,7 @@ function header(fields: { readonly height: number; readonly view: number; readon
   const digest = computeSigningDigest("block", CHAIN_ID, fromTrustedHex(sha256Hex(headerBytes)));
   return { headerBytes, signature: keys.sign(BYZANTINE, digest) };
 }
-const open = (bytes: Uint8Array) => decodeEvidence(bytes, CHAIN_ID, createStaticLookup(configuration));
+const open = (bytes: Uint8Array) => decodeEvidence(bytes, CHAIN_ID, createStaticProducerLookup(configuration));
 const headerOf = ({ block }: Pick<BlockNode, "block">): Uint8Array => block.headerBytes;
 
 /** Producer against which the bytes are valid evidence, if all signatures are valid. */
@@ -106,7 +106,7 @@ describe("evidence from two votes", () => {
 
 describe("evidence from a view change", () => {
   it("A view change that reports less than its signer has committed is evidence", () => {
-    expect(proves(encodeReportEvidence(BYZANTINE, vote(twoA, true), report(2, one)))).toBe(BYZANTINE);
+    expect(proves(encodeViewChangeEvidence(BYZANTINE, vote(twoA, true), report(2, one)))).toBe(BYZANTINE);
   });
 
   it.each([
@@ -115,7 +115,7 @@ describe("evidence from a view change", () => {
     ["less than was prepared only", vote(twoA), report(2, one)],
     ["less, for the view of the commit itself", vote(twoA, true), report(1, one)],
   ])("A view change that reports %s is not evidence", (_, commit, asked) =>
-    expect(open(encodeReportEvidence(BYZANTINE, commit, asked)).ok).toBe(false),
+    expect(open(encodeViewChangeEvidence(BYZANTINE, commit, asked)).ok).toBe(false),
   );
 });
 
@@ -123,7 +123,7 @@ describe("the encoding of evidence", () => {
   it("A piece of evidence contains exactly one kind", () => {
     expect(open(new Uint8Array(0)).ok).toBe(false);
     const both = evidenceMessage.decode(encodeVoteEvidence(BYZANTINE, vote(twoA), vote(twoB), []));
-    const more = evidenceMessage.decode(encodeReportEvidence(BYZANTINE, vote(twoA, true), report(2, one)));
+    const more = evidenceMessage.decode(encodeViewChangeEvidence(BYZANTINE, vote(twoA, true), report(2, one)));
     if (!both.ok || !more.ok) throw new Error("not even evidence");
     expect(open(evidenceMessage.encode({ ...both.value, ...more.value, twoVotes: both.value.twoVotes! })).ok).toBe(
       false,
@@ -141,8 +141,8 @@ describe("the detector of misbehaviour", () => {
       const evidence = open(bytes);
       found.push(proves(bytes) === BYZANTINE && evidence.ok ? evidence.value.kind : "wrong");
     };
-    const isVoteSigned = (_, { signature }): boolean => signature.some(Boolean);
-    const host = { self: KEYS[1] as string, ledger, reportEvidence, isVoteSigned };
+    const verifyVoteSignature = (_, { signature }): boolean => signature.some(Boolean);
+    const host = { self: KEYS[1] as string, ledger, reportEvidence, verifyVoteSignature };
     return { found, misbehaviour: new MisbehaviourDetector(host) };
   }
 

@@ -3,16 +3,16 @@ import { describe, expect, it } from "vitest";
 import type { Block } from "../../../chain/block/block.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { BlockRef } from "../../../chain/block/header.ts";
-import { createStaticLookup, makeSingleSet } from "../../../chain/producers/producerSets.ts";
-import { encodeQuorumCertificate, encodeTimeoutEntry } from "../../../consensus/bft/certificates.ts";
+import { createStaticProducerLookup, makeSingleSet } from "../../../chain/producers/producerSets.ts";
+import { encodeQuorumCertificate, encodeTimeoutJustification } from "../../../consensus/bft/certificates.ts";
 import { createBftHeaderRule } from "../../../consensus/bft/headerRule.ts";
-import { createCertificateDecoder } from "../../../consensus/engines.ts";
+import { createCertificateDecoder } from "../../../consensus/engineAdapters.ts";
 import { CHAIN_ID, fakeSignature, KEYS, naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const genesis = testGenesis({}, KEYS.slice(0, 4));
 const zero = naiveGenesis(genesis);
 const reported = naiveChild(genesis, zero, { view: 1 });
-const { findProducerSets } = createStaticLookup(genesis.configuration);
+const { findProducerSets } = createStaticProducerLookup(genesis.configuration);
 const rule = createBftHeaderRule(
   { chainId: CHAIN_ID, findProducerSets, genesis: { view: 0, height: 0, id: zero.id } },
   createCertificateDecoder(genesis),
@@ -27,7 +27,7 @@ const reports = [0, 1, 2].map((signer) => ({ ...sign(signer), highQc: { view, he
 const block = {
   id: "b".repeat(64),
   header: { height: 41, view: 5, producer: KEYS[5 % 4], irreversibleHeight: 30 },
-  entry: encodeTimeoutEntry(5, reports, highest),
+  entry: encodeTimeoutJustification(5, reports, highest),
 } as unknown as Block;
 const parent = {
   block: { id: "a".repeat(64), header: { height: 40, view: 4, closing: false, irreversibleHeight: 30 } },

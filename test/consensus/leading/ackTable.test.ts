@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { equalBytes } from "../../../base/bytes.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { createStaticLookup } from "../../../chain/producers/producerSets.ts";
+import { createStaticProducerLookup } from "../../../chain/producers/producerSets.ts";
 import { decodeCertificate } from "../../../consensus/certificate.ts";
 import { type AckSignatures, AckTable } from "../../../consensus/leading/ackTable.ts";
 import { makeLedger } from "../../fixtures/memoryLedger.ts";
@@ -63,7 +63,7 @@ describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
         if (committed === undefined) return;
 
         const bytes = table.buildCertificate(committed, SIGNATURES) as Uint8Array;
-        const certificate = decodeCertificate(bytes, CHAIN_ID, createStaticLookup(genesis.configuration));
+        const certificate = decodeCertificate(bytes, CHAIN_ID, createStaticProducerLookup(genesis.configuration));
         if (!certificate.ok) throw new Error(certificate.error.detail);
         expect([certificate.value.id, certificate.value.claims.length]).toEqual([committed.id, MAJORITY]);
         for (const { key, signature } of certificate.value.claims) {
@@ -81,7 +81,7 @@ describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
       table.record(KEYS[i + 1] as string, ack(KEYS[i + 1] as string, nodes[height] as BlockNode)),
     );
     const bytes = table.buildCertificate(nodes[2] as BlockNode, SIGNATURES) as Uint8Array;
-    const certificate = decodeCertificate(bytes, CHAIN_ID, createStaticLookup(genesis.configuration));
+    const certificate = decodeCertificate(bytes, CHAIN_ID, createStaticProducerLookup(genesis.configuration));
     expect(certificate.ok && certificate.value.claims.map((claim) => claim.key)).toEqual([KEYS[3], KEYS[2], KEYS[4]]);
   });
 
@@ -96,7 +96,7 @@ describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
     const certificate = decodeCertificate(
       table.buildCertificate(committed, SIGNATURES) as Uint8Array,
       CHAIN_ID,
-      createStaticLookup(genesis.configuration),
+      createStaticProducerLookup(genesis.configuration),
     );
     expect(certificate.ok && certificate.value.claims.map((claim) => claim.key)).toEqual([KEYS[2], KEYS[3], KEYS[4]]);
   });

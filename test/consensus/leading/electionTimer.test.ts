@@ -1,5 +1,9 @@
 import { expect, it } from "vitest";
-import { CONSENSUS_DEFAULTS, IDLE_EXPECTED_AFTER_MS, computeIdleExtensionMs } from "../../../consensus/constants.ts";
+import {
+  CONSENSUS_DEFAULTS,
+  IDLE_EXPECTED_AFTER_MS,
+  computeIdleHeartbeatExtraMs,
+} from "../../../consensus/constants.ts";
 import { ElectionTimer } from "../../../consensus/leading/electionTimer.ts";
 
 const { electionTimeoutMs: timeout, heartbeatMs } = CONSENSUS_DEFAULTS;
@@ -10,7 +14,7 @@ function makeTimer(): { readonly timer: ElectionTimer; readonly hear: (...gaps: 
     settings: CONSENSUS_DEFAULTS,
     now: () => now,
     random: () => 0,
-    getDiskMs: () => 0,
+    getDiskLatencyMs: () => 0,
   });
   const hear = (...gaps: readonly number[]): void => {
     for (const gap of gaps) {
@@ -44,7 +48,7 @@ it("The election timeout grows up to a limit while heartbeats are late, and shri
 
 it("An idle leader may be silent for longer, until it is asked for something [S15]", () => {
   const { timer, hear } = makeTimer();
-  const idleMs = computeIdleExtensionMs(CONSENSUS_DEFAULTS);
+  const idleMs = computeIdleHeartbeatExtraMs(CONSENSUS_DEFAULTS);
   timer.onLeaderActivity();
   hear(heartbeatMs);
   expect(timer.maxSilenceMs).toBe(timeout);

@@ -23,7 +23,7 @@ function chainOfOneLeft() {
   return chainOf([0, 0, 1]);
 }
 
-const OWN = { self: SELF, isSelf: (key) => key === SELF, getSecondKey: () => undefined };
+const OWN = { self: SELF, isSelf: (key) => key === SELF, getRotationKey: () => undefined };
 
 /** Chain whose first block proposes SELF as the only producer. */
 function chainOf(irreversibleHeights) {

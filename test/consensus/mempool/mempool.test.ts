@@ -123,7 +123,7 @@ class Comparison {
         const due = [...this.model].filter(([each, { state }]) => state === "early" && each.expiresAt <= latest);
         if (isCorrected) for (const each of this.#pending()) if (each.expiresAt > latest) this.#to(each, "early");
         for (const [each] of due) this.#to(each, "pending");
-        expect(pool.setLatestExpiry(latest, this.time)).toBe(due.length > 0);
+        expect(pool.setMaxAllowedExpiry(latest, this.time)).toBe(due.length > 0);
         return;
       }
       case "postpone":
@@ -176,7 +176,7 @@ class Comparison {
       expect(each.place !== undefined && state === "included").toBe(state === "included");
     }
     const doomed = [...model].filter(([, { state }]) => state === "doomed").map(([each]) => each.expiresAt);
-    expect(pool.needsBlockAfter(this.time)).toBe(doomed.some((expiresAt) => expiresAt >= this.time));
+    expect(pool.needsBlockAfterTime(this.time)).toBe(doomed.some((expiresAt) => expiresAt >= this.time));
   }
 
   /** Checks that all remaining transactions are taken in order of arrival. */

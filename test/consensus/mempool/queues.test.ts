@@ -84,7 +84,7 @@ describe("A leader's time", () => {
     for (const [sender, ms] of Object.entries(floods)) add(sender, 0, { ms });
     prepare?.(shares);
     for (let now = 0; now < forMs;) {
-      shares.repayDebts(now, true);
+      shares.refillTimeBudgets(now, true);
       const { entry, mayBeSlow } = pool.selectNext() ?? {};
       const kind = entry?.ms < SLOW_MS ? "quick" : mayBeSlow ? "slow" : "stopped";
       const ms = entry === undefined ? 1 : kind === "stopped" ? SLOW_MS : entry.ms;
@@ -123,7 +123,7 @@ describe("A leader's time", () => {
     const used = { a: 0, b: 0, c: 0, d: 0 };
     for (const sender of Object.keys(used)) add(sender, 0, { ms: sender === "a" ? 100 : 2 });
     for (let now = 0; now < 100_000; now += 30) {
-      pool.shares.repayDebts(now, true);
+      pool.shares.refillTimeBudgets(now, true);
       const { entry } = pool.selectNext();
       pool.shares.charge(entry, { ms: entry.ms, kind: "quick" }, 1);
       used[entry.sender] += entry.ms;
@@ -137,12 +137,12 @@ describe("A leader's time", () => {
   });
 
   it("The debt for one author's slow transactions does not stop the member's other authors", () => {
-    const owe = (shares) => shares.chargeSlow(readOrigin("a/import"), 100_000, 4);
+    const owe = (shares) => shares.chargeSlowTransaction(readOrigin("a/import"), 100_000, 4);
     expect(lead({ "a/import": 1_000, "a/clerk": 2 }, ["b"], 10_000, owe)).toEqual([0, ...near(27)]);
   });
 
   it("No slow transaction begins at the start of a turn, and after a stall only those of the leader's member do", () => {
-    const stall = (own) => (shares) => shares.onStall(2_000, 0, own);
+    const stall = (own) => (shares) => shares.onLeaderStall(2_000, 0, own);
     expect(lead({ a: 1_000 }, ["b"], SLOW_COOLDOWN_MS)).toEqual([0]);
     expect(lead({ a: 1_000 }, ["b"], 2_000, stall("b"))).toEqual([0]);
     expect(lead({ a: 1_000 }, ["b"], 1_250, stall("a"))).toEqual([80]);
@@ -173,7 +173,12 @@ describe("Room", () => {
   it("Local transactions are never evicted, and leave another member only a little room", () => {
     const { pool, add } = open();
     for (let n = 0; n < 35; n++) add("own", n);
-    expect([add("a", 1), add("a", 2), add("a", 3), pool.listLocal().length]).toEqual([true, true, false, 35]);
+    expect([add("a", 1), add("a", 2), add("a", 3), pool.listLocalTransactions().length]).toEqual([
+      true,
+      true,
+      false,
+      35,
+    ]);
   });
 
   it("A leader's submitters cannot keep its pool full while another member needs room", () => {

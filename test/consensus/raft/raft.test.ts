@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { decodeBlock, encodeBlockParts } from "../../../chain/block/block.ts";
 import { VIEW_MAX } from "../../../chain/constants.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { createStaticLookup } from "../../../chain/producers/producerSets.ts";
+import { createStaticProducerLookup } from "../../../chain/producers/producerSets.ts";
 import {
   CONSENSUS_DEFAULTS,
   LEADER_SILENCE_TIMEOUTS,
@@ -14,7 +14,7 @@ import { decodeCertificate } from "../../../consensus/certificate.ts";
 import type { DurableAction } from "../../../consensus/engine.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
 import { type ConsensusMessage, decodePayload, encodeSigned, type SignedContent } from "../../../consensus/messages.ts";
-import { type RaftRecord, raftRecordMessage } from "../../../consensus/raft/record.ts";
+import { type RaftRecord, raftRecordMessage } from "../../../consensus/raft/raftVoteRecord.ts";
 import { Raft } from "../../../consensus/raft/raft.ts";
 import { concatBytes, equalBytes } from "../../../base/bytes.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
@@ -64,22 +64,22 @@ class Replica {
       {
         self,
         isSelf: (key) => key === self,
-        getSecondKey: () => undefined,
+        getRotationKey: () => undefined,
         settings: CONSENSUS_DEFAULTS,
         ledger: this.ledger,
         now: () => this.now,
         random: () => 0,
-        getDiskMs: () => this.diskMs,
+        getDiskLatencyMs: () => this.diskMs,
         unicast: (to, content, { durable }) => void this.sent.push({ to, content, durable }),
         multicast: (content, { durable }) => void this.sent.push({ to: undefined, content, durable }),
-        returnMessage: (message) => void this.givenBack.push(message),
+        returnMessageToSigner: (message) => void this.givenBack.push(message),
         sign: () => fakeSignature("self"),
         getFinalityProof: () => undefined,
         canReach: (producer) => !this.unreachable.has(producer),
         onReadIndex: (reads, height) => void this.answered.push({ reads, height }),
         persistRecord: () => void this.persists++,
         whenDurable: (action) => void this.waiting.push(action),
-        hasSigned: (signer, _, signature) => equalBytes(signature, fakeSignature(signer)),
+        verifyDeferredSignature: (signer, _, signature) => equalBytes(signature, fakeSignature(signer)),
         commitAcknowledged: (node, certify) => {
           const certificate = certify(node);
           if (certificate !== undefined) this.certified.push({ id: node.id, certificate });
@@ -266,7 +266,7 @@ describe("elections (docs/design/protocol.md, section 5)", () => {
 
   it("A broken link to the leader starts the pre-vote early, and one to another node does not", () => {
     const replica = new Replica();
-    replica.raft.onLeaderRequest();
+    replica.raft.onRequestToLeader();
     replica.receive(B, heartbeat(1, 1));
     replica.raft.onLinkDown(C);
     expect(replica.raft.deadline).toBe(replica.now + TIMEOUT);
@@ -321,7 +321,7 @@ describe("committing blocks", () => {
     replica.flush();
     expect(replica.certified.map((each) => each.id)).toEqual([node.id]);
     const { certificate } = replica.certified[0] as (typeof replica.certified)[0];
-    const decoded = decodeCertificate(certificate, CHAIN_ID, createStaticLookup(genesis.configuration));
+    const decoded = decodeCertificate(certificate, CHAIN_ID, createStaticProducerLookup(genesis.configuration));
     expect(decoded.ok && [decoded.value.id, decoded.value.claims.map((claim) => claim.key).sort()]).toEqual([
       node.id,
       [SELF, B].sort(),

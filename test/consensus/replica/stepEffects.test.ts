@@ -140,7 +140,7 @@ describe("The record that a block is irreversible", () => {
     ["The record is written alone after a moment without another write", (): number => IRREVERSIBLE_DELAY_MS],
     [
       "The record is written soon if the engine waits for it",
-      (step: StepEffects): number => (step.expediteIrreversible(), AWAITED_RECORD_DELAY_MS),
+      (step: StepEffects): number => (step.persistIrreversibleSooner(), AWAITED_RECORD_DELAY_MS),
     ],
     ["The record is written at once when the node stops", (step: StepEffects): number => (step.onStopping(), 0)],
   ])("%s", (_, happens) => {

@@ -11,13 +11,13 @@ import {
 import {
   listConfigurations,
   makeJointSets,
-  createStaticLookup,
+  createStaticProducerLookup,
   makeSingleSet,
 } from "../../../chain/producers/producerSets.ts";
 import { SNAPSHOT_CHANGES_MAX } from "../../../chain/snapshot.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
-import { listCertificateClaims } from "../../../consensus/certificate.ts";
-import { createCertificateDecoder, createEngineKit } from "../../../consensus/engines.ts";
+import { listCertificateSignatures } from "../../../consensus/certificate.ts";
+import { createCertificateDecoder, createEngineAdapter } from "../../../consensus/engineAdapters.ts";
 import { ProducerChangeTree } from "../../../consensus/replica/membership/producerChangeTree.ts";
 import { encodeProofResponse } from "../../../consensus/messages.ts";
 import {
@@ -26,7 +26,7 @@ import {
   PROOF_STEPS_MAX,
   buildCatchUpProof,
   type ProofStep,
-  proveProducers,
+  verifyProducerChanges,
 } from "../../../consensus/sync/catchUpProof.ts";
 import { KEYS, testGenesis } from "../../fixtures/naiveChain.ts";
 import { certificateOf, change, plain } from "./heldProofs.ts";
@@ -47,10 +47,10 @@ function stepOf({ certificate, producers }: StoredProof): ProofStep {
 
 /** Result of the proof for a node that knows only the producer set of the genesis. */
 function opened(engine: EngineName, steps: readonly ProofStep[]) {
-  const kit = createEngineKit({ ...genesis, engine }, "00".repeat(32), createStaticLookup(FIRST));
+  const kit = createEngineAdapter({ ...genesis, engine }, "00".repeat(32), createStaticProducerLookup(FIRST));
   const proven = kit.decodeCatchUpProof(steps);
   return proven.ok
-    ? { height: proven.value.chain.newest.height, claims: listCertificateClaims(proven.value.certificates).length }
+    ? { height: proven.value.chain.newest.height, claims: listCertificateSignatures(proven.value.certificates).length }
     : proven.error.code;
 }
 
@@ -119,7 +119,7 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
     const held = Array.from({ length: changes }, (_, i) =>
       i % 2 === 0 ? change(engine, 10 * i + 5, FIRST, SECOND) : change(engine, 10 * i + 5, SECOND, FIRST),
     );
-    const kit = createEngineKit({ ...genesis, engine }, "00".repeat(32), createStaticLookup(FIRST));
+    const kit = createEngineAdapter({ ...genesis, engine }, "00".repeat(32), createStaticProducerLookup(FIRST));
     const pageAbove = (height) => buildCatchUpProof(height, changesOf(...held), plain(engine, 10 * changes + 5, FIRST));
     const chains = [kit.decodeCatchUpProof(pageAbove(0)).value.chain];
     for (let last = chains[0]; last.continuation !== undefined; last = chains.at(-1))
@@ -176,7 +176,7 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
           inForce: listConfigurations(own),
           findProducerSets: (hash) => sets.find((each) => each.hash === hash),
         };
-        return proveProducers(held.map(stepOf), known, decoderOf).value?.known.inForce[0].hash === THIRD.hash;
+        return verifyProducerChanges(held.map(stepOf), known, decoderOf).value?.known.inForce[0].hash === THIRD.hash;
       }
       const later = new ProducerChangeTree(decoderOf, 10, own);
       for (const each of held) later.add({ ...each, producers: toConfigurationContent(each.producers) }, () => true);
@@ -208,8 +208,8 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
   });
 
   it("A second certificate of one change is no second change", () => {
-    const kit = createEngineKit({ ...genesis, engine }, "00".repeat(32), createStaticLookup(FIRST));
-    expect(kit.proveProducers([one, change(engine, 21, FIRST, SECOND)].map(stepOf)).value.ends).toHaveLength(1);
+    const kit = createEngineAdapter({ ...genesis, engine }, "00".repeat(32), createStaticProducerLookup(FIRST));
+    expect(kit.verifyProducerChanges([one, change(engine, 21, FIRST, SECOND)].map(stepOf)).value.ends).toHaveLength(1);
   });
 
   it("The gate reads no proof again while its own chain passes the changes", () => {

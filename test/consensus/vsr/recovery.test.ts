@@ -221,7 +221,7 @@ describe("incarnations after a recovery [V2]", () => {
   function replica(self: string, answers: Answered[] = [], withOthers = false): Recovery {
     const host = {
       self,
-      getSecondKey: () => undefined,
+      getRotationKey: () => undefined,
       now: () => NONCE,
       ledger: { ...LEDGER, isProducer: () => true },
       persistRecord: () => undefined,

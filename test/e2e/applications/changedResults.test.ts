@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
-import { listCodesByAge } from "../../../src/directory/codeFiles.ts";
+import { listCodeHashesByAge } from "../../../src/directory/codeFiles.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { packedToy } from "../../node/code/packedToy.ts";
@@ -44,7 +44,7 @@ test("backups, exports and followers execute each block with its own file", { ti
     ["imported", `import blocks imported ${GENESIS} --application one.cairn`],
   ] as const) {
     await cairn(command);
-    expect(listCodesByAge(join(root, dir), "installed").sort(), command).toEqual(all);
+    expect(listCodeHashesByAge(join(root, dir), "installed").sort(), command).toEqual(all);
   }
   await cairn("inspect trusted verify --against a");
   await cairn(`inspect ${producer.url} verify ${GENESIS} --application trusted`);

@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
-import { CAIRN, killGroup } from "../../../tools/network/processes.ts";
+import { CAIRN, killProcessGroup } from "../../../tools/network/processes.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -30,7 +30,7 @@ function startDev(dir: string, ...flags: string[]) {
     cwd: dir,
     detached: true,
   });
-  onTestFinished(() => killGroup(child));
+  onTestFinished(() => killProcessGroup(child));
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
   return {

@@ -3,7 +3,7 @@ import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import type { Packed } from "../../../src/application/loading/packedFile.ts";
-import { listCodesByAge, readCodeList } from "../../../src/directory/codeFiles.ts";
+import { listCodeHashesByAge, readCodeHashList } from "../../../src/directory/codeFiles.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { isolatedToy, packedToy } from "../../node/code/packedToy.ts";
@@ -24,7 +24,14 @@ async function folderWith(files: Readonly<Record<string, Packed>>) {
     return answer;
   };
   const places = (i: number) => `--listen 127.0.0.1:${port + 2 * i} --http 127.0.0.1:${port + 2 * i + 1}`;
-  return { root, port, run, cairn, places, installedIn: (dir: string) => listCodesByAge(join(root, dir), "installed") };
+  return {
+    root,
+    port,
+    run,
+    cairn,
+    places,
+    installedIn: (dir: string) => listCodeHashesByAge(join(root, dir), "installed"),
+  };
 }
 
 async function write({ client }: Started): Promise<number> {
@@ -61,7 +68,7 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
     await cairn(`code install net/node2 files/${name}`);
     const { out } = await cairn(`producers propose net/node0 --application files/${name} --json`);
     expect(JSON.parse(out).codeChange).toEqual({ isolated: false });
-    await until(() => readCodeList(dirOf(2), "proposed")?.includes(files[name].code) === true);
+    await until(() => readCodeHashList(dirOf(2), "proposed")?.includes(files[name].code) === true);
     return JSON.parse(out).proposal;
   };
   await consented("replaced");

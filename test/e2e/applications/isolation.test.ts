@@ -3,13 +3,13 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { loadApplication } from "../../../src/application/loading/loadApplication.ts";
-import { decodePacked } from "../../../src/application/loading/packedFile.ts";
+import { decodePackedFile } from "../../../src/application/loading/packedFile.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { computeCodeChange } from "../../../src/governance/codeChange.ts";
 import { makeOrder, ORDERS } from "../../../tools/bench/orders.ts";
 import { PACKAGE, signOperations, writeProject } from "../../../tools/bench/project.ts";
-import { LoadClient } from "../../../tools/network/load.ts";
+import { LoadClient } from "../../../tools/network/loadClient.ts";
 import { CAIRN, NetworkProcesses, runProgram } from "../../../tools/network/processes.ts";
 import { newState, outcomeOf } from "../../application/isolation/guests.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
@@ -166,7 +166,7 @@ export default application("rows", { rows: collection<string>()${kept} });`;
   await node(CAIRN, "pack", "./edited.ts", "--out", "edited.cairn");
   await node(CAIRN, "init", "node", "--application", "first.cairn");
   const [first, fix, kept, edited] = ["first", "fix", "kept", "edited"].map(
-    (name) => decodePacked(readFileSync(join(dir, `${name}.cairn`))).value,
+    (name) => decodePackedFile(readFileSync(join(dir, `${name}.cairn`))).value,
   );
   expect(() => computeCodeChange(join(dir, "node"), fix, { code: { from: first.code, to: fix.code } })).toThrow(
     "rows.who, rows.count() would lack the stored entries",

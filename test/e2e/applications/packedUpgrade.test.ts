@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "nod
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test, vi } from "vitest";
-import { listCodesByAge } from "../../../src/directory/codeFiles.ts";
+import { listCodeHashesByAge } from "../../../src/directory/codeFiles.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { start } from "./startedNode.ts";
@@ -78,13 +78,13 @@ test(
 
     const refused = await run(`producers propose net/node0 --application ${faulty.file}`);
     expect(refused).toMatchObject({ status: 1, err: expect.stringContaining("fails its trial") });
-    expect(listCodesByAge(dirOf(0), "installed")).not.toContain(faulty.code);
+    expect(listCodeHashesByAge(dirOf(0), "installed")).not.toContain(faulty.code);
 
     // A withdrawal takes the consent back, unless the operator has approved the same code in another proposal.
     const proposeSecond = (more: string) => cairn(`producers propose net/node0 --application ${second.file}${more}`);
     const withdraw = async (id: string): Promise<string[]> => {
       await cairn(`producers withdraw ${id} net/node0`);
-      return listCodesByAge(dirOf(0), "installed");
+      return listCodeHashesByAge(dirOf(0), "installed");
     };
     const mistaken = await proposeSecond(" --remove node1 --remove node2");
     expect(await withdraw(mistaken.proposal)).not.toContain(second.code);

@@ -1,7 +1,7 @@
 /** Only the built package has a cache of images. */
 import { expect, test, vi } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
-import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import type * as Loading from "../../../src/application/isolation/loadMachine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { isolatedToy, packedToy } from "../../node/code/packedToy.ts";

@@ -1,7 +1,7 @@
 /** Starts the node of a directory in this process, with its HTTP server, until the test ends. */
 import { expect, onTestFinished } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
-import { readNodeDirectory } from "../../../src/directory/directory.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 
 export async function start(

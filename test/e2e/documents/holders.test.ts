@@ -8,13 +8,13 @@ import { zstdCompressSync } from "node:zlib";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { DocumentClient } from "../../../src/client/documents/index.ts";
 import { CairnClient } from "../../../src/client/index.ts";
-import { computeNodePorts } from "../../../src/directory/network.ts";
+import { computeNodePorts } from "../../../src/directory/testnetDirectories.ts";
 import { type Consortium, readKey, withConsortium } from "../../../tools/consortium/consortium.ts";
 import {
   getKeyPath,
   ORDERS_WITH_DOCUMENTS,
-  startDocumentNodes,
-  submitApproved,
+  startNodesWithDocumentStorage,
+  submitWithAdminApproval,
 } from "../../../tools/consortium/documents.ts";
 import { CAIRN, NodeProcess } from "../../../tools/network/processes.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
@@ -67,15 +67,15 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
   const cairn = (line: string) => promisify(execFile)(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir });
   mkdirSync(join(dir, "tmp"));
   vi.stubEnv("TMPDIR", join(dir, "tmp"));
-  await startDocumentNodes(consortium, () => FLAGS);
+  await startNodesWithDocumentStorage(consortium, () => FLAGS);
 
   // One document is erased later. The other is for the recipient alone, so only a backup can restore it.
   const [content, about] = [randomBytes(600_000), randomBytes(16).toString("hex")];
   const document = await connect(sender).attach(content, { about, to: ["node1"] });
-  await submitApproved(sender, { attach: { document } });
+  await submitWithAdminApproval(sender, { attach: { document } });
   await connect(sender).waitForCopy(document, { at: ["node1"], timeoutMs });
   const own = await connect(recipient).attachJson("kept", { about: "own" });
-  await submitApproved(recipient, { attach: { document: own } });
+  await submitWithAdminApproval(recipient, { attach: { document: own } });
   const { stream } = await connect(recipient).open(document, { timeoutMs });
   expect(content.equals(await new Response(stream).bytes())).toBe(true);
   await expect(connect(stranger).open(document)).rejects.toMatchObject({ code: "NOT_A_RECIPIENT" });
@@ -121,7 +121,7 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
     expect(seen).toMatch(place);
 
   cpSync(join(dir, "backup1"), join(dir, "older"), { recursive: true });
-  await submitApproved(recipient, { erase: { id: document.id } });
+  await submitWithAdminApproval(recipient, { erase: { id: document.id } });
   await Promise.all([awaitHeld(sender, 0), awaitHeld(recipient, 2)]);
   for (const { stdout } of await backUp()) expect(stdout).toContain("dropped 1 erased");
   expectOnlyAt("older");
@@ -140,7 +140,7 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
   rmSync(join(dir, "older"), { recursive: true });
   expect(existsSync(join(dir, locate("restored", document.body.root)))).toBe(true);
   await cairn(/cairn (followers admit .*)/.exec(steps)![1].replace("PRODUCER_DIR", "node2/node"));
-  await submitApproved(recipient, { setDocumentNodes: JSON.parse(/setDocumentNodes '(.*)'/.exec(steps)![1]) });
+  await submitWithAdminApproval(recipient, { setDocumentNodes: JSON.parse(/setDocumentNodes '(.*)'/.exec(steps)![1]) });
   const restored = new NodeProcess({ ...recipient.node, dir: join(dir, "restored"), url: `http://127.0.0.1:${http}` });
   try {
     await restored.start(FLAGS);

@@ -13,7 +13,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
 import { toTransactionContentJson } from "../../../src/http/json/blockJson.ts";
-import { toReceiptJson } from "../../../src/http/json/receiptText.ts";
+import { toReceiptJson } from "../../../src/http/json/receiptJson.ts";
 import { KV_FORM } from "../../../src/kv/kvJson.ts";
 import type { BlockView } from "../../../src/node/api.ts";
 import { readStaticFile, PAGE_FILES, PAGE_HEADERS } from "../../../src/http/routes/explorerRoutes.ts";

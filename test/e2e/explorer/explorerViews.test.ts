@@ -5,7 +5,7 @@ import type { ForkView } from "../../../src/api/chain.ts";
 import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { fromBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
-import { encodeFailure } from "../../../chain/execution/failure.ts";
+import { encodeFailure } from "../../../chain/execution/failureReceipt.ts";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
 import { encodeBlockEvidence } from "../../../consensus/bft/evidence.ts";

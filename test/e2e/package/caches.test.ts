@@ -16,7 +16,7 @@ import { promisify } from "node:util";
 import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
-import { RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
+import { RUNTIME_HASH } from "../../../chain/execution/isolationLimits.ts";
 import { CAIRN } from "../../../tools/network/processes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 

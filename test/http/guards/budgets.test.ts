@@ -29,7 +29,7 @@ import {
   SMALL_BODY_BYTES,
   STREAM_SLICE,
   STREAMS_MAX,
-} from "../../../src/directory/limits.ts";
+} from "../../../src/directory/httpLimits.ts";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import { EXAMPLE_ID } from "../../../src/api/schemas.ts";
 import { ResponseBudget } from "../../../src/http/guards/responseBudget.ts";
@@ -37,7 +37,7 @@ import { type HttpOptions, makeHttpApp } from "../../../src/http/server.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
 import type { NodeApi } from "../../../src/node/api.ts";
 import { readProvenRange } from "../../../src/node/reads/provenRange.ts";
-import { packChanges } from "../../../src/storage/derived/derivedMessage.ts";
+import { packChanges } from "../../../src/storage/derived/derivedWritePacking.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { ContractDocument, type Operation } from "../../contract/document.ts";
 import { appOf, FakeNode, NOW, testGenesis } from "../fakeNode.ts";

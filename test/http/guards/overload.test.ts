@@ -1,7 +1,7 @@
 /** Answers to submissions that find no room, and the room that one author leaves to others. */
 import { expect, test } from "vitest";
 import { encodeTransaction } from "../../../chain/block/transaction.ts";
-import { encodeBatch } from "../../../src/client/submit/transactions.ts";
+import { encodeBatch } from "../../../src/client/submit/transactionEncoding.ts";
 import { makeHttpApp } from "../../../src/http/server.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { appOf, FakeNode, NOW } from "../fakeNode.ts";

@@ -22,8 +22,8 @@
  * Messages are never lost and never have to arrive: whatever was said may be used at any time. Who crashes is one that does
  * nothing more; records are durable. A Byzantine producer, where there is one, signs everything.
  */
-import * as bft from "../../../consensus/bft/rules.ts";
-import type { ViewOpening, VotingState } from "../../../consensus/bft/rules.ts";
+import * as bft from "../../../consensus/bft/safetyRules.ts";
+import type { ViewOpening, VotingState } from "../../../consensus/bft/safetyRules.ts";
 import type { Step } from "../worlds.ts";
 import { type Era, GENESIS, isJoint, isQuorum, type ModelBlock, nearest, precedes } from "./blocks.ts";
 
@@ -340,7 +340,7 @@ export class Model {
     const process = world.processes[i] as Process;
     for (let view = process.promises.view + 1; view <= this.#bounds.views; view++) {
       const promises = bft.applyViewChange(process.promises, view);
-      const report = bft.getBlockToReport(promises) as ModelBlock;
+      const report = bft.getHighQcForViewChange(promises) as ModelBlock;
       const reports = world.reports.map((each, at) => (at === i ? { ...each, [view]: report } : each));
       yield {
         name: `${i} asks for view ${view} with ${report.id}`,
@@ -373,7 +373,7 @@ export class Model {
       parent.kind === "switch" &&
       (this.#rules.replacesOwnOnly ? precedes(parent, report) : report.height > parent.height);
     const follows: bft.AncestorPredicate = (report, base) => isBefore(report, base) || isReplaced(report as ModelBlock);
-    if (!openings.some((each) => bft.findOpeningFault(view, above, each, follows) === undefined)) return;
+    if (!openings.some((each) => bft.findViewJustificationError(view, above, each, follows) === undefined)) return;
     if (!isByzantine) return yield withBlock(world, block);
     // The Byzantine producer makes two of a kind.
     for (const variant of ["", "'"]) {
@@ -412,7 +412,7 @@ export class Model {
       const signers = chosen.reduce((bits, i) => bits | (1 << i), this.#byzantineBit);
       if (!isQuorum(signers, judges)) continue;
       const reports = chosen.map((i) => world.reports[i]?.[view] as ModelBlock);
-      const greatest = bft.findGreatestReport(reports) as ModelBlock | undefined;
+      const greatest = bft.findHighestReportedQc(reports) as ModelBlock | undefined;
       // The Byzantine producer reports the least there is, or as much as passes.
       if (greatest !== undefined) found.add(greatest);
     }

@@ -8,7 +8,7 @@ export const DOCUMENT_CLIENT: readonly MutationSpec[] = [
   { ...LIBRARY, name: "any member erases a document", find: "!isRecipient(record, by)", replace: "false" },
   { ...LIBRARY, name: "a member attaches another's reference", find: "by !== terms.by || about", replace: "about" },
   {
-    file: "src/client/documents/body.ts",
+    file: "src/client/documents/bodyEncryption.ts",
     tests,
     name: "an opened document is not compared with its hash",
     find: "!hash.matches(record)",
@@ -25,7 +25,7 @@ export const DOCUMENT_CLIENT: readonly MutationSpec[] = [
     file: "src/client/documents/documentClient.ts",
     tests,
     name: "the client of documents fails over to a foreign node",
-    find: "selectOwnNodes(client.caller, ownNodes)",
+    find: "createOwnNodesCaller(client.caller, ownNodes)",
     replace: "client.caller",
   },
 ].map((mutation) => ({ tag: "documents", ...mutation }));

@@ -2,7 +2,7 @@
 import type { MutationSpec } from "../runner.ts";
 
 const SCENARIOS = { tag: "documents", tests: ["test/sim/scenarios/network/documents.test.ts"] };
-const HOLDER = { ...SCENARIOS, file: "consensus/replica/documents/holder.ts" };
+const HOLDER = { ...SCENARIOS, file: "consensus/replica/documents/documentStorageManager.ts" };
 const FETCHER = { ...SCENARIOS, file: "consensus/replica/documents/fetcher.ts" };
 const EXCHANGE = { ...SCENARIOS, file: "consensus/replica/documents/exchange.ts" };
 
@@ -42,7 +42,7 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
     ...HOLDER,
     name: "a node that has stopped holding deletes live documents",
     find: "if (record?.erased === true) erased.push(id);",
-    replace: "if (this.findEntitlement(id) === undefined) erased.push(id);",
+    replace: "if (this.findAccessibleDocument(id) === undefined) erased.push(id);",
   },
   {
     ...HOLDER,
@@ -53,13 +53,13 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   {
     ...FETCHER,
     name: "a piece of an erased document is stored",
-    find: "if (!this.#isWanted(transfer)) return this.#defer(transfer);",
+    find: "if (!this.#isWanted(transfer)) return this.#deferTransfer(transfer);",
     replace: "",
   },
   {
     ...FETCHER,
     name: "a piece of a document is not verified",
-    find: "isValidPiece(file, number, data, transfer.list)",
+    find: "isValidFileChunk(file, number, data, transfer.list)",
     replace: "true",
   },
   {
@@ -94,7 +94,7 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   },
   {
     ...SCENARIOS,
-    file: "consensus/replica/peers/workAccounts.ts",
+    file: "consensus/replica/peers/peerWorkLimiter.ts",
     name: "a large document begins with a burst",
     find: "const DOCUMENT_BURST_MS = ",
     replace: "const DOCUMENT_BURST_MS = 200 + ",

@@ -32,7 +32,12 @@ export const DOCUMENT_STORE: readonly MutationSpec[] = [
     find: "if (!view.isCurrent) throw",
     replace: "if (false) throw",
   },
-  { ...SERVICE, name: "any account reads an upload", find: "parseSender(id) !== organisation || ", replace: "" },
+  {
+    ...SERVICE,
+    name: "any account reads an upload",
+    find: "parseSenderFromDocumentId(id) !== organisation ||",
+    replace: "",
+  },
   { ...SERVICE, name: "a download outlasts an erasure", find: ".finally(requireFile)", replace: "" },
   {
     ...BACKUP,

@@ -27,7 +27,7 @@ export const HISTORY: readonly MutationSpec[] = [
     tag,
     name: "a peer's page may have spoiled copies",
     file: "consensus/replica/catchUp/backfill.ts",
-    find: "!start.verify(toBlockClaim(start.genesis.chainId, step.value))",
+    find: "!start.verify(toBlockSignatureClaim(start.genesis.chainId, step.value))",
     replace: "false",
     tests: SCENARIOS,
   },
@@ -82,7 +82,7 @@ export const HISTORY: readonly MutationSpec[] = [
   {
     tag,
     name: "receipts are stored below a block that lacks its own",
-    file: "src/storage/history/storedHistory.ts",
+    file: "src/storage/history/backfillWriter.ts",
     find: "firstReceipts > frontier.size + entries.length",
     replace: "false",
     tests: NODES,

@@ -7,7 +7,7 @@ export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
     name: "the trial accepts an edited conversion",
-    file: "src/node/trial/storedForm.ts",
+    file: "src/node/trial/storageFormatChecks.ts",
     find: "Buffer.compare(value, other) === 0",
     replace: "true",
     tests: ["test/node/code/backgroundTrial.test.ts"],
@@ -15,7 +15,7 @@ export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
     name: "a write behind the cursor leaves its old rows",
-    file: "src/application/upgrading/buildingPhase.ts",
+    file: "src/application/upgrading/indexBuildPhase.ts",
     find: "if (removed) this.add(key, removed, -1);",
     replace: "",
     tests,
@@ -23,7 +23,7 @@ export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
     name: "an index that loses rows is kept",
-    file: "src/application/upgrading/buildingPhase.ts",
+    file: "src/application/upgrading/indexBuildPhase.ts",
     find: "values.length !== derived.oldCounts[i]",
     replace: "false",
     tests,
@@ -31,8 +31,8 @@ export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
     name: "the switch overlooks an entry that cannot be converted",
-    file: "src/application/upgrading/phases.ts",
-    find: "new BuildingState(state, record, plan.changes).requireConvertible(piece);",
+    file: "src/application/upgrading/migrationPhases.ts",
+    find: "new IndexBuildPhaseState(state, record, plan.changes).requireConvertible(piece);",
     replace: "",
     tests,
   },
@@ -56,7 +56,7 @@ export const MIGRATIONS: readonly MutationSpec[] = [
     tag: "migrations",
     name: "other code goes on with the rows of the code before",
     file: "src/application/upgrading/migrator.ts",
-    find: 'if (record.phase === "building") abandonBuilding(record);',
+    find: 'if (record.phase === "building") abandonIndexBuildPhase(record);',
     replace: "",
     tests,
   },

@@ -10,7 +10,7 @@ const node = await startNode({
   init: initOf({ name: "child", startNonce: "f".repeat(8) + process.pid.toString(16).padStart(8, "0") }),
   limits: JSON.parse(limits ?? "{}"),
 });
-if (target !== undefined) node.links.setTarget(target);
+if (target !== undefined) node.links.setDialTarget(target);
 process.stdin.resume().once("end", () => process.exit(0));
 await node.seen.first("up");
 process.stdout.write("up\n");

@@ -20,7 +20,7 @@ class Bench {
     log: () => undefined,
     random: () => this.roll,
     dial: (target, peer) => void this.dials.push({ target, peer, atMs: performance.now() }),
-    resolve: (target) => this.dialer.onResolved(target, this.addresses),
+    resolve: (target) => this.dialer.onDnsResolved(target, this.addresses),
     shouldSkipPeer: (peer) => this.linked.has(peer),
     isAtPeerLimit: () => false,
   });
@@ -48,7 +48,7 @@ afterEach(() => void vi.useRealTimers());
 function bench(roll: number): Bench {
   const made = new Bench();
   made.roll = roll;
-  made.dialer.setConfigured(ADDRESS, undefined);
+  made.dialer.setConfiguredAddress(ADDRESS, undefined);
   vi.advanceTimersByTime(0);
   expect(made.dials).toHaveLength(1);
   return made;
@@ -81,7 +81,7 @@ describe("redialing", () => {
       shouldSkipPeer: () => false,
       isAtPeerLimit: () => false,
     });
-    dialer.setConfigured(ADDRESS, undefined);
+    dialer.setConfiguredAddress(ADDRESS, undefined);
     return vi.advanceTimersByTimeAsync(10 * 60_000).then(() => {
       dialer.stop();
       const waits = dials.slice(1).map((at, i) => at - (dials[i] as number));
@@ -150,7 +150,7 @@ describe("the circuit breaker of an address", () => {
 
   test("Each address has its own breaker", () => {
     const node = bench(0);
-    node.dialer.setConfigured("/ip4/192.0.2.2/tcp/26600", undefined);
+    node.dialer.setConfiguredAddress("/ip4/192.0.2.2/tcp/26600", undefined);
     node.dialer.onConnectionEnded(node.last, "wrongChain", "x");
     expect(node.dialer.listTargets().map(({ breaker }) => breaker)).toEqual(["open", "closed"]);
     node.dialer.stop();
@@ -160,10 +160,10 @@ describe("the circuit breaker of an address", () => {
 describe("an announced address", () => {
   test("An announced address is dialed with its identity until it is forgotten", () => {
     const node = new Bench();
-    node.dialer.addDiscovered(ADDRESS, A);
+    node.dialer.addDiscoveredAddress(ADDRESS, A);
     vi.advanceTimersByTime(0);
     expect(node.dials).toMatchObject([{ target: { address: ADDRESS, origin: "learned" }, peer: A }]);
-    node.dialer.removeDiscovered(ADDRESS, A);
+    node.dialer.removeDiscoveredAddress(ADDRESS, A);
     node.dialer.onConnectionEnded(node.last, "connectionLost", "x");
     vi.advanceTimersByTime(60_000);
     expect(node.dials).toHaveLength(1);
@@ -172,12 +172,12 @@ describe("an announced address", () => {
 
   test("An announced address does not replace a configured one", () => {
     const node = bench(0);
-    node.dialer.addDiscovered(ADDRESS, B);
-    node.dialer.removeDiscovered(ADDRESS, B);
-    node.dialer.addDiscovered(ADDRESS, B);
-    node.dialer.setConfigured("/ip4/192.0.2.2/tcp/1", A);
-    node.dialer.addDiscovered("/ip4/192.0.2.2/tcp/1", A);
-    node.dialer.addDiscovered("/ip4/192.0.2.2/tcp/1", B);
+    node.dialer.addDiscoveredAddress(ADDRESS, B);
+    node.dialer.removeDiscoveredAddress(ADDRESS, B);
+    node.dialer.addDiscoveredAddress(ADDRESS, B);
+    node.dialer.setConfiguredAddress("/ip4/192.0.2.2/tcp/1", A);
+    node.dialer.addDiscoveredAddress("/ip4/192.0.2.2/tcp/1", A);
+    node.dialer.addDiscoveredAddress("/ip4/192.0.2.2/tcp/1", B);
     expect(node.dialer.listTargets().map(({ address, origin, peer }) => [address, origin, peer])).toEqual([
       [ADDRESS, "configured", undefined],
       ["/ip4/192.0.2.2/tcp/1", "configured", A],
@@ -188,7 +188,8 @@ describe("an announced address", () => {
 
   test("Announced addresses are refused when the limit for all addresses is reached", () => {
     const node = new Bench();
-    for (let i = 0; i <= DEFAULT_LIMITS.maxTargets; i++) node.dialer.addDiscovered(`/ip4/192.0.2.1/tcp/${i + 1}`, A);
+    for (let i = 0; i <= DEFAULT_LIMITS.maxTargets; i++)
+      node.dialer.addDiscoveredAddress(`/ip4/192.0.2.1/tcp/${i + 1}`, A);
     expect(node.dialer.listTargets()).toHaveLength(DEFAULT_LIMITS.maxTargets);
     node.dialer.stop();
   });
@@ -202,7 +203,7 @@ describe("A DNS name", () => {
   test("Each address of a name is dialed, and the name is looked up again at a redial and while all links are up", () => {
     const made = new Bench();
     made.addresses = [V4, V6];
-    made.dialer.setConfigured(NAME, undefined);
+    made.dialer.setConfiguredAddress(NAME, undefined);
     vi.advanceTimersByTime(10);
     expect(dialed(made)).toEqual([V4, V6]);
     made.addresses = [V4, "/ip4/192.0.2.2/tcp/26600"];
@@ -218,7 +219,7 @@ describe("A DNS name", () => {
   test("has few addresses dialed if another node announced it", () => {
     const made = new Bench();
     made.addresses = Array.from({ length: 200 }, (_, i) => `/ip4/192.0.2.${i}/tcp/26600`);
-    made.dialer.addDiscovered(NAME, A);
+    made.dialer.addDiscoveredAddress(NAME, A);
     vi.advanceTimersByTime(10);
     expect(made.dials.map(({ peer }) => peer)).toEqual([A, A, A, A]);
   });
@@ -226,9 +227,9 @@ describe("A DNS name", () => {
 
 test("The configured peers are known only when each address has answered a dial, whoever is linked otherwise", () => {
   const bench = new Bench();
-  bench.dialer.setConfigured(ADDRESS, A);
-  bench.dialer.setConfigured("/ip4/192.0.2.3/tcp/26600", undefined);
-  bench.dialer.addDiscovered("/ip4/192.0.2.2/tcp/26600", B);
+  bench.dialer.setConfiguredAddress(ADDRESS, A);
+  bench.dialer.setConfiguredAddress("/ip4/192.0.2.3/tcp/26600", undefined);
+  bench.dialer.addDiscoveredAddress("/ip4/192.0.2.2/tcp/26600", B);
   vi.advanceTimersByTime(0);
   bench.dialer.onConnectionEnded(bench.dials[1]?.target as Target, "selfLink", "");
   bench.linked.add(A);

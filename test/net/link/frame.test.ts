@@ -99,7 +99,7 @@ describe("the send queue", () => {
         expect(Math.max(...chunks.map((chunk) => chunk.length))).toBeLessThanOrEqual(CHUNK_BYTES);
         expect(read(chunks).map((p) => Buffer.from(p))).toEqual(payloads.map((p) => Buffer.from(p)));
         expect(box.queuedBytes).toBe(0);
-        expect(box.collectDrainedBytes()).toBe(payloads.reduce((sum, payload) => sum + payload.length, 0));
+        expect(box.readAndResetSentBytes()).toBe(payloads.reduce((sum, payload) => sum + payload.length, 0));
         expect(box.framesOut).toBe(payloads.length);
         expect(box.bytesOut).toBe(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
       }),
@@ -150,7 +150,7 @@ describe("the send queue", () => {
       }
       expect(box.add(FRAME.data, [payload(2, 2)], true)).toBe(true);
       expect(box.drops).toBe(1);
-      expect(box.collectDrainedBytes()).toBe(95);
+      expect(box.readAndResetSentBytes()).toBe(95);
       expect(told(drain(box))).toEqual(["0.1", "1.2", "0.2", "2.1", "2.2"]);
     });
 
@@ -235,7 +235,7 @@ describe("the scanner of yamux headers", () => {
 
 test("Background frames take no room from other frames, and only one is ahead of them", () => {
   const outbox = new Outbox(30_000, () => undefined);
-  const accepted = [1, 2, 3, 4, 5].map((salt) => outbox.addBackground([payloadOf(10_000, salt)]));
+  const accepted = [1, 2, 3, 4, 5].map((salt) => outbox.addLowPriority([payloadOf(10_000, salt)]));
   expect(accepted).toEqual([true, true, true, true, false]);
   const chunks = [outbox.dequeueChunk(100)!];
   expect(outbox.add(FRAME.data, [payloadOf(15_000, 6)], true)).toBe(true);
@@ -243,5 +243,5 @@ test("Background frames take no room from other frames, and only one is ahead of
   outbox.add(FRAME.data, [payloadOf(10, 7)], true);
   while (outbox.queuedBytes > 0) chunks.push(outbox.dequeueChunk(7_000)!);
   expect(read(chunks).map(([salt]) => salt)).toEqual([1, 6, 2, 7, 3, 4]);
-  expect([outbox.collectDrainedBytes(), outbox.drops]).toEqual([55_010, 1]);
+  expect([outbox.readAndResetSentBytes(), outbox.drops]).toEqual([55_010, 1]);
 });

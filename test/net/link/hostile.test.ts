@@ -4,8 +4,8 @@ import { connect } from "node:net";
 import type { Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { FRAME } from "../../../net/link/frame.ts";
-import { encodeCredit } from "../../../net/link/control.ts";
-import { encodeInit, readClose } from "../../../net/link/init.ts";
+import { encodeCredit } from "../../../net/link/controlFrames.ts";
+import { encodeInit, decodeCloseReason } from "../../../net/link/handshakeMessages.ts";
 import { DEFAULT_LIMITS } from "../../../net/link/index.ts";
 import { initOf, RawClient, RawHost, startNode, stopAll } from "./nodes.ts";
 import type { Node } from "./nodes.ts";
@@ -36,7 +36,7 @@ function tcpTo(node: Node): Promise<{ socket: Socket; closed: Promise<void> }> {
 
 async function expectServing(node: Node): Promise<void> {
   const friend = await startNode({ seed: 200 });
-  friend.links.setTarget(node.address);
+  friend.links.setDialTarget(node.address);
   await friend.seen.first("up");
   friend.links.send(node.links.key, "chain", [new Uint8Array([42])]);
   await node.seen.first("message", (m) => m.peer === friend.links.key && m.payload[0] === 42);
@@ -100,7 +100,7 @@ describe("faulty input behind the encryption", () => {
     const client = await RawClient.dial(11, node.address);
     await client.open("urgent");
     client.send("urgent", FRAME.init, encodeInit(initOf()));
-    expect(readClose(await client.frame(FRAME.close))).toMatchObject({ value: { reason: "handshakeTimeout" } });
+    expect(decodeCloseReason(await client.frame(FRAME.close))).toMatchObject({ value: { reason: "handshakeTimeout" } });
     await node.seen.first("refused", ({ reason }) => reason === "handshakeTimeout");
   });
 
@@ -120,7 +120,7 @@ describe("faulty input behind the encryption", () => {
       await client.openAll();
       act(client);
       await node.seen.first("refused", (refused) => refused.reason === reason);
-      const close = readClose(await client.frame(FRAME.close));
+      const close = decodeCloseReason(await client.frame(FRAME.close));
       expect(close).toMatchObject({ value: { reason } });
       expect(node.seen.of("up")).toEqual([]);
     },
@@ -245,7 +245,7 @@ describe("faulty input on a link", () => {
     while (node.links.send(peer, "urgent", [new Uint8Array(200_000)]));
     node.links.close(peer, "misbehaviour", "does not read");
     client.lanes.urgent!.resume();
-    expect(readClose(await client.frame(FRAME.close))).toMatchObject({ value: { detail: "does not read" } });
+    expect(decodeCloseReason(await client.frame(FRAME.close))).toMatchObject({ value: { detail: "does not read" } });
     // Messages behind the current frame were dropped.
     expect(client.frames.filter(({ type }) => type === FRAME.data).length).toBeLessThan(10);
   });
@@ -305,7 +305,7 @@ describe("faulty input on a link", () => {
     client.givesCredit = client.answersPings = false;
     for (let i = 0; i < 4; i++) node.links.send(peer, "bulk", [new Uint8Array(1 << 20).fill(i)]);
     expect(await node.seen.first("down")).toMatchObject({ peer, reason: "pingTimeout" });
-    expect(readClose(await client.frame(FRAME.close))).toMatchObject({ value: { reason: "pingTimeout" } });
+    expect(decodeCloseReason(await client.frame(FRAME.close))).toMatchObject({ value: { reason: "pingTimeout" } });
     const pings = client.frames.filter(({ type }) => type === FRAME.ping);
     expect(pings.length).toBeGreaterThanOrEqual(1 + limits.pingTimeoutsMs.length);
     const again = await raw.dial(node.address);

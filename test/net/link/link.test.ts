@@ -6,7 +6,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { LANES, LinkError, LinkLayer } from "../../../net/link/index.ts";
 import { toHex } from "../../../base/bytes.ts";
 import { FRAME } from "../../../net/link/frame.ts";
-import { encodeInit, readClose } from "../../../net/link/init.ts";
+import { encodeInit, decodeCloseReason } from "../../../net/link/handshakeMessages.ts";
 import { reserveAddress } from "../../fixtures/resources.ts";
 import { initOf, linkedPair, RawHost, startNode, stopAll } from "./nodes.ts";
 import type { Node, RawClient } from "./nodes.ts";
@@ -110,7 +110,7 @@ describe("a link", () => {
 
   test("Both sides report the reason of the side that closes the link", async () => {
     const [a, b] = await linkedPair({ seed: 1 }, { seed: 2 });
-    a.links.removeTarget(b.address);
+    a.links.removeDialTarget(b.address);
     a.links.close(b.links.key, "finalityConflict", "block 7 differs");
     expect(a.links.send(b.links.key, "urgent", [new Uint8Array(1)])).toBe(false);
     expect(downsOf(a)).toEqual([]); // told outside the call
@@ -149,11 +149,11 @@ describe("refused links", () => {
     const able = await startNode({ seed: 1, init: { features: ["x"] }, lacking });
     const unable = await startNode({ seed: 2, init: { name: "old" } });
     const other = await startNode({ seed: 3, init: { features: ["x", "y"] } });
-    unable.links.setTarget(able.address);
+    unable.links.setDialTarget(able.address);
     expect(await unable.seen.first("refused")).toMatchObject({ reason: "wrongVersion", detail: '"old" lacks x' });
-    able.links.setTarget(unable.address);
+    able.links.setDialTarget(unable.address);
     expect(await able.seen.first("refused")).toMatchObject({ reason: "wrongVersion", detail: '"old" lacks x' });
-    able.links.setTarget(other.address);
+    able.links.setDialTarget(other.address);
     await able.seen.first("up");
     expect(able.links.listPeers().map(({ key }) => key)).toEqual([other.links.key]);
   });
@@ -168,7 +168,7 @@ describe("refused links", () => {
       log: (_level, message, fields) => logs.push(`${message} ${JSON.stringify(fields)}`),
     });
     const b = await startNode({ seed: 2, init });
-    a.links.setTarget(b.address);
+    a.links.setDialTarget(b.address);
     for (const [node, other] of [
       [a, b],
       [b, a],
@@ -185,7 +185,7 @@ describe("refused links", () => {
 
   test("A node gets no link to itself", async () => {
     const a = await startNode({ seed: 1 });
-    a.links.setTarget(a.address);
+    a.links.setDialTarget(a.address);
     expect(await a.seen.first("refused")).toMatchObject({ peer: a.links.key, reason: "selfLink" });
     expect(a.links.listPeers()).toEqual([]);
   });
@@ -195,8 +195,8 @@ describe("refused links", () => {
     b.links.setBanned(a.links.key, true);
     for (const { seen } of [a, b]) expect(await seen.first("down")).toMatchObject({ reason: "switchedOff" });
     expect(await a.seen.first("refused")).toMatchObject({ reason: "switchedOff" });
-    b.links.setTarget(a.address, a.links.key);
-    a.links.removeTarget(b.address);
+    b.links.setDialTarget(a.address, a.links.key);
+    a.links.removeDialTarget(b.address);
     b.links.setBanned(a.links.key, false);
     await b.seen.first("up", () => true, 1);
   });
@@ -205,7 +205,7 @@ describe("refused links", () => {
     const a = await startNode({ seed: 1 });
     const b = await startNode({ seed: 2, off: [a.links.key] });
     expect(b.links.getStats().off).toBe(1);
-    a.links.setTarget(b.address);
+    a.links.setDialTarget(b.address);
     expect(await a.seen.first("refused")).toMatchObject({ reason: "switchedOff" });
     expect(b.seen.of("up")).toEqual([]);
   });
@@ -213,10 +213,10 @@ describe("refused links", () => {
   test("A peer above maxPeers gets no link, and both sides learn why", async () => {
     const hub = await startNode({ seed: 1, maxPeers: 1 });
     const first = await startNode({ seed: 2 });
-    first.links.setTarget(hub.address);
+    first.links.setDialTarget(hub.address);
     await hub.seen.first("up");
     const second = await startNode({ seed: 3 });
-    second.links.setTarget(hub.address);
+    second.links.setDialTarget(hub.address);
     expect(await second.seen.first("refused")).toMatchObject({ peer: hub.links.key, reason: "tooManyPeers" });
     expect(await hub.seen.first("refused")).toMatchObject({ peer: second.links.key, reason: "tooManyPeers" });
     expect(hub.links.listPeers().map(({ key }) => key)).toEqual([first.links.key]);
@@ -227,19 +227,19 @@ describe("refused links", () => {
     const [first, second, third] = await Promise.all([2, 3, 4].map((seed) => startNode({ seed })));
     const reserved = (peer) => (peer === second.links.key ? 1 : 0);
     const hub = await startNode({ seed: 1, maxPeers: 2, reserved });
-    first.links.setTarget(hub.address);
+    first.links.setDialTarget(hub.address);
     await hub.seen.first("up");
-    second.links.setTarget(hub.address);
+    second.links.setDialTarget(hub.address);
     const { detail, reason } = await second.seen.first("refused");
     expect([reason, detail]).toEqual(["tooManyPeers", expect.stringContaining("has 1 links already, and keeps")]);
-    third.links.setTarget(hub.address);
+    third.links.setDialTarget(hub.address);
     await hub.seen.first("up", () => true, 1);
     expect(hub.links.listPeers().map(({ key }) => key)).toEqual([first.links.key, third.links.key]);
   });
 
   test("A peer with another identity than expected gets no link", async () => {
     const [a, b] = await Promise.all([startNode({ seed: 1 }), startNode({ seed: 2 })]);
-    a.links.setTarget(b.address, OTHER_KEY);
+    a.links.setDialTarget(b.address, OTHER_KEY);
     await expect.poll(() => a.links.getStats().targets[0]?.failures).toBeGreaterThan(0);
     expect(a.seen.of("up")).toEqual([]);
   });
@@ -266,7 +266,7 @@ describe("refused links", () => {
     expect(await codeOf({ privateKeySeed: new Uint8Array(31) })).toBe("BAD_OPTIONS");
     expect(await codeOf({ getInit: () => initOf({ name: "a\nb" }) })).toBe("BAD_OPTIONS");
     expect(await codeOf({ limits: { queueBytes: { urgent: 1, chain: 1, bulk: 1 } } })).toBe("BAD_OPTIONS");
-    expect(() => taken.links.setTarget("/ip4/127.0.0.1/udp/1")).toThrow(LinkError);
+    expect(() => taken.links.setDialTarget("/ip4/127.0.0.1/udp/1")).toThrow(LinkError);
   });
 });
 
@@ -274,8 +274,8 @@ describe("two connections between two nodes", () => {
   test("Simultaneous dials give one link, which is the same on both sides", async () => {
     for (let round = 0; round < 6; round++) {
       const [a, b] = await Promise.all([startNode({ seed: 2 * round + 1 }), startNode({ seed: 2 * round + 2 })]);
-      a.links.setTarget(b.address);
-      b.links.setTarget(a.address);
+      a.links.setDialTarget(b.address);
+      b.links.setDialTarget(a.address);
       await Promise.all([a, b].map(({ seen }) => seen.first("refused", (r) => r.reason === "duplicateLink")));
       await Promise.all([a, b].map(({ seen }) => seen.first("up")));
       expect([a.seen.of("up").length, b.seen.of("up").length]).toEqual([1, 1]);
@@ -297,7 +297,7 @@ describe("two connections between two nodes", () => {
       expect(node.links.key < key).toBe(nodeDecides);
       const dialing = await raw.dial(node.address);
       const accepted = raw.accept();
-      node.links.setTarget(raw.address, key);
+      node.links.setDialTarget(raw.address, key);
       const dialed = await accepted;
       await dialed.until(() => LANES.every((lane) => dialed.lanes[lane] !== undefined));
       await dialing.openAll();
@@ -315,7 +315,7 @@ describe("two connections between two nodes", () => {
       expect(dialing.has(FRAME.ready)).toBe(false);
       dialed.greet(init);
       await dialed.frame(FRAME.ready);
-      expect(readClose(await dialing.frame(FRAME.close))).toMatchObject({ value: { reason: "duplicateLink" } });
+      expect(decodeCloseReason(await dialing.frame(FRAME.close))).toMatchObject({ value: { reason: "duplicateLink" } });
       expect(node.links.listPeers()).toMatchObject([{ direction: "outbound" }]);
       expect(node.seen.of("up")).toHaveLength(1);
       expect(downsOf(node)).toEqual([]);
@@ -346,7 +346,7 @@ describe("two connections between two nodes", () => {
     test("Only the dialer opens lanes, and those of the other side are ignored", async () => {
       const [node, raw] = await Promise.all([startNode({ seed: 1 }), RawHost.start(9)]);
       const accepted = raw.accept();
-      node.links.setTarget(raw.address);
+      node.links.setDialTarget(raw.address);
       const dialed = await accepted;
       const own = await dialed.connection.newStream("/cairn/1/bulk").catch(() => undefined);
       if (own?.status === "open") await new Promise<void>((resolve) => own.addEventListener("close", () => resolve()));
@@ -358,7 +358,7 @@ describe("two connections between two nodes", () => {
 
   test("A second connection of the same process is refused", async () => {
     const [a, b] = await linkedPair({ seed: 1 }, { seed: 2 });
-    b.links.setTarget(a.address);
+    b.links.setDialTarget(a.address);
     for (const { seen } of [a, b]) expect(await seen.first("refused")).toMatchObject({ reason: "duplicateLink" });
     expect(downsOf(a, b)).toEqual([]);
     expect([...a.links.listPeers(), ...b.links.listPeers()]).toHaveLength(2);
@@ -369,7 +369,7 @@ describe("two connections between two nodes", () => {
   test.each([[1], [2]])("A second process with a copied key is refused while the first one runs (%i)", async (seed) => {
     const [a, first] = await linkedPair({ seed: 3 - seed }, { seed });
     const copy = await startNode({ seed });
-    copy.links.setTarget(a.address);
+    copy.links.setDialTarget(a.address);
     for (const { seen } of [a, copy])
       expect(await seen.first("refused")).toMatchObject({ reason: "duplicateIdentity" });
     expect(copy.seen.of("up")).toEqual([]);
@@ -390,7 +390,7 @@ describe("a target address", () => {
     const gone = await startNode({ seed: 2, listen: await reserveAddress() });
     await gone.links.stop();
     const a = await startNode({ seed: 1, limits: { redialMinMs: 1, breakerFailures: 3, breakerOpenMs: 30 } });
-    a.links.setTarget(gone.address, gone.links.key);
+    a.links.setDialTarget(gone.address, gone.links.key);
     await expect.poll(() => a.links.getStats().targets[0]?.breaker, { interval: 1 }).toBe("open");
     expect(a.links.getStats().targets[0]?.failures).toBeGreaterThanOrEqual(3);
     await startNode({ seed: 2, listen: gone.address });
@@ -405,7 +405,7 @@ describe("a target address", () => {
     const { port } = silent.address() as AddressInfo;
     const limits = { redialMinMs: 1, breakerFailures: 1, breakerOpenMs: 10, handshakeTimeoutMs: 60 };
     const a = await startNode({ seed: 1, limits });
-    a.links.setTarget(`127.0.0.1:${port}`);
+    a.links.setDialTarget(`127.0.0.1:${port}`);
     for (const breaker of ["open", "halfOpen", "open", "halfOpen"]) {
       await expect.poll(() => a.links.getStats().targets[0]?.breaker, { interval: 1 }).toBe(breaker);
     }
@@ -417,8 +417,8 @@ describe("a target address", () => {
     const b = await startNode({ seed: 2 });
     const a = await startNode({ seed: 1 });
     const port = b.address.split("/").at(-1);
-    a.links.setTarget(`/dns4/localhost/tcp/${port}`, b.links.key);
-    a.links.setTarget(b.address, b.links.key);
+    a.links.setDialTarget(`/dns4/localhost/tcp/${port}`, b.links.key);
+    a.links.setDialTarget(b.address, b.links.key);
     await Promise.all([a.seen.first("up"), b.seen.first("up")]);
     expect(a.links.listPeers()[0]?.address).toBe(b.address);
     expect([...a.seen.of("refused"), ...b.seen.of("refused"), ...a.seen.of("down")]).toEqual([]);
@@ -426,12 +426,12 @@ describe("a target address", () => {
 
   test("An address is not dialed while its peer has a link that the peer dialed", async () => {
     const [a, b] = await linkedPair({ seed: 1 }, { seed: 2 });
-    b.links.setTarget(a.address, a.links.key);
-    b.links.setTarget(a.address, a.links.key);
+    b.links.setDialTarget(a.address, a.links.key);
+    b.links.setDialTarget(a.address, a.links.key);
     await new Promise((resolve) => setTimeout(resolve, 10)); // a later timer than that of the first dial
     expect(b.links.getStats().dials).toBe(0);
     // After the link is gone and a has stopped dialing, b dials.
-    a.links.removeTarget(b.address);
+    a.links.removeDialTarget(b.address);
     a.links.close(b.links.key, "misbehaviour");
     await b.seen.first("up", () => true, 1);
     expect(b.links.listPeers()[0]?.direction).toBe("outbound");

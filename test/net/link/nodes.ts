@@ -11,11 +11,11 @@ import { tcp } from "@libp2p/tcp";
 import { yamux } from "@libp2p/yamux";
 import { multiaddr } from "@multiformats/multiaddr";
 import { createLibp2p } from "libp2p";
-import { encodeCredit } from "../../../net/link/control.ts";
-import { CreditGrants } from "../../../net/link/credit.ts";
+import { encodeCredit } from "../../../net/link/controlFrames.ts";
+import { ReceiverFlowControl } from "../../../net/link/flowControl.ts";
 import { FRAME, FrameReader, HEADER_BYTES, writeHeader } from "../../../net/link/frame.ts";
 import type { FrameType } from "../../../net/link/frame.ts";
-import { encodeInit } from "../../../net/link/init.ts";
+import { encodeInit } from "../../../net/link/handshakeMessages.ts";
 import { DEFAULT_LIMITS, LANES, LinkLayer } from "../../../net/link/index.ts";
 import type { CloseReason, Init, Lane, LinkEvents, LinkLimits, LinkOptions, PeerKey } from "../../../net/link/index.ts";
 
@@ -149,7 +149,7 @@ export async function startNode(settings: NodeSettings): Promise<Node> {
 /** Starts two nodes and links them. The first one dials. */
 export async function linkedPair(a: NodeSettings, b: NodeSettings): Promise<[Node, Node]> {
   const nodes = await Promise.all([startNode(a), startNode(b)]);
-  nodes[0].links.setTarget(nodes[1].address);
+  nodes[0].links.setDialTarget(nodes[1].address);
   await Promise.all(nodes.map(({ seen }) => seen.first("up")));
   return nodes;
 }
@@ -214,7 +214,7 @@ export class RawClient {
   /** Whether the client gives credit for the data that it read from `chain` and `bulk`. */
   givesCredit = true;
   answersPings = true;
-  readonly #grants = new Map<Lane, CreditGrants>();
+  readonly #grants = new Map<Lane, ReceiverFlowControl>();
   #waiting: (() => void)[] = [];
 
   constructor(connection: Connection) {
@@ -235,7 +235,7 @@ export class RawClient {
 
   take(lane: Lane, stream: Stream): void {
     this.lanes[lane] = stream;
-    if (lane !== "urgent") this.#grants.set(lane, new CreditGrants(DEFAULT_LIMITS.credit));
+    if (lane !== "urgent") this.#grants.set(lane, new ReceiverFlowControl(DEFAULT_LIMITS.credit));
     const reader = new FrameReader(
       () => undefined,
       (type, payload) => {

@@ -23,7 +23,7 @@ class Bench {
       this.ids.push(id);
       if (this.answersAfterMs !== undefined) setTimeout(() => this.answer(id), this.answersAfterMs);
     },
-    onSilent: () => {
+    onUnresponsive: () => {
       this.silentAt = this.now;
     },
   });

@@ -50,7 +50,7 @@ describe("the process of a peer", () => {
     const { peer } = await node.seen.first("up");
     child.kill("SIGSTOP");
     const heir = await startNode({ seed: 2 });
-    heir.links.setTarget(node.address);
+    heir.links.setDialTarget(node.address);
     await heir.seen.first("up");
     expect(await node.seen.first("down")).toMatchObject({ peer, reason: "connectionLost" });
     expect((await node.seen.first("up", () => true, 1)).init.name).toBe("node2");

@@ -40,7 +40,7 @@ test("A link goes through the proxy, which gets the unresolved name and the cred
   const b = await startNode({ seed: 2 });
   const proxy = await startProxy(leadTo(b));
   const a = await startNode({ seed: 1, proxy });
-  a.links.setTarget(`localhost:${readPort(b)}`, b.links.key);
+  a.links.setDialTarget(`localhost:${readPort(b)}`, b.links.key);
   await a.seen.first("up");
   a.links.send(b.links.key, "bulk", [new Uint8Array(1_000_000)]);
   expect((await b.seen.first("message")).payload).toHaveLength(1_000_000);
@@ -52,9 +52,9 @@ test("A link goes through the proxy, which gets the unresolved name and the cred
 test("A proxy that leads to another node than the expected one gives no link", async () => {
   const [b, other] = [await startNode({ seed: 2 }), await startNode({ seed: 3 })];
   const a = await startNode({ seed: 1, proxy: await startProxy(leadTo(other)) });
-  a.links.setTarget(b.address, b.links.key);
-  await expect.poll(() => a.links.listRefusals().length + a.links.listPeers().length).toBe(1);
-  expect(a.links.listRefusals()).toMatchObject([{ reason: "otherKey" }]);
+  a.links.setDialTarget(b.address, b.links.key);
+  await expect.poll(() => a.links.listConnectFailures().length + a.links.listPeers().length).toBe(1);
+  expect(a.links.listConnectFailures()).toMatchObject([{ reason: "otherKey" }]);
 });
 
 test("A host of the site is dialed directly, at the addresses of its name", async () => {
@@ -79,14 +79,14 @@ test("A node finds its proxy again after an outage that has opened the circuit b
   const [b, port] = [await startNode({ seed: 2 }), await reservePorts(1)];
   const limits = { departedRedialMs: 10, breakerFailures: 2, breakerOpenMs: 3_600_000 };
   const a = await startNode({ seed: 1, limits, proxy: { url: `http://127.0.0.1:${port}`, direct: [] } });
-  a.links.setTarget(b.address);
+  a.links.setDialTarget(b.address);
   await expect.poll(() => a.links.getStats().targets[0]?.breaker).toBe("open");
-  expect(a.links.listRefusals()).toMatchObject([
+  expect(a.links.listConnectFailures()).toMatchObject([
     { reason: "proxyDown", detail: expect.stringContaining("ECONNREFUSED") },
   ]);
   await startProxy(leadTo(b), port);
   await a.seen.first("up");
-  expect(a.links.listRefusals()).toEqual([]);
+  expect(a.links.listConnectFailures()).toEqual([]);
 });
 
 test.each([

@@ -21,7 +21,7 @@ import {
   PROVEN_ADDRESSES_MAX,
   RECORDS_PER_NEIGHBOUR_MAX,
 } from "../../../net/transport/constants.ts";
-import { OutboundLinks } from "../../../net/transport/outboundLinks.ts";
+import { OutboundPeerSelector } from "../../../net/transport/outboundPeerSelector.ts";
 import { concatBytes } from "../../../base/bytes.ts";
 import { createSeededRandom } from "../../../base/random.ts";
 
@@ -37,7 +37,7 @@ class Node {
   now = START;
   readonly protected = new Set<string>();
   readonly book: AddressBook;
-  readonly out: OutboundLinks;
+  readonly out: OutboundPeerSelector;
   readonly dialed = new Map<string, readonly string[]>();
 
   constructor(kept: readonly StoredAddresses[] = [], wanted = 3) {
@@ -46,7 +46,7 @@ class Node {
       { self: SELF, now, getClusterTime: now, isProtected: (node) => this.protected.has(node) },
       kept,
     );
-    this.out = new OutboundLinks({
+    this.out = new OutboundPeerSelector({
       book: this.book,
       random: createSeededRandom(5),
       wanted,

@@ -2,8 +2,8 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { AWAITED_MAX, CACHE_MAX_BYTES, CACHED_MESSAGES_MAX } from "../../../net/transport/broadcastTree.ts";
 import { encodeEnvelope } from "../../../net/transport/envelope.ts";
-import { LinkStates, PRUNE_GRACE_MS } from "../../../net/transport/linkStates.ts";
-import { ANNOUNCED_MAX, encodeAnnouncement, type TreeMessage } from "../../../net/transport/treeMessages.ts";
+import { PlumtreeLinks, PRUNE_GRACE_MS } from "../../../net/transport/plumtreeLinks.ts";
+import { ANNOUNCED_MAX, encodeAnnouncement, type TreeMessage } from "../../../net/transport/plumtreeMessages.ts";
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { keyOf, PRESENCE, TreeNetwork } from "./treeNetwork.ts";
@@ -73,7 +73,7 @@ describe("the broadcast tree (docs/design/network.md, Broadcast)", () => {
   it("A node that has just lost a link prunes no other one because of messages under way", () => {
     let now = 1_000;
     const pruned: string[] = [];
-    const links = new LinkStates({
+    const links = new PlumtreeLinks({
       now: () => now,
       sendPrune: (to) => void pruned.push(to),
       sendGraft: () => undefined,

@@ -3,7 +3,7 @@ import type { Lane, PeerKey } from "../../../net/types.ts";
 import { decodeEnvelope, encodeEnvelope, type Envelope } from "../../../net/transport/envelope.ts";
 import { encodeSeqno, isRoutingMessage } from "../../../net/transport/routeMessages.ts";
 import { RoutedTransport } from "../../../net/transport/routedTransport.ts";
-import { encodeGraft } from "../../../net/transport/treeMessages.ts";
+import { encodeGraft } from "../../../net/transport/plumtreeMessages.ts";
 import type { Delivery } from "../../../net/transport/types.ts";
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
@@ -37,13 +37,13 @@ beforeEach(() => {
   transport = new RoutedTransport({
     self: SELF,
     now: () => now,
-    isDestination: (key) => producers.includes(key),
+    isRoutedDestination: (key) => producers.includes(key),
     isVoter: (key) => producers.includes(key) && key !== former,
     signSeqno: () => new Uint8Array(64),
     onRouteLost: () => undefined,
     onLinkStateChanged: () => undefined,
-    shapesTree: () => true,
-    needsDetours: (source) => source === detoured,
+    isLeaderBroadcast: () => true,
+    needsRedundantRoutes: (source) => source === detoured,
     send: (to, lane, parts, { durable }) => {
       const opened = decodeEnvelope(concatBytes(...parts));
       if (opened === undefined) throw new Error("not an envelope");

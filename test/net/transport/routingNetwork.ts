@@ -66,7 +66,7 @@ export class RoutingNetwork {
         {
           self,
           now: () => this.now + offset,
-          isDestination: (key) => this.#producers.has(key),
+          isRoutedDestination: (key) => this.#producers.has(key),
           isVoter: (key) => this.#producers.has(key),
           signSeqno: (seqno) => signatureOf(self, seqno),
           onRouteLost: (producer) => void this.lost.push(producer),

@@ -1,8 +1,8 @@
 /** Small network of transports in virtual time. Links have a latency and keep the order, and tests can drop frames. */
 import { RoutedTransport } from "../../../net/transport/routedTransport.ts";
 import { decodeEnvelope } from "../../../net/transport/envelope.ts";
-import type { LinkState } from "../../../net/transport/linkStates.ts";
-import { decodeTreeMessage, type TreeMessage } from "../../../net/transport/treeMessages.ts";
+import type { LinkState } from "../../../net/transport/plumtreeLinks.ts";
+import { decodeTreeMessage, type TreeMessage } from "../../../net/transport/plumtreeMessages.ts";
 import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
 
@@ -142,9 +142,9 @@ export class TreeNetwork {
         this.#inFlight.push({ from: index, to, tree, bytes, at: this.#now + latency });
       },
       onLinkStateChanged: () => undefined,
-      shapesTree: (payload) => !new TextDecoder().decode(payload).startsWith(PRESENCE),
-      needsDetours: () => false,
-      isDestination: () => false,
+      isLeaderBroadcast: (payload) => !new TextDecoder().decode(payload).startsWith(PRESENCE),
+      needsRedundantRoutes: () => false,
+      isRoutedDestination: () => false,
       isVoter: () => false,
       signSeqno: () => new Uint8Array(64),
       onRouteLost: () => undefined,

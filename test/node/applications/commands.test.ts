@@ -7,11 +7,11 @@ import { SANDBOX_RULES } from "../../../chain/versions.ts";
 import { accounts, allow } from "../../../src/accounts/v1/index.ts";
 import { application, collection } from "../../../src/application/index.ts";
 import { inspectHistory } from "../../../src/cli/inspect/inspectState.ts";
-import { openSource } from "../../../src/cli/inspect/openSource.ts";
+import { openChainSource } from "../../../src/cli/inspect/openChainSource.ts";
 import { describeConcern } from "../../../src/cli/producers/concernMessages.ts";
 import { newSigner } from "../../../src/client/index.ts";
-import { forbidsSigning } from "../../../src/governance/concern.ts";
-import { findTrialConcerns } from "../../../src/governance/trials.ts";
+import { forbidsSigning } from "../../../src/governance/safetyConcern.ts";
+import { findUpgradeTrialConcerns } from "../../../src/governance/upgradeTrials.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
 
@@ -26,7 +26,7 @@ afterAll(() => node.stop());
 
 it("A move to the rules of the present sandbox is refused for an application that does not fit it", async () => {
   const concernsAt = (rulesVersion: number) =>
-    Array.fromAsync(findTrialConcerns({ rulesVersion } as never, [{ name: "node0", client: node.client }]));
+    Array.fromAsync(findUpgradeTrialConcerns({ rulesVersion } as never, [{ name: "node0", client: node.client }]));
   const [failed] = await concernsAt(SANDBOX_RULES);
   expect([forbidsSigning(failed, false), forbidsSigning(failed, true)]).toEqual([true, false]);
   expect(describeConcern(failed, { producers: [] }).refusal).toMatch(/main\.ts:4[^]*transactions may fail[^]*--force/);
@@ -36,7 +36,7 @@ it("A move to the rules of the present sandbox is refused for an application tha
 it("The history of an entry names the accounts that have changed it", async () => {
   await node.client.for<typeof notes>("notes", { signer }).submit.add({ id: "a" });
   const out = join(dir, "history.txt");
-  const source = { ...(await openSource(node.url)), directory: { dir, application: notes } };
+  const source = { ...(await openChainSource(node.url)), directory: { dir, application: notes } };
   await inspectHistory(source, "a", { collection: "notes", out });
   expect(readFileSync(out, "utf8")).toMatch(/north\/ann +true/);
 });

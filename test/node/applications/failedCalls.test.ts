@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { scheduledRoute } from "../../../src/api/collections.ts";
 import { application, collection, fail, onlyScheduled } from "../../../src/application/index.ts";
-import { callRoute } from "../../../src/client/call.ts";
+import { callRoute } from "../../../src/client/callRoute.ts";
 import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";

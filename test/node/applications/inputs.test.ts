@@ -4,7 +4,7 @@ import { afterAll, expect, it } from "vitest";
 import { z } from "zod";
 import { application, fail } from "../../../src/application/index.ts";
 import { newSigner } from "../../../src/client/index.ts";
-import { encodeBatch } from "../../../src/client/submit/transactions.ts";
+import { encodeBatch } from "../../../src/client/submit/transactionEncoding.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 

@@ -3,7 +3,11 @@ import { join } from "node:path";
 import { z } from "zod";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { application, collection } from "../../../src/application/index.ts";
-import { MIGRATION_CALL, type MigrationProgress, readMigration } from "../../../src/application/upgrading/progress.ts";
+import {
+  MIGRATION_CALL,
+  type MigrationProgress,
+  readMigrationProgress,
+} from "../../../src/application/upgrading/migrationRecord.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
 
 export const BILLS = 3_000;
@@ -32,7 +36,7 @@ export async function startPausedMigration(dir: string, faultyId = 0) {
   let onPaused = (): void => undefined;
   const execute = cents.execute.bind(cents);
   cents.execute = (payload, state, context) => {
-    const migration = context.isScheduled === true ? readMigration(state) : undefined;
+    const migration = context.isScheduled === true ? readMigrationProgress(state) : undefined;
     if (migration === undefined || !isPaused(migration)) return execute(payload, state, context);
     context.scheduler?.schedule(MIGRATION_CALL.key, context.time + 100, fromUtf8(payload)!, { kind: "background" });
     if (node.api.status().irreversible.height >= (pausedAt ??= context.height)) onPaused();

@@ -8,10 +8,10 @@ import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { State } from "../../../chain/state/state.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { application, collection } from "../../../src/application/index.ts";
-import { readMigration, readStateVersion } from "../../../src/application/upgrading/progress.ts";
-import { BackgroundRun } from "../../../src/node/trial/backgroundTrial.ts";
-import { StateCopy } from "../../../src/node/trial/stateCopy.ts";
-import { findChangedConversion, findMissingVersion } from "../../../src/node/trial/storedForm.ts";
+import { readMigrationProgress, readStateVersion } from "../../../src/application/upgrading/migrationRecord.ts";
+import { BackgroundMigrationTrial } from "../../../src/node/trial/migrationTrial.ts";
+import { TrialState } from "../../../src/node/trial/trialState.ts";
+import { findMigrationMismatch, findMissingStoredVersion } from "../../../src/node/trial/storageFormatChecks.ts";
 import { TrialChain } from "../../../src/node/trial/trialChain.ts";
 import { z } from "zod";
 
@@ -61,7 +61,7 @@ function begin(tried: Application, stored: StateView = founded) {
     const rows = range(...bounds);
     return { count: rows.length, last: rows.at(-1)?.key ?? null };
   };
-  const copy = new StateCopy({ get: (key) => stored.get(toBinaryString(key)), range, countKeys }, 1);
+  const copy = new TrialState({ get: (key) => stored.get(toBinaryString(key)), range, countKeys }, 1);
   const versions = { rules: RULES_VERSION, application: 1 };
   const makeSets = (version: number) =>
     makeSingleSet(
@@ -75,7 +75,7 @@ function begin(tried: Application, stored: StateView = founded) {
   );
   chain.runUpgrade();
   const finish = (bytes = SMALL_BYTES) => {
-    const run = new BackgroundRun(copy, chain, { ms: Number.POSITIVE_INFINITY, bytes });
+    const run = new BackgroundMigrationTrial(copy, chain, { ms: Number.POSITIVE_INFINITY, bytes });
     return { failure: run.run(), ...run.summarize() };
   };
   return { state: copy.state, copy, chain, finish };
@@ -112,7 +112,7 @@ test("The trial of a repair includes the entry at which the chain has failed", (
 test("A version that follows an unfinished migration sees only converted entries", () => {
   const second = defineSecond();
   const { state, chain } = begin(second);
-  while (readMigration(state)?.phase === "building") chain.runCall();
+  while (readMigrationProgress(state)?.phase === "building") chain.runNextScheduledCall();
   const third = second.nextVersion(
     { parcels: collection<string, number>() },
     { parcels: ({ grams }) => grams.toFixed() },
@@ -128,13 +128,13 @@ test("While entries are rewritten, the trial finds an edited conversion and a ve
   const second = defineSecond();
   const { state, chain } = begin(second);
   const sibling = first.nextVersion({}, {}, { version: 3 });
-  expect(findMissingVersion(sibling, state, RULES_VERSION)).toBeUndefined();
-  while (readMigration(state)?.phase === "building") chain.runCall();
-  expect(findMissingVersion(sibling, state, RULES_VERSION)).toContain("the form of version 2");
-  expect(findMissingVersion(second.nextVersion(), state, RULES_VERSION)).toBeUndefined();
+  expect(findMissingStoredVersion(sibling, state, RULES_VERSION)).toBeUndefined();
+  while (readMigrationProgress(state)?.phase === "building") chain.runNextScheduledCall();
+  expect(findMissingStoredVersion(sibling, state, RULES_VERSION)).toContain("the form of version 2");
+  expect(findMissingStoredVersion(second.nextVersion(), state, RULES_VERSION)).toBeUndefined();
 
   const compare = (proposed: Application) =>
-    findChangedConversion(begin(second, state).copy, [() => begin(second, state), () => begin(proposed, state)]);
+    findMigrationMismatch(begin(second, state).copy, [() => begin(second, state), () => begin(proposed, state)]);
   const edited = first.nextVersion(
     { parcels: collection<{ grams: number }, number>() },
     { parcels: ({ kilos }) => ({ grams: 1_000 * Math.min(kilos, 0.8 * ENTRIES) }) },

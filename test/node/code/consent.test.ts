@@ -3,10 +3,16 @@ import { appendFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { Result } from "../../../base/result.ts";
-import { decodePacked, type Packed } from "../../../src/application/loading/packedFile.ts";
+import { decodePackedFile, type Packed } from "../../../src/application/loading/packedFile.ts";
 import { describeConcern } from "../../../src/cli/producers/concernMessages.ts";
-import { getCodePath, listCodesByAge, removeCode, writeCode, writeCodeList } from "../../../src/directory/codeFiles.ts";
-import { readNodeDirectory } from "../../../src/directory/directory.ts";
+import {
+  getCodePath,
+  listCodeHashesByAge,
+  removeCode,
+  writeCode,
+  writeCodeHashList,
+} from "../../../src/directory/codeFiles.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { openInstalledCode } from "../../../src/directory/findApplication.ts";
 import { findCodeConcerns } from "../../../src/governance/codeChecks.ts";
 import { SILENT, startNode } from "../../../src/index.ts";
@@ -98,11 +104,11 @@ test("once the chain has named an installed file, a file that it has not named s
 test("the end of a proposal ends the consent to its file, but not a consent that was given afterwards", async () => {
   const { dir, cairn } = await founded();
   writeCode(dir, "installed", OTHER);
-  writeCodeList(dir, "proposed", [OTHER.code, SECOND.code]);
+  writeCodeHashList(dir, "proposed", [OTHER.code, SECOND.code]);
   expect(await cairn("code install a SECOND")).toMatchObject({ status: 0 });
   await start(dir);
-  await vi.waitUntil(() => listCodesByAge(dir, "received").length > 0, 60_000);
-  expect(listCodesByAge(dir, "installed")).toEqual([FIRST.code, SECOND.code]);
+  await vi.waitUntil(() => listCodeHashesByAge(dir, "received").length > 0, 60_000);
+  expect(listCodeHashesByAge(dir, "installed")).toEqual([FIRST.code, SECOND.code]);
 });
 
 test.for<[string, (text: string) => string | Buffer]>([
@@ -120,7 +126,7 @@ test.for<[string, (text: string) => string | Buffer]>([
     expect(refused).toMatchObject({ status: 2, err: expect.stringContaining(`the genesis names (${FIRST.code})`) });
   }
   expect(await cairn("join b a/genesis.json --application ./FIRST")).toMatchObject({ status: 0 });
-  expect(listCodesByAge(join(root, "b"), "installed")).toEqual([FIRST.code]);
+  expect(listCodeHashesByAge(join(root, "b"), "installed")).toEqual([FIRST.code]);
 });
 
 test("join and init load no unpacked code for a genesis that names a packed file", async () => {
@@ -200,7 +206,9 @@ test("the refusal of an unknown operation names an installed version that is not
 test("a packed file imports nothing that it does not contain, and is what its first line says", () => {
   const dir = scratchDirectory();
   const importing = packedToy(1, 0, 'import "zod";');
-  const decoded = decodePacked(Buffer.from(Buffer.from(FIRST.bytes).toString().replace('"version":1', '"version":7')));
+  const decoded = decodePackedFile(
+    Buffer.from(Buffer.from(FIRST.bytes).toString().replace('"version":1', '"version":7')),
+  );
   const mislabelled = decoded.ok ? decoded.value : FIRST;
   for (const each of [importing, mislabelled]) writeCode(dir, "installed", each);
   const installed = openInstalledCode("toy", undefined, dir);
@@ -217,7 +225,7 @@ test.for([
   ["export", '//// cairn file "toy.js" {}\nexport', "two files"],
   ["export", " ".repeat(4 * 1024 * 1024), "at most"],
 ] as const)("a file in which %j is replaced is refused (%#)", ([old, replacement, why]) => {
-  expect(errorOf(decodePacked(Buffer.from(Buffer.from(FIRST.bytes).toString().replace(old, replacement))))).toContain(
-    why,
-  );
+  expect(
+    errorOf(decodePackedFile(Buffer.from(Buffer.from(FIRST.bytes).toString().replace(old, replacement)))),
+  ).toContain(why);
 });

@@ -7,14 +7,14 @@ import { getSetsAt, makeSingleSet } from "../../../chain/producers/producerSets.
 import type { Packed } from "../../../src/application/loading/packedFile.ts";
 import { CODE_FOLDER, getCodePath, writeCode } from "../../../src/directory/codeFiles.ts";
 import {
-  findPackedBeside,
-  listPacked,
+  findPackedFileNextTo,
+  listPackedApplications,
   createFileCodeSource,
-  openNodeCode,
+  openNodeCodeSource,
 } from "../../../src/directory/codeSources.ts";
 import { InstalledCode, LOADED_MAX } from "../../../src/directory/installedCode.ts";
 import { SILENT } from "../../../src/index.ts";
-import { NodeCode } from "../../../src/node/code/nodeCode.ts";
+import { ApplicationCodeManager } from "../../../src/node/code/applicationCodeManager.ts";
 import type { StartOptions } from "../../../src/node/startTypes.ts";
 import { testGenesis } from "../../fixtures/naiveChain.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -48,18 +48,18 @@ function openNode(dir: string) {
       return Reflect.get(target, name) as unknown;
     },
   });
-  const source = openNodeCode(dir, undefined);
+  const source = openNodeCodeSource(dir, undefined);
   const read = vi.spyOn(source, "read");
   const installed = new InstalledCode("toy", source);
-  const node = new NodeCode({ dir, log: SILENT } as StartOptions, genesis, installed, {
+  const node = new ApplicationCodeManager({ dir, log: SILENT } as StartOptions, genesis, installed, {
     now: () => 0,
     isSynced: () => true,
-    getDecidedCode: () => undefined,
-    listExpectedCodes: () => [],
-    listProposedCodes: () => [],
+    getApprovedCodeHash: () => undefined,
+    listNearlyApprovedCodeHashes: () => [],
+    listProposedCodeHashes: () => [],
     getProducerSets: () => getSetsAt(entries, FILES.length),
-    getSetsHistory: () => history,
-    listReportedCodes: () => [],
+    getProducerSetHistory: () => history,
+    listCodeHashesRunByPeers: () => [],
     restart: () => undefined,
   });
   node.start();
@@ -69,7 +69,7 @@ function openNode(dir: string) {
 test("a starting node reads only the file in force", () => {
   const { node, installed, read } = openNode(installFiles());
   expect(installed.application.code).toBe(LAST.code);
-  expect(node.listEarlierCodes()).toEqual([]);
+  expect(node.listEarlierCodeHashes()).toEqual([]);
   expect(read).toHaveBeenCalledTimes(1);
 });
 
@@ -92,8 +92,8 @@ test("a node finds a damaged file that no block needs, and replaces it with a pe
   appendFileSync(getCodePath(dir, "installed", SECOND.code), "damage");
   const { node } = openNode(dir);
   FILES.forEach(() => node.tick());
-  expect(node.listEarlierCodes()).toEqual([SECOND.code]);
-  node.storeReceived(SECOND.code, SECOND.bytes, []);
+  expect(node.listEarlierCodeHashes()).toEqual([SECOND.code]);
+  node.storeReceivedFile(SECOND.code, SECOND.bytes, []);
   node.tick();
   expect(node.isInstalled(SECOND.code)).toBe(true);
 });
@@ -120,9 +120,12 @@ test("only the applications that were used last stay loaded, and an earlier one 
 test("a command reads only the files that it needs from a folder, and refuses a damaged one", () => {
   const dir = installFiles();
   appendFileSync(getCodePath(dir, "installed", FIRST.code), "// damage");
-  const store = new InstalledCode("toy", createFileCodeSource({ files: listPacked([join(dir, CODE_FOLDER)]) }));
+  const store = new InstalledCode(
+    "toy",
+    createFileCodeSource({ files: listPackedApplications([join(dir, CODE_FOLDER)]) }),
+  );
   expect(store.loadByHash(SECOND.code, 2).ok).toBe(true);
-  expect(findPackedBeside([join(dir, "genesis.json")], THIRD.code)?.packed.code).toBe(THIRD.code);
+  expect(findPackedFileNextTo([join(dir, "genesis.json")], THIRD.code)?.packed.code).toBe(THIRD.code);
   // The damage is still unknown, because nothing has read that file.
   expect(store.codes).toContain(FIRST.code);
   expect(store.loadByHash(FIRST.code, 1).ok).toBe(false);

@@ -1,5 +1,5 @@
 /** Packed applications that need no bundler and no build. */
-import { encodePacked, type Packed } from "../../../src/application/loading/packedFile.ts";
+import { encodePackedFile, type Packed } from "../../../src/application/loading/packedFile.ts";
 
 /**
  * An application "toy" that stores each payload, followed by `mark`.
@@ -18,7 +18,7 @@ export default {
     return Uint8Array.of(${mark});
   },
 };`;
-  const packed = encodePacked({
+  const packed = encodePackedFile({
     name: "toy",
     version,
     isIsolated: false,
@@ -56,7 +56,7 @@ export function isolatedToy(
 const answers = ${JSON.stringify(answers)};
 globalThis.cairnGuest = (kind) => "+" + (JSON.stringify(answers[kind]) ?? "");`;
   const modules = [{ path: "toy.js", imports: {}, text }];
-  const packed = encodePacked({ name: "toy", version, isIsolated: true, entry: "toy.js", modules });
+  const packed = encodePackedFile({ name: "toy", version, isIsolated: true, entry: "toy.js", modules });
   if (!packed.ok) throw new Error(packed.error);
   return packed.value;
 }

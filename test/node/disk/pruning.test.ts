@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { makePruning, pruneArchive } from "../../../src/node/disk/disk.ts";
+import { makePruning, pruneArchive } from "../../../src/node/disk/nodeDatabases.ts";
 import type { Retention } from "../../../chain/history/retention.ts";
 import { StorageError } from "../../../src/storage/types.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
@@ -17,11 +17,11 @@ function pruning(keepBlocks: number, applied: number, asked = applied, proven: n
   const made = makePruning(chain, {
     keepBlocks,
     expiryAheadMs,
-    getLowestRequested: () => asked,
-    getLowestProven: () => proven,
+    getLowestRequestedHeight: () => asked,
+    getLowestProvenHeight: () => proven,
   });
   expect(made.planNextPrune()).toBeUndefined();
-  made.updateTarget(applied);
+  made.updatePruneHeight(applied);
   return made;
 }
 
@@ -68,10 +68,10 @@ it("blocks that go with a proven snapshot stay, and without a snapshot all block
   const unproven = makePruning(chain, {
     keepBlocks: 1,
     expiryAheadMs: 0,
-    getLowestRequested: () => 1_000,
-    getLowestProven: () => undefined,
+    getLowestRequestedHeight: () => 1_000,
+    getLowestProvenHeight: () => undefined,
   });
-  unproven.updateTarget(1_000);
+  unproven.updatePruneHeight(1_000);
   expect(unproven.planNextPrune()).toBeUndefined();
 });
 
@@ -84,10 +84,10 @@ function pruneHourly(retention: Retention, first = 1) {
   const made = makePruning(chain, {
     ...retention,
     expiryAheadMs: 0,
-    getLowestRequested: () => 100,
-    getLowestProven: () => 100,
+    getLowestRequestedHeight: () => 100,
+    getLowestProvenHeight: () => 100,
   });
-  made.updateTarget(100);
+  made.updatePruneHeight(100);
   return made;
 }
 

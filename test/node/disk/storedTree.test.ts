@@ -8,7 +8,7 @@ import { STATE_FORMAT, getStateDbPath } from "../../../src/storage/derived/state
 import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 import { directoryOf, fillNode, startIn, transactionOf } from "../filledNode.ts";
 import { createKvApplication } from "../../../src/kv/kv.ts";
-import { withLastState } from "../../../src/recovery/lastBlock.ts";
+import { withStateAfterLastBlock } from "../../../src/recovery/lastBlock.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 
 const root = scratchDirectory();
@@ -18,7 +18,7 @@ beforeAll(() => fillNode(source, 8, { "p2p.listen": "127.0.0.1:0" }, entries));
 
 /** Starts a node, and commits a write. @returns whether it has built its tree from the state */
 async function buildsTree(dir: string): Promise<boolean> {
-  const grow = vi.spyOn(State.prototype, "growTree").mockClear();
+  const grow = vi.spyOn(State.prototype, "buildTreeStep").mockClear();
   const node = await startIn(dir);
   try {
     const answers = await node.api.submit([transactionOf("k7", node.api.now() + 30_000)], "irreversible", 30_000);
@@ -48,7 +48,7 @@ it.each([["snapshot", "--out"], ["backup"]])(
     expect(await answerOf([kind, "restore", kind, dir, "--listen", await reserveAddress()], root)).toMatchObject({
       status: 0,
     });
-    const grow = vi.spyOn(State.prototype, "growTree").mockClear();
+    const grow = vi.spyOn(State.prototype, "buildTreeStep").mockClear();
     await (await startIn(dir)).stop();
     expect(grow).not.toHaveBeenCalled();
   },
@@ -59,5 +59,7 @@ it("A recovery finds a damaged entry under a good tree, which the new chain woul
   cpSync(source, dir, { recursive: true });
   const damage = "DELETE FROM state WHERE key = (SELECT max(key) FROM state)";
   openWriter(getStateDbPath(dir), STATE_FORMAT.writer).exec(damage).close();
-  await expect(withLastState(directoryOf(dir), createKvApplication(), () => 0)).rejects.toThrow("state.db is damaged");
+  await expect(withStateAfterLastBlock(directoryOf(dir), createKvApplication(), () => 0)).rejects.toThrow(
+    "state.db is damaged",
+  );
 });

@@ -7,7 +7,7 @@ import type { DocumentStore } from "../../../src/storage/documents/documentStore
 import { apply, findCopies, hold, makeFolder, makeSample, openStore, type Sample, upload } from "./fixture.ts";
 
 const DAY_MS = 86_400_000;
-const findState = (store: DocumentStore, { id, file }: Sample) => store.findState(id, file.root);
+const findState = (store: DocumentStore, { id, file }: Sample) => store.findFileState(id, file.root);
 const refusal = (code: string) => expect.objectContaining({ code });
 
 async function fetchFile(store: DocumentStore, { file, list, parts }: Sample): Promise<void> {
@@ -27,22 +27,25 @@ test("An upload is held once a record names it, in either order and across a res
   const [dir, early, late] = [makeFolder(), makeSample(), makeSample(100)];
   const before = openStore(dir);
   await upload(before, early);
-  await expect(before.readPiece(early.file, 1)).rejects.toEqual(refusal("DOCUMENT_MISSING"));
+  await expect(before.readChunk(early.file, 1)).rejects.toEqual(refusal("DOCUMENT_MISSING"));
   await before.close();
   const store = openStore(dir);
   await apply(store, [early, late]);
-  expect([findState(store, early), store.listPayers(), store.listDue("north", 0, 9)]).toEqual([
-    "held",
-    ["north"],
-    [{ ...late.file, tries: 0 }],
-  ]);
+  expect([
+    findState(store, early),
+    store.listPayersOfMissingFiles(),
+    store.listFilesDueForFetch("north", 0, 9),
+  ]).toEqual(["held", ["north"], [{ ...late.file, tries: 0 }]]);
   await upload(store, late);
   await store.finishUpload("repeated", late.file);
-  expect([await store.readPiece(early.file, 2), await store.readPiece(late.file, 1)]).toEqual([
+  expect([await store.readChunk(early.file, 2), await store.readChunk(late.file, 1)]).toEqual([
     early.parts[1],
     late.data,
   ]);
-  expect([store.listPayers(), store.countBytes("north")]).toEqual([[], PART_BYTES + 200 + 2 * FILE_OVERHEAD_BYTES]);
+  expect([store.listPayersOfMissingFiles(), store.countStoredBytes("north")]).toEqual([
+    [],
+    PART_BYTES + 200 + 2 * FILE_OVERHEAD_BYTES,
+  ]);
   expect(findCopies(dir, early)).toEqual([early.path]);
 });
 
@@ -94,11 +97,11 @@ test("An erasure deletes held, partial and uploaded files, and nothing brings th
   await apply(store, all);
   await fetchFile(store, partial);
   await expect(upload(store, uploaded)).rejects.toEqual(refusal("DOCUMENT_ERASED"));
-  expect([all.flatMap((sample) => findCopies(dir, sample)), store.countBytes("north"), store.listPayers()]).toEqual([
-    [],
-    0,
-    [],
-  ]);
+  expect([
+    all.flatMap((sample) => findCopies(dir, sample)),
+    store.countStoredBytes("north"),
+    store.listPayersOfMissingFiles(),
+  ]).toEqual([[], 0, []]);
 });
 
 test("A record that copies a root neither gets that file nor harms it", async () => {
@@ -108,9 +111,9 @@ test("A record that copies a root neither gets that file nor harms it", async ()
   const copy = { ...original, id, file: { ...original.file, id } };
   await apply(store, [copy]);
   for (const file of [copy.file, { ...original.file, bytes: 5 }])
-    await expect(store.readPiece(file, 1)).rejects.toEqual(refusal("DOCUMENT_MISSING"));
+    await expect(store.readChunk(file, 1)).rejects.toEqual(refusal("DOCUMENT_MISSING"));
   await apply(store, [], [copy]);
-  expect(await store.readPiece(original.file, 2)).toEqual(original.parts[1]);
+  expect(await store.readChunk(original.file, 2)).toEqual(original.parts[1]);
 });
 
 test("A lost list is computed again, and a damaged file is fetched again", async () => {
@@ -118,13 +121,13 @@ test("A lost list is computed again, and a damaged file is fetched again", async
   const store = openStore(dir);
   const sample = await hold(store);
   rmSync(join(dir, `${sample.path}.list`));
-  expect(await store.readPiece(sample.file, 0)).toEqual(sample.list);
+  expect(await store.readChunk(sample.file, 0)).toEqual(sample.list);
   writeFileSync(join(dir, sample.path), Buffer.concat([sample.parts[0], Buffer.alloc(100)]));
-  await expect(store.readPiece(sample.file, 2)).rejects.toEqual(refusal("DOCUMENT_MISSING"));
+  await expect(store.readChunk(sample.file, 2)).rejects.toEqual(refusal("DOCUMENT_MISSING"));
   await store.run({ kind: "defer", file: sample.file, state: "missing", dueAt: 50 });
-  expect([findState(store, sample), store.listDue("north", 49, 9)]).toEqual(["missing", []]);
+  expect([findState(store, sample), store.listFilesDueForFetch("north", 49, 9)]).toEqual(["missing", []]);
   store.index.scheduleRetry(sample.id);
-  expect(store.listDue("north", 0, 9)).toMatchObject([{ tries: 1 }]);
+  expect(store.listFilesDueForFetch("north", 0, 9)).toMatchObject([{ tries: 1 }]);
   await fetchFile(store, sample);
   expect([findState(store, sample), findCopies(dir, sample)]).toEqual(["held", [sample.path]]);
 });
@@ -172,7 +175,7 @@ test("A check deletes erased files that were copied back, and has lost files fet
   await apply(store, [], [...earlier, erased]);
   cpSync(older, join(dir, "documents", "held"), { recursive: true });
   rmSync(join(dir, lost.path));
-  await store.checkFiles();
+  await store.reconcileIndexWithDisk();
   expect([findCopies(dir, kept), findCopies(dir, erased)]).toEqual([[kept.path], []]);
   expect([findState(store, kept), findState(store, lost)]).toEqual(["held", "fetching"]);
 });

@@ -7,9 +7,9 @@ import { computeFee } from "../../../chain/execution/cost.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { reportShape } from "../../../consensus/replica/gossip/messages.ts";
 import { DiskLatencyMonitor } from "../../../src/node/health/diskLatencyMonitor.ts";
-import { divideAmongMembers, listReportedPayers } from "../../../src/node/usage/memberUsage.ts";
-import { Saturation } from "../../../src/node/usage/saturation.ts";
-import { AUTHORS_MAX, listHeaviest, UsageWindow } from "../../../src/node/usage/usageWindow.ts";
+import { attributeStepsToMembers, listTopPayersForReport } from "../../../src/node/usage/memberUsage.ts";
+import { SaturationDetector } from "../../../src/node/usage/saturationDetector.ts";
+import { AUTHORS_MAX, listTopConsumers, UsageWindow } from "../../../src/node/usage/usageWindow.ts";
 
 const NOW = 1_000_000;
 const makeKey = (n: number): string => n.toString(16).padStart(4, "0").repeat(16);
@@ -44,7 +44,7 @@ test("The heaviest author is found among thousands, in bounded memory", () => {
   window.addBlock(makeBlock(all), undefined, NOW);
   const authors = window.sum("authors", NOW);
   expect(authors.size).toBeLessThan(AUTHORS_MAX);
-  expect(listHeaviest(authors, 1)).toEqual([[B, 250 * computeFee(makeTransaction(B))]]);
+  expect(listTopConsumers(authors, 1)).toEqual([[B, 250 * computeFee(makeTransaction(B))]]);
 });
 
 test("Few of many plain writes are parsed, and they stand for all", () => {
@@ -67,12 +67,12 @@ test.each([
   ["exaggerates", { [B]: 1e15 }, { [B]: 100 }],
   ["names strangers", { [makeKey(1)]: 50, unproven: 50 }, { unknown: 50, unproven: 50 }],
 ])("A leader's blocks keep their total if its report %s", (_, payers, expected) => {
-  const included = payers && listReportedPayers(new Map(Object.entries(payers)));
-  expect(Object.fromEntries(divideAmongMembers(new Map([[A, 100]]), () => included, [A, B]))).toEqual(expected);
+  const included = payers && listTopPayersForReport(new Map(Object.entries(payers)));
+  expect(Object.fromEntries(attributeStepsToMembers(new Map([[A, 100]]), () => included, [A, B]))).toEqual(expected);
 });
 
 test("The report of a leader with 200 payers is short and readable", () => {
-  const payers = listReportedPayers(new Map(Array.from({ length: 200 }, (_, n) => [makeKey(n), 1e9])));
+  const payers = listTopPayersForReport(new Map(Array.from({ length: 200 }, (_, n) => [makeKey(n), 1e9])));
   const included = { payers };
   expect(payers.at(-1)).toEqual({ payer: "unknown", steps: 185e9 });
   expect(JSON.stringify(included).length).toBeLessThan(800);
@@ -82,7 +82,7 @@ test("The report of a leader with 200 payers is short and readable", () => {
 });
 
 test("A chain is saturated while it commits and has a backlog for seconds", () => {
-  const saturation = new Saturation();
+  const saturation = new SaturationDetector();
   const pass = (seconds: number, passedOverMs: number | undefined, isFull = false): boolean => {
     for (let left = seconds; left > 0; left--) {
       if (passedOverMs !== undefined) saturation.onCommitted(passedOverMs);
@@ -124,7 +124,7 @@ test("A write that hangs counts until it ends", () => {
 });
 
 test("A member at its cap does not make the chain saturated", () => {
-  const saturation = new Saturation();
+  const saturation = new SaturationDetector();
   for (let second = 0; second < 10; second++) {
     saturation.onCommitted(2_000);
     saturation.onMempoolFull(true);

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { TERMS_RULES } from "../../../chain/versions.ts";
-import { requirePrivateChainRules } from "../../../src/cli/producers/checks.ts";
+import { requirePrivateChainSupport } from "../../../src/cli/producers/proposalChecks.ts";
 import type { Peers, Producers } from "../../../src/client/responseGuards.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { listAccessProblems } from "../../../src/node/health/health.ts";
@@ -40,7 +40,7 @@ test("Closing a chain with earlier rules names the nodes of earlier releases, al
   ];
   const asked = vi.spyOn(CairnClient.prototype, "peers").mockResolvedValue({ peers } as unknown as Peers);
   const now = { versions: { rules: TERMS_RULES - 1, application: 1 } } as Producers;
-  await expect(requirePrivateChainRules(now, {})).rejects.toThrow(
+  await expect(requirePrivateChainSupport(now, {})).rejects.toThrow(
     /outsiders: archive \(follower\), bank \(producer\)\n/,
   );
   asked.mockRestore();

@@ -10,18 +10,18 @@ import { PRODUCERS_MAX, VIEW_MAX } from "../../../chain/constants.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { VERSION_MAX } from "../../../chain/versions.ts";
-import { encodeHandoffEntry } from "../../../consensus/bft/certificates.ts";
+import { encodeHandoffJustification } from "../../../consensus/bft/certificates.ts";
 import { encodeBlockEvidence } from "../../../consensus/bft/evidence.ts";
 import { BLOCK_PREFIX, encodeEvidencePayload, encodeHello } from "../../../consensus/messages.ts";
 import { encodeGossip, GOSSIP_FEATURES } from "../../../consensus/replica/gossip/messages.ts";
 import { createSignedProposal } from "../../../consensus/replica/gossip/signedProposal.ts";
-import { hashDecision } from "../../../consensus/replica/membership/followerList.ts";
-import { gateFrameMessage } from "../../../consensus/replica/membership/memberGate.ts";
-import type { GateLink } from "../../../net/gate.ts";
+import { hashFollowerDecision } from "../../../consensus/replica/membership/followerList.ts";
+import { gateFrameMessage } from "../../../consensus/replica/membership/memberAdmission.ts";
+import type { AdmissionLink } from "../../../net/peerAdmission.ts";
 import { LinkLayer } from "../../../net/link/index.ts";
 import { encodeEnvelope } from "../../../net/transport/envelope.ts";
-import { readNodeDirectory } from "../../../src/directory/directory.ts";
-import { readDecisions } from "../../../src/directory/followersFile.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
+import { readFollowerDecisions } from "../../../src/directory/followersFile.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import type { BlockView, NodeApi } from "../../../src/node/api.ts";
 import { toVersionFeatures, PROTOCOL_VERSION } from "../../../src/node/version.ts";
@@ -79,7 +79,7 @@ async function stop(name: Name): Promise<void> {
 }
 
 /** Dials the first member with the Byzantine member's key. */
-async function dial(onConnection: (link: GateLink) => void): Promise<Recorder> {
+async function dial(onConnection: (link: AdmissionLink) => void): Promise<Recorder> {
   const { genesis, key } = readDirectory("b");
   const init = initOf({
     versionMajor: PROTOCOL_VERSION.major,
@@ -90,7 +90,7 @@ async function dial(onConnection: (link: GateLink) => void): Promise<Recorder> {
     irreversibleHeight: MAX,
     startedAt: MAX,
   });
-  const connect = (link: GateLink) => {
+  const connect = (link: AdmissionLink) => {
     onConnection(link);
     return { receive: () => link.admit(), onClosed: () => undefined };
   };
@@ -103,7 +103,7 @@ async function dial(onConnection: (link: GateLink) => void): Promise<Recorder> {
     log: () => undefined,
   };
   links = await LinkLayer.start({ ...own, gate: { isPrivate: false, connect } }, seen.events);
-  links.setTarget(address("a"));
+  links.setDialTarget(address("a"));
   return seen;
 }
 
@@ -120,7 +120,7 @@ async function sendExtremeData(): Promise<void> {
   const decision = { key: FOLLOWER, name: UNPRINTABLE, at: MAX, admitted: true };
   const list = {
     producer: member,
-    decisions: [{ ...decision, signature: key.sign(hashDecision(chainId, decision)) }],
+    decisions: [{ ...decision, signature: key.sign(hashFollowerDecision(chainId, decision)) }],
   };
   const seen = await dial((link) => link.send(gateFrameMessage.encode({ list, admits: true, asks: false })));
   await seen.first("up");
@@ -166,7 +166,7 @@ async function sendExtremeData(): Promise<void> {
   const body = {
     transactions: [EMPTY_BYTES, ...transactions],
     nextConfiguration,
-    entry: encodeHandoffEntry(EMPTY_BYTES),
+    entry: encodeHandoffJustification(EMPTY_BYTES),
   };
   invalid = forgeBlock(signer, genesis, { view: 1 }, body).block;
   claimLongestChain();
@@ -236,7 +236,7 @@ test("The other members commit, and the member's invalid block can be read as a 
 
 test("A producer keeps the member's follower, although its name is not printable", async () => {
   await cairn("followers keep a b --yes");
-  expect(readDecisions(join(root, "a"))).toMatchObject({ value: [{ key: FOLLOWER, admitted: true }] });
+  expect(readFollowerDecisions(join(root, "a"))).toMatchObject({ value: [{ key: FOLLOWER, admitted: true }] });
 });
 
 test("A node goes on when one producer says that its key is used twice, and a copy stops when two say so", async () => {

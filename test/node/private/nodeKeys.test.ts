@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { generateNodeKey, writeNodeKey } from "../../../src/directory/keys.ts";
 import { SILENT } from "../../../src/index.ts";
-import { NodeKeys } from "../../../src/node/nodeKeys.ts";
+import { RotationKeyManager } from "../../../src/node/rotationKeyManager.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 test("A producer gives up its old key only when more producers refuse it than may be Byzantine, and its rotation is approved [K2]", () => {
@@ -11,14 +11,18 @@ test("A producer gives up its old key only when more producers refuse it than ma
   const chain = (waiting?: object) =>
     ({
       getRole: (peer: string) => (current.includes(peer) ? "producer" : "follower"),
-      buildView: () => ({ engine: "bft", waiting }),
+      buildProducerSetView: () => ({ engine: "bft", waiting }),
       sets: { current: { producers: current } },
     }) as never;
   const approved = chain({ producers: [{ key: next.publicKey }] });
-  const keys = new NodeKeys({ dir, key, log: SILENT });
-  expect(["a", "a", "follower"].map((peer) => keys.isLockedOut(peer, false, approved))).toEqual([false, false, false]);
-  keys.isLockedOut("a", true, approved);
-  expect(keys.isLockedOut("b", false, approved)).toBe(false);
-  expect(keys.isLockedOut("c", false, chain())).toBe(false);
-  expect(keys.isLockedOut("c", false, approved)).toBe(true);
+  const keys = new RotationKeyManager({ dir, key, log: SILENT });
+  expect(["a", "a", "follower"].map((peer) => keys.recordAndCheckLockout(peer, false, approved))).toEqual([
+    false,
+    false,
+    false,
+  ]);
+  keys.recordAndCheckLockout("a", true, approved);
+  expect(keys.recordAndCheckLockout("b", false, approved)).toBe(false);
+  expect(keys.recordAndCheckLockout("c", false, chain())).toBe(false);
+  expect(keys.recordAndCheckLockout("c", false, approved)).toBe(true);
 });

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
-import { readNodeDirectory } from "../../../src/directory/directory.ts";
-import { readDecisions, readFollowerLists } from "../../../src/directory/followersFile.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
+import { readFollowerDecisions, readFollowerLists } from "../../../src/directory/followersFile.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import type { NodeApi } from "../../../src/node/api.ts";
 import { PROTOCOL_VERSION } from "../../../src/node/version.ts";
@@ -115,9 +115,9 @@ test("A node without a gate is refused, and is not told the name of the refusing
     seed: 9,
     init: { versionMajor: PROTOCOL_VERSION.major, chainId: apiOf("first").chainId },
   });
-  stranger.links.setTarget(addressOf("first"));
+  stranger.links.setDialTarget(addressOf("first"));
   await stranger.seen.first("refused");
-  expect(stranger.links.listRefusals()).toMatchObject([{ name: "", reason: "notAdmitted", by: "peer" }]);
+  expect(stranger.links.listConnectFailures()).toMatchObject([{ name: "", reason: "notAdmitted", by: "peer" }]);
   expect(stranger.seen.of("message")).toEqual([]);
   await stopAll();
 });
@@ -201,7 +201,7 @@ test("An admission ends when its follower becomes a producer, unless it was a pr
   const add = () => cairn(`producers propose second --add ${keyOf("friend")},friend,${addressOf("friend")}`);
   const remove = () => cairn("producers propose second friend --remove friend");
   const isEndSigned = (): boolean => {
-    const [inFile, lists] = [readDecisions(join(root, "second")), readFollowerLists(join(root, "second"))];
+    const [inFile, lists] = [readFollowerDecisions(join(root, "second")), readFollowerLists(join(root, "second"))];
     const endedAt = inFile.value.find(({ key }) => key === keyOf("friend")).at + 1;
     return lists.value.some(({ decisions }) => decisions.some(({ at, admitted }) => at === endedAt && !admitted));
   };

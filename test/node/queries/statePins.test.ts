@@ -1,7 +1,7 @@
 /** Pinned states, compared with a simple model of the chain. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { overlayValues, packValues } from "../../../src/node/queries/savedValues.ts";
+import { overlayValues, packValues } from "../../../src/node/queries/pinnedStateOverlay.ts";
 import { ReadInterrupted, StatePins } from "../../../src/node/queries/statePins.ts";
 import { makeLedger } from "../../fixtures/memoryLedger.ts";
 import { rangeOf, testGenesis } from "../../fixtures/naiveChain.ts";
@@ -41,7 +41,7 @@ test.each([
   const flush = (...keys: string[]) => pins.onFlush({ height: 1, changes: keys.map((key) => ({ key, value: null })) });
   flush("x");
   flush("x");
-  pin.assertHeld();
+  pin.assertStillPinned();
   flush("y", "w");
   expect(() => pin.getView()).toThrow(ReadInterrupted);
   expect(pins.open.size).toBe(0);

@@ -9,11 +9,11 @@ import {
   UNCERTIFIED_BLOCKS_MAX,
   UNCERTIFIED_BYTES_MAX,
 } from "../../../consensus/bft/guarantees.ts";
-import { assertTimeAtCommit, BlockTimeOracle } from "../../../tools/sim/oracles/guarantees/blockTimes.ts";
-import { checkNoLastingDamage } from "../../../tools/sim/oracles/guarantees/damage.ts";
+import { assertBlockTimeAtCommit, BlockTimeOracle } from "../../../tools/sim/oracles/guarantees/blockTimes.ts";
+import { checkNoLastingDamage } from "../../../tools/sim/oracles/guarantees/noLastingDamage.ts";
 import { InclusionOracle } from "../../../tools/sim/oracles/guarantees/inclusion.ts";
 import { ResourceOracle } from "../../../tools/sim/oracles/guarantees/resources.ts";
-import { assertNoViewChange, assertRate } from "../../../tools/sim/oracles/guarantees/throughput.ts";
+import { assertNoViewChange, assertThroughputUnderAttack } from "../../../tools/sim/oracles/guarantees/throughput.ts";
 import { openBftCluster } from "../../../tools/sim/scenarios/cluster.ts";
 
 const NOW = 100_000;
@@ -45,8 +45,8 @@ describe("the oracles of the guarantees", () => {
       Block,
       Block,
     ];
-    expect(assertTimeAtCommit(near, [NOW], 0)).toBe(BLOCK_TIME_SKEW_MAX_MS);
-    expect(() => assertTimeAtCommit(far, [NOW], 0)).toThrow(word);
+    expect(assertBlockTimeAtCommit(near, [NOW], 0)).toBe(BLOCK_TIME_SKEW_MAX_MS);
+    expect(() => assertBlockTimeAtCommit(far, [NOW], 0)).toThrow(word);
     const oracle = new BlockTimeOracle(() => GENESIS_DEFAULTS);
     oracle.onBlockAccepted("a", [NOW]);
     expect(() => oracle.onCommit(far, blockOf("parent", { time: 0 }), [NOW], 0)).toThrow(word);
@@ -59,8 +59,8 @@ describe("the oracles of the guarantees", () => {
   });
 
   it("Throughput: clients must keep their share of the rate", () => {
-    expect(assertRate(100, 100 * RATE_SHARE_MIN, [])).toBe(RATE_SHARE_MIN);
-    expect(() => assertRate(100, 100 * RATE_SHARE_MIN - 1, [])).toThrow("of their rate");
+    expect(assertThroughputUnderAttack(100, 100 * RATE_SHARE_MIN, [])).toBe(RATE_SHARE_MIN);
+    expect(() => assertThroughputUnderAttack(100, 100 * RATE_SHARE_MIN - 1, [])).toThrow("of their rate");
   });
 
   it("Throughput: turns pass without a view change, and the one that replaces a dead leader is seen", () => {

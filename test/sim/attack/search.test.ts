@@ -1,7 +1,12 @@
 /** Programs of attackers, the search among them, and `cairn sim --faults attack`. */
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Attack, AttackResult } from "../../../tools/sim/attack/attack.ts";
-import { drawProgram, mutateProgram, readProgram, writeProgram } from "../../../tools/sim/attack/program.ts";
+import {
+  drawAttackProgram,
+  mutateProgram,
+  parseProgramText,
+  formatAttackProgram,
+} from "../../../tools/sim/attack/attackProgram.ts";
 import { AttackSearch } from "../../../tools/sim/attack/search.ts";
 import { run } from "../../../tools/sim/command.ts";
 import { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
@@ -11,10 +16,10 @@ afterEach(() => vi.restoreAllMocks());
 describe("the search for attacks", () => {
   it("Every drawn or mutated program reads back from its text", () => {
     const dice = new SeededRandom(1);
-    let program = drawProgram(dice);
+    let program = drawAttackProgram(dice);
     for (let i = 0; i < 2_000; i++) {
-      program = i % 20 === 0 ? drawProgram(dice) : mutateProgram(program, dice);
-      expect(readProgram(writeProgram(program))).toEqual({ ok: true, value: program });
+      program = i % 20 === 0 ? drawAttackProgram(dice) : mutateProgram(program, dice);
+      expect(parseProgramText(formatAttackProgram(program))).toEqual({ ok: true, value: program });
     }
   });
 
@@ -23,7 +28,7 @@ describe("the search for attacks", () => {
     const countSteps = ({ program }: Attack): AttackResult =>
       ({ figures: { ...figures, blocks: 100 * program.steps.length } }) as AttackResult;
     const search = new AttackSearch(1_000);
-    for (let seed = 1; seed <= 100; seed++) search.next(seed, countSteps);
+    for (let seed = 1; seed <= 100; seed++) search.runNextAttack(seed, countSteps);
     expect([...search.worst.keys()]).toEqual(["blocks"]);
     expect(search.worst.get("blocks")?.attack.program.steps).toHaveLength(10);
   });

@@ -1,7 +1,7 @@
 /** The worst programs that searches have found, and those that broke a guarantee of release 0.3.0. All guarantees hold. */
 import { describe, expect, it } from "vitest";
 import { type AttackMetrics, runAttack } from "../../../tools/sim/attack/attack.ts";
-import { readProgram } from "../../../tools/sim/attack/program.ts";
+import { parseProgramText } from "../../../tools/sim/attack/attackProgram.ts";
 
 /** Start of a program whose producer helps no other leader, and opens its own view. */
 const WITHHOLDING = "producer,holdVotes:0,holdViewChanges:0,empty:1,wait:20";
@@ -40,7 +40,7 @@ const WORST: readonly (readonly [what: string, seed: number, program: string, le
 
 describe("attacks on the guarantees of BFT", () => {
   it.each(WORST)("All guarantees hold against an attacker that %s", (_, seed, text, least) => {
-    const program = readProgram(text);
+    const program = parseProgramText(text);
     if (!program.ok) throw new Error(program.error);
     const { violation, figures } = runAttack({ seed, program: program.value, durationMs: 20_000 });
     expect(violation).toBeUndefined();
@@ -49,7 +49,7 @@ describe("attacks on the guarantees of BFT", () => {
   });
 
   it("A leader's successor executes a slow block that was hidden from it while the others do", () => {
-    const program = readProgram("producer,empty:1:14,wait:20,bury:620:14,vote:1,wait:10000");
+    const program = parseProgramText("producer,empty:1:14,wait:20,bury:620:14,vote:1,wait:10000");
     const { violation, figures } = runAttack({ seed: 1, program: program.value, durationMs: 15_000 });
     expect(violation).toBeUndefined();
     // The block takes 1,240 ms, and writes do not wait for it twice.

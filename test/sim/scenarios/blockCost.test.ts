@@ -4,7 +4,7 @@
  */
 import { expect, it } from "vitest";
 import type { EngineName } from "../../../chain/genesis.ts";
-import { packChainWrite } from "../../../src/storage/chain/chainMessage.ts";
+import { packChainWrite } from "../../../src/storage/chain/chainWritePacking.ts";
 import { Cluster, type ClusterOptions } from "../../../tools/sim/scenarios/cluster.ts";
 
 const BLOCKS = 50;

@@ -74,7 +74,7 @@ describe.each<[EngineName, number]>([
     // The node restarts from an irreversible block for which it has no certificate.
     cluster.crash(stopped);
     cluster.start(stopped);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 

@@ -37,7 +37,7 @@ function runLoad(engine: EngineName, workMs: number, blockMs: number) {
     if (next.length > 0 && ms >= WARM_MS) commits.push({ ms, done });
     cluster.advance(1);
   }
-  cluster.settle();
+  cluster.awaitConvergence();
   const [first, last] = [commits[0]!, commits.at(-1)!];
   return {
     share: (TRANSACTION_MS * (last.done - first.done)) / (last.ms - first.ms),

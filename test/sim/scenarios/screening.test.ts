@@ -61,7 +61,7 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     const countChecks = (at: number): number => {
       checks = 0;
       const id = send(at, { enter: {} });
-      cluster.runUntil("it is in a block", () => cluster.findPosition(id) !== undefined, 2_000);
+      cluster.runUntil("it is in a block", () => cluster.findTransactionPosition(id) !== undefined, 2_000);
       return checks;
     };
     expect([cluster.leader, cluster.listOtherNodes(cluster.leader)[0], FOLLOWER].map(countChecks)).toEqual([1, 2, 2]);
@@ -71,10 +71,13 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     const { cluster, send, expectExpired } = open(FOLLOWER);
     const dirty = send(FOLLOWER, { enter: { born: "secret" } });
     const lock = send(FOLLOWER, { lock: {} });
-    cluster.runUntil("the door is locked", () => cluster.findPosition(lock) !== undefined, 2_000);
+    cluster.runUntil("the door is locked", () => cluster.findTransactionPosition(lock) !== undefined, 2_000);
     const late = send(FOLLOWER, { enter: {} });
     expectExpired(2);
-    expect([cluster.findPosition(dirty), cluster.findPosition(late)]).toEqual([undefined, undefined]);
+    expect([cluster.findTransactionPosition(dirty), cluster.findTransactionPosition(late)]).toEqual([
+      undefined,
+      undefined,
+    ]);
   });
 
   it("A producer does not suspect the leader for a transaction that was admitted when it was submitted", () => {

@@ -2,9 +2,9 @@
 import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { CONSENSUS_DEFAULTS } from "../../../consensus/constants.ts";
-import { raftRecordMessage } from "../../../consensus/raft/record.ts";
+import { raftRecordMessage } from "../../../consensus/raft/raftVoteRecord.ts";
 import { OUTSTANDING_PERSISTS_MAX } from "../../../consensus/replica/constants.ts";
-import { NO_FAULTS, NO_WORKLOAD } from "../../../tools/sim/profile.ts";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../tools/sim/faultProfiles.ts";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
 import { countViewChanges } from "../../fixtures/viewChanges.ts";
 
@@ -73,7 +73,7 @@ describe("an unreadable block", () => {
     cluster.start(old);
     cluster.runUntil("it has the block again", () => cluster.node(victim).disk.has(id), 5_000);
     cluster.awaitLeader();
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.status(victim).engine.status).not.toBe("recovering");
   });
 });
@@ -88,7 +88,7 @@ describe("a disk that cannot be read", () => {
     cluster.advance(15_000);
     expect(cluster.height(1)).toBe(0);
     cluster.runUntil("the follower has all", () => cluster.height(1) === cluster.height(0), 40_000);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -107,9 +107,9 @@ describe("full disks", () => {
     cluster.advance(5_900);
     expect(cluster.up.map((index) => cluster.height(index))).toEqual(heights);
     expect(records(cluster)).toEqual(before);
-    expect(cluster.findPosition(id as string)).toBeUndefined();
-    cluster.settle();
-    expect(cluster.findPosition(id as string)).toBeDefined();
+    expect(cluster.findTransactionPosition(id as string)).toBeUndefined();
+    cluster.awaitConvergence();
+    expect(cluster.findTransactionPosition(id as string)).toBeDefined();
   });
 
   it("No leader is elected while the disks of a majority are full", () => {
@@ -123,7 +123,7 @@ describe("full disks", () => {
     cluster.awaitLeader(undefined, 5_000);
     cluster.commit(cluster.leader);
     cluster.startAll();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A leader whose disk is full gives up the lead, and follows when there is room again", () => {
@@ -138,7 +138,7 @@ describe("full disks", () => {
     expect(cluster.leader).toBe(leader);
     expect(cluster.height(full)).toBe(height);
     cluster.simulation.endWorkload();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A disk that is full for long does not fill the memory, and the node catches up when there is room", () => {
@@ -156,7 +156,7 @@ describe("full disks", () => {
     cluster.advance(10_000);
     expect(cluster.status(full).sizes.persistOutstanding).toBeLessThan(persistOutstanding + 3);
     cluster.startAll();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A node that dies while its disk is full has promised nothing of what it could not write", () => {
@@ -170,7 +170,7 @@ describe("full disks", () => {
     cluster.crash(victim);
     expect(cluster.node(victim).disk.irreversibleHeight).toBe(irreversibleHeight);
     cluster.start(victim);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -181,7 +181,7 @@ describe("a lost disk", () => {
     const victim = cluster.listOtherNodes(cluster.leader)[0] as number;
     loseDisk(cluster, victim);
     cluster.start(victim);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.status(victim).engine.status).toBe("recovering");
     // The vote of the victim does not count, so that no leader is elected when another producer is away.
     const other = cluster.listOtherNodes(victim, cluster.leader)[0] as number;
@@ -193,7 +193,7 @@ describe("a lost disk", () => {
     expect(cluster.simulation.findLeader()).toBeUndefined();
     cluster.startAll();
     cluster.awaitLeader();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A follower starts again from nothing", () => {
@@ -202,7 +202,7 @@ describe("a lost disk", () => {
     loseDisk(cluster, 1);
     cluster.start(1);
     cluster.runUntil("it has all", () => cluster.height(1) === cluster.height(0), 10_000);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   function loseDisk({ simulation }: Cluster, index: number): void {
@@ -227,7 +227,7 @@ describe("the state database", () => {
     expect(stateDisk.height).toBeLessThan(before);
     cluster.start(victim);
     expect(stateDisk.height).toBeGreaterThanOrEqual(before);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -268,7 +268,7 @@ describe("a Raft producer restored from an old backup (docs/design/protocol.md, 
     cluster.start(voter);
     cluster.awaitLeader(undefined, 15_000);
     cluster.commit(cluster.leader);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.status(voter).engine.status).toBe("recovering");
   });
 

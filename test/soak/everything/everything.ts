@@ -5,11 +5,11 @@ import { decodeJson } from "../../../src/application/json.ts";
 import { StateReader, toCoreStateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { getErrorMessage } from "../../../src/system/systemError.ts";
 import { medianBy } from "../../../tools/bench/statistics.ts";
-import { Buyers } from "../../../tools/consortium/buyers.ts";
+import { OrderWorkload } from "../../../tools/consortium/orderWorkload.ts";
 import { type Consortium, withConsortium } from "../../../tools/consortium/consortium.ts";
-import { startDocumentNodes } from "../../../tools/consortium/documents.ts";
-import { hashState, readStoppedNode } from "../../../tools/network/stoppedNodes.ts";
-import { readResidentMegabytes } from "../../../tools/network/usage.ts";
+import { startNodesWithDocumentStorage } from "../../../tools/consortium/documents.ts";
+import { hashState, readStoppedNode } from "../../../tools/network/compareStoppedNodes.ts";
+import { readResidentMegabytes } from "../../../tools/network/resourceUsage.ts";
 import { readRows } from "../migration/finalState.ts";
 import { AS_IF_4_GIB } from "../migration/migration.ts";
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
@@ -35,8 +35,8 @@ export async function runEverything(options: SoakOptions): Promise<SoakReport> {
 
 async function runAndCheck(consortium: Consortium, options: SoakOptions): Promise<SoakReport> {
   const { nodes } = consortium;
-  await startDocumentNodes(consortium, chooseFlags);
-  const buyers = await Buyers.register(consortium);
+  await startNodesWithDocumentStorage(consortium, chooseFlags);
+  const buyers = await OrderWorkload.register(consortium);
   const members = new Members(consortium, buyers);
   const { counts, faults, megabytes } = await keepBusy(consortium, members, options);
 
@@ -60,7 +60,7 @@ async function runAndCheck(consortium: Consortium, options: SoakOptions): Promis
     figures["first blocks"] = `${firstHeights.join(" ")} of ${height}`;
     if (height > PRUNED_HEIGHT && !firstHeights.slice(1).every((first) => first > 1))
       faults.push("a producer has not pruned");
-    faults.push(...(await buyers.findFaults(nodes.slice(0, 1), members.acknowledged.length)));
+    faults.push(...(await buyers.findStateMismatches(nodes.slice(0, 1), members.acknowledged.length)));
     await members.checkDocuments();
     await members.checkBackup();
     await consortium.stopAll();

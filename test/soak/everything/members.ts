@@ -6,9 +6,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { DocumentClient } from "../../../src/client/documents/index.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
-import type { Buyers } from "../../../tools/consortium/buyers.ts";
+import type { OrderWorkload } from "../../../tools/consortium/orderWorkload.ts";
 import { type Consortium, readAdminKey } from "../../../tools/consortium/consortium.ts";
-import { getKeyPath, submitApproved } from "../../../tools/consortium/documents.ts";
+import { getKeyPath, submitWithAdminApproval } from "../../../tools/consortium/documents.ts";
 import { CAIRN, type NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { writeSource } from "./versions.ts";
@@ -31,12 +31,12 @@ export class Members {
   lastAudit = { id: "", orders: 0 };
   /** The first producer keeps all blocks, and the others prune. Only the last two are killed. */
   readonly #nodes: readonly NodeProcess[];
-  readonly #buyers: Buyers;
+  readonly #buyers: OrderWorkload;
   readonly #clients: readonly CairnClient[];
   readonly #home = scratchDirectory();
   readonly #documents: { id: string; content: Buffer | undefined; recipient: NodeProcess }[] = [];
 
-  constructor({ nodes }: Consortium, buyers: Buyers) {
+  constructor({ nodes }: Consortium, buyers: OrderWorkload) {
     this.#nodes = nodes;
     this.#buyers = buyers;
     const urls = nodes.map(({ url }) => url);
@@ -90,11 +90,11 @@ export class Members {
     const [sender, recipient] = [this.#nodes[0], this.#nodes[1 + (turn % 3)]];
     const content = randomBytes(DOCUMENT_BYTES);
     const document = await connect(sender).attach(content, { about: `letter ${turn}`, to: [recipient.node.name] });
-    await submitApproved(sender, { attach: { document } });
+    await submitWithAdminApproval(sender, { attach: { document } });
     await connect(sender).waitForCopy(document, { timeoutMs });
     await expectContent(recipient, document.id, content);
     const isErased = turn % 2 === 0;
-    if (isErased) await submitApproved(sender, { erase: { id: document.id } });
+    if (isErased) await submitWithAdminApproval(sender, { erase: { id: document.id } });
     this.#documents.push({ id: document.id, content: isErased ? undefined : content, recipient });
   }
 

@@ -8,7 +8,7 @@ import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import { PACKAGE } from "../../../tools/bench/project.ts";
 import { copyChain, ensureAgedChain } from "../../../tools/bench/years/chainCache.ts";
 import { CAIRN, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
-import { listDifferences, readStoppedNode } from "../../../tools/network/stoppedNodes.ts";
+import { listDifferences, readStoppedNode } from "../../../tools/network/compareStoppedNodes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import { Killer, type NodeStep } from "./killer.ts";

@@ -5,12 +5,12 @@
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { computeNodePorts } from "../../../src/directory/network.ts";
+import { computeNodePorts } from "../../../src/directory/testnetDirectories.ts";
 import { getErrorMessage } from "../../../src/system/systemError.ts";
 import { copyChain } from "../../../tools/bench/years/chainCache.ts";
 import { type Consortium, readKey } from "../../../tools/consortium/consortium.ts";
 import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
-import { hashState } from "../../../tools/network/stoppedNodes.ts";
+import { hashState } from "../../../tools/network/compareStoppedNodes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import { checkFinalState } from "./finalState.ts";

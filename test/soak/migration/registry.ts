@@ -3,19 +3,19 @@ import { hash } from "node:crypto";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { application, collection } from "../../../src/application/index.ts";
-import { loadPacked } from "../../../src/application/loading/loadApplication.ts";
+import { loadPackedApplication } from "../../../src/application/loading/loadApplication.ts";
 import { readPacked } from "../../../src/application/loading/packedFile.ts";
 import { orThrow } from "../../../src/cli/error.ts";
 import { openInstalledCode } from "../../../src/directory/findApplication.ts";
-import { FIRST_STATE_FILE, getFirstStatePath } from "../../../src/directory/firstStateFile.ts";
+import { FIRST_STATE_FILE, getGenesisStatePath } from "../../../src/directory/genesisStateFile.ts";
 import { toGenesis } from "../../../src/directory/genesisFile.ts";
-import { fillFirstState } from "../../../src/node/disk/rebuildState.ts";
+import { importGenesisState } from "../../../src/node/disk/rebuildState.ts";
 import { GenesisStateBuilder } from "../../../src/snapshot/genesisStateBuilder.ts";
 import { FILE_MODES } from "../../../src/system/ownership.ts";
 import { PACKAGE, writeProject } from "../../../tools/bench/project.ts";
 import { ensureCachedChain } from "../../../tools/bench/years/chainCache.ts";
 import { Consortium } from "../../../tools/consortium/consortium.ts";
-import { ChainFiller } from "../../../tools/network/chainFiller.ts";
+import { OfflineChainBuilder } from "../../../tools/network/offlineChainBuilder.ts";
 import { openDirectory } from "../../../tools/network/offlineChain.ts";
 import type { SoakOptions } from "../underLoad.ts";
 
@@ -60,9 +60,9 @@ async function makeDatabases(dirs: readonly string[]): Promise<void> {
   const directories = dirs.map(openDirectory);
   const [{ dir, genesis }] = directories;
   const code = openInstalledCode(genesis.application.name, undefined, dir).application;
-  await fillFirstState(dir, toGenesis(genesis), code, join(dir, FIRST_STATE_FILE));
+  await importGenesisState(dir, toGenesis(genesis), code, join(dir, FIRST_STATE_FILE));
   const keys = directories.map(({ key }) => key);
-  const filler = await ChainFiller.open({ dir, genesis, application: code, keys, view: 1 });
+  const filler = await OfflineChainBuilder.open({ dir, genesis, application: code, keys, view: 1 });
   try {
     await filler.commitBlocks([filler.makeBlock(0)], true);
   } finally {
@@ -97,9 +97,9 @@ function addCertificates(
   });
   const state = new GenesisStateBuilder();
   try {
-    orThrow(loadPacked(orThrow(readPacked(packedFile)))).initialize(initialState, state, 1, genesis.rules);
+    orThrow(loadPackedApplication(orThrow(readPacked(packedFile)))).initialize(initialState, state, 1, genesis.rules);
     filler.initialize(null, state, 1);
-    const stateFile = state.write(getFirstStatePath(genesisFile), FILE_MODES.ownerOnly);
+    const stateFile = state.write(getGenesisStatePath(genesisFile), FILE_MODES.ownerOnly);
     writeFileSync(genesisFile, JSON.stringify({ ...genesis, application: { ...named, stateFile } }));
   } finally {
     state.close();

@@ -1,7 +1,7 @@
 /** Watches the producers during an upgrade, and sums up waits and memory by phase. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeProcess } from "../../../tools/network/processes.ts";
-import { readCpuSeconds, readResidentMegabytes } from "../../../tools/network/usage.ts";
+import { readCpuSeconds, readResidentMegabytes } from "../../../tools/network/resourceUsage.ts";
 import type { SoakReport } from "../underLoad.ts";
 import type { Write } from "./issuers.ts";
 

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { createChainDatabase } from "../../../src/storage/chain/chainSchema.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import type { ChainStore } from "../../../src/storage/chain/chainStore.ts";
-import { decodeStoredSets } from "../../../src/storage/chain/storedBlocks.ts";
+import { decodeStoredProducerSets } from "../../../src/storage/chain/storedBlocks.ts";
 import { encodeProducerSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { testGenesis } from "../../fixtures/naiveChain.ts";
 import type { ChainWrite } from "../../../chain/storedRecords.ts";
@@ -72,13 +72,14 @@ describe("writing and reading", () => {
     const change = { from: 9, provenHeight: 4, sets: Buffer.from("sets") };
     await persist({ blocks: blocks(1, 9), irreversible: { ...irreversible(9), producerSets: [change] } });
     expect(store.reader.readProducerSets()).toEqual([change]);
-    expect([3, 4].map((height) => store.reader.findChangeProving(height)?.from)).toEqual([9, undefined]);
+    expect([3, 4].map((height) => store.reader.findProducerChangeProofAbove(height)?.from)).toEqual([9, undefined]);
   });
 
   test("each change of the producer set is read and decoded once, however often the history is asked for", async () => {
     const { configuration } = testGenesis();
     const sets = encodeProducerSets(makeSingleSet(configuration));
-    const decode = (rows = store.reader.readProducerSets()) => decodeStoredSets("chain.db", { configuration }, rows);
+    const decode = (rows = store.reader.readProducerSets()) =>
+      decodeStoredProducerSets("chain.db", { configuration }, rows);
     const change = (from: number) =>
       persist({
         blocks: [block(from)],

@@ -15,7 +15,7 @@ import {
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { NodeDisk } from "../../../src/node/disk/disk.ts";
+import { NodeDatabases } from "../../../src/node/disk/nodeDatabases.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import { getJournalPath } from "../../../src/storage/chain/journal.ts";
@@ -184,7 +184,7 @@ test("a chain.db that ends below state.db is an older copy, also after state.db 
   await derived.told.until(2);
   await derived.store.close();
   const failed = (error: Error): void => expect.unreachable(error.message);
-  const disk = await NodeDisk.open({ dir, chainId: CHAIN_ID, index: false }, { onFatalError: failed }, SILENT);
+  const disk = await NodeDatabases.open({ dir, chainId: CHAIN_ID, index: false }, { onFatalError: failed }, SILENT);
   await disk.close();
   for (const name of readdirSync(dir)) if (name.startsWith("state.db")) rmSync(join(dir, name));
   expect(await start()).toEqual({ record: "missing", told: [] });

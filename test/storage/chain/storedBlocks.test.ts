@@ -59,10 +59,10 @@ describe("the block log of the sync machine", () => {
     const found = (block: NaiveBlock | undefined): StoredBlock | undefined => block && change(storedOf(block));
     const reader = {
       file: "chain.db",
-      findChangeProving: () => undefined,
+      findProducerChangeProofAbove: () => undefined,
       readFirstHeight: () => 1,
-      readDeletedIds: () => undefined,
-      findDeletedChange: () => undefined,
+      readPrunedIdsSummary: () => undefined,
+      findPrunedProducerChange: () => undefined,
       readBlockById: (id: string) => found(all.find((each) => each.id === id)),
       readBlockAt: (height: number) => found(line.find((each) => each.height === height)),
       readIdAt: (height: number) => found(line.find((each) => each.height === height))?.id,

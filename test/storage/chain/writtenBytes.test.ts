@@ -8,7 +8,7 @@ import { Worker } from "node:worker_threads";
 import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { ChainStore } from "../../../src/storage/chain/chainStore.ts";
 import { DurableFile } from "../../../src/storage/chain/durableFile.ts";
-import { readIoBytes } from "../../../tools/network/usage.ts";
+import { readIoBytes } from "../../../tools/network/resourceUsage.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { block, irreversible, makeChain, removeDirectory, Told } from "../fixtures.ts";
 

@@ -111,16 +111,16 @@ test("receipts below the first height kept are deleted", async () => {
 
 test("a lookup finds all transactions before it, in memory or flushed", async () => {
   store.apply(derivedWrite(1));
-  expect(await store.lookup(transactionId(1, 1))).toEqual([{ height: 1, index: 1 }]);
+  expect(await store.lookupTransaction(transactionId(1, 1))).toEqual([{ height: 1, index: 1 }]);
   await store.flushIndex();
-  expect(await store.lookup(transactionId(1, 1))).toEqual([{ height: 1, index: 1 }]);
-  expect(await store.lookup(transactionId(2, 1))).toEqual([]);
+  expect(await store.lookupTransaction(transactionId(1, 1))).toEqual([{ height: 1, index: 1 }]);
+  expect(await store.lookupTransaction(transactionId(2, 1))).toEqual([]);
 });
 
 test("a lookup waits for all writes before it, however many commits that takes", async () => {
   const large = [{ key: Buffer.from("large"), value: Buffer.alloc(9 * 1024 * 1024) }];
   for (let height = 1; height <= 4; height++) store.apply({ ...derivedWrite(height), changes: large });
-  expect(await store.lookup(transactionId(4, 0))).toEqual([{ height: 4, index: 0 }]);
+  expect(await store.lookupTransaction(transactionId(4, 0))).toEqual([{ height: 4, index: 0 }]);
   expect(told.commits.length).toBeGreaterThan(1);
 });
 
@@ -143,12 +143,12 @@ test("a deleted index is filled again while new blocks are applied", async () =>
   store.apply(derivedWrite(51));
   expect(store.getIndexedHeight()).toBe(0);
   const blocks = Array.from({ length: 51 }, (_, i) => ({ height: i + 1, transactionIds: transactionIds(i + 1) }));
-  store.fillIndex(blocks.slice(0, 30));
-  store.fillIndex(blocks.slice(20));
+  store.queueBlocksForIndex(blocks.slice(0, 30));
+  store.queueBlocksForIndex(blocks.slice(20));
   store.apply(derivedWrite(52));
   expect(store.getIndexedHeight()).toBe(52);
   for (const height of [1, 29, 30, 31, 51, 52]) {
-    expect(await store.lookup(transactionId(height, 0))).toEqual([{ height, index: 0 }]);
+    expect(await store.lookupTransaction(transactionId(height, 0))).toEqual([{ height, index: 0 }]);
   }
 });
 
@@ -158,7 +158,7 @@ test("without an index there is no index.db, and one that is switched on later b
   off.store.apply(derivedWrite(1));
   await off.told.until(1);
   expect(off.store.getIndexedHeight()).toBeUndefined();
-  expect(await off.store.lookup(transactionId(1, 0))).toEqual([]);
+  expect(await off.store.lookupTransaction(transactionId(1, 0))).toEqual([]);
   expect(statSync(join(other, "index.db"), { throwIfNoEntry: false })).toBeUndefined();
   await off.store.close();
   const on = await openDerived(other);
@@ -182,7 +182,7 @@ test("a deleted state.db begins anew, and the index stays", async () => {
   ({ store, told } = await openDerived(dir));
   expect(store.readAppliedBlock()).toBeUndefined();
   expect(store.getIndexedHeight()).toBe(5);
-  expect(await store.lookup(transactionId(3, 0))).toHaveLength(1);
+  expect(await store.lookupTransaction(transactionId(3, 0))).toHaveLength(1);
 });
 
 for (const [name, advice] of [
@@ -212,7 +212,7 @@ test("files whose making a crash interrupted count as new", async () => {
   ({ store, told } = await openDerived(dir));
   expect(store.readAppliedBlock()).toBeUndefined();
   await applyUpTo(3);
-  expect(await store.lookup(transactionId(2, 1))).toEqual([{ height: 2, index: 1 }]);
+  expect(await store.lookupTransaction(transactionId(2, 1))).toEqual([{ height: 2, index: 1 }]);
 });
 
 test("damage to index.db switches the index off, is reported, and stops nothing else", async () => {
@@ -227,7 +227,7 @@ test("damage to index.db switches the index off, is reported, and stops nothing 
   expect(await told.nextIndexLoss()).toMatchObject({ file });
   await applyUpTo(30);
   expect(expectStateConsistent(store)).toBe(30);
-  await expect(store.lookup(transactionId(5, 0))).rejects.toMatchObject({ file });
+  await expect(store.lookupTransaction(transactionId(5, 0))).rejects.toMatchObject({ file });
   expect(told.failures).toEqual([]);
 });
 

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { beforeEach, expect, test, vi } from "vitest";
 import { openDerivedWriter } from "../../../src/storage/derived/derivedFile.ts";
-import { packDerivedWrite, unpackDerivedWrite } from "../../../src/storage/derived/derivedMessage.ts";
+import { packDerivedWrite, unpackDerivedWrite } from "../../../src/storage/derived/derivedWritePacking.ts";
 import { StateReader, STATE_FORMAT, getStateDbPath, StateTables } from "../../../src/storage/derived/stateDatabase.ts";
 import { blockId, CHAIN_ID } from "../fixtures.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";

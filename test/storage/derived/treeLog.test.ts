@@ -3,10 +3,10 @@ import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import type { TreeRow } from "../../../chain/state/tree/treeStore.ts";
 import { openWriter } from "../../../src/storage/connection.ts";
-import { packTreeRows, unpackDerivedWrite } from "../../../src/storage/derived/derivedMessage.ts";
+import { packTreeRows, unpackDerivedWrite } from "../../../src/storage/derived/derivedWritePacking.ts";
 import { STATE_FORMAT, getStateDbPath } from "../../../src/storage/derived/stateDatabase.ts";
-import { prepareLoggedReads, prepareLoggedWrites } from "../../../src/storage/derived/treeLog.ts";
-import { applyTreeRows } from "../../../tools/sim/world/disk.ts";
+import { createTreeLogReader, createTreeLogWriter } from "../../../src/storage/derived/treeLog.ts";
+import { applyStateTreeRows } from "../../../tools/sim/world/disk.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const makeRows = (count: number, version: number, findId = (index: number) => index): TreeRow[] =>
@@ -15,11 +15,11 @@ const makeRows = (count: number, version: number, findId = (index: number) => in
 function openTree() {
   const connection = openWriter(getStateDbPath(scratchDirectory()), STATE_FORMAT.writer);
   onTestFinished(() => void connection.close());
-  const writePacked = prepareLoggedWrites(connection);
+  const writePacked = createTreeLogWriter(connection);
   const write = connection.transaction((rows: TreeRow[]) =>
     writePacked(unpackDerivedWrite(packTreeRows(0, rows)).tree),
   );
-  return { connection, write, read: prepareLoggedReads(connection) };
+  return { connection, write, read: createTreeLogReader(connection) };
 }
 
 test("A start finds the newest version of each row, in the log or in the table", () => {
@@ -29,7 +29,7 @@ test("A start finds the newest version of each row, in the log or in the table",
   const row = fc.record({ id: fc.constantFrom(...ids), content: fc.option(fc.string({ minLength: 40 })) });
   const property = fc.property(fc.array(row, { minLength: 1, maxLength: 5 }), (rows) => {
     write(rows);
-    applyTreeRows(model, rows);
+    applyStateTreeRows(model, rows);
     expect(ids.map(read)).toEqual(ids.map((id) => model.get(id)));
   });
   fc.assert(property, { numRuns: 500 });

@@ -2,11 +2,11 @@
 import { expect, test, vi } from "vitest";
 import { concatBytes, fromTrustedHex, toHex } from "../../../base/bytes.ts";
 import { appendLeaf, EMPTY_FRONTIER, buildInclusionProof, hashLeaf } from "../../../chain/history/merkle.ts";
-import { packChainWrite, unpackChainWrite } from "../../../src/storage/chain/chainMessage.ts";
+import { packChainWrite, unpackChainWrite } from "../../../src/storage/chain/chainWritePacking.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import { CHAIN_WRITER_SETTINGS, getChainDbPath, createChainDatabase } from "../../../src/storage/chain/chainSchema.ts";
 import { ChainTables } from "../../../src/storage/chain/chainTables.ts";
-import { ChunkRoots } from "../../../src/storage/chain/chunkRoots.ts";
+import { HistoryRootCache } from "../../../src/storage/chain/historyRootCache.ts";
 import { makeHistoryTree } from "../../../src/storage/chain/storedBlocks.ts";
 import { openWriter } from "../../../src/storage/connection.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -27,7 +27,7 @@ test("Proofs follow the backfill, and read few ids once the roots are stored", (
   createChainDatabase(dir, { chainId: CHAIN_ID, blocks: blocks.slice(1), irreversible });
   const [connection, reader] = [openWriter(getChainDbPath(dir), CHAIN_WRITER_SETTINGS), ChainReader.open(dir)];
   onTestFinished(() => void [reader.close(), connection.close()]);
-  const [tables, roots] = [new ChainTables(connection), new ChunkRoots(connection)];
+  const [tables, roots] = [new ChainTables(connection), new HistoryRootCache(connection)];
   const addEarlier = connection.transaction((from, first) =>
     tables.addBackfilledBlocks(
       packed({ blocks: blocks.slice(from, first) }),
@@ -40,7 +40,7 @@ test("Proofs follow the backfill, and read few ids once the roots are stored", (
   for (const from of [8_192, 4_300, 255, 1]) {
     expect(tree.proveInclusion(from, SIZE)).toBeUndefined();
     addEarlier(from, reader.readFirstHeight());
-    while (roots.fill());
+    while (roots.fillMissingRoots());
     for (const height of [from, 0]) expect(tree.proveInclusion(height, SIZE)?.map(toHex).join()).toBe(prove(height));
   }
   connection.exec("UPDATE chunks SET root = zeroblob(32) WHERE number = 9");

@@ -5,7 +5,7 @@ import { pathToFileURL } from "node:url";
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type * as ClientModule from "../../../src/client/index.ts";
 import { runProgram } from "../../network/processes.ts";
-import type { Column } from "./turns.ts";
+import type { ComparedSystem } from "./interleavedRuns.ts";
 
 export type Client = typeof ClientModule;
 
@@ -13,7 +13,7 @@ export const COMMAND = join("bin", "cairn.js");
 const CLIENT = join("dist", "src", "client", "index.js");
 
 /** Reads a value of the repeatable flag `--cairn`. */
-export function addCheckout(dir: string, earlier: readonly string[] | undefined): string[] {
+export function collectCheckoutFlag(dir: string, earlier: readonly string[] | undefined): string[] {
   if (!existsSync(join(dir, COMMAND)) || !existsSync(join(dir, CLIENT)))
     throw new InvalidArgumentError("must be a checkout of Cairn after npm ci and npm run build");
   return [...(earlier ?? []), resolve(dir)];
@@ -23,11 +23,11 @@ export function addCheckout(dir: string, earlier: readonly string[] | undefined)
  * Whether a checkout has the `accounts/v2` library, which is needed to set up a consortium. Releases before 0.4.0 lack
  * it.
  */
-export function hasAccounts(checkout: string): boolean {
+export function supportsAccountsV2(checkout: string): boolean {
   return existsSync(join(checkout, "dist", "src", "accounts", "v2"));
 }
 
-export async function loadClient(checkout: string): Promise<Client> {
+export async function importClientLibrary(checkout: string): Promise<Client> {
   return (await import(pathToFileURL(join(checkout, CLIENT)).href)) as Client;
 }
 
@@ -36,7 +36,7 @@ export async function readVersion(checkout: string): Promise<string> {
 }
 
 /** Returns a heading such as "bft@before" that none of the other columns has. */
-export function makeColumnName(system: string, checkout: string, others: readonly Column[]): string {
+export function makeColumnName(system: string, checkout: string, others: readonly ComparedSystem[]): string {
   let heading = `${system}@${basename(checkout)}`;
   while (others.some(({ name }) => name === heading)) heading += "'";
   return heading;

@@ -1,5 +1,5 @@
 /** Keeps calls in flight, and measures their rate, latency and cost. */
-import { readIoBytes, readCpuSeconds, readResidentMegabytes } from "../../network/usage.ts";
+import { readIoBytes, readCpuSeconds, readResidentMegabytes } from "../../network/resourceUsage.ts";
 import { quantile, sumBy } from "../statistics.ts";
 
 export type LoadEnd = { readonly calls: number } | { readonly seconds: number };
@@ -16,13 +16,13 @@ export interface Load {
    * Waits for lagging servers to catch up. Their CPU time and writes are counted, but the wait does not lower the
    * measured rate.
    */
-  readonly settle?: () => Promise<unknown>;
+  readonly awaitLaggingServers?: () => Promise<unknown>;
 }
 
 /**
  * Runs a load, and measures it from the first request to the last answer. Costs are divided among the successful calls.
  */
-export async function measureLoad({ servers, call, inFlight, end, settle }: Load) {
+export async function measureLoad({ servers, call, inFlight, end, awaitLaggingServers: settle }: Load) {
   const serverSeconds = (): number => sumBy(servers, ({ pid }) => readCpuSeconds(pid));
   const writtenBytes = (): number => sumBy(servers, ({ pid }) => readIoBytes(pid, "write_bytes") ?? 0);
   const before = { seconds: serverSeconds(), bytes: writtenBytes(), client: process.cpuUsage() };

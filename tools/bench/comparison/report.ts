@@ -1,7 +1,7 @@
 /** Medians and ratios of a comparison, as data and as a table. */
 import { quantile } from "../statistics.ts";
-import { formatCells, type Report } from "../runner.ts";
-import type { Column, Results, Sample } from "./turns.ts";
+import { formatMarkdownTable, type Report } from "../runner.ts";
+import type { ComparedSystem, Results, Sample } from "./interleavedRuns.ts";
 
 export interface Layout {
   readonly rows: readonly { readonly row: string; readonly title: string; readonly figures: readonly string[] }[];
@@ -27,7 +27,7 @@ interface Line {
 
 /** @param more additional fields for the JSON report */
 export function makeReport(
-  columns: readonly Column[],
+  columns: readonly ComparedSystem[],
   { turns, samples, failures }: Results,
   layout: Layout,
   settings: { readonly repeat: number },
@@ -35,7 +35,7 @@ export function makeReport(
 ): Report {
   const names = columns.map(({ name }) => name);
   const ratios = columns.slice(1).map(({ name, comparedWith }): Ratio => [comparedWith ?? `${names[0]}`, name]);
-  const lines = summarise(layout, samples, ratios);
+  const lines = computeMediansAndRatios(layout, samples, ratios);
   const versions = Object.fromEntries(columns.map(({ name, version }) => [name, version]));
   const partial = turns < settings.repeat || failures.length > 0;
   const text = [
@@ -47,7 +47,11 @@ export function makeReport(
   return { json: { settings, versions, ...more, turns, partial, failures, lines }, lines: text };
 }
 
-export function summarise({ rows }: Layout, samples: readonly Sample[], ratios: readonly Ratio[]): Line[] {
+export function computeMediansAndRatios(
+  { rows }: Layout,
+  samples: readonly Sample[],
+  ratios: readonly Ratio[],
+): Line[] {
   const makeLine = (row: string, figure: string): Line => {
     const turns: Record<string, number[]> = {};
     for (const { system, figures } of samples.filter((sample) => sample.row === row))
@@ -79,7 +83,7 @@ export function formatTable(
     ...systems.map((system) => formatNumber(medians[system]) + (showsRanges ? formatRange(turns[system]) : "")),
     ...ratioNames.map((name) => quotients[name]?.toFixed(2) ?? ""),
   ]);
-  return formatCells(["", "", ...systems, ...ratioNames], body);
+  return formatMarkdownTable(["", "", ...systems, ...ratioNames], body);
 }
 
 function formatRatioName(ratio: Ratio): string {

@@ -7,14 +7,19 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
 import { CairnClient } from "../../../src/client/index.ts";
-import { Buyers } from "../../consortium/buyers.ts";
+import { OrderWorkload } from "../../consortium/orderWorkload.ts";
 import { type Consortium, withConsortium } from "../../consortium/consortium.ts";
-import { getKeyPath, ORDERS_WITH_DOCUMENTS, startDocumentNodes, submitApproved } from "../../consortium/documents.ts";
+import {
+  getKeyPath,
+  ORDERS_WITH_DOCUMENTS,
+  startNodesWithDocumentStorage,
+  submitWithAdminApproval,
+} from "../../consortium/documents.ts";
 import { CAIRN, type NodeProcess, poll, runProgram } from "../../network/processes.ts";
-import { readResidentMegabytes } from "../../network/usage.ts";
+import { readResidentMegabytes } from "../../network/resourceUsage.ts";
 import { quantile, round } from "../statistics.ts";
 import { duration, flag, type FlagsOf, integer } from "../flags.ts";
-import { defineBenchmark, formatCells } from "../runner.ts";
+import { defineBenchmark, formatMarkdownTable } from "../runner.ts";
 
 const TIMEOUT_MS = 1_800_000;
 const SAMPLE_EVERY_MS = 100;
@@ -50,14 +55,14 @@ function makeCommand() {
 export const run = defineBenchmark(makeCommand, async (flags) => {
   const { producers, basePort, megabytes, writes } = flags;
   const options = { producers, followers: 0, basePort, source: ORDERS_WITH_DOCUMENTS };
-  const phases = await withConsortium(options, (consortium) => measure(consortium, flags));
+  const phases = await withConsortium(options, (consortium) => measureDocumentTransfer(consortium, flags));
   const [alone, ...beside] = phases as [Phase, ...Phase[]];
   const latenciesBeside = beside.flatMap(({ latencies }) => latencies);
   const [before, during] = [quantile(alone.latencies, 0.99), quantile(latenciesBeside, 0.99)];
   const growth = alone.megabytes.map((base, at) => Math.max(...beside.map((phase) => phase.megabytes[at]!)) - base);
   const lines = [
     `${megabytes} MB from the first to the second of ${producers} producers, beside ${writes} writes a second`,
-    formatCells(
+    formatMarkdownTable(
       ["phase", "seconds", "writes", "p50 ms", "p99 ms", "most resident MB of each node"],
       phases.map(formatPhase),
     ),
@@ -72,17 +77,17 @@ function formatPhase({ name, seconds, latencies, megabytes }: Phase): (string | 
   return [name, round(seconds, 1), latencies.length, ...quantiles, megabytes.join(" ")];
 }
 
-async function measure(consortium: Consortium, flags: FlagsOf<typeof makeCommand>): Promise<Phase[]> {
+async function measureDocumentTransfer(consortium: Consortium, flags: FlagsOf<typeof makeCommand>): Promise<Phase[]> {
   const [sender, recipient] = consortium.nodes as [NodeProcess, NodeProcess];
   const [sent, opened] = [join(sender.node.dir, "..", "sent"), join(recipient.node.dir, "..", "opened")];
   for (let left = flags.megabytes; left > 0; left--) appendFileSync(sent, randomBytes(1e6), { flush: left === 1 });
-  await startDocumentNodes(consortium, () => ["--log-level", "warn"]);
-  const load = new SteadyWrites(consortium.nodes, await Buyers.register(consortium), flags.writes);
+  await startNodesWithDocumentStorage(consortium, () => ["--log-level", "warn"]);
+  const load = new FixedRateWriter(consortium.nodes, await OrderWorkload.register(consortium), flags.writes);
   await load.runPhase("warm-up", sleep(1_000 * flags.warmUp));
   await load.runPhase("writes alone", sleep(1_000 * flags.seconds));
   const reference = await load.runPhase(
     "upload",
-    runClient(sender, "attach", sent, "--about", "bench", "--to", recipient.node.name),
+    runLowPriorityCli(sender, "attach", sent, "--about", "bench", "--to", recipient.node.name),
   );
   const document = JSON.parse(reference) as { readonly id: string };
   const isHeld = async (): Promise<true | undefined> => {
@@ -91,18 +96,26 @@ async function measure(consortium: Consortium, flags: FlagsOf<typeof makeCommand
   };
   await load.runPhase(
     "between nodes",
-    submitApproved(sender, { attach: { document } }).then(() => poll("the copy", TIMEOUT_MS, isHeld)),
+    submitWithAdminApproval(sender, { attach: { document } }).then(() => poll("the copy", TIMEOUT_MS, isHeld)),
   );
   await load.runPhase(
     "download",
-    runClient(recipient, "open", document.id, "--identity", getKeyPath(recipient, "secret.agekey"), "--out", opened),
+    runLowPriorityCli(
+      recipient,
+      "open",
+      document.id,
+      "--identity",
+      getKeyPath(recipient, "secret.agekey"),
+      "--out",
+      opened,
+    ),
   );
   if ((await hashFile(sent)) !== (await hashFile(opened))) throw new Error("the opened document differs");
   return load.phases.slice(1);
 }
 
 /** Runs the CLI client at the lowest CPU priority, since a real client would encrypt on a separate machine. */
-function runClient(member: NodeProcess, ...words: string[]): Promise<string> {
+function runLowPriorityCli(member: NodeProcess, ...words: string[]): Promise<string> {
   const args = [CAIRN, "documents", ...words, "--key", getKeyPath(member, "ann.key"), "--url", member.url];
   const lowered = "data:text/javascript,import os from 'node:os'; os.setPriority(19)";
   return runProgram(process.execPath, ["--import", lowered, ...args], { withinMs: TIMEOUT_MS });
@@ -117,14 +130,14 @@ async function hashFile(file: string): Promise<string> {
 /**
  * Submits writes at a fixed rate, round-robin. Latency counts from a write's scheduled time, so stalls are included.
  */
-class SteadyWrites {
+class FixedRateWriter {
   readonly phases: Phase[] = [];
   readonly #nodes: readonly NodeProcess[];
   readonly #clients: readonly CairnClient[];
-  readonly #buyers: Buyers;
+  readonly #buyers: OrderWorkload;
   readonly #everyMs: number;
 
-  constructor(nodes: readonly NodeProcess[], buyers: Buyers, rate: number) {
+  constructor(nodes: readonly NodeProcess[], buyers: OrderWorkload, rate: number) {
     this.#nodes = nodes;
     this.#clients = nodes.map(({ url }) => new CairnClient(url));
     this.#buyers = buyers;

@@ -6,16 +6,16 @@ import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
 import { INCLUSION_MAX_MS, RATE_SHARE_MIN } from "../../../consensus/bft/guarantees.ts";
 import { CairnClient } from "../../../src/client/index.ts";
-import { BLOCKS_LIMIT } from "../../../src/directory/limits.ts";
-import { Buyers } from "../../consortium/buyers.ts";
+import { BLOCKS_LIMIT } from "../../../src/directory/httpLimits.ts";
+import { OrderWorkload } from "../../consortium/orderWorkload.ts";
 import { readAdminKey, withConsortium } from "../../consortium/consortium.ts";
 import type { NodeProcess } from "../../network/processes.ts";
 import { round, sumBy } from "../statistics.ts";
 import { duration, flag, type FlagsOf, integer, oneOf } from "../flags.ts";
-import { defineBenchmark, formatRows, repeatInTurns } from "../runner.ts";
+import { defineBenchmark, formatRowsAsMarkdown, repeatInterleaved } from "../runner.ts";
 import { combineRuns, type LoadResults, measureThroughput } from "../throughput.ts";
-import { signImport, SLOW_OPERATIONS } from "./floods.ts";
-import { EXPIRES_MS, type Import, offerLoad, OUTCOME_MS, runImport, starveCpu } from "./loads.ts";
+import { signBulkImport, SLOW_OPERATIONS } from "./floods.ts";
+import { EXPIRES_MS, type Import, runFixedRateLoad, OUTCOME_MS, runBulkImport, starveCpu } from "./loads.ts";
 import { STRATEGIES } from "./strategies.ts";
 
 const FAULTY_NODE = fileURLToPath(new URL(`./faultyNode.${import.meta.url.slice(-2)}`, import.meta.url));
@@ -61,7 +61,7 @@ const ROW_NAMES = Object.keys(ROWS) as RowName[];
  * Returns the scenario with which a scenario is compared. That baseline is measured first, even if it was not
  * requested.
  */
-function findBaseline(name: RowName): RowName {
+function getBaselineScenario(name: RowName): RowName {
   return name in LOAD_ROWS ? "all" : "honest";
 }
 
@@ -142,21 +142,26 @@ Examples:
 type Flags = FlagsOf<typeof makeCommand>;
 
 export const run = defineBenchmark(makeCommand, async (flags) => {
-  const rows = await measure(flags);
-  return { json: { settings: flags, rows, worst: findWorstRow(rows)?.name }, lines: formatReport(flags, rows) };
+  const rows = await measureAllScenarios(flags);
+  return {
+    json: { settings: flags, rows, worst: findWorstByzantineScenario(rows)?.name },
+    lines: formatReport(flags, rows),
+  };
 });
 
 /** Finds the Byzantine scenario with the lowest transaction rate; undefined if none was measured. */
-export function findWorstRow<R extends Pick<Row, "name" | "transactionsPerSecond">>(rows: readonly R[]): R | undefined {
+export function findWorstByzantineScenario<R extends Pick<Row, "name" | "transactionsPerSecond">>(
+  rows: readonly R[],
+): R | undefined {
   // Exclude `silent`, which can also be an ordinary failure rather than an attack.
   const byzantine = rows.filter(({ name }) => name in STRATEGIES && name !== "silent");
   return byzantine.sort((a, b) => a.transactionsPerSecond - b.transactionsPerSecond)[0];
 }
 
-async function measure(flags: Flags): Promise<Row[]> {
-  const names = (flags.rows ?? ROW_NAMES).flatMap((name) => [findBaseline(name), name]);
-  const all = await repeatInTurns<RowName, Run>(names, flags.repeat, String, async (name, earlier) => {
-    const run = await measureOne(name, flags, earlier.get("all")?.at(-1)?.transactionsPerSecond ?? 0);
+async function measureAllScenarios(flags: Flags): Promise<Row[]> {
+  const names = (flags.rows ?? ROW_NAMES).flatMap((name) => [getBaselineScenario(name), name]);
+  const all = await repeatInterleaved<RowName, Run>(names, flags.repeat, String, async (name, earlier) => {
+    const run = await measureScenario(name, flags, earlier.get("all")?.at(-1)?.transactionsPerSecond ?? 0);
     process.stderr.write(`  ${run.transactionsPerSecond} orders a second, longest wait ${run.longestMs} ms\n`);
     return run;
   });
@@ -164,7 +169,7 @@ async function measure(flags: Flags): Promise<Row[]> {
   return [...all].map(([name, runs]) => ({
     name,
     ...combineRuns(runs),
-    share: round(getRate(name) / getRate(findBaseline(name))),
+    share: round(getRate(name) / getRate(getBaselineScenario(name))),
     imported: sumBy(runs, (run) => run.imported),
     runs,
   }));
@@ -174,7 +179,7 @@ async function measure(flags: Flags): Promise<Row[]> {
  * Measures one scenario on a new network.
  * @param capacity transactions per second measured in the scenario `all`
  */
-function measureOne(name: RowName, flags: Flags, capacity: number): Promise<Run> {
+function measureScenario(name: RowName, flags: Flags, capacity: number): Promise<Run> {
   const { imports, nodes = 3, offers } = ROWS[name];
   const { basePort, seconds, warmUp, bytes, inflight: inFlight, closeAfter } = flags;
   return withConsortium({ producers: 4, followers: 0, basePort }, async (network) => {
@@ -190,7 +195,7 @@ function measureOne(name: RowName, flags: Flags, capacity: number): Promise<Run>
     const urls = network.nodes.slice(0, nodes).map(({ url }) => url);
     const requests = inFlight === 1 ? "single" : "batch";
     const settings = { shape: { bytes, keys: "random" }, inFlight, seconds, requests, timeoutMs: OUTCOME_MS } as const;
-    const buyers = await Buyers.register(network);
+    const buyers = await OrderWorkload.register(network);
     const signOrder = () => buyers.signOrder({ bytes, expiresInMs: EXPIRES_MS });
     const warm = await measureThroughput(urls, { ...settings, seconds: warmUp }, signOrder);
     const { height } = await network.awaitConvergence();
@@ -206,23 +211,24 @@ function measureOne(name: RowName, flags: Flags, capacity: number): Promise<Run>
     const measuring =
       offers === undefined
         ? measureThroughput(urls, settings, signOrder)
-        : offerLoad(urls, offers * capacity, seconds, signOrder);
+        : runFixedRateLoad(urls, offers * capacity, seconds, signOrder);
     const [measured, imported = 0] = await Promise.all([
       measuring.finally(() => end.abort()),
-      imports && runImport(fourth.url, imports, (count) => signImport(chainId, admin, count, EXPIRES_MS), end.signal),
+      imports &&
+        runBulkImport(fourth.url, imports, (count) => signBulkImport(chainId, admin, count, EXPIRES_MS), end.signal),
       name === "starved" && starveCpu(network.nodes, end.signal),
     ]);
     // Fail if the fourth producer has crashed or halted, since its strategy would then look harmless.
     if (name !== "dead" && (!fourth.running || (await fourth.fetchStatus()).consensus.status === "halted"))
       throw new Error(`the fourth producer has stopped in the row ${name}:\n${fourth.stderr}`);
-    const turns = await readTurnStats(fourth.node.key, witness, height + 1);
+    const turns = await fetchLeaderStats(fourth.node.key, witness, height + 1);
     await buyers.checkState(honest, warm.irreversible + measured.irreversible);
     return { ...measured, turns, imported };
   });
 }
 
 /** Reads what a producer has contributed to the irreversible blocks from a height on. */
-async function readTurnStats(producer: string, witness: NodeProcess, first: number): Promise<TurnStats> {
+async function fetchLeaderStats(producer: string, witness: NodeProcess, first: number): Promise<TurnStats> {
   const client = new CairnClient(witness.url);
   const views = new Set<number>();
   const counts = { closed: 0, blocks: 0, transactions: 0 };
@@ -245,7 +251,7 @@ function formatReport({ bytes, inflight, seconds, repeat }: Flags, rows: readonl
   const roundMs = (ms: number): number => round(ms, ms < 100 ? 1 : 0);
   const lines = [
     `a consortium of 4 BFT producers, ${inflight} signed orders of at least ${bytes} bytes in flight, ${repeat} x ${seconds} s for each row, one more process for the client`,
-    formatRows(rows, {
+    formatRowsAsMarkdown(rows, {
       row: (row) => row.name,
       "tx/s": (row) => row.transactionsPerSecond,
       share: (row) => percent(row.share),
@@ -265,7 +271,7 @@ function formatReport({ bytes, inflight, seconds, repeat }: Flags, rows: readonl
     "imported: irreversible transactions of the fourth member's import",
     "opened, closed: views of the fourth producer in the chain",
   ];
-  const worst = findWorstRow(rows);
+  const worst = findWorstByzantineScenario(rows);
   if (worst !== undefined)
     lines.push(
       `worst Byzantine producer: ${worst.name} (${ROWS[worst.name].about}): ${worst.transactionsPerSecond} tx/s, ${percent(worst.share)} of the honest rate, p99 ${Math.round(worst.p99Ms)} ms`,

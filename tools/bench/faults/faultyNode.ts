@@ -12,7 +12,7 @@ import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../net/transport/envelope.ts";
 import { readAdminKey } from "../../consortium/consortium.ts";
 import { readDirectory, serveNode } from "../../network/serveNode.ts";
-import { FLOOD_EVERY_MS, makeFlood, signImport, SLOW_OPERATIONS } from "./floods.ts";
+import { FLOOD_EVERY_MS, makeFloodPayloadFactory, signBulkImport, SLOW_OPERATIONS } from "./floods.ts";
 import { FaultyProducer, STRATEGIES, type Strategy, type StrategyName } from "./strategies.ts";
 
 const [dir = "", name, closeAfterMs] = process.argv.slice(3);
@@ -20,7 +20,7 @@ const directory = readDirectory(dir);
 const { chainId, producers } = directory.genesis;
 const strategy: Strategy = STRATEGIES[name as StrategyName];
 const admin = readAdminKey(dir);
-const flood = strategy.forwards && makeFlood(strategy.forwards, chainId, admin);
+const flood = strategy.forwards && makeFloodPayloadFactory(strategy.forwards, chainId, admin);
 /** Time at which the next batch of flooding transactions is due, ms. */
 let floodAt: number | undefined;
 let faulty: FaultyProducer | undefined;
@@ -33,19 +33,19 @@ function decodeFramePayload(frame: Uint8Array): Payload | undefined {
   return decoded?.ok === true ? decoded.value : undefined;
 }
 
-function isIgnored(input: Input): boolean {
+function shouldDropInput(input: Input): boolean {
   const payload = input.kind === "received" && input.lane !== "chain" ? decodeFramePayload(input.frame) : undefined;
-  return payload !== undefined && faulty?.ignores(payload) === true;
+  return payload !== undefined && faulty?.shouldDropIncoming(payload) === true;
 }
 
-function isWithheld(effect: Effect): boolean {
+function shouldDropOutgoingFrame(effect: Effect): boolean {
   const isUrgent = effect.kind === "send" && effect.lane === "urgent";
   const payload = isUrgent ? decodeFramePayload(concatBytes(...effect.parts)) : undefined;
-  return payload !== undefined && faulty?.withholds(payload) === true;
+  return payload !== undefined && faulty?.shouldDropOutgoing(payload) === true;
 }
 
 /** Yields the send effects for the batches of flooding transactions that are due. */
-function* sendFlood(): Generator<Effect> {
+function* generateFloodFrames(): Generator<Effect> {
   if (flood === undefined) return;
   const source = directory.key.publicKey;
   for (floodAt ??= now; floodAt <= now; floodAt += FLOOD_EVERY_MS) {
@@ -83,7 +83,7 @@ Bft.prototype.start = function (this: Engine) {
 const finishBlock: Ledger["finishBlock"] = Reflect.get(Ledger.prototype, "finishBlock");
 Ledger.prototype.finishBlock = function (this: Ledger, sign, closing) {
   if (faulty !== undefined && strategy.leads === "slow" && this.blockBuilder?.template.view === this.head.view) {
-    const { bytes, id } = signImport(chainId, admin, SLOW_OPERATIONS);
+    const { bytes, id } = signBulkImport(chainId, admin, SLOW_OPERATIONS);
     this.pushTransaction(bytes, fromTrustedHex(id));
   }
   return finishBlock.call(this, sign, closing);
@@ -93,8 +93,11 @@ const step: Replica["step"] = Reflect.get(Replica.prototype, "step");
 Replica.prototype.step = function (this: Replica, input, at, clock) {
   now = at;
   if (faulty === undefined) return step.call(this, input, at, clock);
-  if (isIgnored(input)) return [];
-  return [...step.call(this, input, at, clock).filter((effect) => !isWithheld(effect)), ...sendFlood()];
+  if (shouldDropInput(input)) return [];
+  return [
+    ...step.call(this, input, at, clock).filter((effect) => !shouldDropOutgoingFrame(effect)),
+    ...generateFloodFrames(),
+  ];
 };
 
 process.once("SIGUSR2", () => (faulty = new FaultyProducer(strategy, Number(closeAfterMs))));

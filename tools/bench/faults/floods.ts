@@ -16,7 +16,7 @@ const EXPIRING_MS = 100;
 const FORGED_BATCH = 500;
 
 /** Signs a transaction in which an administrator registers new articles. */
-export function signImport(
+export function signBulkImport(
   chainId: string,
   admin: NodeKey,
   operations: number,
@@ -28,12 +28,16 @@ export function signImport(
 }
 
 /** Returns a function that creates the payloads which the flooding producer forwards. */
-export function makeFlood(kind: NonNullable<Strategy["forwards"]>, chainId: string, admin: NodeKey): () => Uint8Array {
+export function makeFloodPayloadFactory(
+  kind: NonNullable<Strategy["forwards"]>,
+  chainId: string,
+  admin: NodeKey,
+): () => Uint8Array {
   const encode = (batch: readonly PreparedTransaction[]): Uint8Array =>
     encodeTransactionForward(encodeList(batch.map(({ bytes }) => bytes)));
-  if (kind === "expiring") return () => encode([signImport(chainId, admin, SLOW_OPERATIONS, EXPIRING_MS)]);
+  if (kind === "expiring") return () => encode([signBulkImport(chainId, admin, SLOW_OPERATIONS, EXPIRING_MS)]);
   // Only the last signature is invalid, so the receiver has to verify all of them.
-  const valid = Array.from({ length: FORGED_BATCH - 1 }, () => signImport(chainId, admin, 1));
-  const payload = encode([...valid, signImport("0".repeat(chainId.length), admin, 1)]);
+  const valid = Array.from({ length: FORGED_BATCH - 1 }, () => signBulkImport(chainId, admin, 1));
+  const payload = encode([...valid, signBulkImport("0".repeat(chainId.length), admin, 1)]);
   return () => payload;
 }

@@ -1,9 +1,9 @@
 /** Extra loads for `cairn bench faults`: one member's bulk import, an overload, and CPU starvation. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { PreparedTransaction } from "../../../src/client/index.ts";
-import { LoadClient, type LoadTransaction } from "../../network/load.ts";
+import { LoadClient, type LoadTransaction } from "../../network/loadClient.ts";
 import type { NodeProcess } from "../../network/processes.ts";
-import { type LoadResults, Tally } from "../throughput.ts";
+import { type LoadResults, ResponseTally } from "../throughput.ts";
 
 /** Lifetime of a transaction, as the client chooses it, and the time for which its outcome is awaited, ms. */
 export const EXPIRES_MS = 30_000;
@@ -22,7 +22,7 @@ const IMPORT_RETRY_MS = 200;
  * Keeps transactions in flight at a node until `signal` aborts.
  * @returns the number that became irreversible
  */
-export async function runImport(
+export async function runBulkImport(
   url: string,
   { inFlight, operations }: Import,
   sign: (operations: number) => LoadTransaction,
@@ -52,7 +52,7 @@ const OFFER_EVERY_MS = 200;
 const REUSE_MAX_AGE_MS = 2_000;
 
 /** Offers transactions at a fixed rate, whatever the nodes answer, and waits for the outcomes of the accepted ones. */
-export async function offerLoad(
+export async function runFixedRateLoad(
   urls: readonly string[],
   perSecond: number,
   seconds: number,
@@ -60,7 +60,7 @@ export async function offerLoad(
 ): Promise<LoadResults> {
   const clients = urls.map((url) => new LoadClient(url));
   const size = Math.ceil((perSecond * OFFER_EVERY_MS) / 1_000 / urls.length);
-  const tally = new Tally();
+  const tally = new ResponseTally();
   let spare: PreparedTransaction[] = [];
   const offer = async (client: LoadClient): Promise<void> => {
     const batch = Array.from({ length: size }, () => spare.pop() ?? sign());

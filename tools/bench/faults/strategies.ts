@@ -89,7 +89,7 @@ export class FaultyProducer {
   }
 
   /** Whether to drop an incoming message. Dropping forwarded transactions keeps this producer's blocks empty. */
-  ignores({ kind }: Payload): boolean {
+  shouldDropIncoming({ kind }: Payload): boolean {
     return kind === "transactionForward" && this.#strategy.leads !== "honestly";
   }
 
@@ -97,7 +97,7 @@ export class FaultyProducer {
    * Whether to drop an outgoing message. Drops all view changes and, if the strategy withholds votes, the votes in
    * views that other producers lead.
    */
-  withholds(payload: Payload): boolean {
+  shouldDropOutgoing(payload: Payload): boolean {
     if (payload.kind === "signed") return payload.message.kind === "viewChange";
     if (payload.kind !== "votes" || this.#strategy.votes) return false;
     return !payload.votes.votes.some(({ vote }) => vote.view === this.#turn?.view);

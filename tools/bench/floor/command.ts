@@ -8,7 +8,7 @@ import { Agent, request } from "node:http";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
-import { makeScratchDir, removeScratchDir } from "../../../src/inspect/scratch.ts";
+import { makeScratchDir, removeScratchDir } from "../../../src/inspect/scratchDirs.ts";
 import { quantile, round } from "../statistics.ts";
 import { flag } from "../flags.ts";
 import { defineBenchmark } from "../runner.ts";

@@ -15,7 +15,7 @@ const descriptor = openSync(file, constants.O_CREAT | constants.O_RDWR | constan
 writeSync(descriptor, PREALLOCATION);
 let position = 0;
 
-function append(bytes: Uint8Array, stored: () => void): void {
+function appendToLog(bytes: Uint8Array, stored: () => void): void {
   if (position + bytes.length > PREALLOCATION.length) position = 0;
   write(descriptor, bytes, 0, bytes.length, position, (error) => {
     if (error !== null) throw error;
@@ -26,7 +26,7 @@ function append(bytes: Uint8Array, stored: () => void): void {
 
 const follower = createServer({ noDelay: true }, (socket) => {
   // Only one write is in flight at a time, so each `data` event is treated as one complete write.
-  socket.on("data", (bytes) => append(bytes, () => socket.write(".")));
+  socket.on("data", (bytes) => appendToLog(bytes, () => socket.write(".")));
 });
 
 function makeLeader() {
@@ -49,7 +49,7 @@ function makeLeader() {
         response.end("{}");
       };
       for (const socket of sockets) socket.write(bytes);
-      append(bytes, () => stored(0));
+      appendToLog(bytes, () => stored(0));
     });
   });
 }

@@ -6,8 +6,8 @@ import tls from "node:tls";
 import type { NodeKey } from "../../../src/directory/keys.ts";
 import { Consortium, readAdminKey, readKey } from "../../consortium/consortium.ts";
 import { type NodeProcess, runProgram } from "../../network/processes.ts";
-import { type Client, COMMAND, loadClient } from "../comparison/checkouts.ts";
-import { type Member, ORGANISATIONS, type StartLedger, TIMEOUT_MS } from "./ledger.ts";
+import { type Client, COMMAND, importClientLibrary } from "../comparison/checkouts.ts";
+import { type LedgerMember, ORGANISATIONS, type StartLedger, TIMEOUT_MS } from "./ledger.ts";
 
 /** Source of the bank application. tools/fabric/chaincode/bank.cjs implements the same bank for Fabric. */
 const BANK = `
@@ -47,23 +47,23 @@ interface BankClient {
 
 export async function prepareCairn(checkout: string, isTrusted: boolean): Promise<StartLedger> {
   if (tls.setDefaultCACertificates === undefined) throw new Error("this benchmark needs Node.js 24.5 or newer");
-  const client = await loadClient(checkout);
+  const client = await importClientLibrary(checkout);
   return async (place) => {
-    const token = await configureNodes(place.dir);
+    const token = await configureTlsAndToken(place.dir);
     const options = { producers: ORGANISATIONS.length, followers: 0, checkout, source: BANK, isTrusted };
     const { nodes } = await Consortium.bootstrap({ ...place, ...options });
     // Starts the nodes through the project's symlink, so that all checkouts start alike. `NodeProcess` would otherwise
     // treat the current build specially.
     const command = join(place.dir, "node_modules", "cairn-ledger", COMMAND);
     await Promise.all(nodes.map((node) => node.start([], command)));
-    return Promise.all(nodes.map((node) => connectClerk(client, node, command, token)));
+    return Promise.all(nodes.map((node) => connectClerkClient(client, node, command, token)));
   };
 }
 
 /**
  * Creates a TLS certificate that this process trusts, and sets the nodes' environment variables. Returns the API token.
  */
-async function configureNodes(dir: string): Promise<string> {
+async function configureTlsAndToken(dir: string): Promise<string> {
   const key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key";
   const names = "-subj /CN=bank -addext subjectAltName=IP:127.0.0.1";
   await runProgram("openssl", `req -x509 ${key} ${names} -out tls.crt`.split(" "), { cwd: dir });
@@ -80,12 +80,12 @@ async function configureNodes(dir: string): Promise<string> {
   return token;
 }
 
-async function connectClerk(
+async function connectClerkClient(
   { CairnClient }: Client,
   node: NodeProcess,
   command: string,
   token: string,
-): Promise<Member> {
+): Promise<LedgerMember> {
   const client = new CairnClient(node.url.replace("http:", "https:"), { token, onStale: () => undefined });
   const signAs = (signer: NodeKey) => client.for("bank", { signer }) as unknown as BankClient;
   const keyFile = join(node.node.dir, "..", "clerk.key");

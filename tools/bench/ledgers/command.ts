@@ -5,15 +5,15 @@ import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { TERMINATION_SIGNALS } from "../../../src/system/signals.ts";
 import { duration, flag, type FlagsOf, integer, someOf } from "../flags.ts";
 import { defineBenchmark } from "../runner.ts";
-import { addCheckout, hasAccounts, makeColumnName, readVersion } from "../comparison/checkouts.ts";
-import { readProgramVersion } from "../comparison/programs.ts";
+import { collectCheckoutFlag, supportsAccountsV2, makeColumnName, readVersion } from "../comparison/checkouts.ts";
+import { readProgramVersion } from "../comparison/serverProcesses.ts";
 import { makeReport } from "../comparison/report.ts";
-import { type Column, measureInTurns } from "../comparison/turns.ts";
+import { type ComparedSystem, measureInterleaved } from "../comparison/interleavedRuns.ts";
 import { PACKAGE } from "../project.ts";
 import { REPEATED_INPUTS } from "./bank.ts";
 import { findBinaries } from "./fabric.ts";
-import { makeLayout } from "./measurements.ts";
-import { runTurn, type Turn } from "./turn.ts";
+import { makeReportLayout } from "./measurements.ts";
+import { measureInChildProcess, type Turn } from "./measureInChildProcess.ts";
 
 const SYSTEMS = ["isolated", "trusted"] as const;
 
@@ -68,8 +68,8 @@ Examples:
 }
 
 function addCheckoutWithAccounts(dir: string, earlier: readonly string[] | undefined): string[] {
-  const checkouts = addCheckout(dir, earlier);
-  if (!hasAccounts(dir)) throw new InvalidArgumentError("must be a checkout of release 0.4.0 or later");
+  const checkouts = collectCheckoutFlag(dir, earlier);
+  if (!supportsAccountsV2(dir)) throw new InvalidArgumentError("must be a checkout of release 0.4.0 or later");
   return checkouts;
 }
 
@@ -79,19 +79,19 @@ export const run = defineBenchmark(makeCommand, async (flags) => {
     return { lines: [], status: 1 };
   }
   const stop = new AbortController();
-  const columns = await makeColumns(flags, stop.signal);
+  const columns = await makeComparedSystems(flags, stop.signal);
   for (const signal of TERMINATION_SIGNALS) process.on(signal, () => stop.abort(128 + constants.signals[signal]));
-  const results = await measureInTurns(columns, flags.repeat, stop.signal);
+  const results = await measureInterleaved(columns, flags.repeat, stop.signal);
   const status = stop.signal.aborted ? (stop.signal.reason as number) : Number(results.failures.length > 0);
-  return { ...makeReport(columns, results, makeLayout(flags), flags), status };
+  return { ...makeReport(columns, results, makeReportLayout(flags), flags), status };
 });
 
-async function makeColumns(flags: FlagsOf<typeof makeCommand>, signal: AbortSignal): Promise<Column[]> {
-  const columns: Column[] = [];
+async function makeComparedSystems(flags: FlagsOf<typeof makeCommand>, signal: AbortSignal): Promise<ComparedSystem[]> {
+  const columns: ComparedSystem[] = [];
   const add = (name: string, version: string, system: Turn["system"]): void => {
-    const measure: Column["measure"] = async (report, note) => {
+    const measure: ComparedSystem["measure"] = async (report, note) => {
       note("founding a network");
-      const rows = await runTurn({ ...flags, system }, note, signal);
+      const rows = await measureInChildProcess({ ...flags, system }, note, signal);
       for (const [row, figures] of Object.entries(rows)) report(row, figures);
     };
     columns.push({ name, version, measure });

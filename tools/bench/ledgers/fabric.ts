@@ -4,7 +4,7 @@ import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import { PACKAGE } from "../project.ts";
-import type { Member, Place, StartLedger } from "./ledger.ts";
+import type { LedgerMember, Place, StartLedger } from "./ledger.ts";
 
 const DRIVER = join(PACKAGE, "tools", "fabric");
 const BINARIES = ["peer", "orderer", "configtxgen", "cryptogen", "osnadmin"];
@@ -25,7 +25,7 @@ export function findBinaries(dir: string): string {
 
 export async function prepareFabric(binaries: string): Promise<StartLedger> {
   const driver = (await import(pathToFileURL(join(DRIVER, "network.ts")).href)) as {
-    startFabric(binaries: string, place: Place): Promise<Member[]>;
+    startFabric(binaries: string, place: Place): Promise<LedgerMember[]>;
   };
   return (place) => driver.startFabric(binaries, place);
 }

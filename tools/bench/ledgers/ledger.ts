@@ -8,7 +8,7 @@ export const PORTS_EACH = 10;
 export const TIMEOUT_MS = 120_000;
 
 /** One organisation's servers, and a client with the clerk role that connects only to them. */
-export interface Member {
+export interface LedgerMember {
   readonly servers: Load["servers"];
   /** Resolves on commit, or with "conflict" if the transaction conflicted with a concurrent one. Rejects otherwise. */
   submit(name: "open" | "transfer", input: object): Promise<"conflict" | void>;
@@ -25,4 +25,4 @@ export interface Place {
 }
 
 /** Creates and starts a network that runs the bank application. Its servers end with this process. */
-export type StartLedger = (place: Place) => Promise<Member[]>;
+export type StartLedger = (place: Place) => Promise<LedgerMember[]>;

@@ -1,9 +1,9 @@
 /** The measurements (report rows) of `cairn bench ledgers`, which run one after another on a new network. */
 import { type Load, measureLoad } from "../comparison/load.ts";
 import type { Layout } from "../comparison/report.ts";
-import type { Figures } from "../comparison/turns.ts";
-import { Bank, REPEATED_INPUTS } from "./bank.ts";
-import type { Member } from "./ledger.ts";
+import type { Figures } from "../comparison/interleavedRuns.ts";
+import { BankWorkload, REPEATED_INPUTS } from "./bank.ts";
+import type { LedgerMember } from "./ledger.ts";
 
 export interface Workload {
   readonly accounts: number;
@@ -17,7 +17,7 @@ export interface Workload {
 /** Transfers in flight during the warm-up. A low number yields many blocks, so per-block code warms up too. */
 const WARM_UP_IN_FLIGHT = 32;
 
-export function makeLayout({ inflight }: Workload): Layout {
+export function makeReportLayout({ inflight }: Workload): Layout {
   const rate = ["perSecond", "serversUs", "clientUs"];
   return {
     rows: [
@@ -43,7 +43,7 @@ export function makeLayout({ inflight }: Workload): Layout {
 
 /** Returns the results by row. Rejects if a call fails or a balance is wrong, which discards all results of the run. */
 export async function measureLedger(
-  start: () => Promise<Member[]>,
+  start: () => Promise<LedgerMember[]>,
   { accounts, inflight, seconds, warmUp }: Workload,
   note: (text: string) => void,
 ): Promise<Record<string, Figures>> {
@@ -56,15 +56,19 @@ export async function measureLedger(
 
   const began = performance.now();
   const members = await start();
-  const bank = new Bank(members, accounts);
-  await bank.commitFirst(0);
-  record("first-commit", measureSince(began));
+  const bank = new BankWorkload(members, accounts);
+  await bank.commitFirstTransaction(0);
+  record("first-commit", measureSecondsSince(began));
   await bank.openAccounts();
   note("opened the accounts");
 
   const load = { servers: members.flatMap(({ servers }) => servers), inFlight: inflight, end: { seconds } };
-  const transfers: Load = { ...load, call: (caller) => bank.transfer(caller), settle: () => bank.settle() };
-  const queries: Load = { ...load, call: (caller) => bank.queryNew(caller) };
+  const transfers: Load = {
+    ...load,
+    call: (caller) => bank.transfer(caller),
+    awaitLaggingServers: () => bank.awaitAllNodesCaughtUp(),
+  };
+  const queries: Load = { ...load, call: (caller) => bank.queryUncachedBalance(caller) };
   if (warmUp > 0) {
     const end = { seconds: warmUp / 2 };
     await measureLoad({ ...transfers, inFlight: Math.min(inflight, WARM_UP_IN_FLIGHT), end });
@@ -73,27 +77,27 @@ export async function measureLedger(
   }
   // Measures the queries first, while the connections from the warm-up are still open.
   record("queries", await measureLoad(queries));
-  record("repeated", await measureLoad({ ...load, call: (caller) => bank.queryRepeated(caller) }));
+  record("repeated", await measureLoad({ ...load, call: (caller) => bank.queryCacheableBalance(caller) }));
   record("transfers", await measureLoad(transfers));
   const lone = await measureLoad({ ...transfers, inFlight: 1 });
   record("lone", { ...lone, writtenKiB: lone.writtenBytes / 1_024 / members.length });
   record("restart", await measureRestart(bank, members));
-  await bank.checkState();
+  await bank.checkAllBalances();
   note("every organisation has the right balances");
   return rows;
 }
 
 /** Measures the time from the start of a node that has missed no transaction until it answers with the newest state. */
-async function measureRestart(bank: Bank, members: readonly Member[]): Promise<Figures> {
-  const newest = await bank.settle();
-  const last = members.at(-1) as Member;
+async function measureRestart(bank: BankWorkload, members: readonly LedgerMember[]): Promise<Figures> {
+  const newest = await bank.awaitAllNodesCaughtUp();
+  const last = members.at(-1) as LedgerMember;
   await last.stopNode();
   const began = performance.now();
   await last.startNode();
   await bank.awaitAccount(members.length - 1, newest);
-  return measureSince(began);
+  return measureSecondsSince(began);
 }
 
-function measureSince(began: number): Figures {
+function measureSecondsSince(began: number): Figures {
   return { seconds: (performance.now() - began) / 1_000 };
 }

@@ -2,10 +2,10 @@
  * Cairn adapter for the comparison. Each checkout creates its network with its newest rules, and uses its own client.
  */
 import { join } from "node:path";
-import { Buyers } from "../../consortium/buyers.ts";
+import { OrderWorkload } from "../../consortium/orderWorkload.ts";
 import { Consortium } from "../../consortium/consortium.ts";
 import { NetworkProcesses, type NodeProcess, runProgram } from "../../network/processes.ts";
-import { type Client, COMMAND, hasAccounts, loadClient, readVersion } from "../comparison/checkouts.ts";
+import { type Client, COMMAND, supportsAccountsV2, importClientLibrary, readVersion } from "../comparison/checkouts.ts";
 import { makeOrder, ORDERS } from "../orders.ts";
 import { writeProject } from "../project.ts";
 import {
@@ -28,7 +28,7 @@ export const NETWORKS = {
 
 export async function createCairnSystem(name: string, checkout: string, kind: keyof typeof NETWORKS): Promise<System> {
   const command = join(checkout, COMMAND);
-  const client = await loadClient(checkout);
+  const client = await importClientLibrary(checkout);
   const { engine, producers } = NETWORKS[kind];
   const prepare = async ({ dir, basePort }: ClusterLocation, application: string, writer: Writer): Promise<Cluster> => {
     const flags = `--engine ${engine} --producers ${producers} --followers 0 --base-port ${basePort} --newest-rules`;
@@ -39,9 +39,9 @@ export async function createCairnSystem(name: string, checkout: string, kind: ke
   };
   const prepareConsortium = async (place: ClusterLocation): Promise<Cluster> => {
     const consortium = await Consortium.bootstrap({ ...place, producers, followers: 0, checkout });
-    return makeCluster(consortium.nodes, command, (url) => connectBuyers(client, url, consortium));
+    return makeCluster(consortium.nodes, command, (url) => connectConsortiumWriter(client, url, consortium));
   };
-  const hasConsortium = engine === "bft" && hasAccounts(checkout);
+  const hasConsortium = engine === "bft" && supportsAccountsV2(checkout);
   return {
     name,
     version: await readVersion(checkout),
@@ -97,9 +97,13 @@ const connectOrderWriter: Writer = async ({ CairnClient, newSigner }, url) => {
   return () => application.outcome(makeOrder(orders++, to) as never).then(requireIrreversible);
 };
 
-async function connectBuyers({ CairnClient }: Client, url: string, consortium: Consortium): ReturnType<Connect> {
+async function connectConsortiumWriter(
+  { CairnClient }: Client,
+  url: string,
+  consortium: Consortium,
+): ReturnType<Connect> {
   const client = new CairnClient(url);
-  const buyers = await Buyers.register(consortium);
+  const buyers = await OrderWorkload.register(consortium);
   let acknowledged = 0;
   return {
     write: async () => {

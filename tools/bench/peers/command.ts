@@ -5,15 +5,15 @@
 import { Command } from "@commander-js/extra-typings";
 import { flag, type FlagsOf, integer, someOf } from "../flags.ts";
 import { defineBenchmark } from "../runner.ts";
-import { addCheckout, makeColumnName } from "../comparison/checkouts.ts";
-import { readProgramVersion } from "../comparison/programs.ts";
+import { collectCheckoutFlag, makeColumnName } from "../comparison/checkouts.ts";
+import { readProgramVersion } from "../comparison/serverProcesses.ts";
 import { makeReport } from "../comparison/report.ts";
-import { type Column, measureInTurns } from "../comparison/turns.ts";
+import { type ComparedSystem, measureInterleaved } from "../comparison/interleavedRuns.ts";
 import { PACKAGE } from "../project.ts";
 import { createCairnSystem } from "./cairn.ts";
 import { prepareEtcd } from "./etcd.ts";
-import { makeLayout } from "./layout.ts";
-import { measureTurn, type RowName, ROWS, WARM_UP_IN_FLIGHT } from "./measurements.ts";
+import { makeReportLayout } from "./reportLayout.ts";
+import { measureSystemOnce, type RowName, ROWS, WARM_UP_IN_FLIGHT } from "./measurements.ts";
 import { prepareNats } from "./nats.ts";
 import { type ClusterLocation, type System, VALUE_BYTES } from "./system.ts";
 
@@ -36,7 +36,11 @@ function makeCommand() {
     )
     .option("--systems <list>", `some of ${SYSTEMS.join(",")} (default: all)`, someOf(SYSTEMS))
     .option("--rows <list>", `some of ${ROWS.join(",")} (default: all; for bft ${BFT_ROWS.join(",")})`, someOf(ROWS))
-    .option("--cairn <dir>", "another built checkout, measured with its own nodes and client; repeatable", addCheckout)
+    .option(
+      "--cairn <dir>",
+      "another built checkout, measured with its own nodes and client; repeatable",
+      collectCheckoutFlag,
+    )
     .option("--repeat <n>", "number of turns; the report has the medians", integer(1, 99), 3)
     .addOption(flag.seconds(2))
     .option("--warm-up <n>", "writes before a measurement", integer(1, 1_000_000), 4_000)
@@ -75,25 +79,27 @@ Examples:
 type Flags = FlagsOf<typeof makeCommand>;
 
 export const run = defineBenchmark(makeCommand, async (flags) => {
-  const { columns, missing } = await buildColumns(flags);
+  const { columns, missing } = await buildComparedSystems(flags);
   for (const program of missing) process.stderr.write(`${program} is not on the PATH, so its column is left out\n`);
-  const results = await measureInTurns(columns, flags.repeat);
+  const results = await measureInterleaved(columns, flags.repeat);
   const { samples, failures } = results;
   if (samples.length === 0 && failures.length === 0) process.stderr.write("no chosen system has a chosen row\n");
   const status = failures.length === 0 && samples.length > 0 ? 0 : 1;
-  return { ...makeReport(columns, results, makeLayout(flags), flags, { missing }), status };
+  return { ...makeReport(columns, results, makeReportLayout(flags), flags, { missing }), status };
 });
 
-async function buildColumns(flags: Flags): Promise<{ readonly columns: Column[]; readonly missing: string[] }> {
-  const columns: Column[] = [];
+async function buildComparedSystems(
+  flags: Flags,
+): Promise<{ readonly columns: ComparedSystem[]; readonly missing: string[] }> {
+  const columns: ComparedSystem[] = [];
   const missing: string[] = [];
   for (const name of flags.systems ?? SYSTEMS) {
     const rows = flags.rows ?? (name === "bft" ? BFT_ROWS : ROWS);
-    const makeColumn = (system: System): Column => ({
+    const makeColumn = (system: System): ComparedSystem => ({
       name: system.name,
       version: system.version,
       measure: (report, note) =>
-        measureTurn(system, { ...flags, rows }, (row, figures) => {
+        measureSystemOnce(system, { ...flags, rows }, (row, figures) => {
           report(row, figures);
           note(`measured the row ${row}`);
         }),

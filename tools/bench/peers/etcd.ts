@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
 import { join } from "node:path";
-import { countDelimitedBytes, writeLengthPrefix } from "../../../chain/block/scan.ts";
-import { ServerProcess } from "../comparison/programs.ts";
+import { countDelimitedBytes, writeLengthPrefix } from "../../../chain/block/protobufScan.ts";
+import { ServerProcess } from "../comparison/serverProcesses.ts";
 import {
   type Cluster,
   type ClusterLocation,
@@ -38,7 +38,7 @@ export function prepareEtcd({ dir, basePort }: ClusterLocation): Cluster {
       "initial-cluster": MEMBERS.map((each) => `member${each}=${peerUrl(each)}`).join(","),
       "log-level": "error",
     };
-    return new Member(url, flags);
+    return new EtcdMember(url, flags);
   });
   const leader = async (): Promise<Server | undefined> => {
     const statuses = await Promise.all(servers.map((member) => member.fetchStatus()));
@@ -49,7 +49,7 @@ export function prepareEtcd({ dir, basePort }: ClusterLocation): Cluster {
   return { servers, findLeader: leader };
 }
 
-class Member extends ServerProcess implements Server {
+class EtcdMember extends ServerProcess implements Server {
   readonly #url: string;
 
   constructor(url: string, flags: Readonly<Record<string, string>>) {

@@ -2,8 +2,8 @@
  * Measures one system once: starts a new cluster, and runs the selected measurements (report rows) one after another.
  */
 import { type LoadEnd, measureLoad } from "../comparison/load.ts";
-import { withBusyProcesses, eventually, assertPortFree } from "../comparison/programs.ts";
-import { withScratch } from "../runner.ts";
+import { withBusyProcesses, pollUntilDefined, assertPortFree } from "../comparison/serverProcesses.ts";
+import { withScratchDir } from "../runner.ts";
 import {
   type Cluster,
   type ClusterLocation,
@@ -43,7 +43,7 @@ const TRY_EVERY_MS = 10;
 const CATCH_UP_MS = 300_000;
 
 /** Measures the rows, and reports each as soon as it is done. Throws if a write fails or a server does not answer. */
-export async function measureTurn(
+export async function measureSystemOnce(
   system: System,
   settings: TurnSettings,
   report: (row: RowName, figures: Figures) => void,
@@ -51,7 +51,9 @@ export async function measureTurn(
   const { rows, basePort, seconds, warmUp } = settings;
   const valueRows = rows.filter((row) => !ORDER_ROWS.some((each) => each === row));
   if (valueRows.length > 0)
-    await withCluster(basePort, system.prepare, (cluster) => measureValues(cluster, valueRows, settings, report));
+    await withCluster(basePort, system.prepare, (cluster) =>
+      measureKeyValueWrites(cluster, valueRows, settings, report),
+    );
   for (const row of ORDER_ROWS) {
     const prepare = system.prepareOrders?.[row];
     if (prepare === undefined || !rows.includes(row)) continue;
@@ -66,7 +68,7 @@ export async function measureTurn(
   }
 }
 
-async function measureValues(
+async function measureKeyValueWrites(
   cluster: Cluster,
   rows: readonly RowName[],
   { seconds, warmUp, entries }: TurnSettings,
@@ -96,7 +98,7 @@ async function withCluster(
   prepare: (place: ClusterLocation) => Promise<Cluster>,
   work: (cluster: Cluster) => Promise<void>,
 ): Promise<void> {
-  await withScratch(async (dir) => {
+  await withScratchDir(async (dir) => {
     const cluster = await prepare({ dir, basePort });
     const { servers } = cluster;
     for (const index of servers.keys())
@@ -111,7 +113,7 @@ async function withCluster(
 }
 
 function waitForLeader(cluster: Cluster): Promise<Server> {
-  return eventually("a leader", SERVER_TIMEOUT_MS, () => cluster.findLeader());
+  return pollUntilDefined("a leader", SERVER_TIMEOUT_MS, () => cluster.findLeader());
 }
 
 async function withLeaderConnection(cluster: Cluster, work: (connection: Connection) => Promise<void>): Promise<void> {
@@ -148,7 +150,11 @@ async function measureCatchUp(cluster: Cluster, entries: number): Promise<Figure
   const target = await leader.readAppliedIndex();
   const began = performance.now();
   await follower.start();
-  await eventually("catching up", CATCH_UP_MS, async () => (await follower.readAppliedIndex()) >= target || undefined);
+  await pollUntilDefined(
+    "catching up",
+    CATCH_UP_MS,
+    async () => (await follower.readAppliedIndex()) >= target || undefined,
+  );
   return { seconds: (performance.now() - began) / 1_000 };
 }
 

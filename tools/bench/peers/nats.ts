@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
-import { ServerProcess } from "../comparison/programs.ts";
+import { ServerProcess } from "../comparison/serverProcesses.ts";
 import {
   type Cluster,
   type ClusterLocation,
@@ -40,7 +40,7 @@ export function prepareNats({ dir, basePort }: ClusterLocation): Cluster {
     };
     const file = join(dir, `${name}.json`);
     writeFileSync(file, JSON.stringify(settings, null, 2));
-    return new Replica(name, file, ports);
+    return new NatsReplica(name, file, ports);
   });
   const leader = async (): Promise<Server | undefined> => {
     const streams = await Promise.all(servers.map((server) => server.fetchStreamDetail()));
@@ -52,7 +52,7 @@ export function prepareNats({ dir, basePort }: ClusterLocation): Cluster {
   return { servers, findLeader: leader };
 }
 
-class Replica extends ServerProcess implements Server {
+class NatsReplica extends ServerProcess implements Server {
   readonly name: string;
   readonly #ports: ReturnType<typeof getServerPorts>;
 
@@ -87,11 +87,11 @@ class Replica extends ServerProcess implements Server {
   async connect(): Promise<Connection> {
     const requests = await NatsConnection.open(this.#ports.clients, SERVER_TIMEOUT_MS);
     const value = randomBytes(VALUE_BYTES / 2).toString("hex");
-    return { write: () => requests.send("writes", value).then(requireStored), close: () => requests.close() };
+    return { write: () => requests.send("writes", value).then(requirePublishAck), close: () => requests.close() };
   }
 }
 
-function requireStored(reply: string): void {
+function requirePublishAck(reply: string): void {
   const { seq, error } = JSON.parse(reply) as { readonly seq?: number; readonly error?: unknown };
   if (error !== undefined || seq === undefined) throw new Error(`a write failed: ${reply}`);
 }

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateNodeKey, type NodeKey } from "../../../src/directory/keys.ts";
-import { LoadClient, type LoadTransaction } from "../../network/load.ts";
+import { LoadClient, type LoadTransaction } from "../../network/loadClient.ts";
 import { PACKAGE, signOperations } from "../project.ts";
 
 const TIMEOUT_MS = 20_000;
@@ -11,7 +11,7 @@ const EXTRA_IN_FLIGHT_MAX = 4;
 /** Typical size of a signed transfer in bytes. */
 export const TRANSFER_BYTES = 350;
 
-export function readAccountsSource(): string {
+export function readAccountsTemplateSource(): string {
   return readFileSync(join(PACKAGE, "templates", "accounts", "src", "application.ts"), "utf8");
 }
 
@@ -21,7 +21,7 @@ interface Owner {
 }
 
 /** A set of funded accounts that sign the benchmark's transfers. */
-export class Bank {
+export class TransferWorkload {
   readonly #chainId: string;
   readonly #owners: readonly Owner[];
 
@@ -35,7 +35,7 @@ export class Bank {
   }
 
   /** Funds all accounts: a new issuer account issues the money and sends it to each account. */
-  async open(url: string): Promise<void> {
+  async fundAccounts(url: string): Promise<void> {
     const issuer = generateNodeKey();
     const amount = 1_000_000_000;
     const gifts = this.#owners.map(({ key }, sequence) => ({ send: { to: key.publicKey, amount, sequence } }));
@@ -52,7 +52,7 @@ export class Bank {
   }
 
   /** Signs a new transfer from the account with this index to the account with the next index. */
-  transfer(account: number): LoadTransaction {
+  signNextTransfer(account: number): LoadTransaction {
     const from = this.#getOwner(account);
     const to = this.#getOwner((account + 1) % this.#owners.length).key.publicKey;
     return this.#sign(from.key, [{ send: { to, amount: 1, sequence: from.sequence++ } }]);

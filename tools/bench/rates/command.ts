@@ -105,14 +105,19 @@ export function run(argv: readonly string[], help: string): Promise<number> {
   const makeCommandWithHelp = () => makeCommand().addHelpText("after", help);
   return defineBenchmark(makeCommandWithHelp, (flags) => {
     const networks = flags.networks ?? [{ engine: "raft", producers: flags.producers }];
-    return reportPlan(flags, { ...flags, networks, loads: buildLoads(flags), hasResources: true });
+    return measureAndReport(flags, { ...flags, networks, loads: buildLoadSettings(flags), hasResources: true });
   })(argv);
 }
 
 export const runAccounts = defineBenchmark(makeAccountsCommand, (flags) => {
   const { inflight, seconds } = flags;
   const loads = inflight.map((inFlight) => ({ shape: TRANSFERS, inFlight, seconds, requests: "batch" }) as const);
-  return reportPlan(flags, { ...flags, networks: [{ engine: "raft", producers: 3 }], application: "accounts", loads });
+  return measureAndReport(flags, {
+    ...flags,
+    networks: [{ engine: "raft", producers: 3 }],
+    application: "accounts",
+    loads,
+  });
 });
 
 export const runEngines = defineBenchmark(makeEnginesCommand, (flags) => {
@@ -121,10 +126,10 @@ export const runEngines = defineBenchmark(makeEnginesCommand, (flags) => {
   const loads = inflight.map(
     (inFlight) => ({ shape, inFlight, seconds, requests: inFlight === 1 ? "single" : "batch" }) as const,
   );
-  return reportPlan(flags, { ...flags, application: "kv", loads });
+  return measureAndReport(flags, { ...flags, application: "kv", loads });
 });
 
-function buildLoads({
+function buildLoadSettings({
   application,
   sizes,
   keys,
@@ -148,7 +153,7 @@ function buildLoads({
   );
 }
 
-async function reportPlan(settings: object, plan: RatesPlan): Promise<Report> {
+async function measureAndReport(settings: object, plan: RatesPlan): Promise<Report> {
   const report = await measureRates(plan);
   return { json: { settings, ...report }, lines: formatRates(report) };
 }

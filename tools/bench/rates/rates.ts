@@ -7,14 +7,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type { EngineName } from "../../../chain/genesis.ts";
 import type { NetworkProcesses, NodeProcess } from "../../network/processes.ts";
-import { type Usage, readUsage, formatUsage } from "../../network/usage.ts";
+import { type Usage, readResourceUsage, formatResourceUsage } from "../../network/resourceUsage.ts";
 import { logProgress } from "../../script.ts";
 import { sumCpuSeconds, withCluster } from "../cluster.ts";
 import { round, sumBy } from "../statistics.ts";
-import { formatRows, withScratch } from "../runner.ts";
-import { type Limits, measureLimits } from "../limits.ts";
+import { formatRowsAsMarkdown, withScratchDir } from "../runner.ts";
+import { type Limits, measureHardwareBaseline } from "../hardwareBaseline.ts";
 import { combineRuns, measureThroughput, type ThroughputRow, type ThroughputSettings } from "../throughput.ts";
-import { readAccountsSource, Bank } from "./bank.ts";
+import { readAccountsTemplateSource, TransferWorkload } from "./bank.ts";
 
 export interface NetworkSpec {
   readonly engine: EngineName;
@@ -73,8 +73,8 @@ export function parseNetworks(text: string): NetworkSpec[] {
 
 export async function measureRates(plan: RatesPlan): Promise<RatesReport> {
   const { networks, loads, repeat, basePort } = plan;
-  const limits = await withScratch(measureLimits);
-  const source = plan.application === "accounts" ? readAccountsSource() : undefined;
+  const limits = await withScratchDir(measureHardwareBaseline);
+  const source = plan.application === "accounts" ? readAccountsTemplateSource() : undefined;
   // Alternate between the networks, so that other load on the machine affects all of them alike.
   const turns = networks.length > 1 ? repeat : 1;
   const measured = networks.map((spec) => ({ spec, cells: loads.map((load) => ({ load, runs: [] as Run[] })) }));
@@ -101,11 +101,12 @@ async function warmUpCluster(
   network: NetworkProcesses,
 ): Promise<(load: ThroughputSettings) => Promise<Run>> {
   const inFlight = Math.max(...loads.map((load) => load.inFlight));
-  const bank = application === "accounts" ? new Bank((await leader.fetchStatus()).chainId, inFlight) : undefined;
-  await bank?.open(leader.url);
+  const bank =
+    application === "accounts" ? new TransferWorkload((await leader.fetchStatus()).chainId, inFlight) : undefined;
+  await bank?.fundAccounts(leader.url);
   const measure = async (load: ThroughputSettings): Promise<Run> => {
     const before = sumCpuSeconds(network);
-    const row = await measureThroughput(leader.url, load, bank && ((at) => bank.transfer(at)));
+    const row = await measureThroughput(leader.url, load, bank && ((at) => bank.signNextTransfer(at)));
     return { ...row, processorSeconds: sumCpuSeconds(network) - before };
   };
   const heaviest = loads.find((load) => load.inFlight === inFlight);
@@ -128,9 +129,9 @@ function buildRow(spec: NetworkSpec, load: ThroughputSettings, runs: readonly Ru
 
 async function measureResources({ nodes }: NetworkProcesses): Promise<Resources> {
   const residentMegabytes = await Promise.all(nodes.map((node) => fetchResidentMemory(node.url)));
-  const atEnd = nodes.map(readUsage);
+  const atEnd = nodes.map(readResourceUsage);
   await sleep(REST_MS);
-  return { residentMegabytes, usage: [atEnd, nodes.map(readUsage)] };
+  return { residentMegabytes, usage: [atEnd, nodes.map(readResourceUsage)] };
 }
 
 async function fetchResidentMemory(url: string): Promise<number | undefined> {
@@ -145,7 +146,7 @@ export function formatRates({ limits, rows, usage }: RatesReport): string[] {
     `limits: fsync p50 ${round(limits.fsyncMs.p50)} ms p99 ${round(limits.fsyncMs.p99)} ms, SHA-256 of 256 B ${limits.sha256Of256BytesPerSecond}/s, ` +
       `Ed25519 ${limits.ed25519SignsPerSecond} signs/s ${limits.ed25519VerifiesPerSecond} verifies/s, loopback ${limits.loopbackMegabytesPerSecond} MB/s ` +
       `${round(limits.loopbackRoundTripMs, 3)} ms, SQLite ${limits.sqliteRandomInsertsPerSecond} random inserts/s`,
-    formatRows(rows, {
+    formatRowsAsMarkdown(rows, {
       network: (row) => `${row.engine}:${row.producers}`,
       bytes: (row) => row.shape.bytes,
       keys: (row) => row.shape.keys,
@@ -160,6 +161,8 @@ export function formatRates({ limits, rows, usage }: RatesReport): string[] {
     }),
     "",
     "node µs: CPU time of all nodes for each irreversible transaction",
-    ...usage.map((each, at) => `${at === 0 ? "nodes at the end" : `${REST_MS / 1000} s later`}: ${formatUsage(each)}`),
+    ...usage.map(
+      (each, at) => `${at === 0 ? "nodes at the end" : `${REST_MS / 1000} s later`}: ${formatResourceUsage(each)}`,
+    ),
   ];
 }

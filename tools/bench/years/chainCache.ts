@@ -2,7 +2,7 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CODE_FOLDER } from "../../../src/directory/codeFiles.ts";
-import type { NetworkNode } from "../../../src/directory/network.ts";
+import type { NetworkNode } from "../../../src/directory/testnetDirectories.ts";
 import { type AgedChainSize, createAgedChain } from "../../consortium/agedChain.ts";
 import { Consortium } from "../../consortium/consortium.ts";
 import { copyDatabases } from "../../network/offlineChain.ts";

@@ -5,12 +5,12 @@
 import { join, resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import type { AgedChainSize } from "../../consortium/agedChain.ts";
-import { withNetworkFrom } from "../../network/processes.ts";
+import { withCustomNetwork } from "../../network/processes.ts";
 import { duration, type FlagsOf, integer, oneOf } from "../flags.ts";
-import { defineBenchmark, withScratch } from "../runner.ts";
+import { defineBenchmark, withScratchDir } from "../runner.ts";
 import { PACKAGE } from "../project.ts";
 import { copyChain, ensureAgedChain } from "./chainCache.ts";
-import { type Figures, Measurements, ROWS } from "./measurements.ts";
+import { type Figures, AgedChainBenchmark, ROWS } from "./measurements.ts";
 
 const SIZES = ["small", "long", "large"] as const;
 type Size = (typeof SIZES)[number];
@@ -58,24 +58,27 @@ export const run = defineBenchmark(makeCommand, async (flags) => {
     rows.push(row);
     (flags.json ? process.stderr : process.stdout).write(formatRow(row));
   };
-  await withScratch(async (scratch) => {
-    for (const size of flags.sizes) await measureSize(size, resolve(flags.chains ?? scratch), flags, onRow);
+  await withScratchDir(async (scratch) => {
+    for (const size of flags.sizes) await measureChainOfSize(size, resolve(flags.chains ?? scratch), flags, onRow);
   });
   return { json: { ...flags, rows }, isCompact: true, lines: [] };
 });
 
-async function measureSize(
+async function measureChainOfSize(
   size: Size,
   chains: string,
   flags: FlagsOf<typeof makeCommand>,
   onRow: (row: Row) => void,
 ): Promise<void> {
   const checkout = resolve(flags.checkout ?? PACKAGE);
-  const kept = await ensureAgedChain(chains, planAge(size, flags.blocks), { checkout, basePort: flags.basePort });
-  await withNetworkFrom(
+  const kept = await ensureAgedChain(chains, computeAgedChainSize(size, flags.blocks), {
+    checkout,
+    basePort: flags.basePort,
+  });
+  await withCustomNetwork(
     (dir) => copyChain(kept, dir),
     async (consortium) => {
-      const measurements = new Measurements(consortium, {
+      const measurements = new AgedChainBenchmark(consortium, {
         command: join(checkout, "bin", "cairn.js"),
         seconds: flags.seconds,
         report: (what, figures) => onRow({ size, what, ...figures }),
@@ -86,7 +89,7 @@ async function measureSize(
   );
 }
 
-function planAge(size: Size, largeBlocks: number): AgedChainSize {
+function computeAgedChainSize(size: Size, largeBlocks: number): AgedChainSize {
   const blocks = size === "small" ? Math.ceil(largeBlocks / 10) : largeBlocks;
   return { blocks, entries: largeBlocks * (size === "large" ? 10 : 1), changes: Math.ceil(blocks / 100) };
 }

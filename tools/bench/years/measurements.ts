@@ -8,7 +8,7 @@ import { CairnClient } from "../../../src/client/index.ts";
 import { CODE_FOLDER } from "../../../src/directory/codeFiles.ts";
 import { type Consortium, readAdminKey } from "../../consortium/consortium.ts";
 import { NodeProcess, runProgram } from "../../network/processes.ts";
-import { readCpuSeconds, readResidentMegabytes } from "../../network/usage.ts";
+import { readCpuSeconds, readResidentMegabytes } from "../../network/resourceUsage.ts";
 import { round, sumBy } from "../statistics.ts";
 import { signOperations } from "../project.ts";
 
@@ -40,7 +40,7 @@ const STALL_MS = 120_000;
 /** Shortest interval between status requests, ms. Each request costs the measured node CPU time. */
 const POLL_MS = 100;
 
-export class Measurements {
+export class AgedChainBenchmark {
   readonly #options: Options;
   readonly #producers: readonly NodeProcess[];
   /** The producer that receives the writes, and is backed up. */
@@ -62,7 +62,7 @@ export class Measurements {
   /** Starts the producers, and resolves once they have committed new blocks and each has a signed snapshot. */
   async startProducers(): Promise<void> {
     await Promise.all(this.#producers.map((node) => node.start([], this.#options.command)));
-    await this.#write((written) => written < 2);
+    await this.#writeWhile((written) => written < 2);
     for (const node of this.#producers)
       if (!(await awaitProgress(async () => (await node.fetchStatus()).snapshot !== undefined)))
         throw new Error(`${node.node.name} has no signed snapshot:\n${node.stderr}`);
@@ -70,9 +70,9 @@ export class Measurements {
 
   measure(row: (typeof ROWS)[number]): Promise<void> {
     const rows = {
-      start: () => this.#measureStart(),
+      start: () => this.#measureRestart(),
       backup: () => this.#measureBackup(),
-      nightly: () => this.#measureNightly(),
+      nightly: () => this.#measureNightlyBackup(),
       restore: () => this.#measureRestore(),
       join: () => this.#measureJoin(row, []),
       replay: () => this.#measureJoin(row, ["--set", "storage.snapshotSeconds=0"]),
@@ -80,10 +80,10 @@ export class Measurements {
     return rows[row]();
   }
 
-  async #measureStart(): Promise<void> {
+  async #measureRestart(): Promise<void> {
     const { command, seconds, report } = this.#options;
     const node = this.#producers[1] as NodeProcess;
-    await Promise.all([this.#write(() => node.running), sleep(seconds * 1_000).then(() => node.stop("SIGKILL"))]);
+    await Promise.all([this.#writeWhile(() => node.running), sleep(seconds * 1_000).then(() => node.stop("SIGKILL"))]);
     const stopwatch = startStopwatch();
     await node.start([], command);
     await this.#awaitServing(node);
@@ -112,14 +112,14 @@ export class Measurements {
     );
   }
 
-  async #measureNightly(): Promise<void> {
+  async #measureNightlyBackup(): Promise<void> {
     await this.#ensureBackup();
-    const canAudit = (await this.#run("backup", "verify", "--help")).includes("--audit");
-    const flags = canAudit ? ["--audit", await this.#beginAudit()] : [];
-    await this.#write((written) => written < NIGHTLY_BLOCKS);
+    const canAudit = (await this.#runCli("backup", "verify", "--help")).includes("--audit");
+    const flags = canAudit ? ["--audit", await this.#createInitialAudit()] : [];
+    await this.#writeWhile((written) => written < NIGHTLY_BLOCKS);
     const stopwatch = startStopwatch();
-    await this.#run("backup", "create", this.#source.url, this.#backup);
-    await this.#run("backup", "verify", this.#backup, ...flags);
+    await this.#runCli("backup", "create", this.#source.url, this.#backup);
+    await this.#runCli("backup", "verify", this.#backup, ...flags);
     this.#options.report("nightly backup with its check", stopwatch());
   }
 
@@ -128,13 +128,13 @@ export class Measurements {
    * snapshot, which saves minutes of re-executing five years of blocks.
    * @returns the audit folder
    */
-  async #beginAudit(): Promise<string> {
+  async #createInitialAudit(): Promise<string> {
     const { dir } = this.#source.node;
     const [snapshot, restored, audit] = [`${dir}.snapshot`, `${dir}.restored`, `${dir}.audit`];
-    await this.#run("snapshot", "create", dir, "--out", snapshot, "--signed");
-    await this.#run("snapshot", "restore", snapshot, restored, "--genesis", join(dir, "genesis.json"));
-    await this.#run("inspect", restored, "verify", "--audit", audit);
-    await this.#run("backup", "verify", this.#backup, "--audit", audit);
+    await this.#runCli("snapshot", "create", dir, "--out", snapshot, "--signed");
+    await this.#runCli("snapshot", "restore", snapshot, restored, "--genesis", join(dir, "genesis.json"));
+    await this.#runCli("inspect", restored, "verify", "--audit", audit);
+    await this.#runCli("backup", "verify", this.#backup, "--audit", audit);
     return audit;
   }
 
@@ -144,7 +144,7 @@ export class Measurements {
     const { address, url } = this.#follower.node;
     const dir = `${this.#follower.node.dir}.restore`;
     const stopwatch = startStopwatch();
-    await this.#run("backup", "restore", this.#backup, dir, "--listen", address, "--http", new URL(url).host);
+    await this.#runCli("backup", "restore", this.#backup, dir, "--listen", address, "--http", new URL(url).host);
     await this.#measureNewNode("restore", dir, [], stopwatch);
   }
 
@@ -163,7 +163,7 @@ export class Measurements {
       report(`${row}, until the node serves`, stopwatch(node));
       const isWhole = await awaitProgress(async () => {
         const { firstReceiptHeight } = await node.fetchStatus();
-        return firstReceiptHeight > 1 ? firstReceiptHeight : hasFirstReceipts(node);
+        return firstReceiptHeight > 1 ? firstReceiptHeight : hasReceiptsOfFirstBlock(node);
       });
       report(`${row}, until it has all history`, isWhole ? stopwatch(node) : {});
     } finally {
@@ -175,7 +175,7 @@ export class Measurements {
   async #awaitServing(node: NodeProcess): Promise<void> {
     const serves = await awaitProgress(async () => {
       const { height } = (await node.fetchStatus()).irreversible;
-      return height < this.#writtenHeight ? height : (await readRoute(node, "/v1/query/sums")).includes("node0/buyer");
+      return height < this.#writtenHeight ? height : (await fetchText(node, "/v1/query/sums")).includes("node0/buyer");
     });
     if (!serves) throw new Error(`${node.node.dir} does not serve block ${this.#writtenHeight}:\n${node.stderr}`);
   }
@@ -187,12 +187,12 @@ export class Measurements {
   async #ensureBackup(): Promise<Figures> {
     if (this.#firstBackup !== undefined) return this.#firstBackup;
     const stopwatch = startStopwatch();
-    await this.#run("backup", "create", this.#source.url, this.#backup);
+    await this.#runCli("backup", "create", this.#source.url, this.#backup);
     return (this.#firstBackup = stopwatch());
   }
 
   /** Commits transactions that each register a new article, one per block, as long as `goesOn` returns true. */
-  async #write(goesOn: (written: number) => boolean): Promise<void> {
+  async #writeWhile(goesOn: (written: number) => boolean): Promise<void> {
     const { chainId } = await this.#source.fetchStatus();
     const [client, admin] = [new CairnClient(this.#source.url), readAdminKey(this.#source.node.dir)];
     for (let written = 0; goesOn(written); written++) {
@@ -203,7 +203,7 @@ export class Measurements {
     }
   }
 
-  #run(...words: string[]): Promise<string> {
+  #runCli(...words: string[]): Promise<string> {
     return runProgram(process.execPath, [this.#options.command, ...words], { withinMs: COMMAND_TIMEOUT_MS });
   }
 }
@@ -233,11 +233,11 @@ async function awaitProgress(ask: () => Promise<boolean | number>): Promise<bool
   return false;
 }
 
-async function hasFirstReceipts(node: NodeProcess): Promise<boolean> {
-  const { transactions } = JSON.parse(await readRoute(node, "/v1/blocks/1")) as { transactions?: { id: string }[] };
-  return (await readRoute(node, `/v1/transactions/${transactions?.[0]?.id}`)).includes('"receipt":{"ok":true');
+async function hasReceiptsOfFirstBlock(node: NodeProcess): Promise<boolean> {
+  const { transactions } = JSON.parse(await fetchText(node, "/v1/blocks/1")) as { transactions?: { id: string }[] };
+  return (await fetchText(node, `/v1/transactions/${transactions?.[0]?.id}`)).includes('"receipt":{"ok":true');
 }
 
-async function readRoute({ url }: NodeProcess, path: string): Promise<string> {
+async function fetchText({ url }: NodeProcess, path: string): Promise<string> {
   return (await fetch(url + path, { signal: AbortSignal.timeout(STALL_MS) })).text();
 }

@@ -27,7 +27,7 @@ export interface Caption extends Sentence {
 
 const EMPTY_CAPTION: Caption = { text: "", atMs: 0, isKey: false, isPoint: false };
 
-export class Captions {
+export class CaptionQueue {
   #shown = EMPTY_CAPTION;
   #leftMs = 0;
   #waiting: Caption[] = [];

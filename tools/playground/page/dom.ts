@@ -8,7 +8,7 @@ export function createElement<K extends keyof HTMLElementTagNameMap>(
   attributes: Attributes = {},
   ...children: readonly Child[]
 ): HTMLElementTagNameMap[K] {
-  return fillElement(document.createElement(name), attributes, children);
+  return setAttributesAndChildren(document.createElement(name), attributes, children);
 }
 
 export function createSvgElement<K extends keyof SVGElementTagNameMap>(
@@ -16,10 +16,10 @@ export function createSvgElement<K extends keyof SVGElementTagNameMap>(
   attributes: Attributes = {},
   ...children: readonly Child[]
 ): SVGElementTagNameMap[K] {
-  return fillElement(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
+  return setAttributesAndChildren(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
 }
 
-function fillElement<E extends HTMLElement | SVGElement>(
+function setAttributesAndChildren<E extends HTMLElement | SVGElement>(
   made: E,
   attributes: Attributes,
   children: readonly Child[],

@@ -15,21 +15,21 @@ import {
   NEW_NETWORK,
   readDescription,
   writeDescription,
-} from "../run/description.ts";
+} from "../run/runDescription.ts";
 import { PlaygroundRun } from "../run/playgroundRun.ts";
-import { RULES } from "../run/rules.ts";
-import { type Situation, SITUATIONS } from "../run/situations.ts";
+import { RULES } from "../run/switchableRules.ts";
+import { type Situation, SITUATIONS } from "../run/examples.ts";
 import { createElement, getElement, setAttribute, setText } from "./dom.ts";
 import { renderLegend, NodeCard, initNetworkForm, RulesPanel, renderSavePanel } from "./panels.ts";
 import { Playback } from "./playback.ts";
-import { Player } from "./player.ts";
-import { Scene, type SceneHost } from "./scene.ts";
-import { computeStartMs, type Story } from "./story.ts";
-import { ENGINES } from "./texts.ts";
+import { PlaybackControls } from "./playbackControls.ts";
+import { RunPanel, type RunPanelCallbacks } from "./runPanel.ts";
+import { computeNarrationStartMs, type NarratedRun } from "./narratedRun.ts";
+import { ENGINES } from "./labels.ts";
 
 type EngineChoice = EngineName | "all";
 
-let scenes: readonly Scene[] = [];
+let scenes: readonly RunPanel[] = [];
 let situation: Situation | undefined;
 let selected: number | undefined;
 const engineButtons = new Map<EngineChoice, HTMLButtonElement>();
@@ -38,7 +38,7 @@ const engineButtons = new Map<EngineChoice, HTMLButtonElement>();
 Object.assign(globalThis, { playground: { PlaygroundRun, readDescription, writeDescription, scenes: () => scenes } });
 
 const protocolNames = createElement("input", { type: "checkbox", id: "names" });
-const player = new Player(openNextExample);
+const player = new PlaybackControls(openNextExample);
 const nodePanel = getElement("node");
 const card = new NodeCard(
   nodePanel,
@@ -50,15 +50,15 @@ const updateForm = initNetworkForm(
   getElement<HTMLFormElement>("own"),
   (description) => (location.hash = formatUrlHash([description])),
 );
-const host: SceneHost = {
-  select: selectNode,
+const host: RunPanelCallbacks = {
+  selectNode: selectNode,
   goTo(ms) {
     player.playback.isPlaying = player.playback.isPresenting;
     player.playback.goTo(ms);
   },
-  answer: (choice) => player.playback.answer(choice),
+  answerQuiz: (choice) => player.playback.answerQuiz(choice),
   toggleLink: ({ a, b, state }) => performAction(() => ({ kind: state === "cut" ? "mend" : "cut", a, b })),
-  cut({ pairs, sides }) {
+  cutLinks({ pairs, sides }) {
     if (sides !== undefined) performAction(() => ({ kind: "part", these: sides[0], those: sides[1] }));
     else for (const [a, b] of pairs) performAction(() => ({ kind: "cut", a, b }));
   },
@@ -80,11 +80,11 @@ function parseUrlHash(hash: string): Result<OpenedRuns, string> {
   const text = hash.replace(/^#/, "");
   const [name, engine] = text.split("/", 2);
   const named = SITUATIONS.find((each) => each.name === (name === "" ? "cut-off-leader" : name));
-  return parseRuns(named === undefined ? text.split("&") : listRunTexts(named, engine), named);
+  return parseRuns(named === undefined ? text.split("&") : listEncodedRuns(named, engine), named);
 }
 
 /** Returns the serialized run descriptions of an example scenario: the one for `engine`, or every one for "all". */
-function listRunTexts({ runs }: Situation, engine: string | undefined): readonly string[] {
+function listEncodedRuns({ runs }: Situation, engine: string | undefined): readonly string[] {
   const texts = Object.values(runs);
   const [first = ""] = texts;
   return engine === "all" ? texts : [runs[engine as EngineName] ?? first];
@@ -107,17 +107,17 @@ function formatUrlHash(runs: readonly Description[]): string {
 /** Opens the runs that a URL hash describes. */
 function openUrlHash(hash: string): void {
   const read = parseUrlHash(hash);
-  showProblem(read.ok ? undefined : `The URL does not describe a valid run: ${read.error}`);
+  showErrorMessage(read.ok ? undefined : `The URL does not describe a valid run: ${read.error}`);
   const { runs, situation: named } = read.ok ? read.value : { runs: [NEW_NETWORK], situation: undefined };
   situation = named;
   // Playback pauses at the end of an example; the user can resume it.
-  const endMs = Math.max(...runs.map((run) => (isExample(run) ? run.lengthMs : Infinity)));
+  const endMs = Math.max(...runs.map((run) => (canRunPastEnd(run) ? run.lengthMs : Infinity)));
   const begins = runs.map(
-    (run) => situation?.beginMs ?? (isExample(run) || run.actions.length > 0 ? computeStartMs(run) : 0),
+    (run) => situation?.beginMs ?? (canRunPastEnd(run) || run.actions.length > 0 ? computeNarrationStartMs(run) : 0),
   );
   scenes = runs.map((run, i) => {
-    const whole = isExample(run) ? { ...run, lengthMs: DEFAULTS.lengthMs } : run;
-    return new Scene(whole, host, begins[i] ?? 0, situation?.point);
+    const whole = canRunPastEnd(run) ? { ...run, lengthMs: DEFAULTS.lengthMs } : run;
+    return new RunPanel(whole, host, begins[i] ?? 0, situation?.point);
   });
   getElement("scenes").replaceChildren(...scenes.map(({ root }) => root));
   getElement("scenes").className = scenes.length > 1 ? "beside" : "";
@@ -138,7 +138,7 @@ function openNextExample(): void {
  * Returns whether a run is a short example, which the user can continue past its end. Runs of `cairn sim` cannot be
  * continued, because they end by repairing all links.
  */
-function isExample({ sweep, lengthMs }: Description): boolean {
+function canRunPastEnd({ sweep, lengthMs }: Description): boolean {
   return sweep === undefined && lengthMs < DEFAULTS.lengthMs;
 }
 
@@ -193,7 +193,7 @@ function selectEngine(engine: EngineChoice): void {
   }
 }
 
-function showProblem(problem: string | undefined): void {
+function showErrorMessage(problem: string | undefined): void {
   getElement("problem").hidden = problem === undefined;
   setText(getElement("problem"), problem === undefined ? "" : `${problem}.`);
 }
@@ -201,13 +201,13 @@ function showProblem(problem: string | undefined): void {
 /**
  * Performs a user action in each simulated network on the page. Skips a network for which `actionIn` returns undefined.
  */
-function performAction(actionIn: (story: Story) => Action | undefined): void {
+function performAction(actionIn: (story: NarratedRun) => Action | undefined): void {
   const refused = scenes.map(({ story }) => {
     const action = actionIn(story);
-    return action === undefined ? undefined : story.act(action);
+    return action === undefined ? undefined : story.performAction(action);
   });
-  showProblem(refused.find((each) => each !== undefined));
-  player.playback.leaveExample();
+  showErrorMessage(refused.find((each) => each !== undefined));
+  player.playback.cancelExampleEndAndQuiz();
   if (situation !== undefined) {
     // Mark the example as changed in the dropdown, so that the user can select the original again.
     setText(getElement("unnamed"), `Changed: ${situation.title}`);
@@ -233,8 +233,9 @@ function setPresenting(on: boolean): void {
   } else if (document.fullscreenElement !== null) void document.exitFullscreen();
 }
 
-function actOnLeader(actionOf: (leader: number, story: Story) => Action): void {
-  if (scenes.every(({ story }) => story.state.leader === undefined)) showProblem("There is no leader at the moment");
+function actOnLeader(actionOf: (leader: number, story: NarratedRun) => Action): void {
+  if (scenes.every(({ story }) => story.state.leader === undefined))
+    showErrorMessage("There is no leader at the moment");
   else performAction((story) => story.state.leader && actionOf(story.state.leader.index, story));
 }
 

@@ -1,8 +1,8 @@
 /** Narrates a run: describes in sentences what changed between two sampled states of the network, and why. */
 import type { Violation } from "../../sim/violation.ts";
-import type { Action } from "../run/description.ts";
+import type { Action } from "../run/runDescription.ts";
 import { describeAction, ENGINE_TEXT, type PlaygroundRun } from "../run/playgroundRun.ts";
-import { type BlockView, formatList, NetworkState, type NodeView } from "../run/view.ts";
+import { type BlockView, formatList, NetworkState, type NodeView } from "../run/runView.ts";
 import { LOG_MESSAGES } from "../../../consensus/replica/logMessages.ts";
 
 export interface Sentence {
@@ -39,11 +39,12 @@ export class Narrator {
   }
 
   /** Returns an opening sentence that describes the network as of the last call of `next`. */
-  begin(): Sentence {
+  describeInitialState(): Sentence {
     const { producers, leader } = this.#state;
     const them = producers.length === 1 ? "This producer" : `These ${producers.length} producers`;
-    if (leader === undefined) return makeKeySentence(`${them} will keep one chain of blocks. There is no leader yet.`);
-    return makeKeySentence(`${leader.name} leads ${them.toLowerCase()}: only ${leader.name} makes blocks.`);
+    if (leader === undefined)
+      return makeImportantSentence(`${them} will keep one chain of blocks. There is no leader yet.`);
+    return makeImportantSentence(`${leader.name} leads ${them.toLowerCase()}: only ${leader.name} makes blocks.`);
   }
 
   /** Resets the narrator to the run's current time after the run was rewound. */
@@ -56,7 +57,7 @@ export class Narrator {
   }
 
   /** Samples the network, and returns sentences that describe the changes since the previous call. */
-  next(): Sentence[] {
+  describeChangesSinceLastCall(): Sentence[] {
     const [before, after] = [this.#state, new NetworkState(this.#run.buildView())];
     this.#state = after;
     const { nowMs, violation, engines } = after.view;
@@ -68,15 +69,15 @@ export class Narrator {
     return [
       ...(actions.length === 0 ? describeCrashes(before, after) : describeActions(actions, before)),
       ...describeRoleChanges(before, after, this.#closedView),
-      ...describeSetChange(before, after),
+      ...describeProducerSetChange(before, after),
       ...describeNewBlocks(before, after),
       ...describeForkSwitches(before, after),
       ...describeEvidence(before, after),
-      ...describeFormerSetAttack(after),
+      ...describeLongRangeAttack(after),
       ...this.#describeCommits(before, after),
-      ...this.#describeLateBlocks(before, after),
+      ...this.#describeLateBlockDeliveries(before, after),
       ...(violation !== undefined && before.view.violation === undefined
-        ? [makeKeySentence(describeViolation(violation))]
+        ? [makeImportantSentence(describeViolation(violation))]
         : []),
     ];
   }
@@ -95,19 +96,19 @@ export class Narrator {
     const told = `${subject} ${formatBlockRange(blocks, after)} ${verb}`;
     const { quorumSize: needed, view } = after;
     if (view.sets.length > 1)
-      return [makeKeySentence(`${told} irreversible, because quorums of the old and the new set have ${them}.`)];
+      return [makeImportantSentence(`${told} irreversible, because quorums of the old and the new set have ${them}.`)];
     const where = `on ${needed} of ${view.sets[0]?.length} disks and therefore irreversible`;
-    if (!isFirst) return [makeKeySentence(`${told} ${where}.`, "committed")];
+    if (!isFirst) return [makeImportantSentence(`${told} ${where}.`, "committed")];
     const voter = view.engine === "bft" ? "correct voter" : "voter";
     return [
-      makeKeySentence(
+      makeImportantSentence(
         `${told} ${where}. A new leader needs ${needed} votes, and any ${needed} include a ${voter} that has ${them}.`,
       ),
     ];
   }
 
   /** Narrates which nodes receive blocks long after their commit. */
-  #describeLateBlocks(before: NetworkState, after: NetworkState): Sentence[] {
+  #describeLateBlockDeliveries(before: NetworkState, after: NetworkState): Sentence[] {
     const lateMs = MISSED_DELAYS * this.#run.description.latencyMs;
     return after.view.nodes.flatMap(({ name, index, isUp, head }) => {
       const from = before.view.nodes[index]?.head.height ?? 0;
@@ -117,7 +118,7 @@ export class Narrator {
         .filter((height) => height > from && after.view.nowMs - (this.#committedMs.get(height) ?? Infinity) > lateMs);
       if (!isUp || missed.length === 0) return [];
       return [
-        makeKeySentence(
+        makeImportantSentence(
           `${name} fetches the blocks that it missed, up to block ${Math.max(...missed)}.`,
           `missed ${index}`,
         ),
@@ -126,7 +127,7 @@ export class Narrator {
   }
 }
 
-function makeKeySentence(text: string, topic?: string): Sentence {
+function makeImportantSentence(text: string, topic?: string): Sentence {
   return { text, isKey: true, ...(topic !== undefined && { topic }) };
 }
 
@@ -151,14 +152,14 @@ function describeActions(actions: readonly Action[], before: NetworkState): Sent
     const nodes = actions.flatMap((action) => (action.kind === first.kind ? [action.node] : []));
     const rest = others.filter(({ kind }) => kind !== first.kind);
     return [
-      makeKeySentence(describeAction(first, () => before.formatNodeNames(nodes))),
+      makeImportantSentence(describeAction(first, () => before.formatNodeNames(nodes))),
       ...(rest.length > 0 ? describeActions(rest, before) : []),
     ];
   }
   return actions.map((action) => {
     const node = "node" in action ? before.view.nodes[action.node] : undefined;
     if (action.kind === "restart" && node?.head.height === 0)
-      return makeKeySentence(`${node.name} restarts with an empty disk. It does not know how it has voted.`);
+      return makeImportantSentence(`${node.name} restarts with an empty disk. It does not know how it has voted.`);
     return {
       text: describeAction(action, (index) => before.formatNodeNames([index])),
       isKey: action.kind !== "submit",
@@ -170,7 +171,7 @@ function describeActions(actions: readonly Action[], before: NetworkState): Sent
 function describeCrashes(before: NetworkState, after: NetworkState): Sentence[] {
   return after.view.nodes.flatMap(({ name, index, isUp }) => {
     if (before.view.nodes[index]?.isUp === isUp) return [];
-    return [makeKeySentence(isUp ? `${name} restarts with its disk.` : `${name} crashes.`)];
+    return [makeImportantSentence(isUp ? `${name} restarts with its disk.` : `${name} crashes.`)];
   });
 }
 
@@ -189,13 +190,14 @@ function describeRoleChanges(before: NetworkState, after: NetworkState, closedVi
     // Role changes in the views of the previous engine are not narrated.
     const isOver = view <= closedView;
     if (role === "leader" && was.role !== "leader") {
-      if (!isOver) sentences.push(makeKeySentence(describeNewLeader(node, after)));
+      if (!isOver) sentences.push(makeImportantSentence(describeNewLeader(node, after)));
     } else if (role === "candidate" && was.role === "follower" && before.view.nowMs > 0) {
-      if (closedView < 0) sentences.push(makeKeySentence(describeCandidates(after), "candidates"));
-      else if (before.view.nodes.every((each) => each.role !== "candidate")) sentences.push(makeKeySentence(NEW_VIEW));
-    } else if (was.role === "leader" && isUp) sentences.push(makeKeySentence(describeStepDown(node, was, after)));
+      if (closedView < 0) sentences.push(makeImportantSentence(describeCandidates(after), "candidates"));
+      else if (before.view.nodes.every((each) => each.role !== "candidate"))
+        sentences.push(makeImportantSentence(NEW_VIEW));
+    } else if (was.role === "leader" && isUp) sentences.push(makeImportantSentence(describeStepDown(node, was, after)));
     else if (engine === "vsr" && was.role === "recovering" && isUp && closedView < 0)
-      sentences.push(makeKeySentence(`${name} has recovered its state from the others, so it votes again.`));
+      sentences.push(makeImportantSentence(`${name} has recovered its state from the others, so it votes again.`));
   }
   return sentences;
 }
@@ -228,7 +230,7 @@ function describeStepDown({ name, index, view }: NodeView, was: NodeView, after:
   return `${name} stops leading, because it has not heard from ${after.quorumSize} of ${after.view.sets[0]?.length} for too long.`;
 }
 
-function describeSetChange(before: NetworkState, after: NetworkState): Sentence[] {
+function describeProducerSetChange(before: NetworkState, after: NetworkState): Sentence[] {
   const [old = [], next] = after.view.sets;
   if (`${before.view.sets.join("|")}` === after.view.sets.join("|")) return [];
   if (next === undefined) {
@@ -238,7 +240,7 @@ function describeSetChange(before: NetworkState, after: NetworkState): Sentence[
         ? ""
         : ` ${after.formatNodeNames([...new Set(punished)])} has been removed: its signatures no longer count.`;
     return [
-      makeKeySentence(
+      makeImportantSentence(
         `The change is complete. The producers are ${after.formatNodeNames(old)}.${cost}${describeEngineChange(before, after)}`,
       ),
     ];
@@ -248,7 +250,7 @@ function describeSetChange(before: NetworkState, after: NetworkState): Sentence[
     then === now
       ? `The protocol changes. Until the change is complete, a block needs a quorum of ${now} under both protocols.`
       : `The producers change. Until the change is complete, a block needs a quorum of ${then} and a quorum of ${now}.`;
-  return [makeKeySentence(text)];
+  return [makeImportantSentence(text)];
 }
 
 /** Describes how many faults the producers tolerate after a change of the engine. */
@@ -278,7 +280,7 @@ function describeNewBlock(block: BlockView, after: NetworkState): Sentence {
   const [name, called] = [after.formatNodeNames([producer]), after.formatBlockName(block)];
   const isSecond = blocks.some((each) => each.id !== id && each.height === height && each.view === view);
   if (isSecond)
-    return makeKeySentence(
+    return makeImportantSentence(
       `${name} equivocates: it makes two different blocks at height ${height} and sends them to different nodes.`,
     );
   const what =
@@ -286,7 +288,7 @@ function describeNewBlock(block: BlockView, after: NetworkState): Sentence {
   const reached = after.listReachableProducers(producer);
   if (after.isQuorum(reached))
     return { text: `${name} makes block ${called}${what} and sends it to the others.`, isKey: transactions > 0 };
-  return makeKeySentence(
+  return makeImportantSentence(
     `${name} makes block ${called}, but the block reaches only ${reached.length} of ${sets[0]?.length} disks and needs ${needed}.`,
   );
 }
@@ -299,7 +301,7 @@ function describeForkSwitches(before: NetworkState, after: NetworkState): Senten
     if (!node.isUp || !was.isUp || was.head.id === node.head.id) return [];
     const kept = new Set(after.listAncestry(node.head.id).map(({ id }) => id));
     const lost = before.listAncestry(was.head.id).filter(({ id, height }) => !kept.has(id) && height >= lowest);
-    return lost.length === 0 ? [] : [makeKeySentence(describeLostBlocks(node, lost, before, after))];
+    return lost.length === 0 ? [] : [makeImportantSentence(describeLostBlocks(node, lost, before, after))];
   });
 }
 
@@ -337,7 +339,7 @@ function describeEvidence(before: NetworkState, after: NetworkState): Sentence[]
   return names === ""
     ? []
     : [
-        makeKeySentence(
+        makeImportantSentence(
           `${names} can prove that ${byzantineNodes} is Byzantine, because it has signed contradictory messages.`,
           "accused",
         ),
@@ -345,11 +347,11 @@ function describeEvidence(before: NetworkState, after: NetworkState): Sentence[]
 }
 
 /** Narrates an attempt to replace an old block with the keys of former producers. */
-function describeFormerSetAttack(after: NetworkState): Sentence[] {
+function describeLongRangeAttack(after: NetworkState): Sentence[] {
   const isTold = after.view.events.some(({ text }) => text.includes(LOG_MESSAGES.formerProducersBlock));
   const byzantineNodes = after.view.nodes.filter(({ isByzantine }) => isByzantine).map(({ index }) => index);
   if (!isTold || byzantineNodes.length === 0) return [];
   const [name, present] = [after.formatNodeNames(byzantineNodes), after.formatNodeNames(after.view.sets[0] ?? [])];
   const text = `${name} signs another first block with its old key. The block is rejected, because the chain records that ${present} have taken over.`;
-  return [makeKeySentence(text, "former")];
+  return [makeImportantSentence(text, "former")];
 }

@@ -5,13 +5,13 @@
 import { ENGINE_NAMES, type EngineName } from "../../../chain/genesis.ts";
 import { BEHAVIOUR_NAMES } from "../../sim/byzantine/producer.ts";
 import type { OracleName, Violation } from "../../sim/violation.ts";
-import { type Action, type Description, LIMITS, NEW_NETWORK } from "../run/description.ts";
+import { type Action, type Description, LIMITS, NEW_NETWORK } from "../run/runDescription.ts";
 import { exportScenarioTest, exportSvg } from "../run/export.ts";
 import { BEHAVIOURS, type PlaygroundRun } from "../run/playgroundRun.ts";
-import { RULES } from "../run/rules.ts";
-import type { NetworkState, NodeView } from "../run/view.ts";
+import { RULES } from "../run/switchableRules.ts";
+import type { NetworkState, NodeView } from "../run/runView.ts";
 import { createElement, setAttribute, setText, createSvgElement } from "./dom.ts";
-import { ENGINES, describeRole } from "./texts.ts";
+import { ENGINES, describeRole } from "./labels.ts";
 
 type ActionButton = readonly [text: string, action: Action];
 
@@ -46,7 +46,9 @@ export class NodeCard {
     const [node] = nodes;
     if (first === undefined || node === undefined) return;
     setText(this.#title, `Node ${node.name}`);
-    const facts = having.flatMap(({ view }, i) => listNodeFacts(nodes[i] as NodeView, view.engine, having.length > 1));
+    const facts = having.flatMap(({ view }, i) =>
+      listNodeStatusFields(nodes[i] as NodeView, view.engine, having.length > 1),
+    );
     this.#renderIfChanged(this.#facts, facts, ([name, value]) => [
       createElement("dt", {}, name),
       createElement("dd", {}, value),
@@ -108,21 +110,25 @@ function listLinks(node: number, { view }: NetworkState): (readonly [name: strin
     .sort(([a], [b]) => a.localeCompare(b));
 }
 
-function listNodeFacts(node: NodeView, engine: EngineName, isOneOfSeveral: boolean): (readonly [string, string])[] {
+function listNodeStatusFields(
+  node: NodeView,
+  engine: EngineName,
+  isOneOfSeveral: boolean,
+): (readonly [string, string])[] {
   const { role, view, head, irreversible, promises, waiting, clockAheadMs } = node;
   const prefix = isOneOfSeveral ? `${ENGINES[engine].name}: ` : "";
   const clock = Math.round(clockAheadMs / 100) / 10;
   return [
     [`${prefix}role`, `${describeRole(node)}${role === "down" ? "" : `, in view ${view}`}`],
     ["blocks", `up to ${head.height}, irreversible up to ${irreversible.height}`],
-    ["votes on disk", promises.map(formatPromise).join(", ") || "none"],
+    ["votes on disk", promises.map(formatStoredVote).join(", ") || "none"],
     ...(waiting > 0 ? [["waiting transactions", `${waiting}`] as const] : []),
     ...(clock !== 0 ? [["clock", `${Math.abs(clock)} s ${clock > 0 ? "ahead" : "behind"}`] as const] : []),
   ];
 }
 
 /** Rewrites a stored vote such as "acked 2/4" in plain words. */
-function formatPromise(promise: string): string {
+function formatStoredVote(promise: string): string {
   return promise
     .replace(/^acked \d+\/(\d+)/, "has block $1")
     .replace(/^prepared \d+\/(\d+)/, "prepare vote for block $1")
@@ -285,7 +291,7 @@ export class RulesPanel {
 
 const OWNER = { style: "--own: var(--node2)" };
 
-function renderBlockSample(kind: string): SVGGElement {
+function renderLegendBlock(kind: string): SVGGElement {
   return createSvgElement(
     "g",
     { ...OWNER, class: `stone ${kind}` },
@@ -294,7 +300,7 @@ function renderBlockSample(kind: string): SVGGElement {
   );
 }
 
-function renderMessageSample(text: string): SVGGElement {
+function renderLegendMessage(text: string): SVGGElement {
   return createSvgElement(
     "g",
     { ...OWNER, class: "message" },
@@ -305,10 +311,10 @@ function renderMessageSample(text: string): SVGGElement {
 
 const SYMBOLS: readonly (readonly [sample: () => SVGElement, text: string])[] = [
   [
-    () => renderBlockSample("irreversible"),
+    () => renderLegendBlock("irreversible"),
     "An irreversible block: a quorum has it on disk, and every later leader keeps it.",
   ],
-  [() => renderBlockSample("open"), "A block that can still be replaced. Its colour shows which node made it."],
+  [() => renderLegendBlock("open"), "A block that can still be replaced. Its colour shows which node made it."],
   [
     () =>
       createSvgElement(
@@ -322,7 +328,7 @@ const SYMBOLS: readonly (readonly [sample: () => SVGElement, text: string])[] = 
       ),
     "A node that considers itself the leader. The leader makes the blocks.",
   ],
-  [() => renderMessageSample("yes"), "A message in flight. Small dots are routine messages, such as heartbeats."],
+  [() => renderLegendMessage("yes"), "A message in flight. Small dots are routine messages, such as heartbeats."],
   [
     () =>
       createSvgElement(

@@ -2,9 +2,9 @@
  * Advances a page's runs in virtual time: slowly enough to follow messages, and quickly through idle periods. Pauses
  * while the viewer reads or answers a question.
  */
-import type { QuizQuestion } from "../run/situations.ts";
+import type { QuizQuestion } from "../run/examples.ts";
 import { estimateReadingMs } from "./captions.ts";
-import { SAMPLE_INTERVAL_MS, type Story } from "./story.ts";
+import { SAMPLE_INTERVAL_MS, type NarratedRun } from "./narratedRun.ts";
 
 /** Wall-clock time in which a message crosses a link in the animation at normal speed, ms. */
 const TRAVEL_MS = 700;
@@ -20,7 +20,7 @@ const SPEED_UP_MS = 400;
 const ANSWER_TIMEOUT_MS = 3_000;
 
 /** Returns the virtual time at which the quiz question is asked, just before the links are repaired, ms. */
-function computeQuestionMs(stories: readonly Story[], question: QuizQuestion | undefined): number {
+function computeQuizTimeMs(stories: readonly NarratedRun[], question: QuizQuestion | undefined): number {
   const [story, ...others] = stories;
   if (question === undefined || story === undefined || others.length > 0) return Infinity;
   const repair = story.run.description.actions.find(({ action }) => action.kind === "heal");
@@ -29,7 +29,7 @@ function computeQuestionMs(stories: readonly Story[], question: QuizQuestion | u
 }
 
 export class Playback {
-  readonly stories: readonly Story[];
+  readonly stories: readonly NarratedRun[];
   isPlaying = true;
   /** True in presentation mode, in which the presenter advances to each next caption manually. */
   isPresenting = false;
@@ -42,11 +42,11 @@ export class Playback {
   #isAnswered = false;
   #rate = 0;
 
-  constructor(stories: readonly Story[], endMs = Infinity, question?: QuizQuestion) {
+  constructor(stories: readonly NarratedRun[], endMs = Infinity, question?: QuizQuestion) {
     this.stories = stories;
     this.#endMs = endMs;
     this.#question = question;
-    this.#questionMs = computeQuestionMs(stories, question);
+    this.#questionMs = computeQuizTimeMs(stories, question);
     for (const story of stories) story.isHurried = this.#isCrowded || stories.length > 1;
   }
 
@@ -77,7 +77,7 @@ export class Playback {
     return this.stories.some(({ captions }) => captions.isFull) || (this.#isWaitingForAnswer && this.#isReading);
   }
 
-  answer(choice: number | undefined): void {
+  answerQuiz(choice: number | undefined): void {
     const { question } = this;
     if (question === undefined) return;
     this.#isAnswered = true;
@@ -90,23 +90,23 @@ export class Playback {
     for (const story of this.stories) {
       if (ms < story.run.nowMs) story.rewindTo(ms);
       else story.runUntil(ms);
-      story.catchUp();
+      story.skipToLatestCaption();
     }
     this.#isAnswered = ms >= this.#questionMs;
     this.#hasEnded = ms >= this.#endMs;
   }
 
   /** Skips to the next caption, running the simulation until there is one. Dismisses an open quiz question. */
-  next(): void {
+  showNextSentence(): void {
     this.isPlaying = true;
-    if (this.question !== undefined) return this.answer(undefined);
+    if (this.question !== undefined) return this.answerQuiz(undefined);
     if (this.#isReading) return this.#advanceCaptions(Infinity);
     while (this.nowMs < this.#limitMs && !this.#isReading && !this.stories.every(({ run }) => run.isOver))
       this.#runUntil(this.nowMs + SAMPLE_INTERVAL_MS);
   }
 
   /** Rewinds to the previous caption, or to the start of the current caption if playback has moved well past it. */
-  previous(): void {
+  rewindToPreviousSentence(): void {
     const shownMs = Math.max(0, ...this.stories.map(({ captions }) => captions.shown.atMs));
     const isRecent = this.nowMs - shownMs <= 2 * SAMPLE_INTERVAL_MS;
     const beforeMs = (isRecent ? shownMs : this.nowMs) - 1;
@@ -122,11 +122,11 @@ export class Playback {
     if (!this.isPresenting) this.#advanceCaptions(realMs * speed);
     if (this.question !== undefined) {
       this.#rate = 0;
-      if (!this.isPresenting) this.#advanceAnswerTimer(realMs * speed);
+      if (!this.isPresenting) this.#advanceQuizTimer(realMs * speed);
       return;
     }
     this.#thinkingMs = 0;
-    const wanted = speed * this.#computeTargetRate();
+    const wanted = speed * this.#computeTargetSpeed();
     // Time slows down at once, so that people miss nothing, and speeds up gradually.
     this.#rate = Math.min(wanted, this.#rate + (wanted * realMs) / SPEED_UP_MS);
     const before = this.nowMs;
@@ -134,16 +134,16 @@ export class Playback {
     if (this.#hasEnded || before < this.#endMs || this.#isReading) return;
     this.isPlaying = false;
     this.#hasEnded = true;
-    for (const story of this.stories) story.conclude();
+    for (const story of this.stories) story.showLesson();
   }
 
   /** Cancels an example's end time and quiz question, because the user has changed the run. */
-  leaveExample(): void {
+  cancelExampleEndAndQuiz(): void {
     this.#endMs = Infinity;
     this.#questionMs = Infinity;
   }
 
-  #computeTargetRate(): number {
+  #computeTargetSpeed(): number {
     const isStopped = this.#isBehind || (this.isPresenting && this.#isReading);
     if (isStopped) return 0;
     const latencyMs = this.stories[0]?.run.description.latencyMs ?? 1;
@@ -169,9 +169,10 @@ export class Playback {
     for (const { captions } of this.stories) captions.advance(ms);
   }
 
-  #advanceAnswerTimer(ms: number): void {
+  #advanceQuizTimer(ms: number): void {
     const { text, answers } = this.#question as QuizQuestion;
     this.#thinkingMs += ms;
-    if (this.#thinkingMs >= estimateReadingMs([text, ...answers].join(" ")) + ANSWER_TIMEOUT_MS) this.answer(undefined);
+    if (this.#thinkingMs >= estimateReadingMs([text, ...answers].join(" ")) + ANSWER_TIMEOUT_MS)
+      this.answerQuiz(undefined);
   }
 }

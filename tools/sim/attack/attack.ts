@@ -3,18 +3,18 @@
  * producers with default settings, and a synchronous network without other faults.
  */
 import { HARD_LIMITS } from "../../../chain/constants.ts";
-import { checkNoLastingDamage } from "../oracles/guarantees/damage.ts";
-import { assertRate } from "../oracles/guarantees/throughput.ts";
-import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../profile.ts";
+import { checkNoLastingDamage } from "../oracles/guarantees/noLastingDamage.ts";
+import { assertThroughputUnderAttack } from "../oracles/guarantees/throughput.ts";
+import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../faultProfiles.ts";
 import { toViolation } from "../run.ts";
 import { type Coroutine, Simulation } from "../simulation.ts";
 import type { NodeHistory } from "../trace.ts";
 import type { Violation } from "../violation.ts";
 import { SeededRandom } from "../world/seededRandom.ts";
 import { Attacker } from "./attacker.ts";
-import { Clients } from "./clients.ts";
-import { interpret } from "./interpreter.ts";
-import type { Program } from "./program.ts";
+import { HonestClients } from "./honestClients.ts";
+import { runAttackProgram } from "./interpreter.ts";
+import type { Program } from "./attackProgram.ts";
 import { getExecutionUs } from "./transactionMoves.ts";
 import { GuaranteeMonitor } from "./guaranteeMonitor.ts";
 
@@ -95,7 +95,7 @@ export function runAttack(attack: Attack, print?: (line: string) => void): Attac
   const { inclusion, timeOffMs, held } = watch;
   return {
     violation,
-    histories: (violation?.nodes ?? []).map((node) => ({ node, events: [...trace.getHistory(node)] })),
+    histories: (violation?.nodes ?? []).map((node) => ({ node, events: [...trace.getRecentNodeEvents(node)] })),
     figures: { inclusionMs: Math.round(inclusion.longestMs), timeOffMs, ...held, ...measured },
     virtualMs: Math.round(nowMs),
     traceHash: trace.digest(),
@@ -108,7 +108,7 @@ function* runPhases(
   watch: GuaranteeMonitor,
   measured: { rateLost: number; recoveryMs: number },
 ): Coroutine<void> {
-  const dice = SeededRandom.stream(seed, "attack");
+  const dice = SeededRandom.createNamedStream(seed, "attack");
   simulation.startAll();
   yield* simulation.sleep(START_MS);
   simulation.listeners.push(watch);
@@ -116,27 +116,27 @@ function* runPhases(
   const producer = program.role === "follower" ? [] : [simulation.node(simulation.findLeader() ?? 0)];
   const byzantineNodes = [...producer, ...simulation.nodes.slice(PRODUCERS + 1)];
   const honest = simulation.nodes.filter((node) => !byzantineNodes.includes(node));
-  const clients = new Clients(simulation, honest, watch.inclusion, dice);
+  const clients = new HonestClients(simulation, honest, watch.inclusion, dice);
   watch.forbidsViewChanges = true;
   const calmRate = yield* clients.writeContinuously(BASELINE_RATE_MS);
-  yield* clients.finish();
+  yield* clients.awaitAllWrites();
 
   simulation.logEvent(`nodes ${byzantineNodes.map(({ index }) => index).join(",")} begin to attack`);
   watch.forbidsViewChanges = producer.length === 0;
   const attackers = byzantineNodes.map((node) => new Attacker(simulation, node));
-  for (const attacker of attackers) interpret(attacker, program.steps);
+  for (const attacker of attackers) runAttackProgram(attacker, program.steps);
   const restMs = Math.max(0, durationMs - ATTACK_RATE_MS);
   const beforeMs = dice.pick([0, dice.between(0, restMs)]);
   yield* clients.writeOccasionally(beforeMs);
   const rate = yield* clients.writeContinuously(ATTACK_RATE_MS);
   measured.rateLost = Math.max(0, Math.round(1000 * (1 - rate / calmRate)) / 1000);
-  assertRate(calmRate, rate, [(honest[0] ?? simulation.node(0)).index]);
+  assertThroughputUnderAttack(calmRate, rate, [(honest[0] ?? simulation.node(0)).index]);
   yield* clients.writeOccasionally(restMs - beforeMs);
 
   simulation.logEvent("the attackers fall silent");
   for (const attacker of attackers) attacker.stop();
   yield* clients.writeOccasionally(AFTER_ATTACK_MS);
-  yield* clients.finish();
+  yield* clients.awaitAllWrites();
   watch.isTimely = watch.forbidsViewChanges = false;
   const leftAtMs = simulation.nowMs;
   yield* checkNoLastingDamage(simulation);

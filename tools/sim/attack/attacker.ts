@@ -36,7 +36,7 @@ export interface Turn {
 }
 
 /** One kind of attacker action, used as a step of an attack program. */
-export interface Move {
+export interface AttackMove {
   /**
    * Privilege that the move requires. "nothing": a follower can perform it. "key": a producer's signing key. "turn":
    * being the leader; the move then produces the blocks in place of the attacker's replica.
@@ -66,7 +66,7 @@ export class Attacker {
     this.simulation = simulation;
     this.node = node;
     this.byzantine = simulation.corrupt(node);
-    this.toolkit = simulation.createToolkit(node);
+    this.toolkit = simulation.createByzantineToolkit(node);
     node.executesAtOnce = true;
   }
 
@@ -82,7 +82,7 @@ export class Attacker {
   }
 
   /** Returns the indices of the nodes that the bit mask `audience` selects. */
-  listAudienceNodes(audience: number): number[] {
+  listTargetNodes(audience: number): number[] {
     const count = this.toolkit.producers.length;
     const own = this.node.isProducer ? this.node.index : count - 1;
     const getAudienceBit = (index: number): number => (index < count ? (index - own - 1 + count) % count : 3);
@@ -90,7 +90,7 @@ export class Attacker {
   }
 
   /** Deducts blocks or transactions from the attacker's budget. @returns false when too little is left */
-  trySpend(what: "blocks" | "transactions", count: number, bytesEach = 0): boolean {
+  trySpendBudget(what: "blocks" | "transactions", count: number, bytesEach = 0): boolean {
     if (this.#left[what] < count || this.#left.bytes < count * bytesEach) return false;
     this.#left[what] -= count;
     this.#left.bytes -= count * bytesEach;
@@ -101,7 +101,7 @@ export class Attacker {
    * Forges a block in the view that the attacker leads. The timestamp is the true time plus `offsetMs`, but always
    * after the parent's.
    */
-  forgeChild(
+  forgeChildBlock(
     turn: Turn,
     parent: ParentBlock,
     offsetMs: number,
@@ -116,7 +116,7 @@ export class Attacker {
   }
 
   /** Sends the block `top` to `audience`, and makes it the parent of the attacker's next forged block. */
-  extendTurn(turn: Turn, top: ParentBlock, audience: readonly number[]): void {
+  sendNextBlockOfTurn(turn: Turn, top: ParentBlock, audience: readonly number[]): void {
     turn.below.push(turn.top);
     turn.top = top;
     turn.hidden = undefined;

@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import { formatSideBySide } from "../trace.ts";
 import { type Attack, runAttack } from "./attack.ts";
-import { type Program, readProgram, writeProgram } from "./program.ts";
+import { type Program, parseProgramText, formatAttackProgram } from "./attackProgram.ts";
 import { AttackSearch, type AttackTrial } from "./search.ts";
 
 /** The `--faults` value that selects attack runs. The form `attack:PROGRAM` replays a given attack program. */
@@ -29,7 +29,7 @@ export function isAttack(faults: string): boolean {
 /** Parses the attack program in a `--faults` value, if there is one. Throws InvalidArgumentError if it is invalid. */
 function parseAttackProgram(faults: string): Program | undefined {
   if (faults === ATTACK) return undefined;
-  const read = readProgram(faults.slice(ATTACK.length + 1));
+  const read = parseProgramText(faults.slice(ATTACK.length + 1));
   if (!read.ok) throw new InvalidArgumentError(`--faults: ${read.error}`);
   return read.value;
 }
@@ -40,8 +40,8 @@ export function runAttacks(flags: AttackFlags, printLine: (line: string) => void
   const program = parseAttackProgram(flags.faults);
   const search = new AttackSearch(durationMs);
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-    const tried = search.next(seed, (attack) => runAttack(attack, trace ? printLine : undefined), program);
-    if (json) printLine(JSON.stringify({ seed, program: writeProgram(tried.attack.program), ...tried.result }));
+    const tried = search.runNextAttack(seed, (attack) => runAttack(attack, trace ? printLine : undefined), program);
+    if (json) printLine(JSON.stringify({ seed, program: formatAttackProgram(tried.attack.program), ...tried.result }));
     if (tried.result.violation === undefined) continue;
     if (!json) printLine(describeViolation(tried));
     return 1;
@@ -65,5 +65,5 @@ function describeViolation({ attack, result: { violation, histories, virtualMs, 
 }
 
 function formatReplayCommand({ seed, program, durationMs }: Attack): string {
-  return `cairn sim --seed ${seed} --until ${durationMs}ms --faults ${ATTACK}:${writeProgram(program)}`;
+  return `cairn sim --seed ${seed} --until ${durationMs}ms --faults ${ATTACK}:${formatAttackProgram(program)}`;
 }

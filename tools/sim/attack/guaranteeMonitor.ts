@@ -7,10 +7,10 @@ import { EMPTY_BLOCKS_MAX } from "../../../consensus/bft/guarantees.ts";
 import type { PersistEffect } from "../../../consensus/replica/driver.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import type { Lane } from "../../../net/types.ts";
-import { assertTimeAtCommit } from "../oracles/guarantees/blockTimes.ts";
-import { assertLinksKept } from "../oracles/guarantees/damage.ts";
+import { assertBlockTimeAtCommit } from "../oracles/guarantees/blockTimes.ts";
+import { assertNoHonestLinkClosed } from "../oracles/guarantees/noLastingDamage.ts";
 import { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
-import { assertAllTurnsBounded, type BlockUsage } from "../oracles/guarantees/resources.ts";
+import { assertUncertifiedTotalBounded, type BlockUsage } from "../oracles/guarantees/resources.ts";
 import { assertNoViewChange } from "../oracles/guarantees/throughput.ts";
 import type { Listener } from "../oracles/oracles.ts";
 import type { Simulation } from "../simulation.ts";
@@ -42,7 +42,7 @@ export class GuaranteeMonitor implements Listener {
   onStep(node: SimulatedNode, _: Input, effects: readonly Effect[]): void {
     if (!this.#isHonest(node)) return;
     this.inclusion.onStep(effects);
-    assertLinksKept(this.#simulation, node, effects);
+    assertNoHonestLinkClosed(this.#simulation, node, effects);
   }
 
   onSend(node: SimulatedNode, _: number, lane: Lane, parts: readonly Uint8Array[]): void {
@@ -52,16 +52,16 @@ export class GuaranteeMonitor implements Listener {
   onPersist(node: SimulatedNode, { blocks }: PersistEffect): void {
     if (blocks.length === 0 || !node.isUp || !this.#isHonest(node)) return;
     for (const where of ["in memory", "on disk"] as const) {
-      const held = this.#simulation.oracles.measureUncertified(node, where);
+      const held = this.#simulation.oracles.measureUncertifiedBlocks(node, where);
       this.held = { blocks: Math.max(this.held.blocks, held.blocks), bytes: Math.max(this.held.bytes, held.bytes) };
-      assertAllTurnsBounded(node.index, where, held);
+      assertUncertifiedTotalBounded(node.index, where, held);
     }
   }
 
   onCommit(block: Block, node: number): void {
     if (!this.isTimely) return;
     const clocks = this.#simulation.honest.filter(({ isProducer }) => isProducer).map(({ clockMs }) => clockMs);
-    this.timeOffMs = Math.max(this.timeOffMs, assertTimeAtCommit(block, clocks, node));
+    this.timeOffMs = Math.max(this.timeOffMs, assertBlockTimeAtCommit(block, clocks, node));
     const { view, closing } = block.header;
     if (view !== this.#turn.view) this.#turn = { view, empty: 0 };
     else if (block.transactions.count === 0 && !closing && ++this.#turn.empty > EMPTY_BLOCKS_MAX) {

@@ -1,23 +1,23 @@
 /** Runs an attack program in a loop, and restarts the program whenever the attacker becomes the leader of a view. */
 import { concatBytes } from "../../../base/bytes.ts";
 import { decodeSyncMessage } from "../../../consensus/messages.ts";
-import { listProducedBlocks } from "../byzantine/blocks.ts";
-import { decodeFramePayload } from "../byzantine/messages.ts";
-import type { Behaviour, ByzantineToolkit } from "../byzantine/toolkit.ts";
+import { listProducedBlocks } from "../byzantine/blockBehaviours.ts";
+import { decodeFramePayload } from "../byzantine/messageBehaviours.ts";
+import type { ByzantineBehaviour, ByzantineToolkit } from "../byzantine/toolkit.ts";
 import type { Attacker, Turn } from "./attacker.ts";
 import { MOVES } from "./moves.ts";
 import { TurnDetector } from "./turnDetector.ts";
-import type { Step } from "./program.ts";
+import type { Step } from "./attackProgram.ts";
 
 /** Minimum duration of one iteration of an attack program, ms. */
 const PASS_MS = 100;
 
-export function interpret(attacker: Attacker, program: readonly Step[]): void {
+export function runAttackProgram(attacker: Attacker, program: readonly Step[]): void {
   const { node } = attacker;
   const possible = program.filter(({ move }) => node.isProducer || MOVES[move].needs === "nothing");
   const steps = possible.filter(({ move }) => MOVES[move].lasts !== true);
   const make = ({ move, amount, audience }: Step): void =>
-    MOVES[move].perform(attacker, amount, attacker.listAudienceNodes(audience));
+    MOVES[move].perform(attacker, amount, attacker.listTargetNodes(audience));
   const waitsMs = steps.reduce((sum, { move, amount }) => sum + (move === "wait" ? amount : 0), 0);
 
   /** Number of program restarts. A wait that began before the last restart is ignored. */
@@ -34,7 +34,7 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
   const begin = (): void => attacker.schedule(0, goOn.bind(undefined, ++beginnings, 0));
 
   const makesBlocks = steps.some(({ move }) => MOVES[move].needs === "turn");
-  watchTurns(attacker, makesBlocks, begin);
+  watchLeaderTurns(attacker, makesBlocks, begin);
   for (const step of possible) if (MOVES[step.move].lasts === true) make(step);
   begin();
 }
@@ -43,7 +43,7 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
  * Calls `onTurn` whenever the attacker may start a view as its leader.
  * @param makesBlocks true if the caller forges the blocks; the replica's own blocks are then not sent
  */
-export function watchTurns(attacker: Attacker, makesBlocks: boolean, onTurn: (turn: Turn) => void): void {
+export function watchLeaderTurns(attacker: Attacker, makesBlocks: boolean, onTurn: (turn: Turn) => void): void {
   const { node, toolkit, byzantine } = attacker;
   const openings = makesBlocks ? new TurnDetector(toolkit) : undefined;
   const take = (turn: Turn | undefined): void => {
@@ -51,7 +51,7 @@ export function watchTurns(attacker: Attacker, makesBlocks: boolean, onTurn: (tu
     attacker.turn = turn;
     onTurn(turn);
   };
-  if (makesBlocks) byzantine.add(createSilentLeader(toolkit));
+  if (makesBlocks) byzantine.add(createReplicaMutingBehaviour(toolkit));
   byzantine.add({
     onStep(input, effects) {
       take(openings?.onInput(input, attacker.turn?.view ?? 0));
@@ -68,25 +68,25 @@ export function watchTurns(attacker: Attacker, makesBlocks: boolean, onTurn: (tu
  * Drops messages of the attacker's replica that would contradict the forged blocks: the replica's own blocks, its votes
  * and view changes for views that the attacker leads, and any equivocation evidence.
  */
-function createSilentLeader(toolkit: ByzantineToolkit): Behaviour {
+function createReplicaMutingBehaviour(toolkit: ByzantineToolkit): ByzantineBehaviour {
   return {
     rewriteFrame(lane, parts) {
       if (lane === "chain") {
         const decoded = decodeSyncMessage(concatBytes(...parts));
         const message = decoded.ok ? decoded.value : undefined;
-        if (message?.kind === "blockAnnouncement") return toolkit.leads(message.announced.view) ? [] : [parts];
+        if (message?.kind === "blockAnnouncement") return toolkit.isLeaderOfView(message.announced.view) ? [] : [parts];
         return message !== undefined && "block" in message && message.block.header.producer === toolkit.key
           ? []
           : [parts];
       }
       const payload = decodeFramePayload(toolkit, parts);
       if (payload?.kind === "votes")
-        return payload.votes.votes.some(({ vote }) => toolkit.leads(vote.view)) ? [] : [parts];
+        return payload.votes.votes.some(({ vote }) => toolkit.isLeaderOfView(vote.view)) ? [] : [parts];
       if (payload?.kind === "signed" && payload.message.kind === "viewChange")
-        return toolkit.leads(payload.message.content.view - 1) ? [] : [parts];
+        return toolkit.isLeaderOfView(payload.message.content.view - 1) ? [] : [parts];
       if (payload?.kind === "signed" && payload.message.kind === "summary") {
         const { view } = payload.message.content;
-        return toolkit.leads(view - 1) && toolkit.ledger.head.view < view ? [] : [parts];
+        return toolkit.isLeaderOfView(view - 1) && toolkit.ledger.head.view < view ? [] : [parts];
       }
       return payload?.kind === "evidence" ? [] : [parts];
     },

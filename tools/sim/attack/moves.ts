@@ -1,7 +1,7 @@
 /** Lists all attack moves by name, and defines the moves that use consensus messages, duplicate nodes or links. */
 import type { Summary } from "../../../consensus/bft/messages.ts";
-import { bftRecordMessage } from "../../../consensus/bft/record.ts";
-import type { Attacker, Move } from "./attacker.ts";
+import { bftRecordMessage } from "../../../consensus/bft/bftVoteRecord.ts";
+import type { Attacker, AttackMove } from "./attacker.ts";
 import { BLOCK_MOVES } from "./blockMoves.ts";
 import { PERSISTENT_MOVES } from "./persistentMoves.ts";
 import { TRANSACTION_MOVES } from "./transactionMoves.ts";
@@ -13,10 +13,10 @@ function getCurrentView({ node }: Attacker): number {
   return node.replica.getStatus().engine.view;
 }
 
-function makeSummaryMove(
+function makeForgedSummaryMove(
   amounts: readonly number[],
   forgery: (attacker: Attacker, amount: number) => Partial<Summary>,
-): Move {
+): AttackMove {
   const make = (attacker: Attacker, amount: number, audience: readonly number[]): void => {
     const truth = { view: getCurrentView(attacker), irreversibleHeight: attacker.toolkit.ledger.irreversible.height };
     attacker.sendPayload(
@@ -63,15 +63,17 @@ const OTHER_MOVES = {
    * Asks peers to enter the view `amount` above the attacker's current view, claiming that the attacker cannot vote
    * earlier.
    */
-  viewRequest: makeSummaryMove([1, 3, 6], (attacker, ahead) => ({
+  viewRequest: makeForgedSummaryMove([1, 3, 6], (attacker, ahead) => ({
     view: getCurrentView(attacker) + ahead,
     question: VIEW_REQUEST,
   })),
   /** Sends a `summary` message that claims a view `amount` higher than the attacker's true view. */
-  falseView: makeSummaryMove([1, 4, 1_000_000], (attacker, ahead) => ({ view: getCurrentView(attacker) + ahead })),
-  falseHeight: makeSummaryMove([0, 1_000_000], (_, irreversibleHeight) => ({ irreversibleHeight })),
+  falseView: makeForgedSummaryMove([1, 4, 1_000_000], (attacker, ahead) => ({
+    view: getCurrentView(attacker) + ahead,
+  })),
+  falseHeight: makeForgedSummaryMove([0, 1_000_000], (_, irreversibleHeight) => ({ irreversibleHeight })),
   /** Reports a clock time that is off by `amount` ms. */
-  falseTime: makeSummaryMove([-86_400_000, -3_000, 3_000, 86_400_000], ({ timeMs }, offsetMs) => ({
+  falseTime: makeForgedSummaryMove([-86_400_000, -3_000, 3_000, 86_400_000], ({ timeMs }, offsetMs) => ({
     clock: { clock: timeMs + offsetMs, time: timeMs + offsetMs },
   })),
   /**
@@ -81,7 +83,7 @@ const OTHER_MOVES = {
   twins: {
     needs: "key",
     amounts: [700, 3_000, 20_000],
-    perform: ({ node }, durationMs) => node.startDuplicate(durationMs),
+    perform: ({ node }, durationMs) => node.startDuplicateProcess(durationMs),
   },
   breakLinks: {
     needs: "nothing",
@@ -90,8 +92,8 @@ const OTHER_MOVES = {
       for (const peer of audience) simulation.network.breakLink(node.index, peer);
     },
   },
-} satisfies Record<string, Move>;
+} satisfies Record<string, AttackMove>;
 
 const MOVE_TABLE = { ...OTHER_MOVES, ...BLOCK_MOVES, ...PERSISTENT_MOVES, ...TRANSACTION_MOVES };
 export type MoveName = keyof typeof MOVE_TABLE;
-export const MOVES: Readonly<Record<MoveName, Move>> = MOVE_TABLE;
+export const MOVES: Readonly<Record<MoveName, AttackMove>> = MOVE_TABLE;

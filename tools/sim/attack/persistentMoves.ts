@@ -3,18 +3,18 @@ import { concatBytes } from "../../../base/bytes.ts";
 import type { Header } from "../../../chain/block/header.ts";
 import { decodeSyncMessage, type Payload } from "../../../consensus/messages.ts";
 import type { Lane } from "../../../net/types.ts";
-import { advertiseFalseRoutes } from "../byzantine/hostile.ts";
-import { decodeFramePayload } from "../byzantine/messages.ts";
+import { advertiseFalseRoutes } from "../byzantine/hostileNodes.ts";
+import { decodeFramePayload } from "../byzantine/messageBehaviours.ts";
 import type { BehaviourName } from "../byzantine/producer.ts";
 import type { ByzantineToolkit, FrameParts } from "../byzantine/toolkit.ts";
-import type { Attacker, Move } from "./attacker.ts";
+import type { Attacker, AttackMove } from "./attacker.ts";
 
 /** Delays, ms, chosen just below the timeouts of leaders and voters. 0 drops the frame. */
 const DELAYS_MS = [0, 0, 100, 300, 450, 900, 1_400, 2_900];
 
 type FrameSelector = (toolkit: ByzantineToolkit, lane: Lane, parts: FrameParts) => boolean;
 
-function selectOwnBlocks(is: (header: Header) => boolean): FrameSelector {
+function makeOwnBlockFrameFilter(is: (header: Header) => boolean): FrameSelector {
   return ({ key }, lane, parts) => {
     const decoded = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
     const header = decoded?.ok === true && "block" in decoded.value ? decoded.value.block.header : undefined;
@@ -22,7 +22,7 @@ function selectOwnBlocks(is: (header: Header) => boolean): FrameSelector {
   };
 }
 
-function selectPayloads(is: (payload: Payload) => boolean): FrameSelector {
+function makePayloadFrameFilter(is: (payload: Payload) => boolean): FrameSelector {
   return (toolkit, lane, parts) => {
     const payload = lane === "urgent" ? decodeFramePayload(toolkit, parts) : undefined;
     return payload !== undefined && is(payload);
@@ -30,7 +30,7 @@ function selectPayloads(is: (payload: Payload) => boolean): FrameSelector {
 }
 
 /** Creates a move that delays the frames that `isHeld` selects by `amount` ms, or drops them if `amount` is 0. */
-function makeDelayMove(needs: Move["needs"], isHeld: FrameSelector): Move {
+function makeDelayMove(needs: AttackMove["needs"], isHeld: FrameSelector): AttackMove {
   const make = (attacker: Attacker, delayMs: number, audience: readonly number[]): void =>
     attacker.byzantine.add({
       rewriteFrame(lane, parts, to) {
@@ -43,34 +43,34 @@ function makeDelayMove(needs: Move["needs"], isHeld: FrameSelector): Move {
 }
 
 /** Creates a move that starts a Byzantine behaviour from the ordinary simulation runs, with no time limit. */
-function makeBehaviourMove(needs: Move["needs"], behaviour: BehaviourName): Move {
+function makeBehaviourMove(needs: AttackMove["needs"], behaviour: BehaviourName): AttackMove {
   return { needs, lasts: true, amounts: [0], perform: ({ byzantine }) => byzantine.begin(behaviour, Infinity) };
 }
 
 export const PERSISTENT_MOVES = {
   holdBlocks: makeDelayMove(
     "key",
-    selectOwnBlocks(() => true),
+    makeOwnBlockFrameFilter(() => true),
   ),
   holdOpeners: makeDelayMove(
     "key",
-    selectOwnBlocks(({ entryHash }) => entryHash !== undefined),
+    makeOwnBlockFrameFilter(({ entryHash }) => entryHash !== undefined),
   ),
   holdClosers: makeDelayMove(
     "key",
-    selectOwnBlocks(({ closing }) => closing),
+    makeOwnBlockFrameFilter(({ closing }) => closing),
   ),
   holdVotes: makeDelayMove(
     "key",
-    selectPayloads(({ kind }) => kind === "votes"),
+    makePayloadFrameFilter(({ kind }) => kind === "votes"),
   ),
   holdViewChanges: makeDelayMove(
     "key",
-    selectPayloads((payload) => payload.kind === "signed" && payload.message.kind === "viewChange"),
+    makePayloadFrameFilter((payload) => payload.kind === "signed" && payload.message.kind === "viewChange"),
   ),
   holdCertificates: makeDelayMove(
     "nothing",
-    selectPayloads(({ kind }) => kind === "certificate"),
+    makePayloadFrameFilter(({ kind }) => kind === "certificate"),
   ),
   /** Delays or drops forwarded transactions, so that they remain available for the attacker's own blocks. */
   holdTransactions: makeDelayMove("key", (_, lane) => lane === "bulk"),
@@ -104,4 +104,4 @@ export const PERSISTENT_MOVES = {
   falseHellos: makeBehaviourMove("nothing", "falseHellos"),
   falseAnswers: makeBehaviourMove("nothing", "falseAnswers"),
   replays: makeBehaviourMove("nothing", "replays"),
-} satisfies Record<string, Move>;
+} satisfies Record<string, AttackMove>;

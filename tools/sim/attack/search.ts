@@ -1,7 +1,7 @@
 /** Searches for the worst attack on each guarantee by generating random programs and mutating the most harmful ones. */
 import { SeededRandom } from "../world/seededRandom.ts";
 import type { Attack, AttackResult, AttackMetrics } from "./attack.ts";
-import { drawProgram, mutateProgram, type Program } from "./program.ts";
+import { drawAttackProgram, mutateProgram, type Program } from "./attackProgram.ts";
 
 export interface AttackTrial {
   readonly attack: Attack;
@@ -36,12 +36,12 @@ export class AttackSearch {
    * Runs the next attack of the search. The program depends on this seed and on the results of all earlier runs.
    * @param given the program to run instead of a random or mutated one
    */
-  next(seed: number, run: (attack: Attack) => AttackResult, given?: Program): AttackTrial {
-    const dice = SeededRandom.stream(seed, "search");
+  runNextAttack(seed: number, run: (attack: Attack) => AttackResult, given?: Program): AttackTrial {
+    const dice = SeededRandom.createNamedStream(seed, "search");
     const mutates = this.#runs++ >= INITIAL_RANDOM_RUNS && this.worst.size > 0 && dice.chance(MUTATED_SHARE);
     const program = mutates
       ? mutateProgram(dice.pick([...this.worst.values()]).attack.program, dice)
-      : drawProgram(dice);
+      : drawAttackProgram(dice);
     const attack = { seed, program: given ?? program, durationMs: this.#durationMs };
     const tried = { attack, result: run(attack) };
     for (const [figure, value] of Object.entries(tried.result.figures) as [keyof AttackMetrics, number][])

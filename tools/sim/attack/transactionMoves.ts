@@ -7,7 +7,7 @@ import { encodeTransactionForward } from "../../../consensus/messages.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
 import { makeSizedPayload } from "../workload.ts";
 import type { ExecutionUs } from "../world/application.ts";
-import type { Attacker, Move } from "./attacker.ts";
+import type { Attacker, AttackMove } from "./attacker.ts";
 
 const LIFETIME_MS = 30_000;
 const LARGE_BYTES = 1_000_000;
@@ -22,7 +22,7 @@ export const getExecutionUs: ExecutionUs = (payload) =>
   payload.length === SLOW_PAYLOAD.length && SLOW_PAYLOAD.every((byte, at) => payload[at] === byte) ? SLOW_US : 0;
 
 function makeTransactions(attacker: Attacker, count: number, payload: Uint8Array, lifeMs = LIFETIME_MS): Uint8Array[] {
-  if (!attacker.trySpend("transactions", count, payload.length)) return [];
+  if (!attacker.trySpendBudget("transactions", count, payload.length)) return [];
   return Array.from({ length: count }, () => {
     const nonce = Uint8Array.from({ length: 16 }, () => attacker.toolkit.dice.below(256));
     const bytes = encodeTransaction({ payload, nonce, expiresAt: attacker.timeMs + lifeMs });
@@ -39,12 +39,16 @@ export function makeSlowTransactions(attacker: Attacker, count: number): Uint8Ar
  * Returns a one-megabyte transaction that deletes nonexistent keys, or an empty list if the attacker's budget is used
  * up.
  */
-export function makeLargeDeletion(attacker: Attacker): Uint8Array[] {
+export function makeLargeNoOpTransaction(attacker: Attacker): Uint8Array[] {
   const keys = Array.from({ length: 1_000 }, (_, index) => utf8(`${index}`.padEnd(1_000, "x")));
   return makeTransactions(attacker, 1, encodeKvPayload(keys.map((key) => ({ kind: "delete", key }))));
 }
 
-function forward(attacker: Attacker, transactions: readonly Uint8Array[], audience: readonly number[]): void {
+function forwardTransactions(
+  attacker: Attacker,
+  transactions: readonly Uint8Array[],
+  audience: readonly number[],
+): void {
   const perMessage = Math.max(1, Math.floor(FORWARD_MAX_BYTES / (transactions[0]?.length ?? 1)));
   for (let at = 0; at < transactions.length; at += perMessage)
     attacker.sendPayload(
@@ -54,16 +58,19 @@ function forward(attacker: Attacker, transactions: readonly Uint8Array[], audien
     );
 }
 
-function makeForwardMove(amounts: readonly number[], made: (attacker: Attacker, amount: number) => Uint8Array[]): Move {
+function makeForwardMove(
+  amounts: readonly number[],
+  made: (attacker: Attacker, amount: number) => Uint8Array[],
+): AttackMove {
   return {
     needs: "nothing",
     amounts,
-    perform: (attacker, amount, audience) => forward(attacker, made(attacker, amount), audience),
+    perform: (attacker, amount, audience) => forwardTransactions(attacker, made(attacker, amount), audience),
   };
 }
 
 /** Creates a move that submits transactions to the attacker's replica for its next block, if it is the leader. */
-function makeProposeMove(amounts: readonly number[], payload: Uint8Array): Move {
+function makeProposeMove(amounts: readonly number[], payload: Uint8Array): AttackMove {
   const make = (attacker: Attacker, count: number): void => {
     const { node } = attacker;
     if (node.replica.getStatus().engine.status !== "leader") return;
@@ -96,4 +103,4 @@ export const TRANSACTION_MOVES = {
   propose: makeProposeMove([1, 100], SMALL_PAYLOAD),
   /** Puts `amount` slow transactions into a block. The attacker's node executes them in no time. */
   proposeSlow: makeProposeMove([100, 400, 2_000], SLOW_PAYLOAD),
-} satisfies Record<string, Move>;
+} satisfies Record<string, AttackMove>;

@@ -3,10 +3,14 @@
  * attacker's replica cannot do this: it sees the forged blocks conflict with its own, and then declines to lead.
  */
 import { isRankGreater } from "../../../chain/block/header.ts";
-import { encodeQuorumCertificate, entryMessage, encodeHandoffEntry } from "../../../consensus/bft/certificates.ts";
+import {
+  encodeQuorumCertificate,
+  entryMessage,
+  encodeHandoffJustification,
+} from "../../../consensus/bft/certificates.ts";
 import { type ViewChange, hashViewChange } from "../../../consensus/bft/messages.ts";
 import type { Input } from "../../../consensus/replica/types.ts";
-import { decodeFramePayload } from "../byzantine/messages.ts";
+import { decodeFramePayload } from "../byzantine/messageBehaviours.ts";
 import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
 import type { Turn } from "./attacker.ts";
 
@@ -38,7 +42,7 @@ export class TurnDetector {
     const toolkit = this.#toolkit;
     const payload = decodeFramePayload(toolkit, [input.frame]);
     const isWanted = (view: number, signer: string): boolean =>
-      view > lastView && toolkit.leads(view) && signer !== toolkit.key;
+      view > lastView && toolkit.isLeaderOfView(view) && signer !== toolkit.key;
     if (payload?.kind === "votes") {
       const { signer, votes } = payload.votes;
       const wanted = votes.filter(({ vote }) => isWanted(vote.view + 1, signer));
@@ -72,7 +76,7 @@ export class TurnDetector {
     this.#prepares.clear();
     others.push([toolkit.producers.indexOf(toolkit.key), toolkit.signVote(false, top).signature]);
     const signatures = others.map(([signer, signature]) => ({ signer, signature }));
-    const entry = encodeHandoffEntry(encodeQuorumCertificate(false, top.block.headerBytes, signatures));
+    const entry = encodeHandoffJustification(encodeQuorumCertificate(false, top.block.headerBytes, signatures));
     return { view: top.view + 1, top, below: [], entry };
   }
 

@@ -7,7 +7,7 @@ import { type BlockRef, type Header, headerMessage } from "../../../chain/block/
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import * as merkle from "../../../chain/history/merkle.ts";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { encodeBlockEvidence, encodeReportEvidence, encodeVoteEvidence } from "../../../consensus/bft/evidence.ts";
+import { encodeBlockEvidence, encodeViewChangeEvidence, encodeVoteEvidence } from "../../../consensus/bft/evidence.ts";
 import { hashViewChange, hashVote } from "../../../consensus/bft/messages.ts";
 import { encodeEvidencePayload } from "../../../consensus/messages.ts";
 import type { BehaviourFactory, ByzantineToolkit, Signer } from "./toolkit.ts";
@@ -68,7 +68,7 @@ export function forgeBlock(
 }
 
 /** Forges an invalid child of `wanted`, so that the receiver requests the missing parent `wanted`. */
-export function forgeBaitChild(toolkit: ByzantineToolkit, wanted: ParentBlock): Block {
+export function forgeChildToTriggerFetch(toolkit: ByzantineToolkit, wanted: ParentBlock): Block {
   return forgeBlock(toolkit, wanted, { historyRoot: "0".repeat(64) }).block;
 }
 
@@ -76,13 +76,13 @@ export function forgeBaitChild(toolkit: ByzantineToolkit, wanted: ParentBlock): 
  * Generates `count` fake keys, and forges a block that proposes them as producers without any approval.
  * @returns the block, and payloads with each kind of equivocation evidence against each key
  */
-export function inventProducers(
+export function forgeFakeProducerSet(
   toolkit: ByzantineToolkit,
   parent: ParentBlock,
   count: number,
   fields: Partial<Header> = {},
 ): ParentBlock & { readonly evidence: readonly Uint8Array[] } {
-  const signers = Array.from({ length: count }, () => toolkit.inventKey());
+  const signers = Array.from({ length: count }, () => toolkit.createFakeKey());
   const nextConfiguration = makeConfiguration(signers.map(({ key }) => key));
   const evidence = signers.flatMap((signer) => forgeEvidence(toolkit.chainId, signer, parent.block.header));
   return { ...forgeBlock(toolkit, parent, fields, { nextConfiguration }), evidence };
@@ -104,7 +104,10 @@ function forgeEvidence(chainId: string, signer: Signer, header: Header): Uint8Ar
   return [
     encodeBlockEvidence(block(1), block(2)),
     encodeVoteEvidence(key, vote(false, one), vote(false, other), []),
-    encodeReportEvidence(key, vote(true, one), { ...report, signature: signer.sign(hashViewChange(chainId, report)) }),
+    encodeViewChangeEvidence(key, vote(true, one), {
+      ...report,
+      signature: signer.sign(hashViewChange(chainId, report)),
+    }),
   ].map(encodeEvidencePayload);
 }
 
@@ -120,14 +123,14 @@ function signHeader(chainId: string, signer: Signer, header: Header): Pick<Block
  * Once in each view that the producer leads, proposes fake producers in a sibling of its newest block, then sends
  * evidence against them.
  */
-export const inventedProducers: BehaviourFactory = (toolkit) => {
+export const proposeFakeProducers: BehaviourFactory = (toolkit) => {
   let lastView = 0;
   return {
     tick() {
       const { block, parent, view } = toolkit.ledger.head;
       if (block.header.producer !== toolkit.key || parent?.view !== view || view <= lastView) return;
       lastView = view;
-      const invented = inventProducers(toolkit, parent, toolkit.dice.integer(1, 4), { time: block.header.time });
+      const invented = forgeFakeProducerSet(toolkit, parent, toolkit.dice.integer(1, 4), { time: block.header.time });
       for (const to of toolkit.others) {
         toolkit.node.sendFrame(to, "chain", toolkit.encodeBlockFrame(invented.block));
         for (const payload of invented.evidence) toolkit.sendPayload(to, "urgent", payload);

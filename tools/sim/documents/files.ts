@@ -1,7 +1,7 @@
 /** The documents on a simulated node's disk. Complete files are durable, but a crash can roll back the index. */
 import { concatBytes, EMPTY_BYTES } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
-import { countParts } from "../../../chain/documents/pieces.ts";
+import { countFileParts } from "../../../chain/documents/fileChunks.ts";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import {
   type DocumentIndex,
@@ -24,10 +24,10 @@ export function toFileKey({ id, root }: Pick<StoredFile, "id" | "root">): string
   return `${id}/${root}`;
 }
 
-export function slicePiece(content: Uint8Array, piece: number): Uint8Array {
+export function getFilePartOrHashList(content: Uint8Array, piece: number): Uint8Array {
   if (piece > 0) return content.subarray((piece - 1) * PART_BYTES, piece * PART_BYTES);
   return concatBytes(
-    ...Array.from({ length: countParts(content.length) }, (_, i) => sha256(slicePiece(content, i + 1))),
+    ...Array.from({ length: countFileParts(content.length) }, (_, i) => sha256(getFilePartOrHashList(content, i + 1))),
   );
 }
 
@@ -61,7 +61,7 @@ export class DocumentFiles implements DocumentIndex {
     this.#partial.clear();
     this.#rows = new Map(this.#synced.rows);
     this.#cursors = new Map([...this.#cursors.keys()].map((name) => [name, this.#synced.cursors.get(name) ?? 0]));
-    this.markAllDue();
+    this.markAllFetchesDue();
     return { organisations: this.organisations, quotaBytes: this.quotaBytes, readState: readKvDocuments, index: this };
   }
 
@@ -70,19 +70,19 @@ export class DocumentFiles implements DocumentIndex {
   }
 
   /** Replaces the documents folder with an empty one, or with its backup, which has no index. */
-  replace(by: "nothing" | "backup"): void {
+  replaceWithBackupOrEmpty(by: "nothing" | "backup"): void {
     this.held = new Map(by === "backup" ? this.#backup.held : []);
     this.#cursors = new Map(by === "backup" ? this.#backup.followed.map((name) => [name, 0]) : []);
     this.#synced = { rows: new Map(), cursors: new Map() };
     this.uploads.clear();
   }
 
-  markAllDue(): void {
+  markAllFetchesDue(): void {
     for (const [key, row] of this.#rows) this.#rows.set(key, { ...row, dueAt: 0 });
   }
 
   /** Returns whether any complete or partial file of a document is stored locally. */
-  hasBytes(id: string): boolean {
+  hasAnyFileOfDocument(id: string): boolean {
     return [...this.held.keys(), ...this.#partial.keys()].some((key) => key.startsWith(id));
   }
 
@@ -94,22 +94,22 @@ export class DocumentFiles implements DocumentIndex {
     return this.#rows.get(toFileKey({ id, root }));
   }
 
-  findState(id: string, root: string): FileState | undefined {
+  findFileState(id: string, root: string): FileState | undefined {
     return this.findRow(id, root)?.state;
   }
 
-  listPayers(): string[] {
+  listPayersOfMissingFiles(): string[] {
     return [...new Set([...this.#rows.values()].filter(({ state }) => state !== "held").map(({ payer }) => payer))];
   }
 
-  listDue(payer: string, time: number, limit: number): Row[] {
+  listFilesDueForFetch(payer: string, time: number, limit: number): Row[] {
     const due = [...this.#rows.values()].filter(
       (row) => row.payer === payer && row.state !== "held" && row.dueAt <= time,
     );
     return due.sort((a, b) => a.dueAt - b.dueAt).slice(0, limit);
   }
 
-  countBytes(payer: string): number {
+  countStoredBytes(payer: string): number {
     const held = [...this.#rows.values()].filter((row) => row.payer === payer && row.state === "held");
     return held.reduce((sum, { bytes }) => sum + bytes + FILE_OVERHEAD_BYTES, 0);
   }
@@ -120,21 +120,21 @@ export class DocumentFiles implements DocumentIndex {
 
   /**
    * Queues a document storage task.
-   * @returns the simulated disk latency after which to call {@link runNext}, microseconds
+   * @returns the simulated disk latency after which to call {@link runNextTask}, microseconds
    */
   enqueue(request: number, task: DocumentTask): number {
     this.#tasks.push({ request, task });
-    return this.#dice.heavyTailed(5_000, 500_000);
+    return this.#dice.drawHeavyTailed(5_000, 500_000);
   }
 
   /**
    * Runs the oldest queued storage task.
    * @returns the task's result, or undefined if a Byzantine node withholds it
    */
-  runNext(): DocumentInput | undefined {
+  runNextTask(): DocumentInput | undefined {
     const { request, task } = this.#tasks.shift() as { request: number; task: DocumentTask };
     if (task.kind === "read" && this.misconduct === "silence") return undefined;
-    const data = this.#dice.chance(this.failingShare) ? undefined : this.#run(task);
+    const data = this.#dice.chance(this.failingShare) ? undefined : this.#runTask(task);
     if (this.#dice.chance(SYNCED_SHARE)) this.#synced = { rows: new Map(this.#rows), cursors: new Map(this.#cursors) };
     return { kind: "documentTaskDone", request, ok: data !== undefined, ...(data && { data }) };
   }
@@ -143,11 +143,11 @@ export class DocumentFiles implements DocumentIndex {
    * Executes a storage task on the simulated files and index.
    * @returns the data read (empty for other tasks), or undefined if the task fails
    */
-  #run(task: DocumentTask): Uint8Array | undefined {
+  #runTask(task: DocumentTask): Uint8Array | undefined {
     if (task.kind === "read") {
-      if (this.misconduct === "wrongPieces") return slicePiece(new Uint8Array(task.file.bytes), task.piece);
+      if (this.misconduct === "wrongPieces") return getFilePartOrHashList(new Uint8Array(task.file.bytes), task.piece);
       const content = this.held.get(toFileKey({ ...task.file, id: task.id }));
-      return content && slicePiece(content, task.piece);
+      return content && getFilePartOrHashList(content, task.piece);
     }
     if (task.kind === "apply") {
       for (const map of [this.held, this.uploads, this.#partial, this.#rows])

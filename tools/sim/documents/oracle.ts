@@ -5,7 +5,7 @@ import {
   decodeDocumentMessage,
   type DocumentMessage,
   type DocumentQuery,
-  hashQuery,
+  hashDocumentRequest,
 } from "../../../consensus/replica/documents/messages.ts";
 import {
   type DocumentCopy,
@@ -20,8 +20,8 @@ import type { Listener } from "../oracles/oracles.ts";
 import type { Simulation } from "../simulation.ts";
 import { RuleBroken } from "../violation.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
-import { slicePiece, toFileKey } from "./files.ts";
-import { readIrreversible } from "./state.ts";
+import { getFilePartOrHashList, toFileKey } from "./files.ts";
+import { readIrreversibleDocuments } from "./state.ts";
 
 /** The oracle's state for a node since that node last started. */
 interface NodeSession {
@@ -69,21 +69,21 @@ export class DocumentOracle implements Listener {
     if (input.kind === "received") this.#recordRequest(node, readDocumentFrame(input.lane, input.frame));
     if (input.kind === "findDocumentCopies") {
       this.#searches.set(input.request, input.id);
-      this.#recordDurable(node, input.id);
+      this.#recordDurableCopy(node, input.id);
     }
     // A step that commits a block may base its effects on the previous ledger state, which the oracle cannot read. Skip
     // the state-dependent checks for such a step.
     const isStateKnown = life.height === node.replica.ledger.irreversible.height;
     if (!isStateKnown) this.#onCommit(node, life);
     for (const effect of effects) {
-      if (effect.kind === "documentCopies") this.#checkCopies(node, effect.request, effect.copies);
+      if (effect.kind === "documentCopies") this.#checkReportedCopies(node, effect.request, effect.copies);
       else if (effect.kind === "documentTask" && isStateKnown) this.#checkTask(node, life, effect.task);
       else if (effect.kind === "send") {
         const answer = readDocumentFrame(effect.lane, effect.parts[0]);
         if (answer?.kind !== "documentAnswer" || answer.data.length === 0) continue;
         const query = this.#queries.get(answer.request);
         if (query?.holder !== node.key) continue;
-        this.#recordDurable(node, query.id);
+        this.#recordDurableCopy(node, query.id);
         if (isStateKnown) this.#checkResponse(node, life, query);
       }
     }
@@ -92,15 +92,15 @@ export class DocumentOracle implements Listener {
   /**
    * Returns a violation if one of these nodes still has to fetch or erase a file. The nodes must agree on the chain.
    */
-  findUnsettled(all: readonly SimulatedNode[]): RuleBroken | undefined {
+  findPendingFetchOrErasure(all: readonly SimulatedNode[]): RuleBroken | undefined {
     const nodes = all.filter((node) => node.isUp && node.hostile === undefined && this.#shouldCheck(node));
     for (const node of nodes) {
-      const state = readIrreversible(node.replica.ledger);
+      const state = readIrreversibleDocuments(node.replica.ledger);
       for (const id of this.ids) {
-        if (this.#erased.has(id) && node.documentFiles?.hasBytes(id) === true)
+        if (this.#erased.has(id) && node.documentFiles?.hasAnyFileOfDocument(id) === true)
           return makeViolation("every holder deletes an erased document", id, node);
-        if (!mayHold(node, state, id)) continue;
-        const sources = nodes.filter(({ key }) => listRecipientsNamingNode(state, id, key).length > 0);
+        if (!mayStoreDocument(node, state, id)) continue;
+        const sources = nodes.filter(({ key }) => listRecipientsHostedOnNode(state, id, key).length > 0);
         const lacking = state.findRecord(id)?.files.find(({ root }) => shouldFetchFile(node, sources, id, root));
         if (lacking !== undefined)
           return makeViolation("a holder gets every file that an honest holder has", `${id}/${lacking.root}`, node);
@@ -116,7 +116,7 @@ export class DocumentOracle implements Listener {
 
   #onCommit(node: SimulatedNode, life: NodeSession): void {
     life.height = node.replica.ledger.irreversible.height;
-    const state = readIrreversible(node.replica.ledger);
+    const state = readIrreversibleDocuments(node.replica.ledger);
     for (const name of node.documentFiles?.organisations ?? [])
       if (!life.own.has(name) && state.listNodes(name).includes(node.key)) life.own.add(name);
     if (state.readLastChange() <= this.#lastChange) return;
@@ -127,19 +127,19 @@ export class DocumentOracle implements Listener {
   #recordRequest(node: SimulatedNode, message: DocumentMessage | undefined): void {
     if (message?.kind !== "documentRequest" || message.query.holder !== node.key) return;
     const { query, signature } = message;
-    const digest = hashQuery(this.#simulation.genesis.chainId, query);
+    const digest = hashDocumentRequest(this.#simulation.genesis.chainId, query);
     const isSigned = this.#simulation.keys.verify({ key: query.asker, digest, signature });
     if (isSigned || !this.#queries.has(toHex(digest))) this.#queries.set(toHex(digest), { ...query, isSigned });
   }
 
-  #recordDurable({ key, replica, documentFiles }: SimulatedNode, id: string): void {
-    const { files = [], recipients = [], erased } = readIrreversible(replica.ledger).findRecord(id) ?? {};
+  #recordDurableCopy({ key, replica, documentFiles }: SimulatedNode, id: string): void {
+    const { files = [], recipients = [], erased } = readIrreversibleDocuments(replica.ledger).findRecord(id) ?? {};
     const isHeld = (index: number): boolean => documentFiles?.held.has(`${id}/${files[index]?.root}`) === true;
     for (const { organisation, file } of recipients)
       if (erased ?? (isHeld(0) && isHeld(file))) this.#confirmed.add(key + organisation + id);
   }
 
-  #checkCopies(asker: SimulatedNode, request: number, copies: readonly DocumentCopy[]): void {
+  #checkReportedCopies(asker: SimulatedNode, request: number, copies: readonly DocumentCopy[]): void {
     const id = this.#searches.get(request) ?? "";
     for (const { node, organisation } of copies) {
       this.counts.copies++;
@@ -154,15 +154,15 @@ export class DocumentOracle implements Listener {
     life: NodeSession,
     { id, asker, isSigned }: DocumentQuery & { isSigned: boolean },
   ): void {
-    const state = readIrreversible(node.replica.ledger);
+    const state = readIrreversibleDocuments(node.replica.ledger);
     this.counts.served++;
     assertNotErased(node, life, state, id);
-    if (!isSigned || listRecipientsNamingNode(state, id, asker).length === 0)
+    if (!isSigned || listRecipientsHostedOnNode(state, id, asker).length === 0)
       throw makeViolation("only a recipient's node is served", `${id} for ${asker}`, node);
   }
 
   #checkTask(node: SimulatedNode, life: NodeSession, task: DocumentTask): void {
-    const state = readIrreversible(node.replica.ledger);
+    const state = readIrreversibleDocuments(node.replica.ledger);
     for (const id of task.kind === "apply" ? task.erased : []) {
       this.counts.erased++;
       if (state.findRecord(id)?.erased !== true) throw makeViolation("only an erasure deletes a file", id, node);
@@ -171,9 +171,9 @@ export class DocumentOracle implements Listener {
     const { id, payer } = task.file;
     const key = toFileKey(task.file);
     assertNotErased(node, life, state, id);
-    if (!mayHold(node, state, id)) throw makeViolation("only a recipient's node stores a file", key, node);
+    if (!mayStoreDocument(node, state, id)) throw makeViolation("only a recipient's node stores a file", key, node);
     if (task.kind === "write") {
-      if (equalBytes(task.data, slicePiece(this.contents.get(key) as Uint8Array, task.piece))) return;
+      if (equalBytes(task.data, getFilePartOrHashList(this.contents.get(key) as Uint8Array, task.piece))) return;
       throw makeViolation("a node stores only the bytes that the chain names", key, node);
     }
     this.counts.fetched++;
@@ -191,14 +191,14 @@ function assertNotErased(node: SimulatedNode, life: NodeSession, state: Document
 }
 
 /** Lists the recipient organisations of a document that have assigned `node` to store their documents. */
-function listRecipientsNamingNode(state: DocumentState, id: string, node: string): string[] {
+function listRecipientsHostedOnNode(state: DocumentState, id: string, node: string): string[] {
   const names = state.findRecord(id)?.recipients.map(({ organisation }) => organisation) ?? [];
   const present = state.listOrganisations();
   return names.filter((name) => present.includes(name) && state.listNodes(name).includes(node));
 }
 
-function mayHold({ key, documentFiles }: SimulatedNode, state: DocumentState, id: string): boolean {
-  return listRecipientsNamingNode(state, id, key).some((name) => documentFiles?.organisations.includes(name));
+function mayStoreDocument({ key, documentFiles }: SimulatedNode, state: DocumentState, id: string): boolean {
+  return listRecipientsHostedOnNode(state, id, key).some((name) => documentFiles?.organisations.includes(name));
 }
 
 /** Returns whether the node lacks an intact copy of a file that a source node stores and that fits the node's quota. */
@@ -214,7 +214,7 @@ function shouldFetchFile(
   const [own, row] = [documentFiles.held.get(key), documentFiles.findRow(id, root)];
   if (own !== undefined) return !copies.every((copy) => equalBytes(copy, own));
   if (row?.state !== "overQuota") return true;
-  return documentFiles.countBytes(row.payer) + row.bytes + FILE_OVERHEAD_BYTES <= documentFiles.quotaBytes;
+  return documentFiles.countStoredBytes(row.payer) + row.bytes + FILE_OVERHEAD_BYTES <= documentFiles.quotaBytes;
 }
 
 function makeViolation(rule: string, detail: string, node: SimulatedNode): RuleBroken {

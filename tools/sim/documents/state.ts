@@ -20,7 +20,7 @@ export function readKvDocuments(view: StateView): DocumentState {
   });
 }
 
-export function readIrreversible(ledger: Ledger): DocumentState {
+export function readIrreversibleDocuments(ledger: Ledger): DocumentState {
   return readKvDocuments(ledger.getStateAfter(ledger.irreversible.height));
 }
 
@@ -35,13 +35,13 @@ export class DocumentEdit {
   #last: number;
 
   constructor(ledger: Ledger) {
-    this.state = readIrreversible(ledger);
+    this.state = readIrreversibleDocuments(ledger);
     this.#last = this.state.readLastChange();
     const counter = ledger.read(toStateKey("documentCounters", "change"), "irreversible");
     this.#version = counter === undefined ? 0 : readKvVersion(counter);
   }
 
-  setNodes(organisation: string, nodes: readonly string[]): void {
+  setDocumentNodes(organisation: string, nodes: readonly string[]): void {
     this.#write("organisations", organisation, {});
     this.#write("documentNodes", organisation, { nodes });
   }

@@ -5,16 +5,16 @@
 import { toHex } from "../../../base/bytes.ts";
 import { decodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { gateFrameMessage } from "../../../consensus/replica/membership/memberGate.ts";
+import { gateFrameMessage } from "../../../consensus/replica/membership/memberAdmission.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
-import { GATE_FRAME_BYTES } from "../../../net/gate.ts";
+import { GATE_FRAME_BYTES } from "../../../net/peerAdmission.ts";
 import type { Lane } from "../../../net/types.ts";
-import { decodeBlockFrame, listProducedBlocks } from "../byzantine/blocks.ts";
-import type { Behaviour, BehaviourFactory, ByzantineToolkit, FrameParts } from "../byzantine/toolkit.ts";
-import { drawBranch } from "./blocks.ts";
-import { drawExtreme } from "./fields.ts";
-import { makeMemberSource, type MemberSource } from "./memberSource.ts";
-import { EXTREME_MESSAGES, type ExtremeKind, decodeResponse, sendExtreme } from "./messages.ts";
+import { decodeBlockFrame, listProducedBlocks } from "../byzantine/blockBehaviours.ts";
+import type { ByzantineBehaviour, BehaviourFactory, ByzantineToolkit, FrameParts } from "../byzantine/toolkit.ts";
+import { drawExtremeBranch } from "./blocks.ts";
+import { drawExtremeMessage } from "./fields.ts";
+import { makeChainFieldSource, type MemberSource } from "./chainFieldSource.ts";
+import { EXTREME_MESSAGES, type ExtremeKind, decodeResponseAsTemplate, sendExtremeMessage } from "./messages.ts";
 import { drawTransaction } from "./transactions.ts";
 
 /**
@@ -36,9 +36,9 @@ const INCRIMINATING_KINDS: ReadonlySet<ExtremeKind> = new Set([
 const USUAL_BYTES = 2_048;
 const LARGE_SHARE = 0.004;
 
-export const extreme: BehaviourFactory = (toolkit) => new ExtremeMember(toolkit);
+export const sendBoundaryValues: BehaviourFactory = (toolkit) => new BoundaryValueProducer(toolkit);
 
-class ExtremeMember implements Behaviour {
+class BoundaryValueProducer implements ByzantineBehaviour {
   readonly #toolkit: ByzantineToolkit;
   /**
    * The random subset of message kinds that this producer sends. Sending all kinds could get it throttled by peers,
@@ -64,9 +64,9 @@ class ExtremeMember implements Behaviour {
 
   rewriteFrame(lane: Lane, parts: FrameParts, to: number): readonly FrameParts[] {
     const toolkit = this.#toolkit;
-    if (lane === "chain" && this.#isReplaced(parts)) return [];
-    const answer = toolkit.dice.chance(0.1) ? decodeResponse(toolkit, { lane, parts }) : undefined;
-    if (answer !== undefined) this.#send(answer.kind, to, answer.content);
+    if (lane === "chain" && this.#isReplacedBlockFrame(parts)) return [];
+    const answer = toolkit.dice.chance(0.1) ? decodeResponseAsTemplate(toolkit, { lane, parts }) : undefined;
+    if (answer !== undefined) this.#sendExtremeMessage(answer.kind, to, answer.content);
     return [parts];
   }
 
@@ -99,25 +99,25 @@ class ExtremeMember implements Behaviour {
     const toolkit = this.#toolkit;
     const { dice, others } = toolkit;
     if (others.length === 0) return;
-    for (let i = 0; i < 3; i++) this.#send(dice.pick(this.#kinds), dice.pick(others));
+    for (let i = 0; i < 3; i++) this.#sendExtremeMessage(dice.pick(this.#kinds), dice.pick(others));
     if (!dice.chance(0.05)) return;
-    const frame = gateFrameMessage.encode(drawExtreme(this.#makeSource(), gateFrameMessage));
-    if (frame.length <= GATE_FRAME_BYTES) toolkit.sendToGate(dice.pick(others), frame);
+    const frame = gateFrameMessage.encode(drawExtremeMessage(this.#makeFieldSource(), gateFrameMessage));
+    if (frame.length <= GATE_FRAME_BYTES) toolkit.sendAdmissionFrame(dice.pick(others), frame);
   }
 
-  #makeSource(): MemberSource {
-    return makeMemberSource(this.#toolkit, this.#toolkit.dice.chance(LARGE_SHARE) ? 1024 * 1024 : USUAL_BYTES);
+  #makeFieldSource(): MemberSource {
+    return makeChainFieldSource(this.#toolkit, this.#toolkit.dice.chance(LARGE_SHARE) ? 1024 * 1024 : USUAL_BYTES);
   }
 
-  #send(kind: ExtremeKind, to: number, content?: unknown): void {
+  #sendExtremeMessage(kind: ExtremeKind, to: number, content?: unknown): void {
     if (!this.#kinds.includes(kind) || (this.#carefulTurns > 0 && INCRIMINATING_KINDS.has(kind))) return;
-    sendExtreme(this.#makeSource(), kind, to, content);
+    sendExtremeMessage(this.#makeFieldSource(), kind, to, content);
   }
 
   #replaceBlock(node: BlockNode): void {
     const toolkit = this.#toolkit;
     this.#replacedFrom.set(node.view, node.height);
-    const blocks = drawBranch(this.#makeSource(), node, this.#carefulTurns <= 0);
+    const blocks = drawExtremeBranch(this.#makeFieldSource(), node, this.#carefulTurns <= 0);
     for (const { id } of blocks) this.#hiddenBlockIds.add(id);
     // Sometimes send children before their parent, so that the receiver adds and persists the whole branch at once.
     if (toolkit.dice.chance(0.5)) blocks.reverse();
@@ -125,7 +125,7 @@ class ExtremeMember implements Behaviour {
       for (const block of blocks) toolkit.node.sendFrame(to, "chain", toolkit.encodeBlockFrame(block));
   }
 
-  #isReplaced(parts: FrameParts): boolean {
+  #isReplacedBlockFrame(parts: FrameParts): boolean {
     const header = decodeBlockFrame(parts)?.block.header;
     return header !== undefined && header.height >= (this.#replacedFrom.get(header.view) ?? Infinity);
   }
@@ -138,7 +138,7 @@ class ExtremeMember implements Behaviour {
     const { node, key } = this.#toolkit;
     const { mempool } = node.replica;
     for (let i = 0; i < 8; i++) {
-      const bytes = drawTransaction(this.#makeSource());
+      const bytes = drawTransaction(this.#makeFieldSource());
       const idBytes = computeTransactionId(bytes);
       const id = toHex(idBytes);
       const decoded = decodeTransaction(bytes);

@@ -1,5 +1,5 @@
 /** Generates correctly signed blocks with extreme (boundary) values in the header or body. */
-import { billMessage } from "../../../chain/block/bill.ts";
+import { billMessage } from "../../../chain/block/usageBill.ts";
 import { type Header, headerMessage } from "../../../chain/block/header.ts";
 import { VIEW_MAX } from "../../../chain/constants.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
@@ -7,8 +7,8 @@ import { configurationMessage, toConfiguration } from "../../../chain/producers/
 import { makeJointSets } from "../../../chain/producers/producerSets.ts";
 import { entryMessage } from "../../../consensus/bft/certificates.ts";
 import { type ParentBlock, type BlockContent, forgeBlock } from "../byzantine/forgery.ts";
-import { drawExtreme, drawInteger } from "./fields.ts";
-import { drawCertificate, type MemberSource } from "./memberSource.ts";
+import { drawExtremeMessage, drawBoundaryInteger } from "./fields.ts";
+import { drawCertificate, type MemberSource } from "./chainFieldSource.ts";
 import { drawTransaction } from "./transactions.ts";
 
 /** Offset from the true time beyond which a block gets no votes, whatever the chain's clock tolerance, ms. */
@@ -19,7 +19,7 @@ const UNTIMELY_MS = 120_000;
  * @param mayCommit if false, a block whose timestamp could get votes receives a wrong state hash, so that it cannot
  * commit
  */
-export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit = true): ParentBlock["block"][] {
+export function drawExtremeBranch(source: MemberSource, replaced: BlockNode, mayCommit = true): ParentBlock["block"][] {
   const { dice, toolkit } = source;
   const { view, time, irreversibleHeight, configuration } = replaced.block.header;
   const { entry, proof } = replaced.block;
@@ -28,12 +28,12 @@ export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit 
   const attached = { ...(entry && { entry }), ...(proof && { proof }) };
   const isBodyExtreme = dice.chance(0.4);
   const { header } = forgeBlock(toolkit, parent, plausible, attached).block;
-  const drawn = isBodyExtreme && dice.chance(0.7) ? plausible : drawFields(source, header);
+  const drawn = isBodyExtreme && dice.chance(0.7) ? plausible : drawExtremeHeaderFields(source, header);
   const isSpoiled = !mayCommit && Math.abs(drawn.time - time) < UNTIMELY_MS;
   const fields = { ...drawn, ...(isSpoiled && { stateHash: toolkit.chainId }) };
   let top = forgeBlock(toolkit, parent, fields, {
     ...attached,
-    ...(isBodyExtreme && drawContent(source, fields.time)),
+    ...(isBodyExtreme && drawExtremeBlockContent(source, fields.time)),
   });
   const blocks = [top.block];
   const { nextConfiguration } = top.block;
@@ -49,10 +49,10 @@ export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit 
  * Returns header fields with boundary values. Half the time only `time` changes, because the parent determines most
  * other fields.
  */
-function drawFields(source: MemberSource, header: Header): Omit<Header, "transactionRoot"> {
+function drawExtremeHeaderFields(source: MemberSource, header: Header): Omit<Header, "transactionRoot"> {
   const drawn = source.dice.chance(0.5)
-    ? { ...header, time: drawInteger(source, header.time) }
-    : drawExtreme(source, headerMessage, header);
+    ? { ...header, time: drawBoundaryInteger(source, header.time) }
+    : drawExtremeMessage(source, headerMessage, header);
   // Omit the header's hashes of the body, because a block whose hashes do not match its body fails to decode.
   const {
     transactionRoot: _,
@@ -65,15 +65,15 @@ function drawFields(source: MemberSource, header: Header): Omit<Header, "transac
   return { ...free, view: Math.min(free.view, VIEW_MAX) };
 }
 
-function drawContent(source: MemberSource, time: number): BlockContent {
+function drawExtremeBlockContent(source: MemberSource, time: number): BlockContent {
   const { dice } = source;
   const draw = dice.pick<() => BlockContent>([
     () => ({ transactions: Array.from({ length: dice.pick([1, 3]) }, () => drawTransaction(source, time)) }),
-    () => ({ entry: entryMessage.encode(drawExtreme(source, entryMessage)) }),
-    () => ({ bill: billMessage.encode(drawExtreme(source, billMessage)) }),
+    () => ({ entry: entryMessage.encode(drawExtremeMessage(source, entryMessage)) }),
+    () => ({ bill: billMessage.encode(drawExtremeMessage(source, billMessage)) }),
     () => ({ proof: drawCertificate(source) }),
     () => {
-      const nextConfiguration = toConfiguration(drawExtreme(source, configurationMessage));
+      const nextConfiguration = toConfiguration(drawExtremeMessage(source, configurationMessage));
       return { ...(nextConfiguration && { nextConfiguration }) };
     },
   ]);

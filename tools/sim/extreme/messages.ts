@@ -10,13 +10,13 @@ import { producerChangeMessage } from "../../../chain/producers/producerChange.t
 import { evidenceMessage } from "../../../consensus/bft/evidence.ts";
 import { votesMessage } from "../../../consensus/bft/messages.ts";
 import * as wire from "../../../consensus/messages.ts";
-import { type NoticeKind, NOTICES } from "../../../consensus/notice.ts";
+import { type NoticeKind, NOTICES } from "../../../consensus/livenessNotice.ts";
 import { encodeGossip, type GossipMessage, reportShape } from "../../../consensus/replica/gossip/messages.ts";
 import * as proposals from "../../../consensus/replica/gossip/signedProposal.ts";
-import type { MessageKind } from "../../../consensus/replica/inbox/access.ts";
+import type { MessageKind } from "../../../consensus/replica/inbox/messageAccessTable.ts";
 import { signedRootMessage } from "../../../consensus/snapshotProof.ts";
 import { historyPieceMessage, historyRequestMessage } from "../../../consensus/sync/bulk/historyMessages.ts";
-import { rangeProofMessage, rangeRequestMessage } from "../../../consensus/sync/bulk/range.ts";
+import { rangeProofMessage, rangeRequestMessage } from "../../../consensus/sync/bulk/blockRange.ts";
 import { snapshotPieceMessage, snapshotRequestMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
 import { proofRequestMessage, proofResponseMessage } from "../../../consensus/sync/catchUpProof.ts";
 import { KIND as ADDRESSES_KIND, addressRecordsMessage } from "../../../net/transport/addressMessages.ts";
@@ -26,15 +26,15 @@ import {
   DOCUMENT_HOPS_MAX,
   documentAnswerMessage,
   documentQueryMessage,
-  hashQuery,
+  hashDocumentRequest,
 } from "../../../consensus/replica/documents/messages.ts";
-import * as tree from "../../../net/transport/treeMessages.ts";
+import * as tree from "../../../net/transport/plumtreeMessages.ts";
 import { FRAME_BYTES, type Lane } from "../../../net/types.ts";
-import { decodeFramePayload } from "../byzantine/messages.ts";
+import { decodeFramePayload } from "../byzantine/messageBehaviours.ts";
 import type { ByzantineToolkit, FrameParts } from "../byzantine/toolkit.ts";
-import { drawBranch } from "./blocks.ts";
-import { drawExtreme, drawInteger, drawJsonForShape } from "./fields.ts";
-import { drawCertificate, type MemberSource } from "./memberSource.ts";
+import { drawExtremeBranch } from "./blocks.ts";
+import { drawExtremeMessage, drawBoundaryInteger, drawJsonForShape } from "./fields.ts";
+import { drawCertificate, type MemberSource } from "./chainFieldSource.ts";
 import { drawExtremeBytes, drawExtremeText } from "./payloads.ts";
 import { drawTransaction } from "./transactions.ts";
 
@@ -51,15 +51,15 @@ interface Frame {
 type DrawFrame = (source: MemberSource, to: number, content?: unknown) => Frame;
 type DrawBytes = (source: MemberSource, content?: unknown) => Uint8Array;
 
-function makeBytesDrawer<T>(codec: Message<T>, encode: (value: T, source: MemberSource) => Uint8Array): DrawBytes {
-  return (source, content) => encode(drawExtreme(source, codec, content as T | undefined), source);
+function makeBytesGenerator<T>(codec: Message<T>, encode: (value: T, source: MemberSource) => Uint8Array): DrawBytes {
+  return (source, content) => encode(drawExtremeMessage(source, codec, content as T | undefined), source);
 }
 
-function makePrefixedDrawer<T>(firstByte: number, codec: Message<T>): DrawBytes {
-  return makeBytesDrawer(codec, (value) => codec.encodeAs(firstByte, value));
+function makePrefixedBytesGenerator<T>(firstByte: number, codec: Message<T>): DrawBytes {
+  return makeBytesGenerator(codec, (value) => codec.encodeAs(firstByte, value));
 }
 
-function toChainFrame(draw: DrawBytes): DrawFrame {
+function makeChainFrameGenerator(draw: DrawBytes): DrawFrame {
   return (source, _, content) => ({ lane: "chain", parts: [draw(source, content)] });
 }
 
@@ -67,54 +67,56 @@ function toChainFrame(draw: DrawBytes): DrawFrame {
  * Wraps generated payloads in a routing envelope. Some envelopes have boundary values, address a third node, or use a
  * random channel.
  */
-function toEnvelopeFrame(lane: Lane, draw: DrawBytes, broadcast = false): DrawFrame {
+function makeEnvelopeFrameGenerator(lane: Lane, draw: DrawBytes, broadcast = false): DrawFrame {
   return (source, to, content) => {
     const { dice, toolkit } = source;
     const destinations = broadcast ? [] : [toolkit.getNodeKey(dice.chance(0.1) ? dice.pick(toolkit.others) : to)];
     const plausible = { source: toolkit.key, destinations, ttl: 8, broadcast };
-    const envelope = dice.chance(0.1) ? drawExtreme(source, envelopeMessage, plausible) : plausible;
+    const envelope = dice.chance(0.1) ? drawExtremeMessage(source, envelopeMessage, plausible) : plausible;
     const parts = encodeEnvelope(envelope, draw(source, content));
     return { lane: dice.chance(0.1) ? dice.pick(["urgent", "bulk"]) : lane, parts };
   };
 }
 
-function toGossipFrame(draw: (source: MemberSource) => GossipMessage): DrawFrame {
+function makeGossipFrameGenerator(draw: (source: MemberSource) => GossipMessage): DrawFrame {
   return (source) => {
     const { lane, frame } = encodeGossip(draw(source));
     return { lane, parts: [frame] };
   };
 }
 
-function makeBlockRow(isRequested: boolean): DrawFrame {
+function makeBlockFrameGenerator(isRequested: boolean): DrawFrame {
   return (source) => {
     const { toolkit, dice } = source;
     return {
       lane: "chain",
-      parts: toolkit.encodeBlockFrame(dice.pick(drawBranch(source, toolkit.ledger.head)), isRequested),
+      parts: toolkit.encodeBlockFrame(dice.pick(drawExtremeBranch(source, toolkit.ledger.head)), isRequested),
     };
   };
 }
 
-function makeSignedRow(kind: wire.SignedContentKind): DrawFrame {
+function makeSignedFrameGenerator(kind: wire.SignedContentKind): DrawFrame {
   const sign = (content: unknown, source: MemberSource): Uint8Array => {
     const attachment = kind === "viewChange" || source.dice.chance(0.2) ? drawCertificate(source) : undefined;
     return source.toolkit.signMessage({ kind, content } as wire.SignedContent, attachment);
   };
-  return toEnvelopeFrame("urgent", makeBytesDrawer<unknown>(wire.SIGNED_CONTENT_KINDS[kind].codec, sign));
+  return makeEnvelopeFrameGenerator("urgent", makeBytesGenerator<unknown>(wire.SIGNED_CONTENT_KINDS[kind].codec, sign));
 }
 
-function makeNoticeRow(kind: NoticeKind): DrawFrame {
-  const draw = makeBytesDrawer(NOTICES[kind].codec, (content, { toolkit }) =>
-    wire.encodeNotice(toolkit.chainId, { ...content, kind, signer: toolkit.key }, (digest) => toolkit.sign(digest)),
+function makeNoticeFrameGenerator(kind: NoticeKind): DrawFrame {
+  const draw = makeBytesGenerator(NOTICES[kind].codec, (content, { toolkit }) =>
+    wire.encodeLivenessNotice(toolkit.chainId, { ...content, kind, signer: toolkit.key }, (digest) =>
+      toolkit.sign(digest),
+    ),
   );
-  return toEnvelopeFrame("urgent", draw, true);
+  return makeEnvelopeFrameGenerator("urgent", draw, true);
 }
 
-function makeRows<Kind extends string>(table: Record<Kind, unknown>, row: (kind: Kind) => DrawFrame) {
+function makeGeneratorsByKind<Kind extends string>(table: Record<Kind, unknown>, row: (kind: Kind) => DrawFrame) {
   return Object.fromEntries(Object.keys(table).map((kind) => [kind, row(kind as Kind)])) as Record<Kind, DrawFrame>;
 }
 
-function drawReport(source: MemberSource): GossipMessage {
+function drawHealthReport(source: MemberSource): GossipMessage {
   const { toolkit } = source;
   const plausible = { at: toolkit.timeMs, name: "", version: "", height: toolkit.ledger.head.height, problems: [] };
   const content = utf8(JSON.stringify(drawJsonForShape(source, reportShape, plausible)));
@@ -125,10 +127,10 @@ function drawReport(source: MemberSource): GossipMessage {
 function drawProposal(source: MemberSource): GossipMessage {
   const { toolkit, dice } = source;
   const { chainId, timeMs } = toolkit;
-  const { proposal, approvals } = drawExtreme(source, producerChangeMessage);
-  const openedAt = dice.chance(0.5) ? timeMs : drawInteger(source, timeMs);
+  const { proposal, approvals } = drawExtremeMessage(source, producerChangeMessage);
+  const openedAt = dice.chance(0.5) ? timeMs : drawBoundaryInteger(source, timeMs);
   const latest = Math.min(openedAt + proposals.LIFETIME_MAX_MS, Number.MAX_SAFE_INTEGER);
-  const expiresAt = dice.chance(0.7) ? latest : drawInteger(source, openedAt);
+  const expiresAt = dice.chance(0.7) ? latest : drawBoundaryInteger(source, openedAt);
   const signer = { publicKey: toolkit.key, sign: (digest: Uint8Array) => toolkit.sign(digest) };
   const expiring = dice.chance(0.7) ? { ...proposal, expiresAt } : proposal;
   const change = source.sign(producerChangeMessage.name, { proposal: expiring, approvals });
@@ -137,72 +139,98 @@ function drawProposal(source: MemberSource): GossipMessage {
   return { kind: "proposal", signed: dice.chance(0.2) ? proposals.withWithdrawal(chainId, signed, signer) : signed };
 }
 
-const drawEvidence = makeBytesDrawer(evidenceMessage, (value) =>
+const drawEvidence = makeBytesGenerator(evidenceMessage, (value) =>
   wire.encodeEvidencePayload(evidenceMessage.encode(value)),
 );
-const drawReadIndex = makeBytesDrawer(wire.readIndexMessage, ({ number }) => wire.encodeReadIndex(number));
-const drawReadIndexReply = makeBytesDrawer(wire.readIndexReplyMessage, (answer, { toolkit }) =>
+const drawReadIndex = makeBytesGenerator(wire.readIndexMessage, ({ number }) => wire.encodeReadIndex(number));
+const drawReadIndexReply = makeBytesGenerator(wire.readIndexReplyMessage, (answer, { toolkit }) =>
   wire.encodeReadIndexReply(toolkit.chainId, toolkit.key, answer, (digest) => toolkit.sign(digest)),
 );
-const drawProofRequest = makeBytesDrawer(proofRequestMessage, ({ above }) => wire.encodeProofRequest(above));
-const drawProofResponse = makeBytesDrawer(proofResponseMessage, ({ steps }) => wire.encodeProofResponse(steps));
-const drawRange = makeBytesDrawer(rangeProofMessage, (proof, source) =>
-  wire.encodeRangeResponsePayload(drawBranch(source, source.toolkit.ledger.committed), proof),
+const drawProofRequest = makeBytesGenerator(proofRequestMessage, ({ above }) => wire.encodeProofRequest(above));
+const drawProofResponse = makeBytesGenerator(proofResponseMessage, ({ steps }) => wire.encodeProofResponse(steps));
+const drawRange = makeBytesGenerator(rangeProofMessage, (proof, source) =>
+  wire.encodeRangeResponsePayload(drawExtremeBranch(source, source.toolkit.ledger.committed), proof),
 );
-const drawForward: DrawBytes = (source) =>
+const drawTransactionForward: DrawBytes = (source) =>
   wire.encodeTransactionForward(
     encodeList(Array.from({ length: source.dice.below(4) }, () => drawTransaction(source))),
   );
 
 export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
-  ...makeRows(wire.SIGNED_CONTENT_KINDS, makeSignedRow),
-  ...makeRows(NOTICES, makeNoticeRow),
-  hello: toChainFrame(makeBytesDrawer(wire.helloMessage, wire.encodeHello)),
-  block: makeBlockRow(false),
-  blockResponse: makeBlockRow(true),
-  blockRequest: toChainFrame(makeBytesDrawer(wire.blockRequestMessage, ({ id }) => wire.encodeBlockRequest(id))),
-  blockAnnouncement: toChainFrame(
-    makeBytesDrawer(wire.blockAnnouncementMessage, ({ block }) => wire.encodeBlockAnnouncement(block)),
+  ...makeGeneratorsByKind(wire.SIGNED_CONTENT_KINDS, makeSignedFrameGenerator),
+  ...makeGeneratorsByKind(NOTICES, makeNoticeFrameGenerator),
+  hello: makeChainFrameGenerator(makeBytesGenerator(wire.helloMessage, wire.encodeHello)),
+  block: makeBlockFrameGenerator(false),
+  blockResponse: makeBlockFrameGenerator(true),
+  blockRequest: makeChainFrameGenerator(
+    makeBytesGenerator(wire.blockRequestMessage, ({ id }) => wire.encodeBlockRequest(id)),
   ),
-  votes: toEnvelopeFrame("urgent", makeBytesDrawer(votesMessage, wire.encodeVotes)),
-  certificate: toEnvelopeFrame("urgent", (source) => wire.encodeCertificatePayload(drawCertificate(source))),
-  evidence: toEnvelopeFrame("urgent", drawEvidence),
-  transactionForward: toEnvelopeFrame("bulk", drawForward),
-  readIndex: toEnvelopeFrame("urgent", drawReadIndex),
-  readIndexReply: toEnvelopeFrame("urgent", drawReadIndexReply),
-  rangeRequest: toEnvelopeFrame("urgent", makeBytesDrawer(rangeRequestMessage, wire.encodeRangeRequestPayload)),
-  rangeResponse: toEnvelopeFrame("bulk", drawRange),
-  proofRequest: toEnvelopeFrame("urgent", drawProofRequest),
-  proofResponse: toEnvelopeFrame("bulk", drawProofResponse),
-  snapshotRoot: toEnvelopeFrame("urgent", makeBytesDrawer(signedRootMessage, wire.encodeSnapshotRoot)),
-  snapshotRequest: toEnvelopeFrame("urgent", makeBytesDrawer(snapshotRequestMessage, wire.encodeSnapshotRequest)),
-  snapshotPiece: toEnvelopeFrame("bulk", makeBytesDrawer(snapshotPieceMessage, wire.encodeSnapshotPiece)),
-  historyRequest: toEnvelopeFrame("bulk", makeBytesDrawer(historyRequestMessage, wire.encodeHistoryRequest)),
-  historyPiece: toEnvelopeFrame("bulk", makeBytesDrawer(historyPieceMessage, wire.encodeHistoryPiece)),
-  addresses: toEnvelopeFrame("urgent", makePrefixedDrawer(ADDRESSES_KIND, addressRecordsMessage)),
-  updates: toEnvelopeFrame("urgent", makePrefixedDrawer(routes.KIND.updates, routes.routeUpdatesMessage)),
-  routeRequest: toEnvelopeFrame("urgent", makePrefixedDrawer(routes.KIND.routeRequest, routes.routeRequestMessage)),
-  seqnoRequest: toEnvelopeFrame("urgent", makePrefixedDrawer(routes.KIND.seqnoRequest, routes.seqnoRequestMessage)),
-  announcement: toEnvelopeFrame("urgent", makePrefixedDrawer(tree.KIND.announcement, tree.announcementMessage)),
-  graft: toEnvelopeFrame("urgent", makePrefixedDrawer(tree.KIND.graft, tree.graftMessage)),
-  prune: toEnvelopeFrame("urgent", makePrefixedDrawer(tree.KIND.prune, tree.pruneMessage)),
-  report: toGossipFrame(drawReport),
-  proposal: toGossipFrame(drawProposal),
-  position: toGossipFrame(({ dice }) => ({ kind: "position", position: drawExtremeText(dice, 100) })),
-  codeRequest: toGossipFrame(({ dice, hashes }) => ({ kind: "codeRequest", code: dice.pick(hashes) })),
-  documentRequest: toGossipFrame((source) => {
+  blockAnnouncement: makeChainFrameGenerator(
+    makeBytesGenerator(wire.blockAnnouncementMessage, ({ block }) => wire.encodeBlockAnnouncement(block)),
+  ),
+  votes: makeEnvelopeFrameGenerator("urgent", makeBytesGenerator(votesMessage, wire.encodeVotes)),
+  certificate: makeEnvelopeFrameGenerator("urgent", (source) => wire.encodeCertificatePayload(drawCertificate(source))),
+  evidence: makeEnvelopeFrameGenerator("urgent", drawEvidence),
+  transactionForward: makeEnvelopeFrameGenerator("bulk", drawTransactionForward),
+  readIndex: makeEnvelopeFrameGenerator("urgent", drawReadIndex),
+  readIndexReply: makeEnvelopeFrameGenerator("urgent", drawReadIndexReply),
+  rangeRequest: makeEnvelopeFrameGenerator(
+    "urgent",
+    makeBytesGenerator(rangeRequestMessage, wire.encodeRangeRequestPayload),
+  ),
+  rangeResponse: makeEnvelopeFrameGenerator("bulk", drawRange),
+  proofRequest: makeEnvelopeFrameGenerator("urgent", drawProofRequest),
+  proofResponse: makeEnvelopeFrameGenerator("bulk", drawProofResponse),
+  snapshotRoot: makeEnvelopeFrameGenerator("urgent", makeBytesGenerator(signedRootMessage, wire.encodeSnapshotRoot)),
+  snapshotRequest: makeEnvelopeFrameGenerator(
+    "urgent",
+    makeBytesGenerator(snapshotRequestMessage, wire.encodeSnapshotRequest),
+  ),
+  snapshotPiece: makeEnvelopeFrameGenerator(
+    "bulk",
+    makeBytesGenerator(snapshotPieceMessage, wire.encodeSnapshotResponse),
+  ),
+  historyRequest: makeEnvelopeFrameGenerator(
+    "bulk",
+    makeBytesGenerator(historyRequestMessage, wire.encodeHistoryRequest),
+  ),
+  historyPiece: makeEnvelopeFrameGenerator("bulk", makeBytesGenerator(historyPieceMessage, wire.encodeHistoryChunk)),
+  addresses: makeEnvelopeFrameGenerator("urgent", makePrefixedBytesGenerator(ADDRESSES_KIND, addressRecordsMessage)),
+  updates: makeEnvelopeFrameGenerator(
+    "urgent",
+    makePrefixedBytesGenerator(routes.KIND.updates, routes.routeUpdatesMessage),
+  ),
+  routeRequest: makeEnvelopeFrameGenerator(
+    "urgent",
+    makePrefixedBytesGenerator(routes.KIND.routeRequest, routes.routeRequestMessage),
+  ),
+  seqnoRequest: makeEnvelopeFrameGenerator(
+    "urgent",
+    makePrefixedBytesGenerator(routes.KIND.seqnoRequest, routes.seqnoRequestMessage),
+  ),
+  announcement: makeEnvelopeFrameGenerator(
+    "urgent",
+    makePrefixedBytesGenerator(tree.KIND.announcement, tree.announcementMessage),
+  ),
+  graft: makeEnvelopeFrameGenerator("urgent", makePrefixedBytesGenerator(tree.KIND.graft, tree.graftMessage)),
+  prune: makeEnvelopeFrameGenerator("urgent", makePrefixedBytesGenerator(tree.KIND.prune, tree.pruneMessage)),
+  report: makeGossipFrameGenerator(drawHealthReport),
+  proposal: makeGossipFrameGenerator(drawProposal),
+  position: makeGossipFrameGenerator(({ dice }) => ({ kind: "position", position: drawExtremeText(dice, 100) })),
+  codeRequest: makeGossipFrameGenerator(({ dice, hashes }) => ({ kind: "codeRequest", code: dice.pick(hashes) })),
+  documentRequest: makeGossipFrameGenerator((source) => {
     const { toolkit, dice } = source;
     const holder = toolkit.getNodeKey(dice.pick(toolkit.others));
-    const drawn = { ...drawExtreme(source, documentQueryMessage, undefined), asker: toolkit.key };
+    const drawn = { ...drawExtremeMessage(source, documentQueryMessage, undefined), asker: toolkit.key };
     const query = dice.chance(0.2) ? drawn : { ...drawn, holder, time: Math.floor(toolkit.node.timeMs) };
-    const signature = toolkit.sign(hashQuery(toolkit.chainId, query));
+    const signature = toolkit.sign(hashDocumentRequest(toolkit.chainId, query));
     return { kind: "documentRequest", query, signature, ttl: dice.integer(0, DOCUMENT_HOPS_MAX) };
   }),
-  documentAnswer: toGossipFrame((source) => ({
+  documentAnswer: makeGossipFrameGenerator((source) => ({
     kind: "documentAnswer",
-    ...drawExtreme(source, documentAnswerMessage, undefined),
+    ...drawExtremeMessage(source, documentAnswerMessage, undefined),
   })),
-  codeResponse: toGossipFrame(({ dice, hashes, maxBytes }) => ({
+  codeResponse: makeGossipFrameGenerator(({ dice, hashes, maxBytes }) => ({
     kind: "codeResponse",
     code: dice.pick(hashes),
     file: drawExtremeBytes(dice, maxBytes),
@@ -210,7 +238,7 @@ export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
 };
 
 /** Generates a boundary-value message, and sends it unless it exceeds the frame size limit of its channel (lane). */
-export function sendExtreme(source: MemberSource, kind: ExtremeKind, to: number, content?: unknown): void {
+export function sendExtremeMessage(source: MemberSource, kind: ExtremeKind, to: number, content?: unknown): void {
   const { lane, parts } = EXTREME_MESSAGES[kind](source, to, content);
   if (parts.reduce((sum, { length }) => sum + length, 0) <= FRAME_BYTES[lane])
     source.toolkit.node.sendFrame(to, lane, parts);
@@ -220,7 +248,7 @@ export function sendExtreme(source: MemberSource, kind: ExtremeKind, to: number,
  * Decodes a real outgoing message as the template for a boundary-value message. Covers the kinds that a receiver
  * matches against an earlier message, such as responses.
  */
-export function decodeResponse(
+export function decodeResponseAsTemplate(
   toolkit: ByzantineToolkit,
   { lane, parts }: Frame,
 ): { readonly kind: ExtremeKind; readonly content: unknown } | undefined {

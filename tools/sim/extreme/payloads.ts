@@ -67,7 +67,7 @@ export function drawExtremePayload(dice: SeededRandom, maxBytes: number, names: 
   if (dice.chance(0.5)) return utf8(drawOperation(maxBytes)).slice(0, maxBytes);
   const draw = dice.pick([
     () => utf8(drawOperations()),
-    () => utf8(drawKvImitation(dice)),
+    () => utf8(drawKvLookalikeJson(dice)),
     () => utf8(drawExtremeJson(dice, maxBytes)),
     () => utf8(`\ufeff\r\n${drawOperation(maxBytes - 7)}\n\n`),
     () => concatBytes(utf8('{"a":"'), Uint8Array.from(dice.pick(NOT_UTF8)), utf8('"}')),
@@ -81,9 +81,9 @@ export function drawExtremePayload(dice: SeededRandom, maxBytes: number, names: 
  * Draws JSON that has the field names of a key-value operation but arbitrary values, so that readers may mistake it for
  * one.
  */
-export function drawKvImitation(dice: SeededRandom): string {
+export function drawKvLookalikeJson(dice: SeededRandom): string {
   const drawField = (): string => {
-    const json = dice.pick([drawExtremeJson(dice, 40), drawString(dice, 40), '"\\ud800"', '{"toString":0}']);
+    const json = dice.pick([drawExtremeJson(dice, 40), drawJsonString(dice, 40), '"\\ud800"', '{"toString":0}']);
     return dice.chance(0.3) ? `{"base64url":${json}}` : json;
   };
   const fields = ["key", "value", "expectedVersion"].map((name) => `"${name}":${drawField()}`);
@@ -92,20 +92,28 @@ export function drawKvImitation(dice: SeededRandom): string {
 
 /** Draws valid JSON text of at most `maxBytes`, or "0" if nothing else fits. */
 export function drawExtremeJson(dice: SeededRandom, maxBytes: number): string {
-  const draw = dice.pick([drawLiteral, drawString, drawNestedJson, drawNestedJson, drawArray, drawObject, drawObject]);
+  const draw = dice.pick([
+    drawJsonLiteral,
+    drawJsonString,
+    drawDeeplyNestedJson,
+    drawDeeplyNestedJson,
+    drawJsonArray,
+    drawJsonObject,
+    drawJsonObject,
+  ]);
   const text = maxBytes < 2 ? "0" : draw(dice, Math.floor(maxBytes));
   return utf8(text).length <= maxBytes ? text : "0";
 }
 
-function drawLiteral(dice: SeededRandom): string {
+function drawJsonLiteral(dice: SeededRandom): string {
   return dice.pick(LITERALS);
 }
 
-function drawString(dice: SeededRandom, maxBytes: number): string {
+function drawJsonString(dice: SeededRandom, maxBytes: number): string {
   return JSON.stringify(drawExtremeText(dice, maxBytes - 2));
 }
 
-function drawNestedJson(dice: SeededRandom, maxBytes: number): string {
+function drawDeeplyNestedJson(dice: SeededRandom, maxBytes: number): string {
   const [open, close] = dice.chance(0.6) ? ["[", "]"] : [`{${JSON.stringify(dice.pick(SPECIAL_STRINGS))}:`, "}"];
   const levelBytes = utf8(open).length + 1;
   const depth = Math.min(dice.pick(DEPTHS), Math.floor((maxBytes - 1) / levelBytes));
@@ -113,19 +121,19 @@ function drawNestedJson(dice: SeededRandom, maxBytes: number): string {
   return open.repeat(depth) + inner + close.repeat(depth);
 }
 
-function drawArray(dice: SeededRandom, maxBytes: number): string {
+function drawJsonArray(dice: SeededRandom, maxBytes: number): string {
   const item = dice.pick(["[]", "{}", "1e20", drawExtremeJson(dice, Math.min(40, maxBytes - 2))]);
   const count = Math.floor(drawSize(dice, maxBytes - 2) / (utf8(item).length + 1));
   return `[${`,${item}`.repeat(count).slice(1)}]`;
 }
 
 /** Draws a JSON object with either a few extreme members, whose names may repeat, or very many ordinary ones. */
-function drawObject(dice: SeededRandom, maxBytes: number): string {
+function drawJsonObject(dice: SeededRandom, maxBytes: number): string {
   if (dice.chance(0.2))
     return `{${Array.from({ length: drawSize(dice, maxBytes) / 12 }, (_, at) => `"f${at}":0`).join()}}`;
   const count = dice.integer(1, 4);
   const room = (maxBytes - 2) / count / 2 - 1;
-  return `{${Array.from({ length: count }, () => `${drawString(dice, room)}:${drawExtremeJson(dice, room)}`).join()}}`;
+  return `{${Array.from({ length: count }, () => `${drawJsonString(dice, room)}:${drawExtremeJson(dice, room)}`).join()}}`;
 }
 
 /**

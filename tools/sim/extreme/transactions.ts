@@ -1,9 +1,9 @@
 /** Generates correctly signed transactions with boundary values in the payload, nonce or expiry. */
-import { encodeTransaction, type Transaction, toTransactionClaim } from "../../../chain/block/transaction.ts";
+import { encodeTransaction, type Transaction, toAuthorSignatureClaim } from "../../../chain/block/transaction.ts";
 import { NONCE_BYTES, SIGNATURE_BYTES } from "../../../chain/constants.ts";
 import { encodeProducerChange, producerChangeMessage } from "../../../chain/producers/producerChange.ts";
-import { drawExtreme, drawInteger } from "./fields.ts";
-import type { MemberSource } from "./memberSource.ts";
+import { drawExtremeMessage, drawBoundaryInteger } from "./fields.ts";
+import type { MemberSource } from "./chainFieldSource.ts";
 import { drawExtremeKvPayload, drawExtremePayload } from "./payloads.ts";
 
 /** Maximum size of a transaction without its payload, in bytes. */
@@ -17,7 +17,7 @@ export function drawTransaction(source: MemberSource, time = source.toolkit.time
   const { dice, toolkit } = source;
   const { expiryAheadMs, transactionBytes } = toolkit.ledger.nextLimits;
   const payload = drawPayload(source, Math.min(source.maxBytes, transactionBytes - OVERHEAD_BYTES));
-  const expiresAt = dice.chance(0.7) ? time + dice.pick([0, 2_000, expiryAheadMs]) : drawInteger(source, time);
+  const expiresAt = dice.chance(0.7) ? time + dice.pick([0, 2_000, expiryAheadMs]) : drawBoundaryInteger(source, time);
   const filler = dice.pick([0, 0xff, undefined]);
   const unsigned = {
     payload: payload.length > 0 ? payload : Uint8Array.of(0),
@@ -31,7 +31,7 @@ export function drawTransaction(source: MemberSource, time = source.toolkit.time
 
 function drawPayload(source: MemberSource, maxBytes: number): Uint8Array {
   const { dice } = source;
-  if (dice.chance(0.3)) return encodeProducerChange(drawExtreme(source, producerChangeMessage));
+  if (dice.chance(0.3)) return encodeProducerChange(drawExtremeMessage(source, producerChangeMessage));
   return dice.pick([drawExtremePayload, drawExtremeKvPayload])(dice, maxBytes);
 }
 
@@ -42,6 +42,6 @@ function signTransaction({ dice, toolkit }: MemberSource, unsigned: Transaction)
     signature: new Uint8Array(SIGNATURE_BYTES),
     ...(dice.chance(0.3) && { isTextSigned: true }),
   };
-  const claim = toTransactionClaim(toolkit.chainId, encodeTransaction(blank), blank);
+  const claim = toAuthorSignatureClaim(toolkit.chainId, encodeTransaction(blank), blank);
   return encodeTransaction({ ...blank, ...(claim && { signature: toolkit.sign(claim.digest) }) });
 }

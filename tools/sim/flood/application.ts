@@ -4,7 +4,7 @@
  */
 import { err, ok } from "../../../base/result.ts";
 import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
-import { OPERATION_STEPS } from "../world/costs.ts";
+import { OPERATION_STEPS } from "../world/cpuCosts.ts";
 
 export interface Work {
   /** Cost in steps (gas) of checking the transaction, and of executing it. */
@@ -21,11 +21,11 @@ const OUTCOME = { success: 1, check: 2, execute: 3 };
 const OFFSET = { check: 1, execute: 5, end: 9 };
 
 /** Returns the step (gas) costs of checking and executing this many ordinary operations. */
-export function countWork(operations: number): Work {
+export function computeStepCosts(operations: number): Work {
   return { check: operations * OPERATION_STEPS.check, execute: operations * OPERATION_STEPS.execute };
 }
 
-export function encodeWork({ check, execute, bytes = OFFSET.end, failsIn }: Work): Uint8Array {
+export function encodeCostPayload({ check, execute, bytes = OFFSET.end, failsIn }: Work): Uint8Array {
   const view = new DataView(new ArrayBuffer(bytes));
   view.setUint8(0, OUTCOME[failsIn ?? "success"]);
   view.setUint32(OFFSET.check, check);
@@ -33,7 +33,7 @@ export function encodeWork({ check, execute, bytes = OFFSET.end, failsIn }: Work
   return new Uint8Array(view.buffer);
 }
 
-export function createWorkApplication(): Application {
+export function createDeclaredCostApplication(): Application {
   let steps = 0;
   /**
    * Charges the steps (gas) that a payload declares for its check or execution.

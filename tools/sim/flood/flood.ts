@@ -3,24 +3,24 @@
  * synchronous network. The other three must retain their shares of the throughput, and be able to remove the flooder.
  */
 import type { Block } from "../../../chain/block/block.ts";
-import { readNonceTime } from "../../../chain/block/scheduledCall.ts";
+import { readDueTimeFromNonce } from "../../../chain/block/scheduledCall.ts";
 import { HARD_LIMITS } from "../../../chain/constants.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { findCallByKey } from "../../../chain/execution/schedule.ts";
 import { INCLUSION_MAX_MS } from "../../../consensus/bft/guarantees.ts";
 import { TIMELY_NETWORK } from "../attack/attack.ts";
-import { assertLinksKept } from "../oracles/guarantees/damage.ts";
+import { assertNoHonestLinkClosed } from "../oracles/guarantees/noLastingDamage.ts";
 import { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
-import { assertRate } from "../oracles/guarantees/throughput.ts";
+import { assertThroughputUnderAttack } from "../oracles/guarantees/throughput.ts";
 import { reexecuteChain } from "../oracles/state.ts";
-import { NO_WORKLOAD } from "../profile.ts";
-import { runToResult, type SimulationResult } from "../run.ts";
+import { NO_WORKLOAD } from "../faultProfiles.ts";
+import { runAndCollectResult, type SimulationResult } from "../run.ts";
 import { type Coroutine, Simulation } from "../simulation.ts";
 import { RuleBroken } from "../violation.ts";
 import { SeededRandom } from "../world/seededRandom.ts";
-import { createCallApplication, listKeys } from "./calls.ts";
+import { createSchedulingApplication, listScheduledCallKeys } from "./scheduledCallWorkload.ts";
 import { Flooder } from "./flooder.ts";
-import { beginCalls, beginLoad, publishRemoval } from "./members.ts";
+import { beginScheduledCallLoad, beginHonestLoad, publishRemovalProposal } from "./honestMembers.ts";
 import { FLOOD, type FloodPlan } from "./plan.ts";
 
 /** The measurements of a flood run. A field is undefined until the run has measured it. */
@@ -71,14 +71,14 @@ export function runFlood(plan: FloodPlan, print?: (line: string) => void): Flood
     changes: "proposed",
     faults: { ...TIMELY_NETWORK, name: FLOOD, latency },
     workload: NO_WORKLOAD,
-    application: createCallApplication,
+    application: createSchedulingApplication,
     limits: HARD_LIMITS,
     ...(print && { print }),
   });
   simulation.oracles.transactions.allowsCalls = plan.kind === "calls";
   const inclusion = new InclusionOracle(() => simulation.nowMs);
   const figures: FloodMetrics = {};
-  const result = runToResult(simulation, () => simulation.run(runPhases(simulation, plan, inclusion, figures)));
+  const result = runAndCollectResult(simulation, () => simulation.run(runPhases(simulation, plan, inclusion, figures)));
   return { ...result, flood: { ...plan, ...figures, longestMs: Math.round(inclusion.longestMs) } };
 }
 
@@ -105,27 +105,28 @@ function* runPhases(
     onStep(node, _, effects) {
       if (!honest.includes(node)) return;
       inclusion.onStep(effects);
-      if (figures.rate === undefined) assertLinksKept(simulation, node, effects);
+      if (figures.rate === undefined) assertNoHonestLinkClosed(simulation, node, effects);
     },
   });
-  for (const node of honest) beginLoad(simulation, node, plan, inclusion);
+  for (const node of honest) beginHonestLoad(simulation, node, plan, inclusion);
   if (plan.kind === "calls")
-    for (const node of honest) beginCalls(simulation, node, SeededRandom.stream(plan.seed, `calls ${node.index}`));
+    for (const node of honest)
+      beginScheduledCallLoad(simulation, node, SeededRandom.createNamedStream(plan.seed, `calls ${node.index}`));
   figures.calmRate = yield* measureRate(BASELINE_MS);
 
   simulation.logEvent(`node ${flooding.index} floods: ${JSON.stringify(plan)}`);
   const { counts } = new Flooder(simulation, plan, flooding);
   figures.rate = yield* measureRate(FLOOD_MS);
-  assertRate(figures.calmRate, figures.rate, indices);
+  assertThroughputUnderAttack(figures.calmRate, figures.rate, indices);
   if ((plan.ways.length > 0 && counts.offered === 0) || (plan.turns !== "honest" && counts.wastedTurns === 0))
     throw new RuleBroken("conduct", "the planned flood takes place", JSON.stringify(counts), [flooding.index]);
 
-  publishRemoval(simulation, dice.pick(honest), flooding);
+  publishRemovalProposal(simulation, dice.pick(honest), flooding);
   const isRemoved = (): boolean =>
     honest.every(({ replica }) => !replica.ledger.irreversible.setsAfter.members.includes(flooding.key));
   figures.removalMs = yield* simulation.waitUntil("the others remove a member that floods", isRemoved, REMOVAL_MS);
   if (plan.kind !== "calls") return;
-  figures.callDelayMs = replayCalls(simulation, indices);
+  figures.callDelayMs = checkScheduledCallsByReplay(simulation, indices);
   if (figures.callDelayMs > CALL_DELAY_MS)
     throw new RuleBroken("liveness", "a backlog holds up no other party's calls", `${figures.callDelayMs} ms`, indices);
 }
@@ -134,15 +135,15 @@ function* runPhases(
  * Re-executes the committed chain, checking the invariants of scheduled calls.
  * @returns the longest delay of an honest member's scheduled call, ms
  */
-function replayCalls(simulation: Simulation, honest: readonly number[]): number {
-  const keys = honest.flatMap(listKeys);
+function checkScheduledCallsByReplay(simulation: Simulation, honest: readonly number[]): number {
+  const keys = honest.flatMap(listScheduledCallKeys);
   let longestMs = 0;
   const invariant = (state: StateView, { header }: Block): void => {
     for (const { nonce } of keys.flatMap((key) => findCallByKey(state, key) ?? []))
-      longestMs = Math.max(longestMs, header.time - readNonceTime(nonce));
+      longestMs = Math.max(longestMs, header.time - readDueTimeFromNonce(nonce));
   };
   const { height } = simulation.node(honest[0] as number).replica.ledger.irreversible;
   const blocks = simulation.oracles.listCommittedBlocks(height);
-  reexecuteChain({ application: createCallApplication, invariant }, simulation.genesis, blocks);
+  reexecuteChain({ application: createSchedulingApplication, invariant }, simulation.genesis, blocks);
   return longestMs;
 }

@@ -3,7 +3,7 @@ import { toHex } from "../../../base/bytes.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { PRODUCERS_MAX } from "../../../chain/constants.ts";
-import { STEPS_PER_MS } from "../../../chain/execution/isolation.ts";
+import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import { computeApprovalDigest, encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { encodeTransactionForward } from "../../../consensus/messages.ts";
 import { encodeEnvelope } from "../../../net/transport/envelope.ts";
@@ -13,11 +13,11 @@ import { ProposalFlood } from "../byzantine/proposalFlood.ts";
 import type { Simulation } from "../simulation.ts";
 import { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
-import { countWork, encodeWork } from "./application.ts";
-import { encodeOrder } from "./calls.ts";
-import { draftRemoval } from "./members.ts";
+import { computeStepCosts, encodeCostPayload } from "./application.ts";
+import { encodeSchedulePayload } from "./scheduledCallWorkload.ts";
+import { buildRemovalProposal } from "./honestMembers.ts";
 import type { FloodPlan } from "./plan.ts";
-import { wasteTurns } from "./turns.ts";
+import { wasteLeaderTurns } from "./flooderLeaderTurns.ts";
 
 /**
  * Interval between the flooder's transaction batches, ms. A CPU-heavy batch takes twice this long to check and execute.
@@ -47,7 +47,7 @@ export class Flooder {
     this.#node = node;
     this.#victims = simulation.nodes.filter((each) => each.isProducer && each !== node);
     this.#followers = simulation.nodes.filter((each) => !each.isProducer);
-    this.#dice = SeededRandom.stream(plan.seed, "flooder");
+    this.#dice = SeededRandom.createNamedStream(plan.seed, "flooder");
     this.#payload = this.#makePayload();
     this.#flood();
     if (plan.turns === "honest" && !plan.withholdsVotes && plan.ways.every((way) => way === "submitted")) return;
@@ -59,7 +59,7 @@ export class Flooder {
     if (plan.withholdsVotes)
       for (const habit of [PERSISTENT_MOVES.holdVotes, PERSISTENT_MOVES.holdViewChanges])
         habit.perform(attacker, 0, attacker.toolkit.others);
-    if (plan.turns !== "honest") wasteTurns(attacker, plan.turns, () => this.counts.wastedTurns++);
+    if (plan.turns !== "honest") wasteLeaderTurns(attacker, plan.turns, () => this.counts.wastedTurns++);
     if (plan.kind === "proposals") new ProposalFlood(simulation, node, this.#dice).isLarge = true;
   }
 
@@ -97,7 +97,7 @@ export class Flooder {
       // Give each transaction new keys for its scheduled calls, because a call with the same key would replace the
       // pending one.
       const payload = kind === "calls" ? this.#makePayload() : this.#payload;
-      const bytes = workload.sign(this.#node, payload, this.#dice.integer(...AUTHORS), lifeMs);
+      const bytes = workload.makeSignedTransaction(this.#node, payload, this.#dice.integer(...AUTHORS), lifeMs);
       // Do not register a badly signed transaction with the oracles, so that they fail any block that includes it.
       if (kind === "badlySigned" && index === length - 1) return bytes.fill(0, -8);
       oracles.transactions.onSubmit(toHex(computeTransactionId(bytes)));
@@ -110,21 +110,21 @@ export class Flooder {
     switch (kind) {
       case "heavy":
       case "expiring":
-        return encodeWork(work);
+        return encodeCostPayload(work);
       case "failing":
-        return encodeWork({ ...work, failsIn: "execute" });
+        return encodeCostPayload({ ...work, failsIn: "execute" });
       case "refused":
-        return encodeWork({ ...work, failsIn: "check" });
+        return encodeCostPayload({ ...work, failsIn: "check" });
       case "large":
-        return encodeWork({ ...countWork(1), bytes: LARGE_BYTES });
+        return encodeCostPayload({ ...computeStepCosts(1), bytes: LARGE_BYTES });
       case "badlySigned":
-        return encodeWork(countWork(1));
+        return encodeCostPayload(computeStepCosts(1));
       case "calls":
-        return encodeOrder({
+        return encodeSchedulePayload({
           schedule: this.#plan.calls.map((call) => ({ ...call, key: `${call.key}/${this.counts.offered}` })),
         });
       case "proposals":
-        return this.#makeProposal();
+        return this.#makeBogusProducerChange();
     }
   }
 
@@ -132,9 +132,9 @@ export class Flooder {
    * Creates a producer change with the maximum number of validly signed approvals, all from keys that are not
    * producers.
    */
-  #makeProposal(): Uint8Array {
+  #makeBogusProducerChange(): Uint8Array {
     const { keys, genesis } = this.#simulation;
-    const proposal = draftRemoval(this.#simulation, this.#dice.pick(this.#victims));
+    const proposal = buildRemovalProposal(this.#simulation, this.#dice.pick(this.#victims));
     const digest = computeApprovalDigest(genesis.chainId, proposal);
     const signers = Array.from({ length: PRODUCERS_MAX }, (_, index) => keys.makeKey(`approver ${index}`));
     const approvals = signers.map((producer) => ({ producer, signature: keys.sign(producer, digest) }));

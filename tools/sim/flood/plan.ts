@@ -1,9 +1,9 @@
 /** Generates the random plan of a flood run: the flooder's strategy and the honest members' load. */
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
-import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { SeededRandom } from "../world/seededRandom.ts";
-import { countWork, type Work } from "./application.ts";
-import { CALL_KINDS, type PlannedCall } from "./calls.ts";
+import { computeStepCosts, type Work } from "./application.ts";
+import { CALL_KINDS, type PlannedCall } from "./scheduledCallWorkload.ts";
 
 /** The value of `--faults` that selects flood runs. */
 export const FLOOD = "flood";
@@ -43,14 +43,14 @@ export interface FloodPlan {
 }
 
 const WORK_SIZES = [
-  countWork(30),
-  countWork(100),
-  countWork(1_000),
+  computeStepCosts(30),
+  computeStepCosts(100),
+  computeStepCosts(1_000),
   { check: CALL_STEPS_MAX, execute: CALL_STEPS_MAX },
 ];
 
-export function drawFlood(seed: number): FloodPlan {
-  const dice = SeededRandom.stream(seed, "flood");
+export function drawFloodPlan(seed: number): FloodPlan {
+  const dice = SeededRandom.createNamedStream(seed, "flood");
   const kind = dice.pick([...KINDS, "heavy", "calls"] as const);
   // Badly signed transactions cannot be submitted, because a node verifies signatures before its replica receives them.
   const ways = dice.shuffled(DELIVERY_PATHS.filter((way) => way !== "submitted" || kind !== "badlySigned"));
@@ -65,11 +65,11 @@ export function drawFlood(seed: number): FloodPlan {
     withholdsVotes: dice.chance(0.3),
     isQuiet: dice.chance(0.25),
   };
-  return { ...plan, calls: kind === "calls" ? drawCalls(dice, plan.turns) : [] };
+  return { ...plan, calls: kind === "calls" ? drawEndlessScheduledCalls(dice, plan.turns) : [] };
 }
 
 /** Draws scheduled calls that reschedule or duplicate themselves forever. */
-function drawCalls(dice: SeededRandom, turns: FloodPlan["turns"]): PlannedCall[] {
+function drawEndlessScheduledCalls(dice: SeededRandom, turns: FloodPlan["turns"]): PlannedCall[] {
   // Allow calls with deadline priority only if the flooder leads honestly. The guarantees do not cover a member that
   // both fills its quota of such calls and wastes its views as leader (docs/security.md).
   const allowed = CALL_KINDS.filter((kind) => turns === "honest" || kind === "flexible" || kind === "background");

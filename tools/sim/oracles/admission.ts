@@ -5,12 +5,12 @@
  */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
-import { getTermsInForce } from "../../../chain/producers/terms.ts";
+import { getTermsInForce } from "../../../chain/producers/chainTerms.ts";
 import { RuleBroken } from "../violation.ts";
-import type { SimulatedNode, World } from "../world/simulatedNode.ts";
+import type { SimulatedNode, SimulationContext } from "../world/simulatedNode.ts";
 
 export class AdmissionOracle {
-  readonly #world: Pick<World, "nodes" | "genesis" | "network">;
+  readonly #world: Pick<SimulationContext, "nodes" | "genesis" | "network">;
   readonly #everAdmitted: ReadonlySet<string>;
   /** For each key, the greatest height at which any node's chain listed it as a current or pending producer. */
   readonly #memberUpTo = new Map<string, number>();
@@ -19,7 +19,7 @@ export class AdmissionOracle {
   readonly #seen = new WeakMap<SimulatedNode, readonly [head: BlockNode, irreversible: BlockNode]>();
 
   /** @param everAdmitted keys that an operator has admitted as followers at any time */
-  constructor(world: Pick<World, "nodes" | "genesis" | "network">, everAdmitted: ReadonlySet<string>) {
+  constructor(world: Pick<SimulationContext, "nodes" | "genesis" | "network">, everAdmitted: ReadonlySet<string>) {
     this.#world = world;
     this.#everAdmitted = everAdmitted;
   }

@@ -1,6 +1,6 @@
 /**
  * Oracle 11: a withdrawn or expired proposal never reaches the chain, no producer's proposals evict those of others,
- * nodes store only code that matches the requested hash, and health reports arrive. `proposers.ts` checks that an
+ * nodes store only code that matches the requested hash, and health reports arrive. `proposalWorkload.ts` checks that an
  * approved proposal takes effect.
  */
 import { toHex } from "../../../base/bytes.ts";
@@ -13,7 +13,7 @@ import {
   PRODUCER_SET_KEY,
   readProducerSetRecord,
 } from "../../../chain/producers/producerChange.ts";
-import type { ProposalBoard } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import type { ProposalBoard } from "../../../consensus/replica/gossip/storedProposals.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import { RuleBroken } from "../violation.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
@@ -66,7 +66,7 @@ export class GossipOracle implements Listener {
 
   onStep(node: SimulatedNode, _: Input, effects: readonly Effect[]): void {
     for (const effect of effects) {
-      if (effect.kind === "keepProposals") this.#assertNoEviction(node, effect.board);
+      if (effect.kind === "keepProposals") this.#assertNoProposalEvicted(node, effect.board);
       else if (effect.kind === "keepCode" && sha256Hex(effect.file) !== effect.code)
         fail("a node stores only a file that has the hash which it asked for", effect.code, node.index);
     }
@@ -76,9 +76,9 @@ export class GossipOracle implements Listener {
    * Checks that storing a new list of proposals evicts no honest operator's proposal, since honest operators stay
    * within their quota.
    */
-  #assertNoEviction(node: SimulatedNode, board: ProposalBoard): void {
+  #assertNoProposalEvicted(node: SimulatedNode, board: ProposalBoard): void {
     const ids = new Set(board.map(({ id }) => id));
-    const position = getSetPosition(node);
+    const position = getProducerSetTag(node);
     const gone = node.gossipFiles.board.filter(
       (held) => held.position === position && !held.isPast && !ids.has(held.id),
     );
@@ -91,7 +91,7 @@ export class GossipOracle implements Listener {
  * Returns "hash/changes": the producer set's hash and the number of producer changes, as of a node's irreversible
  * block.
  */
-export function getSetPosition({ replica: { ledger } }: SimulatedNode): string {
+export function getProducerSetTag({ replica: { ledger } }: SimulatedNode): string {
   const { changes } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
   return `${ledger.irreversible.setsAfter.current.hash}/${changes}`;
 }

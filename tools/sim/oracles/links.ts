@@ -6,7 +6,7 @@ import type { RouteView } from "../../../net/transport/types.ts";
 import { RuleBroken } from "../violation.ts";
 
 /** The receiver of a streamed block. */
-interface Receiver {
+interface BlockReceiver {
   /** Returns whether the receiver has a block: in its ledger, as an orphan, or as an irreversible block. */
   hasBlock(id: string): boolean;
   readonly irreversibleHeight: number;
@@ -31,7 +31,7 @@ interface Direction {
 }
 
 /** Checks the blocks that are streamed over each link. */
-export class StreamOracle {
+export class BlockStreamOracle {
   readonly #directions = new Map<string, Direction>();
 
   /** Resets the stream from `from` to `to` when `to` is notified that the link is up. */
@@ -40,7 +40,7 @@ export class StreamOracle {
   }
 
   onHelloDelivered(from: number, to: number, echo: number): void {
-    const direction = this.#getDirection(from, to);
+    const direction = this.#getDirectedLinkState(from, to);
     direction.echoed = Math.max(direction.echoed, echo);
   }
 
@@ -51,7 +51,7 @@ export class StreamOracle {
    * @param hasUnread returns whether `from` still has unprocessed frames, whose blocks it cannot know yet
    */
   onBlockSent(from: number, to: number, id: string, seenUs: number, hasUnread = (): boolean => false): void {
-    const back = this.#getDirection(to, from);
+    const back = this.#getDirectedLinkState(to, from);
     if (back.echoed === 0) {
       const detail = `${from} streams to ${to}, which has echoed none of its hellos`;
       throw new RuleBroken("sync", "a node streams blocks only after a matching pair of hellos [H1]", detail, [
@@ -74,10 +74,10 @@ export class StreamOracle {
     from: number,
     to: number,
     { id, parent, height }: StreamedBlock,
-    receiver: Receiver,
+    receiver: BlockReceiver,
     nowUs: number,
   ): void {
-    const { blocks } = this.#getDirection(from, to);
+    const { blocks } = this.#getDirectedLinkState(from, to);
     if (blocks.has(id)) {
       throw new RuleBroken(
         "sync",
@@ -96,7 +96,7 @@ export class StreamOracle {
     );
   }
 
-  #getDirection(from: number, to: number): Direction {
+  #getDirectedLinkState(from: number, to: number): Direction {
     const direction = this.#directions.get(`${from}>${to}`);
     if (direction === undefined) throw new Error(`no link from ${from} to ${to} was ever up`);
     return direction;
@@ -124,7 +124,7 @@ export interface Routers {
  * Checks that the next hops of correct nodes form no loop over the links that are up. The Babel routing protocol (RFC
  * 8966) guarantees this at all times.
  */
-export function assertNoLoop({ nodes, indexOf, isLinked }: Routers): void {
+export function assertNoRoutingLoop({ nodes, indexOf, isLinked }: Routers): void {
   // Next hop of each node, by producer.
   const hops = new Map<string, (number | undefined)[]>();
   for (const node of nodes) {

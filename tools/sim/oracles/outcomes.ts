@@ -2,7 +2,7 @@
 import type { Block } from "../../../chain/block/block.ts";
 import { type ByteList, getElement } from "../../../chain/block/byteList.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
-import { decodeFailure } from "../../../chain/execution/failure.ts";
+import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
 import { withApplicationCode } from "../../../src/application/failureCode.ts";
 import { decodeJson, readOperations } from "../../../src/application/json.ts";
 

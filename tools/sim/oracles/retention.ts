@@ -1,5 +1,5 @@
 /** Checks that a node deletes only the blocks that its retention setting allows it to delete. */
-import { findRange, listGaps } from "../../../chain/history/heightRanges.ts";
+import { findRangeContaining, listGaps } from "../../../chain/history/heightRanges.ts";
 import { RuleBroken } from "../violation.ts";
 import type { ChainDisk } from "../world/disk.ts";
 
@@ -20,7 +20,7 @@ export function checkRetention(
   const lowest = keepBlocks === undefined ? 1 : disk.irreversibleHeight - keepBlocks + 1;
   for (const { from, to } of listGaps(disk.firstHeight, disk.archived))
     for (let height = Math.max(from, lowest); height <= to; height++) {
-      if (findRange(held, height) === undefined) continue;
+      if (findRangeContaining(held, height) === undefined) continue;
       const detail = `node ${index} keeps ${keepBlocks ?? "all"} blocks, and has deleted block ${height} at height ${disk.irreversibleHeight}`;
       throw new RuleBroken("snapshots", "a node keeps the blocks that its settings say to keep", detail, [index]);
     }

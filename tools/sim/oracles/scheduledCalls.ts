@@ -10,9 +10,9 @@ import { getScheduledTime } from "../../../chain/block/scheduledCall.ts";
 import { decodeTransaction, type Transaction } from "../../../chain/block/transaction.ts";
 import type { Application, CallTerms, Scheduler, StateView } from "../../../chain/execution/application.ts";
 import { listFailedCalls } from "../../../chain/execution/failedCalls.ts";
-import { isFailure } from "../../../chain/execution/failure.ts";
+import { isFailureReceipt } from "../../../chain/execution/failureReceipt.ts";
 import { CHAIN_PARTY, listFirstWaitingCalls } from "../../../chain/execution/schedule.ts";
-import { findCaps } from "../../../chain/producers/caps.ts";
+import { getUsageCaps } from "../../../chain/producers/usageCaps.ts";
 import type { ProducerSets } from "../../../chain/producers/producerSets.ts";
 import { SHARE_RULES } from "../../../chain/versions.ts";
 import { RuleBroken } from "../violation.ts";
@@ -58,7 +58,7 @@ interface Caller {
   readonly party: string | undefined;
 }
 
-export class ScheduleOracle {
+export class ScheduledCallOracle {
   readonly #byKey = new Map<string, Call>();
   readonly #byOrigin = new Map<string, Call>();
   readonly #deadlines = new Set<Call>();
@@ -83,7 +83,7 @@ export class ScheduleOracle {
     const prepare: Application["prepare"] = (state, version, rules, place) => {
       if (place?.scheduler === undefined) return application.prepare?.(state, version, rules, place);
       this.#migration = { time: place.time ?? 0, actions: [] };
-      const scheduler = watchScheduler(place.scheduler, this.#migration.actions);
+      const scheduler = recordSchedulerActions(place.scheduler, this.#migration.actions);
       return application.prepare?.(state, version, rules, { ...place, scheduler });
     };
     return {
@@ -92,7 +92,7 @@ export class ScheduleOracle {
       execute: (payload, state, context) => {
         const actions: Action[] = [];
         this.#actions.set(context.transactionId?.() ?? "", actions);
-        const scheduler = context.scheduler && watchScheduler(context.scheduler, actions);
+        const scheduler = context.scheduler && recordSchedulerActions(context.scheduler, actions);
         let saved: number | undefined;
         const real = context.savepoint;
         const savepoint: typeof real = real && {
@@ -117,9 +117,14 @@ export class ScheduleOracle {
     const { height, time } = header;
     this.#height = height;
     this.#hasKinds = rules >= SHARE_RULES;
-    this.#hadCaps ||= findCaps(sets).size > 0;
+    this.#hadCaps ||= getUsageCaps(sets).size > 0;
     if (this.#migration !== undefined)
-      this.#apply(this.#migration.actions, { ...this.#migration, height, index: MIGRATION_INDEX, party: CHAIN_PARTY });
+      this.#applySchedulerActions(this.#migration.actions, {
+        ...this.#migration,
+        height,
+        index: MIGRATION_INDEX,
+        party: CHAIN_PARTY,
+      });
     // Skip the deadline check for a carrier block (it only collects votes for an engine change), because it must be
     // empty [E1].
     if (transactions.count === 0 && sets.successor === undefined) this.#assertNoDeadlineDue(time);
@@ -130,8 +135,8 @@ export class ScheduleOracle {
       if (call === undefined || call.kind === "background") this.#assertNoDeadlineDue(time);
       const actions = this.#actions.get(toHex(transactionIds.subarray(32 * index, 32 * index + 32))) ?? [];
       const caller = { height, index, time, author: decoded.value.author, party: call?.party };
-      if (!isFailure(getElement(receipts, index))) this.#apply(actions, caller);
-      else if (call !== undefined && this.#hasKinds) this.#onFailed(call, actions, caller);
+      if (!isFailureReceipt(getElement(receipts, index))) this.#applySchedulerActions(actions, caller);
+      else if (call !== undefined && this.#hasKinds) this.#onCallFailed(call, actions, caller);
       this.#mayForgetFailures ||= this.#failed.size > FAILURES_KEPT;
     }
     this.#actions.clear();
@@ -158,7 +163,7 @@ export class ScheduleOracle {
     const call = this.#byOrigin.get(nonce.slice(12));
     if (call?.payload !== payload || at < call.at || at > Math.min(time, call.latestAt))
       this.#fail("a scheduled call runs once, and not before its time", payload);
-    this.#remove(call.key);
+    this.#removeCall(call.key);
     // Only a call of the kind "flexible" retains a requested time that was already in the past. For other kinds, use
     // the actual scheduled time.
     const taken = call.kind === "flexible" ? call : { ...call, plannedAt: at };
@@ -173,20 +178,20 @@ export class ScheduleOracle {
    * Records a failed call. A repeating call's next run stays scheduled, so its failure is stored under the key
    * `key@plannedAt`.
    */
-  #onFailed(call: Call, [first]: readonly Action[], caller: Caller): void {
+  #onCallFailed(call: Call, [first]: readonly Action[], caller: Caller): void {
     const repeats =
       first?.does === "schedule" && first.repeats === true && first.kind === "flexible" && first.key === call.key;
-    if (repeats) this.#apply([first], caller);
+    if (repeats) this.#applySchedulerActions([first], caller);
     const key = repeats ? `${call.key}@${call.plannedAt}` : call.key;
     if (!this.#byKey.has(key)) this.#failed.set(key, { ...call, key });
   }
 
-  #apply(actions: readonly Action[], caller: Caller): void {
+  #applySchedulerActions(actions: readonly Action[], caller: Caller): void {
     const { height, index, time } = caller;
     let ordinal = 0;
     for (const action of actions) {
       const wanted = this.#findTargetCall(action, caller);
-      this.#remove(action.key);
+      this.#removeCall(action.key);
       this.#failed.delete(action.key);
       if (wanted === undefined) continue;
       const at = Math.max(Math.ceil(wanted.at), time + 1);
@@ -214,7 +219,7 @@ export class ScheduleOracle {
     return { ...failed, at: 0, kind: failed.kind === "background" ? "background" : "flexible" };
   }
 
-  #remove(key: string): void {
+  #removeCall(key: string): void {
     const call = this.#byKey.get(key);
     if (call === undefined) return;
     this.#byKey.delete(key);
@@ -236,7 +241,7 @@ function padHex(value: number, bytes: number): string {
   return value.toString(16).padStart(2 * bytes, "0");
 }
 
-function watchScheduler(real: Scheduler, actions: Action[]): Scheduler {
+function recordSchedulerActions(real: Scheduler, actions: Action[]): Scheduler {
   return {
     schedule: (key, at, payload, terms) => {
       const refusal = real.schedule(key, at, payload, terms);

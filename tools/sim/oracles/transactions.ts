@@ -104,7 +104,7 @@ export class TransactionOracle {
  * Oracle 2 for reads [R2]: a linearizable read sees all blocks that any node had reported as irreversible before the
  * read began.
  */
-export class ReadOracle {
+export class LinearizableReadOracle {
   /** Height that was irreversible when a read began, by node and request. */
   readonly #pendingReads = new Map<number, Map<number, number>>();
   #nextRequest = 1;
@@ -130,7 +130,7 @@ export class ReadOracle {
    * Checks that answered reads see all blocks that were irreversible when the reads began.
    * @param height height of the state that the node reads
    */
-  onReadable(node: number, requests: readonly number[], height: number): void {
+  onReadsAnswered(node: number, requests: readonly number[], height: number): void {
     for (const request of requests) {
       const atLeast = this.#finishRead(node, request);
       this.#seen++;

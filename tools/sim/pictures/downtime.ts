@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { runAsScript } from "../../script.ts";
 import { explainNotConverged } from "../oracles/convergence.ts";
-import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../profile.ts";
+import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../faultProfiles.ts";
 import { Simulation } from "../simulation.ts";
 
 /** Parameters of one series of leader crash trials. */
@@ -50,14 +50,15 @@ const ASSUMED_LATENCIES: FaultProfile = {
   redialMs: 5,
 };
 
-export function runTrials(plan: TrialPlan): Trials {
+export function runFailoverTrials(plan: TrialPlan): Trials {
   const downMs: number[] = [];
   const uncommittedMs: number[] = [];
   const views: Record<number, number> = {};
   for (let seed = 1; downMs.length < plan.count; seed++) {
     const network = startNetwork(plan, seed);
     for (let i = 0; i < TRIALS_PER_NETWORK[plan.engine] && downMs.length < plan.count; i++) {
-      const trial = plan.engine === "bft" ? crashBftLeader(network, plan.hint) : crashLeader(network, plan.hint);
+      const trial =
+        plan.engine === "bft" ? measureBftLeaderCrash(network, plan.hint) : measureLeaderCrash(network, plan.hint);
       downMs.push(trial.downMs);
       if (trial.uncommittedMs !== undefined) uncommittedMs.push(trial.uncommittedMs);
       if (trial.views !== undefined) views[trial.views] = (views[trial.views] ?? 0) + 1;
@@ -100,27 +101,27 @@ interface Trial {
 /**
  * Runs until all nodes are up and linked, and nothing is pending. Then waits for a random part of a heartbeat interval.
  */
-function settle(network: Simulation): void {
+function runUntilStable(network: Simulation): void {
   while (explainNotConverged(network) !== undefined) network.advance(50);
   network.advance(200);
   network.advance(network.dice.between(0, network.settings.heartbeatMs));
 }
 
 /** Returns the time until a condition holds, ms. */
-function waitFor(network: Simulation, sinceMs: number, holds: () => boolean): number {
+function measureMsUntil(network: Simulation, sinceMs: number, holds: () => boolean): number {
   while (!holds() && network.nowMs < sinceMs + TRIAL_TIMEOUT_MS) network.advance(0.5);
   return network.nowMs - sinceMs;
 }
 
-function crashLeader(network: Simulation, hint: boolean): Trial {
+function measureLeaderCrash(network: Simulation, hint: boolean): Trial {
   // Submit a transaction first, because a leader sends heartbeats at the Raft paper's rate only after a recent block.
-  network.workload.submitNew(network.node(0), 1);
-  settle(network);
+  network.workload.submitNewTransactions(network.node(0), 1);
+  runUntilStable(network);
   const old = network.findLeader();
-  if (old === undefined) return crashLeader(network, hint);
+  if (old === undefined) return measureLeaderCrash(network, hint);
   // If `hint` is false, crash silently: the links stay up, so followers detect the crash only by their election timers.
   network.crash(old, !hint);
-  const downMs = waitFor(network, network.nowMs, () => network.findLeader() !== undefined);
+  const downMs = measureMsUntil(network, network.nowMs, () => network.findLeader() !== undefined);
   network.start(old);
   return { downMs };
 }
@@ -129,26 +130,25 @@ function crashLeader(network: Simulation, hint: boolean): Trial {
  * Crashes the BFT leader and measures the downtime. Each other node receives a transaction at the crash, because an
  * idle BFT network elects no leader.
  */
-function crashBftLeader(network: Simulation, hint: boolean): Trial {
+function measureBftLeaderCrash(network: Simulation, hint: boolean): Trial {
   while (network.findLeader() === undefined) {
-    network.workload.submitNew(network.node(0), 1);
+    network.workload.submitNewTransactions(network.node(0), 1);
     network.advance(1_000);
   }
-  settle(network);
+  runUntilStable(network);
   const old = network.findLeader() as number;
   const { view } = network.node(old).replica.getStatus().engine;
   network.crash(old, !hint);
   const others = network.nodes.filter((node) => node.isUp);
-  for (const node of others) network.workload.submitNew(node, 1);
+  for (const node of others) network.workload.submitNewTransactions(node, 1);
   const began = network.nowMs;
   const { height } = network.oracles.finality;
-  const downMs = waitFor(network, began, () => network.findLeader() !== undefined);
-  const uncommittedMs = waitFor(network, began, () => network.oracles.finality.height > height);
+  const downMs = measureMsUntil(network, began, () => network.findLeader() !== undefined);
+  const uncommittedMs = measureMsUntil(network, began, () => network.oracles.finality.height > height);
   const views = Math.max(...others.map(({ replica }) => replica.getStatus().engine.view)) - view;
   network.start(old);
   return { downMs, uncommittedMs, views };
 }
-
 
 /**
  * Computes summary statistics of the trials' downtimes.
@@ -180,7 +180,7 @@ interface Figure {
   readonly file: string;
   readonly title: string;
   readonly plans: readonly Omit<TrialPlan, "count">[];
-  readonly panels: readonly { readonly title: string; readonly has: (trials: Trials) => boolean }[];
+  readonly panels: readonly { readonly title: string; readonly includesTrials: (trials: Trials) => boolean }[];
   readonly formatLabel: (trials: Trials) => string;
   readonly summarize: (trials: Trials) => Readonly<Record<string, unknown>>;
   readonly formatTable: (all: readonly Trials[]) => readonly string[];
@@ -207,8 +207,8 @@ const RAFT_PAPER_TIMES: Readonly<Record<string, string>> = {
 };
 const VIEW_TIMEOUTS_MS = [100, 250, 500, 1_000];
 
-const isWide = ({ timeoutMs: [low] }: Trials): boolean => low === 150;
-const isLong = ({ timeoutMs: [low, high] }: Trials): boolean => high === 2 * low;
+const hasMinTimeoutOf150Ms = ({ timeoutMs: [low] }: Trials): boolean => low === 150;
+const hasMaxTimeoutTwiceMin = ({ timeoutMs: [low, high] }: Trials): boolean => high === 2 * low;
 const formatTimeoutRange = ({ timeoutMs }: Trials): string => timeoutMs.join("-");
 
 const FIGURES: Readonly<Record<string, Figure>> = {
@@ -219,10 +219,22 @@ const FIGURES: Readonly<Record<string, Figure>> = {
       TIMEOUT_RANGES.map((timeoutMs) => ({ engine: "raft", timeoutMs, hint }) as const),
     ),
     panels: [
-      { title: "More randomness, without the hint", has: (each) => !each.hint && isWide(each) },
-      { title: "Longer timeouts, without the hint", has: (each) => !each.hint && isLong(each) },
-      { title: "More randomness, with the broken link as a hint", has: (each) => each.hint && isWide(each) },
-      { title: "Longer timeouts, with the broken link as a hint", has: (each) => each.hint && isLong(each) },
+      {
+        title: "More randomness, without the hint",
+        includesTrials: (each) => !each.hint && hasMinTimeoutOf150Ms(each),
+      },
+      {
+        title: "Longer timeouts, without the hint",
+        includesTrials: (each) => !each.hint && hasMaxTimeoutTwiceMin(each),
+      },
+      {
+        title: "More randomness, with the broken link as a hint",
+        includesTrials: (each) => each.hint && hasMinTimeoutOf150Ms(each),
+      },
+      {
+        title: "Longer timeouts, with the broken link as a hint",
+        includesTrials: (each) => each.hint && hasMaxTimeoutTwiceMin(each),
+      },
     ],
     formatLabel: (trials) => `${formatTimeoutRange(trials)} ms`,
     summarize: (trials) => ({
@@ -247,8 +259,8 @@ const FIGURES: Readonly<Record<string, Figure>> = {
       VIEW_TIMEOUTS_MS.map((timeout) => ({ engine: "bft", timeoutMs: [timeout, timeout], hint }) as const),
     ),
     panels: [
-      { title: "Without the hint", has: ({ hint }) => !hint },
-      { title: "With the broken link as a hint", has: ({ hint }) => hint },
+      { title: "Without the hint", includesTrials: ({ hint }) => !hint },
+      { title: "With the broken link as a hint", includesTrials: ({ hint }) => hint },
     ],
     formatLabel: ({ timeoutMs: [timeout] }) => `view timeout ${timeout} ms`,
     summarize: ({ timeoutMs: [viewTimeoutMs], hint, downMs, uncommittedMs, views }) => ({
@@ -277,7 +289,7 @@ const FIGURES: Readonly<Record<string, Figure>> = {
 };
 
 /** Runs each set of trials on a thread of its own, as many at once as there are cores. */
-async function runAll(plans: readonly TrialPlan[]): Promise<Trials[]> {
+async function runTrialsInParallel(plans: readonly TrialPlan[]): Promise<Trials[]> {
   const waiting = [...plans.entries()];
   const answers: Trials[] = [];
   const work = async (): Promise<void> => {
@@ -302,8 +314,8 @@ async function makeFigure(name: string, count: number): Promise<void> {
   const figure = FIGURES[name];
   if (figure === undefined) throw new RangeError(`${name}: choose one of ${Object.keys(FIGURES).join(", ")}`);
   if (!Number.isSafeInteger(count) || count < 1) throw new RangeError(`${count}: not a number of trials`);
-  const all = await runAll(figure.plans.map((plan) => ({ ...plan, count })));
-  const panels = figure.panels.map(({ title, has }) => ({
+  const all = await runTrialsInParallel(figure.plans.map((plan) => ({ ...plan, count })));
+  const panels = figure.panels.map(({ title, includesTrials: has }) => ({
     title,
     curves: all.filter(has).map((each) => ({ label: figure.formatLabel(each), downMs: each.downMs })),
   }));
@@ -407,5 +419,5 @@ function scaleX(ms: number): number {
 if (isMainThread) {
   void runAsScript(import.meta.url, () => makeFigure(process.argv[2] ?? "", Number(process.argv[3] ?? 1_000)));
 } else {
-  parentPort?.postMessage(runTrials(workerData as TrialPlan));
+  parentPort?.postMessage(runFailoverTrials(workerData as TrialPlan));
 }

@@ -7,8 +7,8 @@ import { join } from "node:path";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { IDLE_AFTER_MS } from "../../../consensus/constants.ts";
 import { runAsScript } from "../../script.ts";
-import { Recorder, type Recording, toMermaid, toSvg } from "./diagram.ts";
-import { NO_FAULTS } from "../profile.ts";
+import { DiagramRecorder, type Recording, toMermaid, toSvg } from "./sequenceDiagram.ts";
+import { NO_FAULTS } from "../faultProfiles.ts";
 import { Cluster } from "../scenarios/cluster.ts";
 
 /** Fixed latencies, 1 ms per message and 0.5 ms per write, so that cause and effect are easy to see in the diagrams. */
@@ -20,7 +20,7 @@ const UNIFORM_LATENCIES = {
 };
 
 /** A scenario that can be drawn, with the text beside its picture. */
-interface DrawnScenario {
+interface DiagramScenario {
   /** Name of the scenario in `cairn sim NAME`. */
   readonly name: string;
   readonly title: string;
@@ -41,14 +41,14 @@ export type Steps = (cluster: Cluster) => void;
  * Starts a cluster, commits one transaction, and then records the scenario `play`.
  * @param prepare runs before the recording begins
  */
-function recordMode(
+function recordScenario(
   { engine, producers, followers = 0 }: ModeSize,
   play: Steps,
   prepare: Steps = () => undefined,
 ): Recording {
   const cluster = Cluster.open(producers, { engine, seed: 4, followers, faults: UNIFORM_LATENCIES });
   const keys = cluster.simulation.nodes.map((node) => node.key);
-  const recorder = new Recorder(keys, () => cluster.simulation.queue.now);
+  const recorder = new DiagramRecorder(keys, () => cluster.simulation.queue.now);
   cluster.simulation.listeners.push(recorder);
   cluster.commit(cluster.leader);
   cluster.advance(500);
@@ -71,7 +71,7 @@ const playFollowerCrash: Steps = (cluster) => {
   cluster.advance(20);
   cluster.commit(other);
   cluster.start(victim);
-  cluster.settle();
+  cluster.awaitConvergence();
 };
 
 const playLeaderCrash: Steps = (cluster) => {
@@ -90,7 +90,7 @@ const leaveFollowerBehind: Steps = (cluster) => {
 /** Starts the follower again, and waits until it has caught up. */
 export const playCatchUp: Steps = (cluster) => {
   cluster.start(getFollowerIndex(cluster));
-  cluster.settle();
+  cluster.awaitConvergence();
 };
 
 /** Lets a second pass without transactions. */
@@ -105,7 +105,7 @@ function getFollowerIndex({ simulation }: Cluster): number {
 
 const RAFT_SIZE = { engine: "raft", producers: 3 } as const;
 
-const RAFT_MODES: readonly DrawnScenario[] = [
+const RAFT_MODES: readonly DiagramScenario[] = [
   {
     name: "raft-normal",
     title: "Raft: committing a transaction",
@@ -114,7 +114,7 @@ const RAFT_MODES: readonly DrawnScenario[] = [
       "block at once, and sends it while writing it to disk. Each producer acks once the block and its vote record " +
       "are durable. The leader's own write and one ack are a majority of three. The leader broadcasts the " +
       "certificate, and each node reports the block as irreversible once it has the block on disk.",
-    record: () => recordMode(RAFT_SIZE, playNormalCase),
+    record: () => recordScenario(RAFT_SIZE, playNormalCase),
   },
   {
     name: "raft-faulty-follower",
@@ -123,7 +123,7 @@ const RAFT_MODES: readonly DrawnScenario[] = [
       "One producer crashes. Two of three are a majority, so a transaction commits with the one remaining ack. When " +
       "the producer returns, both sides send a hello, and the peer whose hello is answered first sends the missing " +
       "blocks. The hello carries the certificate, so each block is irreversible as soon as it is on disk.",
-    record: () => recordMode(RAFT_SIZE, playFollowerCrash),
+    record: () => recordScenario(RAFT_SIZE, playFollowerCrash),
   },
   {
     name: "raft-faulty-leader",
@@ -133,7 +133,7 @@ const RAFT_MODES: readonly DrawnScenario[] = [
       "after a short random delay. The first candidate requests pre-votes, which change no state, and then votes. " +
       "Candidate and voters persist their votes before sending them. The new leader opens its view with an empty " +
       "block, which also commits all its earlier blocks.",
-    record: () => recordMode(RAFT_SIZE, playLeaderCrash),
+    record: () => recordScenario(RAFT_SIZE, playLeaderCrash),
   },
   {
     name: "raft-catch-up",
@@ -142,7 +142,7 @@ const RAFT_MODES: readonly DrawnScenario[] = [
       "The follower D was down while four blocks were committed. Hellos show that its peers are ahead. A newly " +
       "linked follower accepts no streamed blocks: it asks each peer to prove its chain, waits for all of them or " +
       "for 2 s, and then pulls the missing blocks as a range.",
-    record: () => recordMode({ ...RAFT_SIZE, followers: 1 }, playCatchUp, leaveFollowerBehind),
+    record: () => recordScenario({ ...RAFT_SIZE, followers: 1 }, playCatchUp, leaveFollowerBehind),
   },
   {
     name: "raft-idle",
@@ -150,13 +150,13 @@ const RAFT_MODES: readonly DrawnScenario[] = [
     text:
       "Without transactions, no blocks are produced. The leader sends a heartbeat every 300 ms, and keeps leading " +
       "while a majority replies. The diagram shows one second.",
-    record: () => recordMode(RAFT_SIZE, playIdle, waitUntilIdle),
+    record: () => recordScenario(RAFT_SIZE, playIdle, waitUntilIdle),
   },
 ];
 
 const VSR_SIZE = { engine: "vsr", producers: 3 } as const;
 
-const VSR_MODES: readonly DrawnScenario[] = [
+const VSR_MODES: readonly DiagramScenario[] = [
   {
     name: "vsr-normal",
     title: "VSR: committing a transaction",
@@ -165,7 +165,7 @@ const VSR_MODES: readonly DrawnScenario[] = [
       "writing it to disk. Each backup acks (PrepareOk in the paper) once the block and its vote record are " +
       "durable. The primary's own write and one ack are a majority of three. The primary broadcasts the " +
       "certificate, and each node reports the block as irreversible once it has the block on disk.",
-    record: () => recordMode(VSR_SIZE, playNormalCase),
+    record: () => recordScenario(VSR_SIZE, playNormalCase),
   },
   {
     name: "vsr-faulty-follower",
@@ -174,7 +174,7 @@ const VSR_MODES: readonly DrawnScenario[] = [
       "One backup crashes. Two of three are a majority, so a transaction commits with the one remaining ack. When " +
       "the backup returns, both sides send a hello, and the peer whose hello is answered first sends the missing " +
       "blocks.",
-    record: () => recordMode(VSR_SIZE, playFollowerCrash),
+    record: () => recordScenario(VSR_SIZE, playFollowerCrash),
   },
   {
     name: "vsr-faulty-leader",
@@ -185,7 +185,7 @@ const VSR_MODES: readonly DrawnScenario[] = [
       "`doViewChange` with their heads to the next primary, which also counts itself. With a majority of these " +
       "messages, the primary opens its view with an empty block on the best head. That block also commits its " +
       "ancestors.",
-    record: () => recordMode(VSR_SIZE, playLeaderCrash),
+    record: () => recordScenario(VSR_SIZE, playLeaderCrash),
   },
   {
     name: "vsr-catch-up",
@@ -196,11 +196,11 @@ const VSR_MODES: readonly DrawnScenario[] = [
       "incarnation, and one with a higher number. Both other replicas reply, and the primary adds its head. C takes " +
       "part again only when it has that head.",
     record: () =>
-      recordMode(
+      recordScenario(
         VSR_SIZE,
         (cluster) => {
           cluster.startAll();
-          cluster.settle();
+          cluster.awaitConvergence();
           cluster.advance(250);
         },
         (cluster) => {
@@ -218,13 +218,13 @@ const VSR_MODES: readonly DrawnScenario[] = [
     text:
       "Without transactions, no blocks are produced. The primary sends a commit notice every 300 ms, and keeps " +
       "leading while a majority replies. The diagram shows one second.",
-    record: () => recordMode(VSR_SIZE, playIdle, waitUntilIdle),
+    record: () => recordScenario(VSR_SIZE, playIdle, waitUntilIdle),
   },
 ];
 
 const BFT_SIZE = { engine: "bft", producers: 4 } as const;
 
-const BFT_MODES: readonly DrawnScenario[] = [
+const BFT_MODES: readonly DiagramScenario[] = [
   {
     name: "bft-normal",
     title: "BFT: committing a transaction",
@@ -234,7 +234,7 @@ const BFT_MODES: readonly DrawnScenario[] = [
       "vote. Three commit votes commit the block. A commit thus takes three message delays: block, prepare and " +
       "commit. The leader sends its prepare with its commit vote, and pipelines further blocks meanwhile.",
     record: () =>
-      recordMode(BFT_SIZE, (cluster) => {
+      recordScenario(BFT_SIZE, (cluster) => {
         cluster.commit(cluster.leader);
         cluster.advance(20);
       }),
@@ -247,13 +247,13 @@ const BFT_MODES: readonly DrawnScenario[] = [
       "returns, hellos show which blocks it lacks. A hello carries the certificate, so the block is irreversible as " +
       "soon as it is on disk.",
     record: () =>
-      recordMode(BFT_SIZE, (cluster) => {
+      recordScenario(BFT_SIZE, (cluster) => {
         const [victim] = cluster.listOtherNodes(cluster.leader) as [number];
         cluster.crash(victim);
         cluster.advance(20);
         cluster.commit(cluster.leader);
         cluster.start(victim);
-        cluster.settle();
+        cluster.awaitConvergence();
       }),
   },
   {
@@ -265,11 +265,11 @@ const BFT_MODES: readonly DrawnScenario[] = [
       "third producer joins. Three view changes form a timeout certificate. The next leader opens its view with a " +
       "block that contains this certificate, and the waiting transactions commit in that view.",
     record: () =>
-      recordMode(BFT_SIZE, (cluster) => {
+      recordScenario(BFT_SIZE, (cluster) => {
         const { leader } = cluster;
         for (const at of cluster.listOtherNodes(leader)) cluster.submit(at);
         cluster.crash(leader);
-        cluster.settle();
+        cluster.awaitConvergence();
       }),
   },
   {
@@ -279,7 +279,7 @@ const BFT_MODES: readonly DrawnScenario[] = [
       "The follower E was down while four blocks were committed. After exchanging hellos, it asks each peer to " +
       "prove its chain, waits for all of them or for 2 s, and pulls the missing blocks as a range. " +
       "Certificates prove the commits, so E trusts only the genesis and not its peers.",
-    record: () => recordMode({ ...BFT_SIZE, followers: 1 }, playCatchUp, leaveFollowerBehind),
+    record: () => recordScenario({ ...BFT_SIZE, followers: 1 }, playCatchUp, leaveFollowerBehind),
   },
   {
     name: "bft-idle",
@@ -287,16 +287,16 @@ const BFT_MODES: readonly DrawnScenario[] = [
     text:
       "Without transactions, there are no blocks and no view changes. Each producer sends a summary of its state " +
       "once a second. The diagram shows one second.",
-    record: () => recordMode(BFT_SIZE, playIdle),
+    record: () => recordScenario(BFT_SIZE, playIdle),
   },
 ];
 
 // All scenarios that can be drawn.
 
-export const DRAWN_SCENARIOS: readonly DrawnScenario[] = [...RAFT_MODES, ...VSR_MODES, ...BFT_MODES];
+export const DRAWN_SCENARIOS: readonly DiagramScenario[] = [...RAFT_MODES, ...VSR_MODES, ...BFT_MODES];
 
 /** Returns the content of the pages in docs/design/modes, by file name. */
-export function buildModePages(): Map<string, string> {
+export function buildDiagramPages(): Map<string, string> {
   const pages = new Map<string, string>([["README.md", formatIndexPage()]]);
   for (const scenario of DRAWN_SCENARIOS) {
     const recording = scenario.record();
@@ -311,7 +311,7 @@ function wrapParagraph(paragraph: string): string {
   return paragraph.replace(/(.{1,110})(?: |$)/g, "$1\n").trimEnd();
 }
 
-function formatPage({ name, title, text }: DrawnScenario, mermaid: string): string {
+function formatPage({ name, title, text }: DiagramScenario, mermaid: string): string {
   return [
     `# ${title}`,
     wrapParagraph(text),
@@ -342,5 +342,5 @@ function formatIndexPage(): string {
 void runAsScript(import.meta.url, async () => {
   const folder = join(import.meta.dirname, "../../../docs/design/modes");
   mkdirSync(folder, { recursive: true });
-  for (const [name, content] of buildModePages()) writeFileSync(join(folder, name), content);
+  for (const [name, content] of buildDiagramPages()) writeFileSync(join(folder, name), content);
 });

@@ -16,11 +16,11 @@ import { RULES_VERSION } from "../../../chain/versions.ts";
 import type { ReplicaStatus } from "../../../consensus/replica/types.ts";
 import { ByzantineProducer, type BehaviourName } from "../byzantine/producer.ts";
 import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
-import { assertStates } from "../oracles/convergence.ts";
-import type { HostileNode } from "../byzantine/hostile.ts";
-import { DEFAULT_WORKLOAD, NO_FAULTS, NO_WORKLOAD } from "../profile.ts";
+import { assertStatesMatchModel } from "../oracles/convergence.ts";
+import type { HostileNode } from "../byzantine/hostileNodes.ts";
+import { DEFAULT_WORKLOAD, NO_FAULTS, NO_WORKLOAD } from "../faultProfiles.ts";
 import { CONVERGENCE_MS } from "../run.ts";
-import type { Damage } from "../world/damage.ts";
+import type { Damage } from "../world/diskDamage.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { Simulation } from "../simulation.ts";
 import type { SimulationOptions } from "../simulationOptions.ts";
@@ -147,11 +147,11 @@ export class Cluster {
     this.simulation.oracles.onDiskDamage(node, damage);
   }
   /** Lets a function replace each frame that a node sends by none, one or several others. */
-  intercept(index: number, instead: HostileNode["rewriteFrame"]): void {
+  interceptFrames(index: number, instead: HostileNode["rewriteFrame"]): void {
     this.node(index).hostile = { index, garbles: false, rewriteFrame: instead, onHeal: () => undefined };
   }
   /** Replaces a node by a peer whose messages the test chooses. The node crashes first if it is up. */
-  scriptPeer(index: number): ScriptedPeer {
+  replaceWithScriptedPeer(index: number): ScriptedPeer {
     if (this.node(index).isUp) {
       this.crash(index);
       this.advance(CRASH_DETECTION_MS);
@@ -191,7 +191,7 @@ export class Cluster {
     }
   }
   heal(): void {
-    this.simulation.network.clearAll();
+    this.simulation.network.clearAllLinkFaults();
   }
 
   // Transactions
@@ -201,14 +201,14 @@ export class Cluster {
    * @returns their ids
    */
   submit(index: number, count = 1): string[] {
-    return this.simulation.workload.submitNew(this.node(index), count);
+    return this.simulation.workload.submitNewTransactions(this.node(index), count);
   }
   /**
    * Submits a transaction that writes this key and has a long lifetime.
    * @returns its id
    */
   write(index: number, key: string): string {
-    return this.simulation.workload.submitLongLived(this.node(index), key);
+    return this.simulation.workload.submitLongLivedTransaction(this.node(index), key);
   }
   /** Submits transactions, and waits until the node has reported all of them as irreversible. */
   commit(index: number, count = 1): void {
@@ -232,7 +232,7 @@ export class Cluster {
    * Proposes a producer set, and waits until its new producers have confirmed that they can vote and a leader has begun
    * the change.
    */
-  beginChange(at: number, producers: readonly number[], engine?: EngineName): void {
+  beginProducerChange(at: number, producers: readonly number[], engine?: EngineName): void {
     this.propose(at, producers, engine);
     const hasBegun = (index: number): boolean => this.head(index).setsAfter.next !== undefined;
     this.runUntil("the change begins", () => this.up.some(hasBegun), CHANGE_MS);
@@ -249,14 +249,14 @@ export class Cluster {
    */
   changeProducers(at: number, producers: readonly number[], boundMs = CHANGE_MS): number {
     this.propose(at, producers);
-    return this.awaitProducers(producers, boundMs);
+    return this.awaitProducerChangeDone(producers, boundMs);
   }
   /**
    * Waits until an irreversible block at every running node shows that the change to these producers is complete.
    * @param but nodes that are not waited for
    * @returns the time that it took, ms
    */
-  awaitProducers(producers: readonly number[], boundMs = CHANGE_MS, but: readonly number[] = []): number {
+  awaitProducerChangeDone(producers: readonly number[], boundMs = CHANGE_MS, but: readonly number[] = []): number {
     const isChanged = (index: number): boolean => {
       const { oldest: bottom } = this.node(index).replica.ledger;
       const { current, next } = bottom.sets;
@@ -284,7 +284,7 @@ export class Cluster {
   }
 
   /** Returns the height and index of a transaction in the irreversible chain, or undefined if it is not there. */
-  findPosition(id: string): { readonly height: number; readonly index: number } | undefined {
+  findTransactionPosition(id: string): { readonly height: number; readonly index: number } | undefined {
     return this.simulation.oracles.transactions.findPosition(id);
   }
 
@@ -321,22 +321,22 @@ export class Cluster {
     this.simulation.beginWorkload();
     happens();
     this.simulation.endWorkload();
-    this.settle();
+    this.awaitConvergence();
   }
 
   /**
    * Waits until all running nodes agree on one irreversible chain, and checks their states. Does not repair any fault.
    */
-  settle(boundMs = CONVERGENCE_MS): void {
+  awaitConvergence(boundMs = CONVERGENCE_MS): void {
     const end = this.simulation.nowMs + boundMs;
-    for (let why = this.#explainNotSettled(); why !== undefined; why = this.#explainNotSettled()) {
+    for (let why = this.#explainNotConverged(); why !== undefined; why = this.#explainNotConverged()) {
       if (this.simulation.nowMs >= end) throw new RuleBroken("liveness", `settles within ${boundMs} ms`, why, this.up);
       this.advance(POLL_INTERVAL_MS);
     }
-    assertStates(this.simulation);
+    assertStatesMatchModel(this.simulation);
   }
 
-  #explainNotSettled(): string | undefined {
+  #explainNotConverged(): string | undefined {
     const [first, ...rest] = this.up;
     if (first === undefined) return "nobody is up";
     const { id, height } = this.head(first);
@@ -356,7 +356,7 @@ export function openBftCluster(producers: number, options: ClusterOptions = {}):
 }
 
 /** Makes a Byzantine producer adopt the behaviour `how` indefinitely. */
-export function misbehave(cluster: Cluster, byzantine: number, how: BehaviourName): void {
+export function startByzantineBehaviour(cluster: Cluster, byzantine: number, how: BehaviourName): void {
   const { hostile } = cluster.node(byzantine);
   if (!(hostile instanceof ByzantineProducer)) throw new Error(`node ${byzantine} is not Byzantine`);
   hostile.begin(how, Number.POSITIVE_INFINITY);
@@ -365,8 +365,8 @@ export function misbehave(cluster: Cluster, byzantine: number, how: BehaviourNam
 /**
  * Returns a toolkit that builds blocks and votes signed with a node's key, even if a scripted peer replaced the node.
  */
-export function createToolkit(cluster: Cluster, index: number): ByzantineToolkit {
-  return cluster.simulation.createToolkit(cluster.node(index));
+export function createByzantineToolkit(cluster: Cluster, index: number): ByzantineToolkit {
+  return cluster.simulation.createByzantineToolkit(cluster.node(index));
 }
 
 /** Options of a fault-free network with a nearly constant latency, so that single messages can be traced. */

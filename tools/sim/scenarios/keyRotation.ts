@@ -16,7 +16,12 @@ export interface Rotation {
  * Prepares a producer's rotation to the key of `spare`. The caller proposes the producer change.
  * @param restartMs time that the node needs to restart
  */
-export function prepareRotation({ simulation }: Cluster, producer: number, spare: number, restartMs = 100): Rotation {
+export function prepareKeyRotation(
+  { simulation }: Cluster,
+  producer: number,
+  spare: number,
+  restartMs = 100,
+): Rotation {
   const [old, next] = [simulation.node(producer), simulation.node(spare)];
   const { queue, oracles } = simulation;
   const rotation = { holder: producer, isSwitching: false, isRetired: false };
@@ -30,8 +35,8 @@ export function prepareRotation({ simulation }: Cluster, producer: number, spare
     simulation.crash(producer);
     Object.assign(next, { disk: old.disk, stateDisk: old.stateDisk, snapshotDisk: old.snapshotDisk });
     next.otherKey = { role: "former", key: old.key };
-    simulation.gates?.handOver(producer, spare);
-    oracles.onTakeover(old, next);
+    simulation.gates?.copyAdmissionsToNextKey(producer, spare);
+    oracles.onKeyRotation(old, next);
     Object.assign(rotation, { holder: spare, isSwitching: true });
     queue.schedule(queue.now + 1_000 * restartMs, () => {
       rotation.isSwitching = false;

@@ -1,9 +1,9 @@
 /** Finds the features, and the pairs of features, that no run of a sweep had. */
 import { RULES_VERSION } from "../../../chain/versions.ts";
-import { PROFILE_NAMES } from "../profile.ts";
+import { PROFILE_NAMES } from "../faultProfiles.ts";
 import { drawPreviousChain } from "../world/previousChain.ts";
 import { drawRunOptions, type SweepRun } from "./plan.ts";
-import { SWITCHES } from "./switches.ts";
+import { SWITCHES } from "./featureSwitches.ts";
 
 /** Features that a run can have in addition to its fault profile, each with a test for whether a run has it. */
 const FEATURES: Readonly<Record<string, (run: SweepRun) => boolean>> = {

@@ -4,9 +4,9 @@
  */
 import type { TestedApplication } from "../world/application.ts";
 import { drawRunOptions, type SweepRun } from "./plan.ts";
-import { type FaultProfile, NO_FAULTS } from "../profile.ts";
+import { type FaultProfile, NO_FAULTS } from "../faultProfiles.ts";
 import { type RunOptions, runSimulation, type SimulationResult } from "../run.ts";
-import { involvesOnlyNodesBelow, type Fault, type ScheduledFault } from "../schedule.ts";
+import { involvesOnlyNodesBelow, type Fault, type ScheduledFault } from "../faultSchedule.ts";
 
 /** A run with an explicit fault schedule, in place of drawn faults. */
 export interface ExplicitRun extends Omit<SweepRun, "faults"> {
@@ -74,13 +74,13 @@ export function shrink(
     if (profile[rate] !== NO_FAULTS[rate]) fails({ ...current(), profile: { ...profile, [rate]: NO_FAULTS[rate] } });
   }
   dropFaults(current, fails);
-  fails({ ...current(), schedule: current().schedule.map(withWholeMs) });
+  fails({ ...current(), schedule: current().schedule.map(roundFaultTimesToMs) });
   const { run, result } = best as unknown as { run: ExplicitRun; result: SimulationResult };
   return { run, result, tries };
 }
 
 /** Rounds the times of a fault to whole milliseconds, so that reports and URLs are easier to read. */
-function withWholeMs({ atUs, fault }: ScheduledFault): ScheduledFault {
+function roundFaultTimesToMs({ atUs, fault }: ScheduledFault): ScheduledFault {
   const values = Object.entries(fault).map(([name, value]) => [
     name,
     typeof value === "number" ? Math.round(value) : value,
@@ -114,12 +114,12 @@ function dropFaults(current: () => ExplicitRun, fails: Attempt): void {
 }
 
 function dropNodes(current: () => ExplicitRun, fails: Attempt): void {
-  while (current().followers > 0 && fails(withNodes(current(), current().producers, current().followers - 1)));
-  while (current().producers > 1 && fails(withNodes(current(), current().producers - 1, current().followers)));
+  while (current().followers > 0 && fails(withFewerNodes(current(), current().producers, current().followers - 1)));
+  while (current().producers > 1 && fails(withFewerNodes(current(), current().producers - 1, current().followers)));
 }
 
 /** Removes the last nodes, and the faults that concern them. */
-function withNodes(run: ExplicitRun, producers: number, followers: number): ExplicitRun {
+function withFewerNodes(run: ExplicitRun, producers: number, followers: number): ExplicitRun {
   const schedule = run.schedule.filter(({ fault }) => involvesOnlyNodesBelow(fault, producers + followers));
   return { ...run, producers, followers, schedule };
 }

@@ -1,12 +1,13 @@
 /** Runs many simulations on several threads. The results do not depend on the number of threads. */
 import { parentPort, Worker, workerData } from "node:worker_threads";
-import { runOne, type SweepRun } from "./plan.ts";
+import { runPlannedSimulation, type SweepRun } from "./plan.ts";
 import type { SimulationResult } from "../run.ts";
 
 /** The `workerData` value that identifies a worker thread of a seed sweep. */
 const SWEEP_THREAD = "cairn sim";
 // In a worker thread, execute each run that the main thread sends, and reply with the result.
-if (workerData === SWEEP_THREAD) parentPort?.on("message", (run: SweepRun) => parentPort?.postMessage(runOne(run)));
+if (workerData === SWEEP_THREAD)
+  parentPort?.on("message", (run: SweepRun) => parentPort?.postMessage(runPlannedSimulation(run)));
 
 /**
  * Runs the plan until a run breaks a rule, or to its end.
@@ -30,7 +31,7 @@ export async function sweep(
     if (result.violation !== undefined && (failed === undefined || run.seed < failed.run.seed))
       failed = { run, result };
   };
-  if (jobs <= 1) for (let run = next(); run !== undefined; run = next()) done(run, runOne(run));
+  if (jobs <= 1) for (let run = next(); run !== undefined; run = next()) done(run, runPlannedSimulation(run));
   else await Promise.all(Array.from({ length: jobs }, () => runWorker(next, done)));
   return failed;
 }

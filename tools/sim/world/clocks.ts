@@ -4,7 +4,7 @@
  */
 import type { SeededRandom } from "./seededRandom.ts";
 import type { EventQueue } from "./eventQueue.ts";
-import type { FaultProfile } from "../profile.ts";
+import type { FaultProfile } from "../faultProfiles.ts";
 
 /** Time that an exact clock shows at virtual time 0, milliseconds since the epoch. */
 export const START_TIME_MS = 1_700_000_000_000;
@@ -93,7 +93,7 @@ export class NodeClock {
     this.#driftMsPerS = msPerS;
   }
 
-  resetError(): void {
+  resetSkewAndDrift(): void {
     if (this.isWrong) this.#wasSetAtMs = this.monotonicMs;
     this.#adjustmentMs = this.#driftMsPerS = 0;
   }
@@ -119,16 +119,18 @@ export function skewClocks(nodes: readonly SettableClock[], queue: EventQueue, d
     const ways = [
       () => node.jumpClock(drawOffsetMs(own)),
       () => node.driftClock(Math.floor(own.between(-DRIFT_MAX, DRIFT_MAX))),
-      () => jumpRepeatedly(node, queue, own),
+      () => scheduleRepeatedClockJumps(node, queue, own),
     ];
     own.pick(ways)();
   }
 }
 
-function jumpRepeatedly(node: SettableClock, queue: EventQueue, dice: SeededRandom): void {
+function scheduleRepeatedClockJumps(node: SettableClock, queue: EventQueue, dice: SeededRandom): void {
   node.resetClock();
   node.jumpClock(drawOffsetMs(dice));
-  queue.schedule(queue.now + 1000 * dice.interval(JUMPS_EVERY_MS), () => jumpRepeatedly(node, queue, dice));
+  queue.schedule(queue.now + 1000 * dice.drawInterval(JUMPS_EVERY_MS), () =>
+    scheduleRepeatedClockJumps(node, queue, dice),
+  );
 }
 
 /** Draws a clock offset on a logarithmic scale, so that milliseconds are as likely as hours. */

@@ -37,11 +37,11 @@ export class FakeSignatures {
         ((digest[at + 1] as number) << 8) |
         ((digest[at + 2] as number) << 16) |
         ((digest[at + 3] as number) << 24);
-      state = mix(state ^ word, secret[i % WORDS] as number);
+      state = mixHashWords(state ^ word, secret[i % WORDS] as number);
       signature[i] = state;
     }
     // This loop runs backwards, so that every word of the signature depends on the whole digest.
-    for (let i = SIGNATURE_WORDS - 1; i >= 0; i--) signature[i] = state = mix(state, signature[i] as number);
+    for (let i = SIGNATURE_WORDS - 1; i >= 0; i--) signature[i] = state = mixHashWords(state, signature[i] as number);
     return new Uint8Array(signature.buffer);
   }
 
@@ -50,7 +50,7 @@ export class FakeSignatures {
   }
 }
 
-function mix(a: number, b: number): number {
+function mixHashWords(a: number, b: number): number {
   let z = (a + Math.imul(b, 0x21f0aaad)) | 0;
   z = Math.imul(z ^ (z >>> 16), 0x735a2d97);
   return z ^ (z >>> 15);

@@ -5,7 +5,7 @@
 import { utf8 } from "../../../base/bytes.ts";
 import type { PassThroughEffect } from "../../../consensus/replica/driver.ts";
 import type { CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
-import type { ProposalBoard } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import type { ProposalBoard } from "../../../consensus/replica/gossip/storedProposals.ts";
 
 export class GossipFiles implements CodeStore {
   board: ProposalBoard = [];

@@ -26,7 +26,7 @@ const CONTINUED_CHAIN_SHARE = 0.15;
  * new.
  */
 export function drawPreviousChain(seed: number): PreviousChain | undefined {
-  const dice = SeededRandom.stream(seed, "past");
+  const dice = SeededRandom.createNamedStream(seed, "past");
   if (!dice.chance(CONTINUED_CHAIN_SHARE)) return undefined;
   const height = dice.integer(1, 1_000);
   const keys = Array.from({ length: dice.integer(1, 60) }, (_, index) => `key ${index * dice.integer(1, 3)}`);
@@ -37,7 +37,7 @@ export function drawPreviousChain(seed: number): PreviousChain | undefined {
 }
 
 /** Makes the genesis field that references the previous chain. Its ids are made up, because no run looks them up. */
-export function toContinuedChain({ height }: PreviousChain, rules: number): ContinuedChain {
+export function toGenesisContinuesField({ height }: PreviousChain, rules: number): ContinuedChain {
   const [chainId, id, root] = ["chain", "block", "state"].map((what) => sha256Hex(utf8(`earlier ${what}`))) as [
     string,
     string,

@@ -7,9 +7,9 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
 import { definitionSites, type Site } from "../../../src/application/callSites.ts";
 import { ApplicationFailed } from "../../../src/application/define.ts";
-import { CallMemo } from "../../../src/application/isolation/callMemo.ts";
+import { RuntimeCallCache } from "../../../src/application/isolation/runtimeCallCache.ts";
 import { loadIsolatedSource } from "../../../src/application/loading/isolatedSource.ts";
-import { explainFailure } from "../../../src/application/packing/packIsolated.ts";
+import { explainPackFailure } from "../../../src/application/packing/packIsolated.ts";
 import { isCairnSource } from "../../../src/application/packing/sourceFiles.ts";
 import { withGuardedGlobals } from "../../../src/application/trusted/globals.ts";
 import { installHooks, loadForTest } from "../../../src/application/trusted/loadTrusted.ts";
@@ -29,7 +29,7 @@ export interface RunOptions {
 const sandboxedCache = { trusted: new WeakMap<object, Application>(), isolated: new WeakMap<object, Application>() };
 
 /** Returns the application as a node runs it. Throws if a node would not begin a chain with it. */
-export function toSandboxed(application: ApplicationWithCodes, { trusted = false }: RunOptions): Application {
+export function loadSandboxedCopy(application: ApplicationWithCodes, { trusted = false }: RunOptions): Application {
   const key = definitionSites.get(application) ?? application;
   const cache = trusted ? sandboxedCache.trusted : sandboxedCache.isolated;
   let sandboxed = cache.get(key);
@@ -38,18 +38,18 @@ export function toSandboxed(application: ApplicationWithCodes, { trusted = false
     const copy =
       site && !isTestFile(site) ? (trusted ? loadTrustedCopy : loadIsolatedCopy)(application, site) : undefined;
     if (copy === undefined && !trusted) warnNotSandboxed(application);
-    sandboxed = copy ?? withStepLimit(withoutClocks(application));
-    cache.set(key, (sandboxed = withNamedCodes(sandboxed, application.codes)));
+    sandboxed = copy ?? withStepLimit(withoutClockOrRandomness(application));
+    cache.set(key, (sandboxed = withDeclaredFailureCodeCheck(sandboxed, application.codes)));
   }
   return sandboxed;
 }
 
-/** Cache of the application instances that `cairn found` would run, keyed by the result of {@link toSandboxed}. */
+/** Cache of the application instances that `cairn found` would run, keyed by the result of {@link loadSandboxedCopy}. */
 const founderCopies = new WeakMap<Application, Application>();
 
 /** Returns the application as `cairn found` runs it to load an initial state that is too large for the genesis. */
-export function toFounderCopy(application: ApplicationWithCodes, options: RunOptions): Application {
-  const [onNode, site] = [toSandboxed(application, options), findDefinitionSite(application)];
+export function loadCopyForGenesisState(application: ApplicationWithCodes, options: RunOptions): Application {
+  const [onNode, site] = [loadSandboxedCopy(application, options), findDefinitionSite(application)];
   if (options.trusted === true || site === undefined || isTestFile(site)) return onNode;
   const founder = founderCopies.get(onNode) ?? loadIsolatedCopy(application, site, true) ?? onNode;
   founderCopies.set(onNode, founder);
@@ -84,11 +84,13 @@ function loadIsolatedCopy(
   { file, line }: Site,
   isFounding = false,
 ): Application | undefined {
-  const options = isFounding ? { isFounding } : { memo: new CallMemo() };
+  const options = isFounding ? { isFounding } : { memo: new RuntimeCallCache() };
   const loaded = loadIsolatedSource({ file, wanted: { name, version, line } }, undefined, options);
   if (loaded.ok) return loaded.value;
   if (loaded.error.code === "notExported") return undefined;
-  throw new Error(`a node cannot load the application: ${explainFailure(loaded.error, "the option trusted: true")}`);
+  throw new Error(
+    `a node cannot load the application: ${explainPackFailure(loaded.error, "the option trusted: true")}`,
+  );
 }
 
 function loadTrustedCopy(application: ApplicationWithCodes, site: Site): Application | undefined {
@@ -117,7 +119,7 @@ function findDefinitionSite(application: object): Site | undefined {
 }
 
 /** Wraps an application that runs outside the sandbox so that it cannot access the real clock or random numbers. */
-function withoutClocks(application: Application): Application {
+function withoutClockOrRandomness(application: Application): Application {
   installHooks();
   const guarded = <F>(method: F): F =>
     typeof method === "function"
@@ -150,7 +152,7 @@ function isThrownByFail(error: unknown): error is TransactionFailed {
 }
 
 /** Wraps an application so that `fail` with a code not declared in `failures` throws a TypeError in tests. */
-function withNamedCodes(application: Application, codes: ReadonlySet<string> | undefined): Application {
+function withDeclaredFailureCodeCheck(application: Application, codes: ReadonlySet<string> | undefined): Application {
   return {
     ...application,
     execute: (payload, state, context) => {

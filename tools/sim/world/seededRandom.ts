@@ -12,7 +12,7 @@ export class SeededRandom implements RandomSource {
   }
 
   /** Returns the named random stream of a seed. Streams are independent, so adding one changes no other. */
-  static stream(seed: number, name: string): SeededRandom {
+  static createNamedStream(seed: number, name: string): SeededRandom {
     let dice = new SeededRandom(seed);
     for (let i = 0; i < name.length; i++) dice = new SeededRandom(dice.nextSeed() + name.charCodeAt(i));
     return dice;
@@ -53,11 +53,11 @@ export class SeededRandom implements RandomSource {
    * Returns a value around `typical`, rarely many times that, and never above `cap`. The formula uses 1/u because the
    * last bit of a logarithm differs between machines.
    */
-  heavyTailed(typical: number, cap: number): number {
+  drawHeavyTailed(typical: number, cap: number): number {
     return Math.min(cap, (typical * 0.5) / (1 - this.next()));
   }
   /** Returns a random time until the next event, when events come every `mean` on average. */
-  interval(mean: number): number {
+  drawInterval(mean: number): number {
     return mean * this.between(0.1, 1.9);
   }
   nextSeed(): number {

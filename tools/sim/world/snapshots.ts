@@ -4,7 +4,7 @@
  */
 import { concatBytes, fromBinaryString, fromTrustedHex } from "../../../base/bytes.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
-import { extendPrunedSummary } from "../../../chain/history/historyTree.ts";
+import { extendPrunedIdsSummary } from "../../../chain/history/historyTree.ts";
 import {
   matchesPartHash,
   hashSnapshotPart,
@@ -16,12 +16,12 @@ import {
   computeSnapshotRoot,
 } from "../../../chain/snapshot.ts";
 import type { FlushEffect, PassThroughEffect } from "../../../consensus/replica/driver.ts";
-import type { SnapshotStore } from "../../../consensus/replica/start.ts";
+import type { SnapshotStore } from "../../../consensus/replica/replicaOptions.ts";
 import type { StoredBlock } from "../../../chain/storedRecords.ts";
 import type { Input, StateFlush } from "../../../consensus/replica/types.ts";
 import type { SeededRandom } from "./seededRandom.ts";
 import type { ChainDisk, StateDisk } from "./disk.ts";
-import type { SnapshotTiming } from "../profile.ts";
+import type { SnapshotTiming } from "../faultProfiles.ts";
 
 interface SavedSnapshot {
   readonly root: SnapshotRoot;
@@ -67,14 +67,14 @@ export class SnapshotDisk {
   }
 
   /** Makes a snapshot of the state directly after a flush. */
-  make(
+  createSnapshot(
     { height, id }: StateFlush,
     chain: ChainDisk,
     state: StateDisk,
     expiryAheadMs: number,
     partBytes: number,
   ): SnapshotDisk {
-    const anchor = buildAnchor(height, chain, expiryAheadMs);
+    const anchor = buildSnapshotAnchor(height, chain, expiryAheadMs);
     const made = new SnapshotDisk();
     made.saveSnapshot(height, id, anchor.firstHeight, [
       ...encodeSnapshotParts(anchor, listStateEntries(state), partBytes),
@@ -133,7 +133,7 @@ export class SnapshotDisk {
    * Finishes the download, and retains the snapshot if its state matches its block.
    * @returns the snapshot's root, content and blocks
    */
-  install(isOfBlock: (snapshot: ReturnType<typeof readSnapshot>) => boolean): {
+  finishDownload(isOfBlock: (snapshot: ReturnType<typeof readSnapshot>) => boolean): {
     readonly root: SnapshotRoot;
     readonly isKept: boolean;
     readonly blocks: readonly StoredBlock[];
@@ -160,7 +160,7 @@ export class SnapshotDisk {
     this.#kept.push(...other.#kept);
   }
 
-  onProven(height: number, proof: Uint8Array): void {
+  onSnapshotProven(height: number, proof: Uint8Array): void {
     const proven = this.#kept.find(({ root }) => root.height === height);
     if (proven === undefined) throw new Error(`no snapshot of height ${height} was made`);
     proven.proof = proof;
@@ -174,10 +174,10 @@ function* listStateEntries(state: StateDisk): Generator<{ readonly key: Uint8Arr
     yield { key: fromBinaryString(key), value };
 }
 
-function buildAnchor(height: number, chain: ChainDisk, expiryAheadMs: number): SnapshotAnchor {
+function buildSnapshotAnchor(height: number, chain: ChainDisk, expiryAheadMs: number): SnapshotAnchor {
   const block = chain.readBlock(height);
   let firstHeight = height;
-  const timeAt = (at: number): number => chain.readBlock(at).header.time + chain.getExtraRetentionMs(at);
+  const timeAt = (at: number): number => chain.readBlock(at).header.time + chain.getExtraDuplicateWindowMs(at);
   while (firstHeight > 1 && timeAt(firstHeight) >= block.header.time - expiryAheadMs) firstHeight--;
   const { deletedIds } = chain;
   const log = chain.openBlockLog(() => false);
@@ -185,7 +185,7 @@ function buildAnchor(height: number, chain: ChainDisk, expiryAheadMs: number): S
   return {
     header: block.headerBytes,
     firstHeight,
-    deleted: extendPrunedSummary(deletedIds, below.map(fromTrustedHex)),
+    deleted: extendPrunedIdsSummary(deletedIds, below.map(fromTrustedHex)),
     producerSets: chain.producerSets
       .filter(({ from }) => from <= height + 1)
       .map(({ from, provenHeight, sets }) => ({
@@ -239,7 +239,7 @@ interface SnapshotWriterHost {
   /** Passes an input to the replica. If the process is paused, the input waits until it resumes. */
   step(input: Input): void;
   /** Called when a downloaded snapshot is complete, so that the node can restart from it. */
-  install(): void;
+  installDownloadedSnapshot(): void;
 }
 
 /** Longest time to write a snapshot on a fast disk, microseconds. */
@@ -263,7 +263,7 @@ export class SnapshotWriter {
   /**
    * Takes a snapshot. The state is read atomically, like a real node's database transaction, and written with a delay.
    */
-  make(flush: FlushEffect["flush"]): void {
+  takeSnapshot(flush: FlushEffect["flush"]): void {
     if (this.#isWriting) return;
     this.#isWriting = true;
     const { dice } = this.#host;
@@ -286,16 +286,16 @@ export class SnapshotWriter {
   applyEffect(effect: PassThroughEffect): boolean {
     switch (effect.kind) {
       case "snapshotProven":
-        this.#host.getDisk().onProven(effect.height, effect.proof);
+        this.#host.getDisk().onSnapshotProven(effect.height, effect.proof);
         return true;
       case "join": {
         const held = this.#host.getDisk().beginDownload(effect.proof, effect.hashes);
-        this.#write(() => this.#host.step({ kind: "joinReady", held }));
+        this.#scheduleWrite(() => this.#host.step({ kind: "joinReady", held }));
         return true;
       }
       case "keepPart": {
         const { index, part } = effect;
-        this.#write(() => {
+        this.#scheduleWrite(() => {
           this.#host.getDisk().storePart(index, part);
           this.#host.step({ kind: "partKept", index });
         });
@@ -303,10 +303,10 @@ export class SnapshotWriter {
       }
       case "keepBlocks":
         this.#host.getDisk().storeBlocks(effect.blocks);
-        this.#write(() => this.#host.step({ kind: "blocksKept" }));
+        this.#scheduleWrite(() => this.#host.step({ kind: "blocksKept" }));
         return true;
       case "install":
-        this.#write(() => this.#host.install(), this.#slowUs);
+        this.#scheduleWrite(() => this.#host.installDownloadedSnapshot(), this.#slowUs);
         return true;
       default:
         return false;
@@ -317,7 +317,7 @@ export class SnapshotWriter {
     return this.#host.getTiming().takesPeriods * this.#host.getPeriodUs();
   }
 
-  #write(run: () => void, slowUs = 0): void {
+  #scheduleWrite(run: () => void, slowUs = 0): void {
     this.#host.scheduleWrite(this.#host.dice.between(1, PART_MAX_US) + slowUs, run);
   }
 }

@@ -89,7 +89,7 @@ export class DialTracker {
   }
 
   /** Says whether two nodes may have a link, because at least one of them dials the other. */
-  readonly mayLink = (a: number, b: number): boolean => this.#dials(a, b) || this.#dials(b, a);
+  readonly mayLink = (a: number, b: number): boolean => this.#isDialing(a, b) || this.#isDialing(b, a);
 
   getStoredAddresses(index: number): readonly StoredAddresses[] {
     return this.#storedAddresses.get(index) ?? [];
@@ -101,7 +101,7 @@ export class DialTracker {
    */
   getLinkDetails(index: number, peer: number): Pick<Extract<Input, { kind: "peerUp" }>, "outbound" | "scope"> {
     if (!this.isLearning) return {};
-    const outbound = this.#dials(index, peer) && (index < peer || !this.#dials(peer, index));
+    const outbound = this.#isDialing(index, peer) && (index < peer || !this.#isDialing(peer, index));
     return { outbound, scope: "private" };
   }
 
@@ -120,7 +120,7 @@ export class DialTracker {
     return found;
   }
 
-  setSuspended(index: number, peer: number, isSpared: boolean): void {
+  setDialingSuspended(index: number, peer: number, isSpared: boolean): void {
     if (isSpared) this.#suspendedPeers[index]?.add(peer);
     else this.#suspendedPeers[index]?.delete(peer);
   }
@@ -134,7 +134,7 @@ export class DialTracker {
     this.#suspendedPeers[index]?.clear();
   }
 
-  #dials(index: number, peer: number): boolean {
+  #isDialing(index: number, peer: number): boolean {
     if (this.#dialed[index]?.has(peer) === true) return true;
     return this.#wired(index, peer) && this.#suspendedPeers[index]?.has(peer) !== true;
   }

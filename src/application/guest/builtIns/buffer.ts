@@ -9,7 +9,7 @@ type Method = (this: Uint8Array, ...given: unknown[]) => unknown;
 const isBase64url = (value: unknown): boolean => typeof value === "string" && value.toLowerCase() === "base64url";
 
 /** Wraps a method so that its arguments are converted first. */
-function convertArguments(
+function wrapMethodArguments(
   holder: object,
   name: string,
   convert: (given: readonly unknown[]) => readonly unknown[],
@@ -22,7 +22,7 @@ function convertArguments(
 }
 
 /** Maps base64url to base64, whose decoder reads both, and cuts hex input at the first invalid pair as Node.js does. */
-function withKnownEncoding([data, ...rest]: readonly unknown[]): readonly unknown[] {
+function normalizeEncodingArguments([data, ...rest]: readonly unknown[]): readonly unknown[] {
   const isHex = typeof data === "string" && rest.includes("hex");
   return [
     isHex ? /^(?:[\da-f]{2})*/i.exec(data)?.[0] : data,
@@ -30,19 +30,20 @@ function withKnownEncoding([data, ...rest]: readonly unknown[]): readonly unknow
   ];
 }
 
-function withBuffer([data, ...rest]: readonly unknown[]): readonly unknown[] {
+function convertFirstArgumentToBuffer([data, ...rest]: readonly unknown[]): readonly unknown[] {
   return [
     data instanceof Uint8Array ? Buffer.from(data.buffer as ArrayBuffer, data.byteOffset, data.length) : data,
     ...rest,
   ];
 }
 
-convertArguments(Buffer, "from", withKnownEncoding);
-convertArguments(Buffer, "isEncoding", ([name]) => [isBase64url(name) ? "base64" : name]);
-convertArguments(Buffer, "byteLength", ([data, name]) => [data, isBase64url(name) ? "base64" : name]);
+wrapMethodArguments(Buffer, "from", normalizeEncodingArguments);
+wrapMethodArguments(Buffer, "isEncoding", ([name]) => [isBase64url(name) ? "base64" : name]);
+wrapMethodArguments(Buffer, "byteLength", ([data, name]) => [data, isBase64url(name) ? "base64" : name]);
 for (const name of ["write", "fill", "indexOf", "lastIndexOf"])
-  convertArguments(Buffer.prototype, name, withKnownEncoding);
-for (const name of ["equals", "copy", "indexOf", "lastIndexOf"]) convertArguments(Buffer.prototype, name, withBuffer);
+  wrapMethodArguments(Buffer.prototype, name, normalizeEncodingArguments);
+for (const name of ["equals", "copy", "indexOf", "lastIndexOf"])
+  wrapMethodArguments(Buffer.prototype, name, convertFirstArgumentToBuffer);
 for (const name of Object.keys(Buffer.prototype).filter((each) => each.includes("BigUInt")))
   Reflect.set(Buffer.prototype, name.replace("UInt", "Uint"), Reflect.get(Buffer.prototype, name));
 

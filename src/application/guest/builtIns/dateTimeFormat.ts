@@ -1,7 +1,7 @@
 /** The part of `Intl` that date packages need to learn the locale, its week and the time zone. It formats nothing. */
 import { createUnsupportedError, requireDefaultLocale } from "../corrections/localeOptions.ts";
 import { defineGlobals } from "../host.ts";
-import { refuseCall } from "../refusals.ts";
+import { failCallUncatchably } from "../refusals.ts";
 
 const NAME = "Intl.DateTimeFormat";
 
@@ -10,18 +10,18 @@ function format(): never {
 }
 
 /** Runs a function. If it throws, the whole call fails, even if a package catches the error. */
-function runOrRefuse(run: () => void): void {
+function runWithUncatchableErrors(run: () => void): void {
   try {
     run();
   } catch (error) {
-    refuseCall((error as Error).message);
+    failCallUncatchably((error as Error).message);
   }
 }
 
 function DateTimeFormat(locales?: unknown, options?: { readonly timeZone?: unknown }): object {
   // Make errors uncatchable if a time zone is given. Packages treat such an error as an unknown zone, even for UTC, and
   // continue with invalid dates.
-  const run = options?.timeZone === undefined ? (check: () => void) => check() : runOrRefuse;
+  const run = options?.timeZone === undefined ? (check: () => void) => check() : runWithUncatchableErrors;
   run(() => requireDefaultLocale(NAME, locales, options));
   const resolved = { locale: "en-US", calendar: "gregory", numberingSystem: "latn", timeZone: "UTC" };
   return { resolvedOptions: () => ({ ...resolved }), format: () => run(format), formatToParts: () => run(format) };
@@ -30,7 +30,7 @@ function DateTimeFormat(locales?: unknown, options?: { readonly timeZone?: unkno
 /** Without this class, luxon begins the week of every locale on Monday. */
 class Locale {
   constructor(tag: unknown, options?: unknown) {
-    runOrRefuse(() => requireDefaultLocale("Intl.Locale", tag, options));
+    runWithUncatchableErrors(() => requireDefaultLocale("Intl.Locale", tag, options));
   }
 
   getWeekInfo(): object {

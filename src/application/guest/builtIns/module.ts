@@ -1,6 +1,6 @@
 /** Polyfill of `node:module`, from which bundled packages get `require`. */
 import { listCallers } from "../callers.ts";
-import { refuseCall } from "../refusals.ts";
+import { failCallUncatchably } from "../refusals.ts";
 
 /** The modules that isolated code can require, each with the globals that it exports. */
 const MODULES: Readonly<Record<string, readonly string[]>> = { buffer: ["Buffer"], url: ["URL", "URLSearchParams"] };
@@ -22,7 +22,7 @@ export function createRequire(): (specifier: string) => object {
   return (specifier) => {
     const unpacked = unpackedFiles.get(specifier);
     if (unpacked !== undefined)
-      refuseCall(`a package requires ${specifier} on demand, so that is not packed; try import "${unpacked}"`);
+      failCallUncatchably(`a package requires ${specifier} on demand, so that is not packed; try import "${unpacked}"`);
     const name = specifier.replace(/^node:/, "");
     if (!Object.hasOwn(MODULES, name)) {
       const [file = "a package"] = /node_modules\/\d[\w-]*\.js/.exec(listCallers().join()) ?? [];

@@ -20,7 +20,7 @@ function parseDate(text: string): number {
   return Number.isNaN(time) ? parse(text.toUpperCase().replace(/(?<=:\d\d\.\d{9})\d+/, "")) : time;
 }
 
-function CallDate(...parts: unknown[]): Date | string {
+function DeterministicDate(...parts: unknown[]): Date | string {
   if (new.target === undefined) return new NativeDate(clock.read()).toString();
   if (parts.length === 0) parts[0] = clock.read();
   else if (parts.length === 1 && typeof parts[0] === "string") parts[0] = parseDate(parts[0]);
@@ -29,8 +29,11 @@ function CallDate(...parts: unknown[]): Date | string {
 
 replaceMethod(NativeDate, "now", () => () => clock.read());
 replaceMethod(NativeDate, "parse", () => (text: unknown) => parseDate(String(text)));
-NativeDate.prototype.constructor = Object.defineProperties(CallDate, Object.getOwnPropertyDescriptors(NativeDate));
-defineGlobals({ Date: CallDate });
+NativeDate.prototype.constructor = Object.defineProperties(
+  DeterministicDate,
+  Object.getOwnPropertyDescriptors(NativeDate),
+);
+defineGlobals({ Date: DeterministicDate });
 
 // Make the setters invalidate the date on an invalid argument. The runtime's setters retain the old time, so date-fns
 // would accept any text as a date.

@@ -1,11 +1,11 @@
 /** Rejects locale and time zone arguments, which the runtime has no data for and would silently ignore. */
-import { refuseCall } from "../refusals.ts";
+import { failCallUncatchably } from "../refusals.ts";
 
 /** Throws unless the arguments ask for the defaults of `en-US` in UTC. */
 export function requireDefaultLocale(what: string, locales: unknown, options: unknown): void {
   const { timeZone = "UTC", ...others } = Object(options) as Readonly<Record<string, unknown>>;
   if (typeof timeZone !== "string" || !/^(?:Etc\/)?(?:UTC|GMT)$/i.test(timeZone))
-    refuseCall(
+    failCallUncatchably(
       `${what} lacks the time zone ${String(timeZone)} in isolated code; use a package with zone data, such as moment-timezone`,
     );
   const [locale = "en"] = [locales].flat();

@@ -85,7 +85,7 @@ function replaceKeyedMethods(prototype: KeyedCollection, names: string): void {
 }
 
 /** Wraps the argument of a set operation such as `union`, so that its keys are mixed like those of the receiver. */
-function mixSetLike(all: KeyedCollection, other: Set<unknown>): object {
+function wrapSetOperand(all: KeyedCollection, other: Set<unknown>): object {
   const keys = (): unknown => Iterator.from(other.keys()).map((key) => toStoredKey(all, key));
   return { size: other.size, has: (stored: unknown) => other.has(toStoredKey(all, stored)), keys };
 }
@@ -120,7 +120,7 @@ for (const name of "union intersection difference symmetricDifference isSubsetOf
     name,
     (original) =>
       function (other: Set<unknown>) {
-        const result = original.call(this, mixSetLike(this, other));
+        const result = original.call(this, wrapSetOperand(this, other));
         if (result instanceof Set) setKeyMixing(result, mixesKeys.get(this) ?? true);
         return result;
       },

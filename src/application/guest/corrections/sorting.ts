@@ -51,7 +51,7 @@ function sortByMerging(list: unknown[], compare: Compare): void {
 /**
  * Whether the comparator gives opposite results when each pair of adjacent elements is swapped, as ECMAScript demands.
  */
-function isConsistent(sorted: readonly unknown[], compare: Compare): boolean {
+function isComparatorConsistent(sorted: readonly unknown[], compare: Compare): boolean {
   for (let at = 1; at < sorted.length; at++)
     if (compare(sorted[at], sorted[at - 1]) !== -compare(sorted[at - 1], sorted[at])) return false;
   return true;
@@ -65,7 +65,7 @@ const { includes, toSorted, toSpliced } = Array.prototype as unknown[];
  */
 function sortLongList(list: unknown[], compare: Compare): unknown[] {
   const sorted = toSorted.call(list, compare);
-  if (isConsistent(sorted, compare)) return sorted;
+  if (isComparatorConsistent(sorted, compare)) return sorted;
   sortByMerging(list, compare);
   return list;
 }

@@ -7,10 +7,10 @@ import { sha256Hex } from "../../../../base/hash.ts";
 import type { StateView } from "../../../../chain/execution/application.ts";
 import {
   toSuccessorKey,
-  readPrunedTree,
+  decodeStateProofTree,
   getProvenRange,
   type DecodedStateProof,
-} from "../../../../chain/state/tree/prunedTree.ts";
+} from "../../../../chain/state/tree/stateProofTree.ts";
 import { LeafCache, StateReadError } from "../../../../chain/state/tree/leafCache.ts";
 import { StateTree } from "../../../../chain/state/tree/stateTree.ts";
 import { MemoryState } from "../../../fixtures/memoryLedger.ts";
@@ -47,7 +47,7 @@ function modelOf(keys: readonly string[], bytesMax?: number): Model {
 const manyKeys = (count: number): string[] => Array.from({ length: count }, (_, i) => `key ${i}`);
 
 function read(proof: Uint8Array): DecodedStateProof {
-  const shown = readPrunedTree(proof);
+  const shown = decodeStateProofTree(proof);
   if (shown === undefined) throw new Error("the proof cannot be read");
   return shown;
 }
@@ -119,7 +119,7 @@ describe("the tree over the state", () => {
     const range: StateView["range"] = (...bounds) => model.state.range(...bounds);
     let tree = StateTree.createIncomplete(new LeafCache(0));
     for (let i = 0; !tree.isComplete; i++) {
-      tree = tree.extendCoverage(100, range);
+      tree = tree.withMoreEntriesIndexed(100, range);
       const changes = new Map(
         [`key ${i}`, `key ${i}.`, `key ${999 - i}`].map((key) => [key, null as Uint8Array | null]),
       );
@@ -133,7 +133,7 @@ describe("the tree over the state", () => {
   it.each([0, 1, 40, 41])("A tree grows over %i entries in steps of 20", (count) => {
     const model = modelOf(manyKeys(count));
     let tree = StateTree.createIncomplete();
-    while (!tree.isComplete) tree = tree.extendCoverage(20, (...bounds) => model.state.range(...bounds));
+    while (!tree.isComplete) tree = tree.withMoreEntriesIndexed(20, (...bounds) => model.state.range(...bounds));
     expect(tree.stateHash).toBe(model.tree.stateHash);
   });
 
@@ -244,14 +244,14 @@ describe("proofs of the state", () => {
     for (let at = 0; at < proof.length; at++) {
       const changedProof = Uint8Array.from(proof);
       changedProof[at] = (changedProof[at] as number) ^ (1 << (at % 8));
-      expect(readPrunedTree(changedProof)?.stateHash).not.toBe(tree.stateHash);
+      expect(decodeStateProofTree(changedProof)?.stateHash).not.toBe(tree.stateHash);
     }
-    expect(readPrunedTree(concatBytes(proof, Uint8Array.of(0)))).toBeUndefined();
-    expect(readPrunedTree(proof.subarray(0, -1))).toBeUndefined();
+    expect(decodeStateProofTree(concatBytes(proof, Uint8Array.of(0)))).toBeUndefined();
+    expect(decodeStateProofTree(proof.subarray(0, -1))).toBeUndefined();
   });
 
   it("Nested nodes cannot exhaust the memory of whoever reads them", () => {
     const nested = new Uint8Array(100_000).map((_, i) => (i % 2 === 0 ? 1 : 2));
-    expect(readPrunedTree(nested)).toBeUndefined();
+    expect(decodeStateProofTree(nested)).toBeUndefined();
   });
 });

@@ -2,11 +2,11 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { type BlockUndo, State } from "../../../../chain/state/state.ts";
-import { growTree } from "../../../../chain/state/stateRoot.ts";
+import { buildTreeForTimeSlice } from "../../../../chain/state/stateRoot.ts";
 import { LeafCache, StateReadError } from "../../../../chain/state/tree/leafCache.ts";
 import { StateTree } from "../../../../chain/state/tree/stateTree.ts";
 import { TreeBuilder } from "../../../../chain/state/tree/treeBuilder.ts";
-import { applyTreeRows } from "../../../../tools/sim/world/disk.ts";
+import { applyStateTreeRows } from "../../../../tools/sim/world/disk.ts";
 import { MemoryState } from "../../../fixtures/memoryLedger.ts";
 import { naiveStateHash } from "../../../fixtures/naiveTree.ts";
 
@@ -24,8 +24,8 @@ class Model {
   constructor(keys: readonly string[]) {
     this.base.apply(keys.map((key) => ({ key, value: utf8("first") })));
     this.restart();
-    while (!growTree(this.state));
-    applyTreeRows(this.rows, this.state.saveTree());
+    while (!buildTreeForTimeSlice(this.state));
+    applyStateTreeRows(this.rows, this.state.collectTreeRowsToFlush());
     this.restart();
   }
 
@@ -62,8 +62,8 @@ class Model {
     const undos = this.undos.splice(0, 1);
     this.#flushed += undos.length;
     this.base.apply(this.state.computeNetChanges(undos, this.undos, this.#flushed));
-    const rows = this.state.saveTree(this.undos);
-    applyTreeRows(this.rows, rows);
+    const rows = this.state.collectTreeRowsToFlush(this.undos);
+    applyStateTreeRows(this.rows, rows);
     this.state.onFlushed(this.#flushed, undos);
     expect(this.state.getPastTree(this.undos).stateHash).toBe(naiveStateHash(this.base.entries));
     return rows;
@@ -109,7 +109,7 @@ it.each(["missing", "stale"])("A %s row is built again from its entries, and sto
     const model = new Model(listKeys(300));
     model.execute(listKeys(300), "second");
     model.flush();
-    applyTreeRows(model.rows, [{ id, content: damage === "stale" ? old : null }]);
+    applyStateTreeRows(model.rows, [{ id, content: damage === "stale" ? old : null }]);
     expect(model.readAll().entries).toBeGreaterThan(32);
     model.execute(["k150"], "third");
     model.flush();
@@ -129,7 +129,7 @@ it("The tree of another state is not used, and all its rows are replaced", () =>
   model.base.apply(listKeys(200).map((key) => ({ key, value: null })));
   model.restart();
   expect(model.state.tree.isComplete).toBe(false);
-  while (!growTree(model.state));
+  while (!buildTreeForTimeSlice(model.state));
   model.flush();
   expect(model.readAll()).toEqual({ rows: model.rows.size, missing: 0, entries: 0 });
 });

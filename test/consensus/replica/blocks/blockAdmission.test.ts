@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../../../consensus/bft/guarantees.ts";
-import { Finality } from "../../../../consensus/finality.ts";
+import { FinalityTracker } from "../../../../consensus/finalityTracker.ts";
 import { BlockAdmission } from "../../../../consensus/replica/blocks/blockAdmission.ts";
 import { StepEffects } from "../../../../consensus/replica/stepEffects.ts";
 import { makeLedger } from "../../../fixtures/memoryLedger.ts";
@@ -14,15 +14,18 @@ const [, A, B] = KEYS as [string, string, string];
 function make(prepared: readonly string[] = [], state = { takesNoBlocks: false }) {
   const { ledger } = makeLedger(genesis);
   const sentBefore: [string, readonly string[]][] = [];
-  const engine = { onHeader: () => undefined, bft: { hasValidOpening: () => true, listPreparedIds: () => prepared } };
-  const sync = { onLateAccept: (peers, { id }) => sentBefore.push([id, peers]) };
+  const engine = {
+    onHeader: () => undefined,
+    bft: { hasValidViewJustification: () => true, listPreparedIds: () => prepared },
+  };
+  const sync = { onBlockAcceptedLate: (peers, { id }) => sentBefore.push([id, peers]) };
   const core = {
     start: { oldest: root, blocks: [] },
     ledger,
     commonTime: { agreed: START_TIME },
-    finality: new Finality(ledger, undefined),
+    finality: new FinalityTracker(ledger, undefined),
     effects: new StepEffects(() => 0),
-    getEngineKit: () => ({ readBlockProof: () => undefined }),
+    getEngineAdapter: () => ({ readBlockProof: () => undefined }),
   };
   const later = {
     getEngine: () => engine,

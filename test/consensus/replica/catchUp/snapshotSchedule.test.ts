@@ -11,7 +11,7 @@ function listDue({ parts = 100, workMs = (_: number): number => 1, start = 0, ev
     const due = schedule.advance(period * everyMs, workMs(period), () => parts);
     if (due === "no") continue;
     if (due === "yes") schedule.onDue(period);
-    if (period >= signedFrom) schedule.onProven(period);
+    if (period >= signedFrom) schedule.onQuorumSigned(period);
     if (period > 128) periods.push(period);
   }
   return periods;

@@ -61,8 +61,8 @@ function begin({
     now: () => clock.now,
     getCommonTime: () => block.header.time,
     ledger: {
-      isFormerSet: () => false,
-      findWindowExtensionMs: () => undefined,
+      isFormerProducerSet: () => false,
+      findDedupExtensionMs: () => undefined,
       irreversible: { setsAfter: { current: {} } },
       get committed() {
         return own.committed;
@@ -76,8 +76,8 @@ function begin({
   };
   const shown = {
     anchor: block.header,
-    expectOffer: () => 0,
-    isCompatible: () => true,
+    expectSnapshotOffer: () => 0,
+    isCompatibleWithTarget: () => true,
     containsBlock: () => true,
     hasReplacedProducers: () => false,
     abandon: () => undefined,
@@ -91,11 +91,11 @@ function begin({
     shown,
   );
   if (instead !== undefined) return instead({ joining, ledger: core.ledger, clock, sent });
-  if (deniedMs !== undefined) joining.startIfCheaper(4, true);
+  if (deniedMs !== undefined) joining.startIfFasterThanReplay(4, true);
   clock.now += deniedMs ?? 0;
-  joining.startIfCheaper(20, deniedMs !== undefined, isStarved);
+  joining.startIfFasterThanReplay(20, deniedMs !== undefined, isStarved);
   joining.onOffer(PEER, { height: 0, piece: PIECE_INDEX.offer }, offerOf(firstHeight));
-  joining.onPiece(PEER, { height: 20, piece: PIECE_INDEX.hashes, content: hashSnapshotPart(PART) });
+  joining.onSnapshotResponse(PEER, { height: 20, piece: PIECE_INDEX.hashes, content: hashSnapshotPart(PART) });
   if (effects.includes("join")) joining.onStoreReady(Uint8Array.of(0));
   joining.step();
   return { effects, chains: shown, joining, own, clock, asked: () => sent.at(-1) };
@@ -116,7 +116,7 @@ function giveBlocks({ joining, asked }) {
 }
 
 function givePart({ joining }) {
-  joining.onPiece(PEER, { height: 20, piece: PIECE_INDEX.parts, content: PART });
+  joining.onSnapshotResponse(PEER, { height: 20, piece: PIECE_INDEX.parts, content: PART });
   joining.onPartStored(0);
   joining.step();
 }
@@ -257,11 +257,11 @@ it.each([
 ])("With %s, the costs favour the snapshot: %s", (_, takes, { held, lacks, parts, blockMs, isIdle, ...retention }) => {
   const height = held + lacks;
   const instead = ({ joining, ledger, clock, sent }) => {
-    if (blockMs === undefined) joining.startIfCheaper(height, false);
+    if (blockMs === undefined) joining.startIfFasterThanReplay(height, false);
     else
       for (let at = held - 30; at <= held && !joining.isActive; at++, clock.now += blockMs) {
         Object.assign(ledger, { head: { height: at }, isCommittedExecuted: isIdle });
-        joining.onReplay(height);
+        joining.onReplayProgress(height);
       }
     const offer = { ...offerOf(1), signed: { root: { ...root, height, parts } }, header: { ...block.header, height } };
     joining.onOffer(PEER, { height: 0, piece: PIECE_INDEX.offer }, offer);

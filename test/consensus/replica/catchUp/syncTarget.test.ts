@@ -6,7 +6,7 @@ import {
   PROOF_RETRY_MS,
   UNFETCHABLE_PENALTY_MS,
 } from "../../../../consensus/replica/constants.ts";
-import { SyncTarget } from "../../../../consensus/replica/catchUp/syncTarget.ts";
+import { SyncTargetSelector } from "../../../../consensus/replica/catchUp/syncTarget.ts";
 import { KEYS } from "../../../fixtures/naiveChain.ts";
 import { describeHalt } from "../../../../src/node/health/reasonTexts.ts";
 
@@ -35,11 +35,11 @@ class Bench {
   past = new Map();
   /** Does a chain have the trusted block, by the height of its newest one? Empty: no block is trusted. */
   trusted = new Map();
-  chains = new SyncTarget(
+  chains = new SyncTargetSelector(
     {
       start: { oldest: { producerSets: [] }, self: "self", listConfiguredPeers: () => this.configured },
       syncLimits: { farBehindBlocks: 10 },
-      getEngineKit: () => ({ trustsProducers: false }),
+      getEngineAdapter: () => ({ trustsProducers: false }),
       ledger: { committed: this.committed, irreversible: { setsAfter: FIRST } },
       now: () => this.now,
       effects: {
@@ -143,8 +143,8 @@ it("A node leaves a chain of former producers when a neighbour shows where they 
   bench.link("honest");
   bench.chains.onChainProof("honest", chainOf(100, 40));
   expect(bench.look()).toBe(100);
-  expect(bench.chains.isCompatible(chainOf(950))).toBe(false);
-  expect(bench.chains.isCompatible(chainOf(950, 40))).toBe(true);
+  expect(bench.chains.isCompatibleWithTarget(chainOf(950))).toBe(false);
+  expect(bench.chains.isCompatibleWithTarget(chainOf(950, 40))).toBe(true);
 });
 
 it("A node that has committed a change of the producers and not executed it halts for no proof of a later one", () => {
@@ -163,13 +163,13 @@ it("Chains that were asked for before a change of the producers are compared wit
   bench.chains.onProducersChanged({ height: 41, setsAfter: { current: SECOND } });
   bench.chains.onChainProof("late", chainOf(900, 60));
   bench.look();
-  expect(bench.chains.isCompatible(chainOf(700, 40, 60))).toBe(true);
+  expect(bench.chains.isCompatibleWithTarget(chainOf(700, 40, 60))).toBe(true);
   expect(bench.chains.hasReplacedProducers(chainOf(700, 40, 60))).toBe(false);
   expect(bench.chains.hasReplacedProducers(chainOf(50, 40))).toBe(true);
   expect(bench.halted).toEqual([]);
   const other = chainOf(900, 40, 60);
   expect(
-    bench.chains.isCompatible({ ...other, ends: other.ends.map((end) => ({ ...end, id: "another block" })) }),
+    bench.chains.isCompatibleWithTarget({ ...other, ends: other.ends.map((end) => ({ ...end, id: "another block" })) }),
   ).toBe(false);
 });
 
@@ -440,5 +440,5 @@ it("A neighbour's offer begins at a checkpoint of its own proof, although the ch
     ...parseChain("AB10 BA20 AC30", 800),
     checkpoints: [{ height: 30 }, { height: 20 }],
   });
-  expect([bench.pass(CHAIN_PROOF_WAIT_MS), bench.chains.expectOffer("honest")]).toEqual([900, 20]);
+  expect([bench.pass(CHAIN_PROOF_WAIT_MS), bench.chains.expectSnapshotOffer("honest")]).toEqual([900, 20]);
 });

@@ -18,7 +18,7 @@ function linked(files: Record<string, Record<string, Uint8Array>>, named = [CODE
     new CodeExchange({
       now: () => clock.now,
       store: { has: (code) => code in files[self], read: (code) => files[self][code], isReferenced: () => false },
-      listReferencedCodes: () => named,
+      listReferencedCodeHashes: () => named,
       storeCode: (code, file) => void (files[self][code] = file),
       reportFault: (peer, what) => void faults.push(`${peer} ${what}`),
       send: (to, frame) => {

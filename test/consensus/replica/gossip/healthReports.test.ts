@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { formatClusterStatus } from "../../../../src/cli/operate/clusterStatus.ts";
 import { nodeKeyFromSeed } from "../../../../src/directory/keys.ts";
 import { type OwnReport, HealthReports } from "../../../../consensus/replica/gossip/healthReports.ts";
-import { verifySignature } from "../../../../src/system/signatures.ts";
+import { verifySignature } from "../../../../src/system/signatureThreadPool.ts";
 import { decoded } from "./delivery.ts";
 
 const NOW = 1_800_000_000_000;

@@ -10,14 +10,14 @@ import {
   type ProposalBoard,
   type GovernanceState,
   PROPOSALS_PER_PRODUCER,
-} from "../../../../consensus/replica/gossip/proposalBoard.ts";
+} from "../../../../consensus/replica/gossip/storedProposals.ts";
 import {
   LIFETIME_MAX_MS,
   createSignedProposal,
   withApprovals,
   withWithdrawal,
 } from "../../../../consensus/replica/gossip/signedProposal.ts";
-import { verifySignature } from "../../../../src/system/signatures.ts";
+import { verifySignature } from "../../../../src/system/signatureThreadPool.ts";
 import { proposalsFileSchema } from "../../../../src/node/proposals/proposalsFile.ts";
 import { encodeGossip } from "../../../../consensus/replica/gossip/messages.ts";
 import { decoded } from "./delivery.ts";
@@ -79,7 +79,7 @@ class Line {
       getCommonTime: () => this.time,
       now: () => this.time,
       getGovernanceState: () => this.chains[index],
-      canCommit: () => this.canCommit,
+      canChainCommit: () => this.canCommit,
       verify: verifySignature,
       saveProposals: (board: ProposalBoard) => void (this.disks[index] = JSON.stringify(board)),
       submitter: { isWaiting: false, submit },
@@ -109,7 +109,7 @@ class Line {
 
   deliver(from: number, to: number, frame): void {
     const message = decoded(frame);
-    if (message.kind === "position") this.nodes[to].onPeerPosition(SET[from].key, message.position);
+    if (message.kind === "position") this.nodes[to].onPeerGovernanceEpoch(SET[from].key, message.position);
     else this.nodes[to].onProposal(SET[from].key, message.signed);
   }
 
@@ -160,7 +160,7 @@ describe("Open proposals", () => {
       withApprovals(signed, addApproval({ chainId: CHAIN_ID, proposal, approvals: [] }, key).approvals);
     const expected = [approve(A), approve(B), withWithdrawal(CHAIN_ID, signed, A)].map((each) => {
       line.publish(0, each);
-      return line.nodes[0].listExpectedCodes();
+      return line.nodes[0].listNearlyApprovedCodeHashes();
     });
     expect(expected).toEqual([[], [code], []]);
   });

@@ -21,7 +21,7 @@ test("A producer's older proposals cross a link although the neighbour asks for 
   const { exchange, sent } = linked();
   const board = ["a", "b", "c"].map((id) => held(id, 70_000));
   for (let ticks = 0; ticks < board.length; ticks++) {
-    exchange.onPeerPosition("peer", "p");
+    exchange.onPeerGovernanceEpoch("peer", "p");
     exchange.tick();
     exchange.gossip(board, "p");
   }

@@ -7,7 +7,7 @@ import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { ENGINE_RULES, RULES_VERSION } from "../../../../chain/versions.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
-import { createEngineKit } from "../../../../consensus/engines.ts";
+import { createEngineAdapter } from "../../../../consensus/engineAdapters.ts";
 import {
   BLOCK_PREFIX,
   BLOCK_RESPONSE_PREFIX,
@@ -20,7 +20,7 @@ import {
   encodeReadIndex,
   encodeReadIndexReply,
   encodeSigned,
-  encodeSnapshotPiece,
+  encodeSnapshotResponse,
   encodeTransactionForward,
   encodeVotes,
   type Hello,
@@ -36,9 +36,9 @@ import { concatBytes, EMPTY_BYTES, utf8 } from "../../../../base/bytes.ts";
 import { err } from "../../../../base/result.ts";
 import type { FaultClass } from "../../../../consensus/replica/peers/faults.ts";
 import { SIGNATURE_QUEUE_LIMITS } from "../../../../consensus/replica/constants.ts";
-import { STEPS_PER_MS } from "../../../../chain/execution/isolation.ts";
-import { WORK_FEES, WorkAccounts } from "../../../../consensus/replica/peers/workAccounts.ts";
-import { VerifiedSignatures } from "../../../../consensus/replica/inbox/claims.ts";
+import { STEPS_PER_MS } from "../../../../chain/execution/isolationLimits.ts";
+import { WORK_FEES, PeerWorkLimiter } from "../../../../consensus/replica/peers/peerWorkLimiter.ts";
+import { VerifiedSignatures } from "../../../../consensus/replica/inbox/signatureClaims.ts";
 import { Inbox } from "../../../../consensus/replica/inbox/inbox.ts";
 import {
   fakeSignature,
@@ -94,7 +94,7 @@ class Node {
     readonly payload: Uint8Array;
   }[] = [];
 
-  readonly kit = { ...createEngineKit(genesis, "00".repeat(32)) };
+  readonly kit = { ...createEngineAdapter(genesis, "00".repeat(32)) };
   readonly ledger = {
     oldest: { height: 0 },
     committed: { height: 0 },
@@ -117,7 +117,7 @@ class Node {
     state: { status: "leader", leader: undefined },
     bft: {
       isNewVote: (_, { vote }) => vote.height > this.ledger.oldest.height,
-      isVoteSurplus: () => false,
+      isVoteBeyondQuorum: () => false,
       onVotes: (votes) => this.#got(votes.signer, "votes", { votes }),
     },
     onMessage: (message) => this.#got(message.signer, "consensus", { message }),
@@ -125,13 +125,13 @@ class Node {
   readonly transport = new RoutedTransport({
     self: SELF,
     now: () => START_TIME,
-    isDestination: this.ledger.isProducer,
+    isRoutedDestination: this.ledger.isProducer,
     isVoter: this.ledger.isProducer,
     signSeqno: () => fakeSignature(SELF),
     onRouteLost: () => undefined,
     onLinkStateChanged: () => undefined,
-    shapesTree: () => true,
-    needsDetours: () => false,
+    isLeaderBroadcast: () => true,
+    needsRedundantRoutes: () => false,
     send: (to, _, parts) => {
       const decoded = decodeEnvelope(concatBytes(...parts));
       if (decoded !== undefined) this.forwarded.push({ to, ...decoded.envelope, payload: decoded.payload });
@@ -139,7 +139,7 @@ class Node {
   });
   #now = 0;
   /** A minute passes at each look at the clock, so no account is ever empty. */
-  readonly accounts = new WorkAccounts(
+  readonly accounts = new PeerWorkLimiter(
     {
       ledger: this.ledger,
       effects: this.effects,
@@ -153,11 +153,11 @@ class Node {
     accounts: this.accounts,
     verified: new VerifiedSignatures(),
     start: { self: SELF, genesis },
-    getEngineKit: () => this.kit,
+    getEngineAdapter: () => this.kit,
     ledger: this.ledger,
     effects: this.effects,
     mempool: { count: 1, get: (id) => (this.knownTransactions.has(id) ? {} : undefined) },
-    commonTime: { isFreshLivenessNotice: () => false },
+    commonTime: { hasNewerClockReading: () => false },
     engine: this.engine,
     transport: this.transport,
     lateAttachments: { markUnchecked: ({ id }) => void this.unchecked.push(id) },
@@ -203,19 +203,19 @@ class Node {
       onChainProof: (from, chain) => this.#got(from, "proofResponse", { chain }),
       onRangeResponse: (from, response) => this.#got(from, "rangeResponse", { response }),
       joining: {
-        awaitsPiece: (peer, { piece }) => this.rangesOwed.has(peer) && piece === PIECE_INDEX.offer,
+        awaitsResponse: (peer, { piece }) => this.rangesOwed.has(peer) && piece === PIECE_INDEX.offer,
         onOffer: (from) => this.#got(from, "snapshotOffer"),
       },
     },
     evidence: { isNew: () => true },
     discovery: {
       selectRecordsToVerify: (_, records) => records.filter(({ sequence }) => sequence > this.addressesAt),
-      onRecords: (from, records) => this.#got(from, "addresses", { records }),
+      onAddressRecords: (from, records) => this.#got(from, "addresses", { records }),
     },
-    snapshotRoots: { difference: { awaitsPiece: () => false } },
+    snapshotRoots: { difference: { awaitsPartHashes: () => false } },
     watch: { onSignedMessage: () => undefined },
     certificates: { sendToPeers: (_, from) => this.#got(from, "certificate", { certificate: this.#adopted }) },
-    submissions: { onForward: (from, transactions) => this.#got(from, "transactions", { transactions }) },
+    submissions: { onForwardedTransactions: (from, transactions) => this.#got(from, "transactions", { transactions }) },
     reads: { onReadIndexReply: (from) => this.#got(from, "readIndexReply") },
   });
   #adopted: unknown;
@@ -662,7 +662,7 @@ describe("Ranges of blocks in the inbox", () => {
 });
 
 describe("Pieces of snapshots in the inbox", () => {
-  const piece = encodeSnapshotPiece({ height: 0, piece: PIECE_INDEX.offer, content: new Uint8Array(0) });
+  const piece = encodeSnapshotResponse({ height: 0, piece: PIECE_INDEX.offer, content: new Uint8Array(0) });
 
   it("A requested piece of a snapshot passes before the hello of its sender was read", () => {
     const node = new Node();

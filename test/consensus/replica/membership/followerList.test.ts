@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import {
   type FollowerDecision,
   DECISIONS_MAX,
-  mergeDecisions,
+  mergeFollowerDecisions,
 } from "../../../../consensus/replica/membership/followerList.ts";
 
 const decision = (key: number, at: number, admitted: boolean): FollowerDecision => ({
@@ -13,7 +13,7 @@ const decision = (key: number, at: number, admitted: boolean): FollowerDecision 
   admitted,
 });
 const oneByOne = (all: readonly FollowerDecision[]): FollowerDecision[] =>
-  all.reduce<FollowerDecision[]>((held, each) => mergeDecisions(held, [each]), []);
+  all.reduce<FollowerDecision[]>((held, each) => mergeFollowerDecisions(held, [each]), []);
 
 test("Nodes that get the same decisions in any order hold the same list", () => {
   const any = fc.tuple(fc.nat(2 * DECISIONS_MAX), fc.nat(50), fc.boolean()).map((values) => decision(...values));
@@ -25,7 +25,7 @@ test("Nodes that get the same decisions in any order hold the same list", () => 
 });
 
 test("A revocation wins against an admission of the same time", () => {
-  expect(mergeDecisions([decision(1, 5, true)], [decision(1, 5, false)])).toEqual([decision(1, 5, false)]);
+  expect(mergeFollowerDecisions([decision(1, 5, true)], [decision(1, 5, false)])).toEqual([decision(1, 5, false)]);
 });
 
 test("An old admission does not come back when its revocation has left a full list", () => {

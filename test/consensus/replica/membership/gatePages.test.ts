@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { makeSingleSet } from "../../../../chain/producers/producerSets.ts";
-import { gateFrameMessage, MemberGate } from "../../../../consensus/replica/membership/memberGate.ts";
+import { gateFrameMessage, MemberAdmission } from "../../../../consensus/replica/membership/memberAdmission.ts";
 import { KEYS, testGenesis } from "../../../fixtures/naiveChain.ts";
 import { change } from "../../sync/heldProofs.ts";
 
@@ -19,7 +19,7 @@ function makeGates(changes, has = 0) {
     const sets = makeSingleSet(setAfter(count));
     const block = { height: 10 * count + 1, sets, setsAfter: sets };
     const ledger = { oldest: block, irreversible: block, head: block, isProducer: () => false, read: () => undefined };
-    return new MemberGate({
+    return new MemberAdmission({
       genesis,
       self,
       sign: () => new Uint8Array(64),
@@ -28,11 +28,11 @@ function makeGates(changes, has = 0) {
       replica: { ledger },
       findChangeProof: (height) => (height < 10 * count ? held[Math.floor(height / 10)] : undefined),
       kept: [],
-      saveFrames: () => counts.writes++,
+      saveAdmissionProofs: () => counts.writes++,
     });
   };
   const gates = [makeGate(PRODUCER, changes), makeGate(NEWCOMER, has)];
-  gates[0].setDecisions([{ key: NEWCOMER, name: "", at: 1, admitted: true }]);
+  gates[0].setFollowerDecisions([{ key: NEWCOMER, name: "", at: 1, admitted: true }]);
   return { gates, counts };
 }
 
@@ -47,7 +47,7 @@ function shakeHands(gates, { maxFrames = Infinity, hasPages = true } = {}) {
       hasPages,
       isVeiled: true,
       send: (frame) => queue.push([1 - at, frame]),
-      sendFullInit: () => undefined,
+      sendUnredactedInit: () => undefined,
       admit: () => events.push("pass"),
       close: (reason) => events.push(reason),
     }),

@@ -7,7 +7,7 @@ import {
   type ProducerSets,
   makeSingleSet,
 } from "../../../../chain/producers/producerSets.ts";
-import { hasQuorum } from "../../../../consensus/bft/rules.ts";
+import { hasQuorum } from "../../../../consensus/bft/safetyRules.ts";
 import type { ClockReading } from "../../../../consensus/clockReading.ts";
 import { CommonTime } from "../../../../consensus/replica/peers/commonTime.ts";
 import {
@@ -63,7 +63,7 @@ class Nodes {
     (this.#times[to] as CommonTime).onClockReading(this.#keys[from] as string, reading);
   }
   hearNotice(to: number, from: number, at: number, clock: ClockReading): void {
-    (this.#times[to] as CommonTime).onNotice({ signer: this.#keys[from], at, clock });
+    (this.#times[to] as CommonTime).onLivenessNotice({ signer: this.#keys[from], at, clock });
   }
   /** @param lateMs time that the message needs */
   tell(from: number, to: number, lateMs = 0): void {

@@ -1,6 +1,6 @@
 /** Evidence against producers: on disk, of this node's engine, and sent again. */
 import { describe, expect, it } from "vitest";
-import { makeInitialSetsHistory, createStaticLookup } from "../../../../chain/producers/producerSets.ts";
+import { makeInitialSetsHistory, createStaticProducerLookup } from "../../../../chain/producers/producerSets.ts";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { decodeEvidence, encodeVoteEvidence } from "../../../../consensus/bft/evidence.ts";
 import { hashVote } from "../../../../consensus/bft/messages.ts";
@@ -31,7 +31,7 @@ function piece(signer: string, of = signer): Uint8Array {
 function open() {
   const done = { accused: [] as string[], said: [] as string[], other: [] as string[] };
   const now = { at: 0 };
-  const { isProducer: isKnown } = createStaticLookup(configuration);
+  const { isProducer: isKnown } = createStaticProducerLookup(configuration);
   const core = {
     start: {
       verify: (claim) => keys.verify(claim),
@@ -39,7 +39,7 @@ function open() {
     },
     ledger: { isProducer: isKnown },
     now: () => now.at,
-    getEngineKit: () => ({
+    getEngineAdapter: () => ({
       decodeEvidence: (bytes, isProducer = isKnown) => decodeEvidence(bytes, CHAIN_ID, { isProducer }),
     }),
     effects: {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { NoticeKind } from "../../../../consensus/notice.ts";
+import type { NoticeKind } from "../../../../consensus/livenessNotice.ts";
 import {
   NOTICE_SKEW_MAX_MS,
   PRESENCE_INTERVAL_MS,
@@ -71,7 +71,7 @@ class Node {
     }
   }
   notice(signer: string, kind: NoticeKind, at = this.now): boolean {
-    return this.watch.onNotice({ signer, kind, at, clock: { clock: at, time: at } });
+    return this.watch.onLivenessNotice({ signer, kind, at, clock: { clock: at, time: at } });
   }
   state(key: string): unknown {
     const found = this.watch.listStates().find((each) => each.key === key);

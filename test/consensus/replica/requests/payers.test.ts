@@ -1,14 +1,14 @@
 /** No member can have another one pay for its transactions. */
 import { expect, it } from "vitest";
 import { ANONYMOUS_PAYER } from "../../../../consensus/mempool/fairScheduler.ts";
-import { listSourcePayers, chooseRelaySource, NO_SOURCE } from "../../../../consensus/replica/peers/payers.ts";
+import { listPossiblePayers, chooseRelaySource, NO_SOURCE } from "../../../../consensus/replica/peers/payers.ts";
 import { TransactionRebroadcast } from "../../../../consensus/replica/requests/transactionRebroadcast.ts";
 
 /** Producers have capital letters. A follower's name spells the producers that have admitted it. */
 const core = {
   ledger: { isVoter: (key) => /^[A-D]$/.test(key) },
-  start: { self: "A", findAdmitters: (key) => key.toUpperCase().match(/[A-D]/g) ?? [] },
-  getEngineKit: () => ({ trustsProducers: false }),
+  start: { self: "A", findAdmittingProducers: (key) => key.toUpperCase().match(/[A-D]/g) ?? [] },
+  getEngineAdapter: () => ({ trustsProducers: false }),
 };
 
 it.each([
@@ -22,7 +22,7 @@ it.each([
   ["b", "d", ANONYMOUS_PAYER],
   ["x", "x", ANONYMOUS_PAYER],
 ])("A transaction of %s that %s brings is paid by %s", (source, neighbour, payer) => {
-  expect(listSourcePayers(core, source, neighbour).join(" or ")).toBe(payer);
+  expect(listPossiblePayers(core, source, neighbour).join(" or ")).toBe(payer);
 });
 
 it("A relay names its own follower as the source only if the transaction comes from its own member", () => {

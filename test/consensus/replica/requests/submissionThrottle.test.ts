@@ -12,7 +12,7 @@ function open() {
   /** @returns the time to retry */
   const submit = (author = "loop", bytes = 40, lifeMs = 30_000): number => {
     const transaction = { author, payload: new Uint8Array(bytes), expiresAt: world.now + lifeMs };
-    const retryMs = workload.findRetryMs(transaction, 0);
+    const retryMs = workload.estimateRetryAfterMs(transaction, 0);
     if (retryMs > 0) return retryMs;
     waiting.push({ bytes: transaction.payload, arrivedAt: world.now, place: { index: 0 } });
     workload.add(waiting.at(-1), transaction);
@@ -46,7 +46,7 @@ it.each([30, 300, 3_000])("At %i transactions a second, an overloaded node keeps
 
 it("A node whose checks show that it is ten times slower accepts much less before the first block", () => {
   const slow = open();
-  slow.workload.onChecked(4_000_000, 500);
+  slow.workload.onAdmissionCheckTimed(4_000_000, 500);
   expect(slow.fill()).toBeLessThan(open().fill() / 7);
 });
 
@@ -65,7 +65,7 @@ it("A node that has just lost most of its CPU accepts much less", () => {
     const { workload, fill, finish } = open();
     for (let second = 0; second < 20; second++) {
       finish(Math.min(100, fill()));
-      workload.onChecked(500 * (second < 18 ? 80_000 : stepsAMs), 500);
+      workload.onAdmissionCheckTimed(500 * (second < 18 ? 80_000 : stepsAMs), 500);
     }
     finish(fill());
     return fill();

@@ -13,9 +13,9 @@ beforeEach(() => {
 it("A peer that has dropped a request long ago counts as idle", () => {
   sources.recordRequest("a", "dropped");
   now = LOST_MS - 1;
-  expect(sources.isFree("a")).toBe(false);
+  expect(sources.isPeerAvailable("a")).toBe(false);
   now++;
-  expect(sources.isFree("a")).toBe(true);
+  expect(sources.isPeerAvailable("a")).toBe(true);
 });
 
 it.each([

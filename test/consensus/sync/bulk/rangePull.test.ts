@@ -12,7 +12,7 @@ import {
   RANGE_TIMEOUT_MS,
   type SyncLimits,
 } from "../../../../consensus/sync/constants.ts";
-import type { Anchor, RangeRequest, RangeResponse } from "../../../../consensus/sync/bulk/range.ts";
+import type { Anchor, RangeRequest, RangeResponse } from "../../../../consensus/sync/bulk/blockRange.ts";
 import { RangeBatch, RangePull } from "../../../../consensus/sync/bulk/rangePull.ts";
 import { concatBytes, fromTrustedHex } from "../../../../base/bytes.ts";
 import { type NaiveBlock, naiveChild, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
@@ -39,7 +39,7 @@ class Bench {
   readonly pull = new RangePull({
     limits: LIMITS,
     now: () => this.now,
-    getAnchor: () => this.anchor,
+    getNewestCertifiedBlock: () => this.anchor,
     listSources: () => this.sources,
     request: (peer, request) => void this.asked.push({ peer, request }),
     reportFault: (peer, what) => void (what === "invalidRange" ? this.blamed : this.unrequested).push(peer),

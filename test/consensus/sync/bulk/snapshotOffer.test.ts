@@ -2,8 +2,8 @@
 import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { headerMessage } from "../../../../chain/block/header.ts";
-import { createStaticLookup } from "../../../../chain/producers/producerSets.ts";
-import { createEngineKit } from "../../../../consensus/engines.ts";
+import { createStaticProducerLookup } from "../../../../chain/producers/producerSets.ts";
+import { createEngineAdapter } from "../../../../consensus/engineAdapters.ts";
 import { decodeOffer, snapshotOfferMessage } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
 import { fakeSignature, KEYS, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
@@ -22,7 +22,7 @@ function opened({ signers = KEYS.slice(0, 3), rootHeight = 7, engine = "raft", .
     steps: [],
     ...offer,
   });
-  const kit = createEngineKit({ ...genesis, engine }, "00".repeat(32), createStaticLookup(SET));
+  const kit = createEngineAdapter({ ...genesis, engine }, "00".repeat(32), createStaticProducerLookup(SET));
   const result = decodeOffer(bytes, { ...kit, chainId: genesis.chainId, rootHeight });
   return result.ok ? result.value : result.error.detail;
 }

@@ -38,7 +38,7 @@ class Bench {
     listNeighbours: () => this.peers.keys(),
     expectOffer: () => 5,
     isWorthFetching: ({ signed }) => signed.root.height > 5,
-    isChainKnown: () => this.isChainKnown,
+    isCanonicalChainKnown: () => this.isChainKnown,
     request: (peer, request) => this.asked.push({ peer, ...request }),
     reportFault: (peer, what) => this.faults.push(`${peer} ${what}`),
     prepareStore: (offer) => this.joined.push(offer.signed.root.height),
@@ -56,7 +56,7 @@ class Bench {
     if (piece === PIECE_INDEX.offer)
       return this.pull.onOffer(peer, { height, piece }, isHere ? snapshot.offer : undefined);
     const content = piece === PIECE_INDEX.hashes ? snapshot?.hashes : snapshot?.parts[piece - PIECE_INDEX.parts];
-    this.pull.onPiece(peer, { height, piece, content: isHere ? forgery(content) : NOTHING });
+    this.pull.onSnapshotResponse(peer, { height, piece, content: isHere ? forgery(content) : NOTHING });
   }
 
   /** Lets neighbours answer and the disk write until nothing is left to do. */
@@ -192,7 +192,7 @@ describe("fetching a snapshot", () => {
         for (const ask of bench.asked.splice(0)) {
           asked++;
           if (ask.piece === PIECE_INDEX.offer) bench.answer(ask);
-          else bench.pull.onPiece(ask.peer, { ...ask, content: NOTHING });
+          else bench.pull.onSnapshotResponse(ask.peer, { ...ask, content: NOTHING });
         }
       bench.wait(100);
     }
@@ -251,7 +251,7 @@ describe("fetching a snapshot", () => {
           const kind = ask.peer.split(" ")[1];
           if (kind === "silent") continue;
           if (kind === "left") bench.pull.onPeerDown(ask.peer);
-          else if (kind === "gone") bench.pull.onPiece(ask.peer, { ...ask, content: NOTHING });
+          else if (kind === "gone") bench.pull.onSnapshotResponse(ask.peer, { ...ask, content: NOTHING });
           else bench.answer(ask, (content) => (kind === "byzantine" ? Uint8Array.of(0, ...content) : content));
         }
         bench.write();

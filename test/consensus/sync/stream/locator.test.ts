@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { LOCATOR_MAX } from "../../../../consensus/messages.ts";
 import {
   type Interval,
-  isExact,
+  isAncestorPinpointed,
   findForkInterval,
   type LocatorEntry,
   makeLocator,
@@ -56,7 +56,7 @@ describe("locators (docs/design/protocol.md, section 3)", () => {
           entry.height <= one.head && one.idAt(entry.height) === entry.id;
         let interval = findForkInterval(makeLocator(theirs.head, 0, theirs.idAt), has(mine)) as Interval;
         let rounds = 1;
-        for (let [asks, answers] = [mine, theirs]; !isExact(interval); [asks, answers] = [answers, asks]) {
+        for (let [asks, answers] = [mine, theirs]; !isAncestorPinpointed(interval); [asks, answers] = [answers, asks]) {
           expect(interval.low).toBeLessThanOrEqual(fork);
           expect(interval.high).toBeGreaterThan(fork);
           interval = findForkInterval(narrowLocator(interval, asks.head, asks.idAt), has(answers)) as Interval;

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../../chain/block/block.ts";
 import type { BlockNode } from "../../../../chain/forkDatabase.ts";
-import { type BlockRef, compareRefs } from "../../../../chain/block/header.ts";
+import { type BlockRef, compareBlockRefs } from "../../../../chain/block/header.ts";
 import type { Hello } from "../../../../consensus/messages.ts";
 import { BestChain, type BlockLog, type RawBlock } from "../../../../consensus/sync/bestChain.ts";
 import { SyncConnection } from "../../../../consensus/sync/stream/syncConnection.ts";
@@ -53,8 +53,8 @@ class Peer {
       },
       announce: ({ id }: BlockRef) => void this.announced.push(id),
       getNewestCertificate: () => (this.certified === this.ledger.committed.id ? utf8(this.certified) : undefined),
-      isActive: () => this.isActive,
-      isKnown: (id: string) => this.ledger.get(id) !== undefined,
+      isStreamingLink: () => this.isActive,
+      isBlockKnown: (id: string) => this.ledger.get(id) !== undefined,
       onFinalityConflict: () => void this.conflicts++,
     };
     return new SyncConnection(this.chain, output, 0);
@@ -112,7 +112,7 @@ class Peer {
   #release(nodes: readonly BlockNode[]): void {
     const last = nodes.at(-1) as BlockNode;
     for (const each of nodes) this.stored[each.height] = each.block;
-    this.connection?.onBeforeRelease(last);
+    this.connection?.onBeforePrune(last);
     this.ledger.pruneBelow(last);
   }
   #producedOn(view: number): NaiveBlock {
@@ -384,7 +384,7 @@ describe("two nodes with different chains (docs/design/protocol.md, section 3)",
     }
     // The message that the peer has this lower block arrives late.
     const { id, view, height } = orphans[0] as NaiveBlock;
-    left.connection.onLateAccept({ id, view, height }, 0);
+    left.connection.onBlockAcceptedLate({ id, view, height }, 0);
     left.hold(first);
     expect([left.ledger.head.id, left.blocksSent]).toEqual([orphans.at(-1)?.id, []]);
   });
@@ -645,7 +645,7 @@ describe("budget and time", () => {
     const refs = line.map(({ id, view, height }) => ({ id, view, height }));
     left.connection.onBlock(refs[2] as (typeof refs)[0], 0);
     expect(left.connection.peerHead).toEqual(refs[2]);
-    expect(compareRefs(refs[2] as (typeof refs)[0], refs[0] as (typeof refs)[0])).toBeGreaterThan(0);
+    expect(compareBlockRefs(refs[2] as (typeof refs)[0], refs[0] as (typeof refs)[0])).toBeGreaterThan(0);
     left.connection.onAnnouncement(refs[3] as (typeof refs)[0], 0);
     expect(left.connection.peerHeight).toBe(4);
   });

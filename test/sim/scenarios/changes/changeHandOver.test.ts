@@ -11,7 +11,7 @@ describe.each(["raft", "vsr"] as const)("%s: the producers have changed", (engin
   it("the old leader hands over at once", () => {
     const cluster = Cluster.open(4, { engine, followers: 4, changes: "proposed" });
     cluster.commit(cluster.leader);
-    cluster.settle();
+    cluster.awaitConvergence();
     const old = cluster.leader;
     const { view } = cluster.status(old).engine;
     const next = [4, 5, 6, 7];

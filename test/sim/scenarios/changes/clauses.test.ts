@@ -31,14 +31,14 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     const { cluster, decide } = open({ engine });
     const blocksFor = (count) => {
       const ids = cluster.submit(0, count);
-      cluster.runUntil("all are irreversible", () => ids.every((id) => cluster.findPosition(id)), 20_000);
-      return new Set(ids.map((id) => cluster.findPosition(id).height)).size;
+      cluster.runUntil("all are irreversible", () => ids.every((id) => cluster.findTransactionPosition(id)), 20_000);
+      return new Set(ids.map((id) => cluster.findTransactionPosition(id).height)).size;
     };
     decide({ "limit/blockTransactions": "2" });
     expect(blocksFor(20)).toBeGreaterThanOrEqual(10);
     decide({});
     expect(blocksFor(20)).toBeLessThan(10);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it.each([
@@ -48,7 +48,7 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     const { cluster } = open({ engine, followers: 1 });
     const { workload } = cluster.simulation;
     cluster.commit(0);
-    cluster.settle();
+    cluster.awaitConvergence();
     const { leader } = cluster;
     const node = cluster.node(place === leader ? 0 : place);
     cluster.simulation.proposeClauses(leader, { "limit/transactionBytes": "150000" });
@@ -57,7 +57,7 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     workload.submit(node, [
       encodeTransaction({ payload: makeSizedPayload(160_000), nonce: new Uint8Array(16), expiresAt }),
     ]);
-    cluster.settle(10_000);
+    cluster.awaitConvergence(10_000);
     expect(workload.counts.expired).toBe(1);
   });
 });
@@ -70,8 +70,8 @@ it.each([
   (_, clauses, bytes, lifeMs) => {
     const { cluster } = open({ engine: "bft", followers: 1, limits: { ...HARD_LIMITS, expiryAheadMs: 3_600_000 } });
     cluster.commit(0);
-    cluster.settle();
-    const peer = cluster.scriptPeer(4);
+    cluster.awaitConvergence();
+    const peer = cluster.replaceWithScriptedPeer(4);
     const { leader } = cluster;
     const voter = (leader + 1) % 4;
     peer.connect(voter);
@@ -91,7 +91,7 @@ it.each([
     expect(isHeld()).toBe(true);
     cluster.advance(500);
     expect(isHeld()).toBe(false);
-    expect(cluster.findPosition(toHex(computeTransactionId(allowed)))).toBeDefined();
+    expect(cluster.findTransactionPosition(toHex(computeTransactionId(allowed)))).toBeDefined();
   },
 );
 
@@ -120,7 +120,7 @@ it("A transaction with a raised expiry is not executed twice after the expiry is
   const expiresAt = cluster.head(0).block.header.time + 190_000;
   const bytes = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt });
   const [id] = cluster.simulation.workload.submit(cluster.node(0), [bytes]);
-  cluster.runUntil("it is irreversible", () => cluster.findPosition(id) !== undefined, 5_000);
+  cluster.runUntil("it is irreversible", () => cluster.findTransactionPosition(id) !== undefined, 5_000);
   decide({});
   for (let round = 0; round < 6; round++) {
     cluster.advance(10_000);
@@ -136,7 +136,7 @@ it("A transaction with a raised expiry is not executed twice after the expiry is
   expect(cluster.simulation.oracles.snapshots.joined).toBeGreaterThan(0);
   expect(cluster.node(0).disk.firstHeight).toBeGreaterThan(20);
   const places = cluster.up.map((index) => cluster.node(index).replica.ledger.findTransaction(fromTrustedHex(id)));
-  expect(places).toEqual(Array(5).fill(cluster.findPosition(id)));
+  expect(places).toEqual(Array(5).fill(cluster.findTransactionPosition(id)));
 });
 
 it("A node that knows of a raised expiry joins by a snapshot whose blocks begin before the raise", () => {
@@ -152,6 +152,6 @@ it("A node that knows of a raised expiry joins by a snapshot whose blocks begin 
     cluster.advance(10_000);
   }
   cluster.start(4);
-  cluster.settle();
+  cluster.awaitConvergence();
   expect(cluster.simulation.oracles.snapshots.joined).toBe(1);
 });

@@ -11,7 +11,7 @@ import { createKvApplication } from "../../../../src/kv/kv.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import type { TestedApplication } from "../../../../tools/sim/world/application.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
-import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 
 const PRODUCERS = [0, 1, 2, 3];
 /** A producer and a follower that are away. All engines go on without one of four producers. */
@@ -47,7 +47,7 @@ function withoutCertificate(parts: readonly Uint8Array[]): readonly Uint8Array[]
 
 /** Checks that nodes follow the chain to its end and that the producer votes: the others are too few without it. */
 function takesPart(cluster: Cluster, engine: EngineName): void {
-  cluster.settle();
+  cluster.awaitConvergence();
   expect(cluster.up.map((index) => cluster.node(index).engine)).toEqual(cluster.up.map(() => engine));
   const leader = cluster.awaitLeader(undefined, 10_000);
   // The producer that was away may still reach the leader only over the one that crashes. Its transactions would then be
@@ -59,7 +59,7 @@ function takesPart(cluster: Cluster, engine: EngineName): void {
   cluster.crash(other);
   cluster.commit(AWAY, 3);
   cluster.start(other);
-  cluster.settle();
+  cluster.awaitConvergence();
 }
 
 describe.each([
@@ -102,7 +102,7 @@ describe.each([
     }
     for (const index of cluster.up) expect(cluster.node(index).disk.firstHeight).toBeGreaterThan(changed);
     cluster.startAll();
-    cluster.settle(60_000);
+    cluster.awaitConvergence(60_000);
     expect(cluster.simulation.oracles.snapshots.joined).toBe(2);
     takesPart(cluster, to);
   });
@@ -120,13 +120,13 @@ it("A producer that enters BFT in a later view than the others asks for that vie
   cluster.awaitLeader(undefined, 10_000);
   // It hears the present view, and gets no blocks. Each change that it finds later takes it one view further.
   for (const index of cluster.up)
-    cluster.intercept(index, (lane, parts, to) => (to === AWAY && lane !== "urgent" ? [] : [parts]));
+    cluster.interceptFrames(index, (lane, parts, to) => (to === AWAY && lane !== "urgent" ? [] : [parts]));
   cluster.start(AWAY);
   const engineOf = (index: number) => cluster.status(index).engine;
   cluster.runUntil("it is in the view of the others", () => engineOf(AWAY).view === engineOf(0).view, 5_000);
   cluster.advance(100);
   cluster.crash(AWAY);
-  for (const index of cluster.up) cluster.intercept(index, (_, parts) => [parts]);
+  for (const index of cluster.up) cluster.interceptFrames(index, (_, parts) => [parts]);
   changeEngine(cluster, "bft");
   cluster.commit(0, 1);
   let entered: number | undefined;
@@ -136,7 +136,7 @@ it("A producer that enters BFT in a later view than the others asks for that vie
     },
   });
   cluster.start(AWAY);
-  cluster.settle();
+  cluster.awaitConvergence();
   cluster.advance(2_000);
   expect(entered).toBeGreaterThan(engineOf(0).view);
   expect(engineOf(AWAY)).toMatchObject({ view: entered, status: "candidate" });
@@ -154,12 +154,12 @@ it("The first leader of BFT makes no block when it has fetched the last block of
   // No more ranges come once it has the last block of Raft.
   const hasLast = (): boolean => cluster.node(AWAY).engine === "bft" || cluster.node(AWAY).replica.ledger.isEngineOver;
   for (const index of cluster.up)
-    cluster.intercept(index, (lane, parts, to) => (to === AWAY && lane === "bulk" && hasLast() ? [] : [parts]));
+    cluster.interceptFrames(index, (lane, parts, to) => (to === AWAY && lane === "bulk" && hasLast() ? [] : [parts]));
   cluster.start(AWAY);
   cluster.runUntil("it runs BFT", () => cluster.node(AWAY).engine === "bft", 10_000);
   cluster.advance(1_000);
   expect([cluster.status(AWAY).engine.view, cluster.head(AWAY).view]).toEqual([firstView, firstView - 1]);
-  for (const index of cluster.listOtherNodes(AWAY)) cluster.intercept(index, (_, parts) => [parts]);
+  for (const index of cluster.listOtherNodes(AWAY)) cluster.interceptFrames(index, (_, parts) => [parts]);
   takesPart(cluster, "bft");
 });
 
@@ -194,13 +194,13 @@ it("The first block of an engine ends the one before it also if it came before i
   const cluster = open("bft");
   const { simulation } = cluster;
   const isLast = ({ id }: { readonly id: string }): boolean => {
-    const place = simulation.oracles.producerSets.findSets(id);
+    const place = simulation.oracles.producerSets.findProducerSets(id);
     return place?.nextEngine !== undefined;
   };
   // The follower gets the last block of BFT after all others, and hears of no certificate.
   let isQuiet = false;
   const instead = (lane: Lane, parts: readonly Uint8Array[], to: number): (readonly Uint8Array[])[] => {
-    const message = to === FOLLOWER ? readWire(lane, parts) : undefined;
+    const message = to === FOLLOWER ? decodeWireFrame(lane, parts) : undefined;
     if (message?.kind === "hello") return [withoutCertificate(parts)];
     const isHeld = message?.kind === "block" && isLast(message) && !isQuiet;
     return isHeld || message?.kind === "quorum" || message?.kind === "certificate" ? [] : [parts];
@@ -225,7 +225,7 @@ it("A follower that learns of an engine's end from the next one's first block ke
     if (message?.ok !== true || message.value.kind === "blockResponse") return [];
     return [message.value.kind === "hello" ? withoutCertificate(parts) : parts];
   };
-  for (const index of PRODUCERS) cluster.intercept(index, instead);
+  for (const index of PRODUCERS) cluster.interceptFrames(index, instead);
   cluster.propose(0, PRODUCERS, "raft");
   cluster.runUntil("the follower runs raft", () => cluster.node(FOLLOWER).engine === "raft", 15_000);
   const { best, committed } = cluster.node(FOLLOWER).replica.ledger;

@@ -7,8 +7,8 @@ import { headerMessage } from "../../../../chain/block/header.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { hashVote } from "../../../../consensus/bft/messages.ts";
 import { encodeHello } from "../../../../consensus/messages.ts";
-import { Cluster, misbehave } from "../../../../tools/sim/scenarios/cluster.ts";
-import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import { Cluster, startByzantineBehaviour } from "../../../../tools/sim/scenarios/cluster.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 
 const open = (engine: EngineName, followers = 1, byzantine = 0): Cluster =>
   Cluster.open(4, { engine, changes: "proposed", followers, byzantine });
@@ -37,8 +37,8 @@ function awaitLast(cluster: Cluster): BlockNode {
 /** Loses all votes to commit a block. */
 function loseCommits(cluster: Cluster, isLost: (id: string) => boolean): void {
   for (const index of cluster.up)
-    cluster.intercept(index, (lane, parts) => {
-      const message = readWire(lane, parts);
+    cluster.interceptFrames(index, (lane, parts) => {
+      const message = decodeWireFrame(lane, parts);
       const has = message.kind === "votes" && message.votes.some(({ commit, id }) => commit && isLost(id));
       return has ? [] : [parts];
     });
@@ -52,7 +52,7 @@ describe("another engine commits from a block on", () => {
       cluster.propose(0, [0, 1, 2, 3], engine);
       awaitEngine(cluster, engine);
       cluster.submit(4, 3);
-      cluster.settle();
+      cluster.awaitConvergence();
     }
   });
 
@@ -87,7 +87,7 @@ describe("another engine commits from a block on", () => {
     (from, to) => {
       const cluster = open(from);
       // A node that is linked only after the change would first choose its chain [J3].
-      cluster.settle();
+      cluster.awaitConvergence();
       cluster.propose(0, [0, 1, 2, 3], to);
       awaitLast(cluster);
       const slow = 4;
@@ -107,7 +107,7 @@ describe("another engine commits from a block on", () => {
     cluster.propose(0, [2, 3, 4, 5, 6, 7], to);
     awaitEngine(cluster, to);
     cluster.submit(0, 3);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.listProducers(0)).toEqual([2, 3, 4, 5, 6, 7]);
   });
 
@@ -125,7 +125,7 @@ describe("another engine commits from a block on", () => {
     cluster.submit(cluster.up[0] as number, 3);
     cluster.startAll();
     awaitEngine(cluster, to);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.simulation.oracles.producerSets.carriers).toBeGreaterThan(0);
   });
 
@@ -135,7 +135,7 @@ describe("another engine commits from a block on", () => {
       const cluster = open("bft", 1, 1);
       const [byzantine] = cluster.simulation.byzantineNodes.map(({ index }) => index) as [number];
       const honest = cluster.listOtherNodes(byzantine);
-      misbehave(cluster, byzantine, behaviour);
+      startByzantineBehaviour(cluster, byzantine, behaviour);
       cluster.submit(honest[0] as number, 3);
       cluster.propose(honest[0] as number, honest, "raft");
       const runs = (): boolean => honest.every((index) => cluster.node(index).engine === "raft");
@@ -143,7 +143,7 @@ describe("another engine commits from a block on", () => {
       cluster.submit(honest[0] as number, 3);
       cluster.advance(1_000);
       cluster.crash(byzantine);
-      cluster.settle();
+      cluster.awaitConvergence();
     },
   );
 });
@@ -163,7 +163,7 @@ it("A node takes no block that another one has only prepared under BFT for an ir
     signature: keys.sign(key, hashVote(genesis.chainId, false, certified)),
   }));
   const certificate = encodeQuorumCertificate(false, headerBytes, signatures);
-  const late = cluster.scriptPeer(4);
+  const late = cluster.replaceWithScriptedPeer(4);
   late.connect(0);
   const hello = {
     seq: 1,

@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import { readBftRecord, readWire, type WireMessage } from "../../../../tools/sim/oracles/wire.ts";
+import { decodeBftVoteRecord, decodeWireFrame, type WireMessage } from "../../../../tools/sim/oracles/wireDecoders.ts";
 
 const CHANGES = ENGINE_NAMES.flatMap((from) =>
   ENGINE_NAMES.filter((to) => to !== from).map((to) => [from, to] as const),
@@ -28,7 +28,7 @@ function prepareAlone(cluster: Cluster, leader: number): void {
     return message.kind === "quorum" && message.certificate.view === view;
   };
   for (const index of cluster.up)
-    cluster.intercept(index, (lane, parts, to) => (isLost(readWire(lane, parts), to) ? [] : [parts]));
+    cluster.interceptFrames(index, (lane, parts, to) => (isLost(decodeWireFrame(lane, parts), to) ? [] : [parts]));
 }
 
 /** How far a node is in a change of the engine. The proposal itself may be lost until it is irreversible. */
@@ -52,7 +52,7 @@ describe.each(CHANGES)("%s gives way to %s", (from, to) => {
     cluster.heal();
     awaitEngine(cluster, to);
     cluster.commit(1, 3);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("Two producers become four at the same block", () => {
@@ -60,12 +60,12 @@ describe.each(CHANGES)("%s gives way to %s", (from, to) => {
     cluster.propose(0, [0, 1, 2, 3], to);
     awaitEngine(cluster, to);
     cluster.commit(3, 3);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A leader that was cut off with a branch of its own leaves it for the blocks of the new engine", () => {
     const cluster = open(from, 4, 1);
-    cluster.settle();
+    cluster.awaitConvergence();
     const away = cluster.leader;
     const others = cluster.listOtherNodes(away);
     if (from === "bft") prepareAlone(cluster, away);
@@ -74,13 +74,14 @@ describe.each(CHANGES)("%s gives way to %s", (from, to) => {
     cluster.advance(50);
     cluster.isolate(away);
     const own = cluster.head(away);
-    if (from === "bft") expect(readBftRecord(cluster.node(away).disk.record as Uint8Array).committed?.id).toBe(own.id);
+    if (from === "bft")
+      expect(decodeBftVoteRecord(cluster.node(away).disk.record as Uint8Array).committed?.id).toBe(own.id);
     cluster.propose(others[0] as number, [0, 1, 2, 3], to);
     cluster.runUntil(`the others run ${to}`, () => others.every((index) => cluster.node(index).engine === to), 20_000);
     cluster.heal();
     awaitEngine(cluster, to);
     cluster.commit(away, 3);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.simulation.oracles.finality.getBlockId(own.height)).not.toBe(own.id);
   });
 
@@ -93,6 +94,6 @@ describe.each(CHANGES)("%s gives way to %s", (from, to) => {
     cluster.startAll();
     awaitEngine(cluster, to);
     cluster.commit(4, 3);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });

@@ -27,7 +27,7 @@ function missChange(engine: EngineName, who: "follower" | "producer") {
   const cluster = Cluster.open(3, { ...CHANGING, engine, followers: 2 });
   const { leader } = cluster;
   cluster.commit(leader, 2);
-  cluster.settle();
+  cluster.awaitConvergence();
   cluster.advance(1_000);
   const away = who === "follower" ? FOLLOWER : (cluster.listOtherNodes(leader)[0] as number);
   const known = cluster.head(away).block;
@@ -38,7 +38,7 @@ function missChange(engine: EngineName, who: "follower" | "producer") {
   const first = blockMaker.makeBlock(known, known.header.view, leader);
   const child = blockMaker.makeBlock(first, known.header.view, leader);
   const second = blockMaker.withHeaderFields(child, { irreversibleHeight: first.header.height }, leader);
-  return { cluster, away, byzantine: cluster.scriptPeer(leader), first, second };
+  return { cluster, away, byzantine: cluster.replaceWithScriptedPeer(leader), first, second };
 }
 
 function certificateOf({ simulation }: Cluster, { id, header, headerBytes }: Block, signers: readonly number[]) {
@@ -68,7 +68,7 @@ describe.each([
     cluster.advance(1_000);
     expect([cluster.head(away).id, cluster.height(away)]).toEqual([second.id, first.header.height - 1]);
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it.each(["Heartbeats", "Blocks"])(
@@ -84,7 +84,7 @@ describe.each([
       const hasChanged = (): boolean => {
         const content = { view, round: 1, irreversibleHeight: 0, height: 0, id: first.id };
         if (sent === "Blocks") byzantine.sendFrame(away, "chain", encodeBlockFrame(block));
-        else byzantine.sendSigned(away, { kind: engine === "raft" ? "heartbeat" : "commitNotice", content });
+        else byzantine.sendSignedMessage(away, { kind: engine === "raft" ? "heartbeat" : "commitNotice", content });
         return cluster.node(away).engine === "bft";
       };
       cluster.runUntil("the node runs BFT", hasChanged, 10_000);
@@ -107,7 +107,7 @@ describe.each([
     // A producer that was down would give the second ack itself.
     const accomplice = who === "producer" ? away : (cluster.listOtherNodes(byzantine.index)[0] as number);
     byzantine.unicast(away, "urgent", certificateOf(cluster, first, [byzantine.index, accomplice]));
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.node(away).disk.wasEverStored(first.id)).toBe(false);
   });
 });
@@ -149,11 +149,11 @@ it("A backup from the time of BFT is noticed by the Raft promises that were retu
   const cluster = Cluster.open(producers.length, { ...CHANGING, engine: "bft", backsUp: true });
   const restored = 3;
   cluster.commit(0);
-  cluster.settle();
+  cluster.awaitConvergence();
   // The backup is made at a start.
   cluster.simulation.restart(restored);
   changeEngine(cluster, producers, "raft");
-  cluster.settle();
+  cluster.awaitConvergence();
   // No certificate that the producer sees again has its ack.
   cluster.crash(restored);
   cluster.growChain(cluster.awaitLeader(restored, 10_000), 3);

@@ -9,9 +9,9 @@ import { sha256Hex } from "../../../../base/hash.ts";
 import { type BlockRef, headerMessage, toBlockRef } from "../../../../chain/block/header.ts";
 import type { SnapshotRoot } from "../../../../chain/snapshot.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
-import { encodeQuorumCertificate, encodeTimeoutEntry } from "../../../../consensus/bft/certificates.ts";
+import { encodeQuorumCertificate, encodeTimeoutJustification } from "../../../../consensus/bft/certificates.ts";
 import { hashViewChange } from "../../../../consensus/bft/messages.ts";
-import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import {
   decodePayload,
   encodeCertificatePayload,
@@ -24,11 +24,11 @@ import { hashSnapshotRoot, signedRootMessage } from "../../../../consensus/snaps
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import type { Lane } from "../../../../net/types.ts";
 import { signCertificate } from "../../../../tools/sim/oracles/lightClient.ts";
-import type { HostileNode } from "../../../../tools/sim/byzantine/hostile.ts";
-import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import type { HostileNode } from "../../../../tools/sim/byzantine/hostileNodes.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/replica/constants.ts";
-import { Cluster, type ClusterOptions, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, type ClusterOptions, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { SnapshotDisk } from "../../../../tools/sim/world/snapshots.ts";
 
@@ -40,11 +40,11 @@ function grown(options: ClusterOptions = {}): { readonly cluster: Cluster; reado
   for (let i = 0; i < 5; i++) cluster.commit(0);
   cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
   for (let i = 0; i < 10; i++) cluster.commit(1);
-  cluster.settle();
-  const byzantine = cluster.scriptPeer(0);
+  cluster.awaitConvergence();
+  const byzantine = cluster.replaceWithScriptedPeer(0);
   for (const to of HONEST) {
     byzantine.connect(to);
-    byzantine.answerStartupRequest(to);
+    byzantine.answerVoteRecoveryRequest(to);
   }
   return { cluster, byzantine };
 }
@@ -59,7 +59,7 @@ function forged(
   const { header } = oracles.getBlock(oracles.finality.getBlockId(1) as string);
   const headerBytes = headerMessage.encode({ ...header, time: header.time + 1, ...fields });
   const ref = { view: fields.view ?? header.view, height: 1, id: sha256Hex(headerBytes) };
-  const { signature } = createToolkit(cluster, 0).signVote(commit, ref);
+  const { signature } = createByzantineToolkit(cluster, 0).signVote(commit, ref);
   return { ref, bytes: encodeQuorumCertificate(commit, headerBytes, [{ signer: 0, signature }]) };
 }
 
@@ -121,7 +121,8 @@ describe("former producers under BFT", () => {
       if (asked.has(view)) return;
       asked.add(view);
       const { ref, bytes } = forged(cluster, false, { view: view - 1 });
-      for (const to of HONEST) byzantine.sendSigned(to, { kind: "viewChange", content: { view, highQc: ref } }, bytes);
+      for (const to of HONEST)
+        byzantine.sendSignedMessage(to, { kind: "viewChange", content: { view, highQc: ref } }, bytes);
     });
     expect(asked.size).toBeGreaterThan(2);
   });
@@ -130,7 +131,7 @@ describe("former producers under BFT", () => {
     const { cluster, byzantine } = grown({ settings: { tenureBlocks: 6 } });
     const view = (): number => cluster.status(1).engine.view;
     while (view() % 4 !== 2 || cluster.leader !== 2) cluster.commit(1);
-    cluster.settle();
+    cluster.awaitConvergence();
     const parent = cluster.head(1);
     // View `next - 1` was never opened. A block that is certified in it is higher than all others.
     const next = view() + 2;
@@ -144,8 +145,8 @@ describe("former producers under BFT", () => {
       const key = cluster.node(signer).key;
       return { signer, highQc, signature: keys.sign(key, hashViewChange(genesis.chainId, { view: next, highQc })) };
     });
-    const entry = encodeTimeoutEntry(next, reports, bytes);
-    const block = createToolkit(cluster, 0).makeEmptyChild(parent, next, {}, { entry });
+    const entry = encodeTimeoutJustification(next, reports, bytes);
+    const block = createByzantineToolkit(cluster, 0).makeEmptyChild(parent, next, {}, { entry });
     for (const to of HONEST) byzantine.sendFrame(to, "chain", encodeBlockFrame(block));
     cluster.advance(500);
     for (const index of HONEST) expect(recordOf(cluster, index).lastPrepared?.id).not.toBe(block.id);
@@ -163,19 +164,19 @@ describe("former producers under BFT", () => {
     });
     cluster.startAll();
     // Node 0 alone signs a snapshot while it commits alone, and tells nobody.
-    cluster.intercept(0, withoutSnapshotRoot);
+    cluster.interceptFrames(0, withoutSnapshotRoot);
     cluster.awaitLeader();
     while (made.length < 4) {
       cluster.commit(0);
       cluster.advance(500);
     }
     cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
-    const byzantine = cluster.scriptPeer(0);
+    const byzantine = cluster.replaceWithScriptedPeer(0);
     const root = { ...(made[0] as SnapshotRoot), root: "ab".repeat(32) };
-    const signature = createToolkit(cluster, 0).sign(hashSnapshotRoot(simulation.genesis.chainId, root));
+    const signature = createByzantineToolkit(cluster, 0).sign(hashSnapshotRoot(simulation.genesis.chainId, root));
     for (const to of HONEST) {
       byzantine.connect(to);
-      byzantine.answerStartupRequest(to);
+      byzantine.answerVoteRecoveryRequest(to);
       byzantine.unicast(to, "urgent", encodeSnapshotRoot({ root, signatures: [{ signer: byzantine.key, signature }] }));
     }
     cluster.advance(60_000);
@@ -189,7 +190,7 @@ describe("former producers under BFT", () => {
     for (const index of HONEST) {
       cluster.crash(index);
       const record = recordOf(cluster, index);
-      cluster.node(index).disk.loseRecord(bftRecordMessage.encode({ ...record, highQc: ref, highQcBytes: bytes }));
+      cluster.node(index).disk.loseVoteRecord(bftRecordMessage.encode({ ...record, highQc: ref, highQcBytes: bytes }));
     }
     for (const index of HONEST) cluster.start(index);
     goesOn(cluster);
@@ -207,7 +208,7 @@ describe("former producers under BFT", () => {
     cluster.runUntil("its view change is on disk", () => recordOf(cluster, 1).viewChangeSent > view, 10_000);
     cluster.crash(1);
     const changing = { ...recordOf(cluster, 1), highQc: ref, highQcBytes: bytes };
-    cluster.node(1).disk.loseRecord(bftRecordMessage.encode(changing));
+    cluster.node(1).disk.loseVoteRecord(bftRecordMessage.encode(changing));
     cluster.start(1);
     goesOn(cluster);
     for (const index of HONEST) expect(cluster.node(index).replica.evidence).toEqual([]);
@@ -246,7 +247,7 @@ function foundedAlone(rules: number, snapshotsEveryMs: number): Cluster {
   cluster.growChain(0, 40);
   cluster.advance(61_000);
   cluster.growChain(0, 20);
-  cluster.settle();
+  cluster.awaitConvergence();
   cluster.advance(3_000);
   return cluster;
 }
@@ -259,17 +260,17 @@ function falseSnapshot(cluster: Cluster): SnapshotDisk {
   const id = oracles.finality.getBlockId(height) as string;
   const state = stateDisk.copy();
   state.apply({ height, id, changes: [{ key: FALSE_KEY, value: Uint8Array.of(1) }], blocks: [] });
-  const made = new SnapshotDisk().make({ height, id, changes: [], blocks: [] }, disk, state, 60_000);
+  const made = new SnapshotDisk().createSnapshot({ height, id, changes: [], blocks: [] }, disk, state, 60_000);
   const root = made.newest as SnapshotRoot;
-  const signature = createToolkit(cluster, 0).sign(hashSnapshotRoot(genesis.chainId, root));
-  made.onProven(height, signedRootMessage.encode({ root, signatures: [{ signer: key, signature }] }));
+  const signature = createByzantineToolkit(cluster, 0).sign(hashSnapshotRoot(genesis.chainId, root));
+  made.onSnapshotProven(height, signedRootMessage.encode({ root, signatures: [{ signer: key, signature }] }));
   return made;
 }
 
 /** Starts the new node, to which node 0 offers the snapshot, and waits until it has the whole chain. */
 function joinsBeside(cluster: Cluster, made: SnapshotDisk): void {
   const { simulation } = cluster;
-  const byzantine = cluster.scriptPeer(0);
+  const byzantine = cluster.replaceWithScriptedPeer(0);
   const toNeighbour = (_: string, __: string, payload: Uint8Array) => void byzantine.unicast(NEWCOMER, "bulk", payload);
   const server = new SnapshotServer(
     made.openStore(600_000, 20, () => false),
@@ -298,7 +299,7 @@ it("A new node accepts no state that only former producers have signed", () => {
   const made = falseSnapshot(cluster);
   cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
   cluster.growChain(1, 30);
-  cluster.settle();
+  cluster.awaitConvergence();
   joinsBeside(cluster, made);
 });
 
@@ -332,10 +333,10 @@ it.each([
   cluster.commit(0);
   cluster.changeProducers(0, [0, 1, 2]);
   for (let i = 0; i < 5; i++) cluster.commit(1);
-  cluster.settle();
+  cluster.awaitConvergence();
   // In the first seconds of its links a node believes no long leap of views, whoever asks for it [E3].
   cluster.advance(2 * CHAIN_PROOF_WAIT_MS);
-  const former = cluster.scriptPeer(3);
+  const former = cluster.replaceWithScriptedPeer(3);
   for (const to of [0, 1, 2]) {
     former.connect(to);
     const { key } = cluster.node(to);
@@ -348,7 +349,7 @@ it.each([
       heartbeatReply: { view, round: 1 },
       doViewChange: { view, head, incarnations: [], primary: key, config: cluster.head(to).setsAfter.hash },
     };
-    former.sendSigned(to, { kind, content: contents[kind] } as never);
+    former.sendSignedMessage(to, { kind, content: contents[kind] } as never);
   }
   // A node drops the messages of a closed link whose signatures it has not checked yet.
   cluster.advance(100);
@@ -356,7 +357,7 @@ it.each([
   let error: unknown;
   try {
     for (let i = 0; i < 3; i++) cluster.commit(i);
-    cluster.settle();
+    cluster.awaitConvergence();
     // Another leader takes no harm either.
     const leader = cluster.leader;
     cluster.crash(leader);
@@ -373,14 +374,14 @@ it("Under Raft a linearizable read does not depend on a former producer", () => 
   cluster.commit(0);
   cluster.changeProducers(0, [0, 1, 2]);
   for (let i = 0; i < 5; i++) cluster.commit(1);
-  cluster.settle();
+  cluster.awaitConvergence();
   const [reader] = cluster.listOtherNodes(cluster.leader, 3) as [number];
-  const former = cluster.scriptPeer(3);
+  const former = cluster.replaceWithScriptedPeer(3);
   cluster.isolate(reader);
   cluster.commit(cluster.leader, 3);
   cluster.advance(1_000);
   former.connect(reader);
-  former.sendSigned(reader, {
+  former.sendSignedMessage(reader, {
     kind: "heartbeat",
     content: { view: cluster.status(reader).engine.view + 1, round: 1, irreversibleHeight: 0 },
   });
@@ -416,9 +417,9 @@ it.each([
   const isSwitched = (): boolean => present.every((index) => cluster.node(index).engine === to);
   cluster.runUntil("others commit by another engine", isSwitched, 15_000);
   cluster.commit(4, 3);
-  cluster.settle();
+  cluster.awaitConvergence();
   for (const index of [1, 2, 3]) cluster.crash(index);
-  const former = cluster.scriptPeer(0);
+  const former = cluster.replaceWithScriptedPeer(0);
   const { oracles, keys, genesis } = cluster.simulation;
   const { header } = oracles.getBlock(oracles.finality.getBlockId(2) as string);
   const { view } = cluster.status(4).engine;
@@ -453,14 +454,14 @@ describe.each([
     cluster.simulation.corrupt(cluster.node(removed));
     const instead: HostileNode["rewriteFrame"] = (lane, parts) => {
       const isLeaving = lane === "urgent" && !ledger.isVoter(cluster.node(removed).key);
-      return isLeaving && "signer" in readWire(lane, parts) ? [] : [parts];
+      return isLeaving && "signer" in decodeWireFrame(lane, parts) ? [] : [parts];
     };
     cluster.node(removed).hostile = { index: removed, garbles: true, rewriteFrame: instead, onHeal: () => undefined };
     cluster.propose(removed, staying, to);
     const isOut = (index: number): boolean => !cluster.node(index).replica.ledger.isVoter(cluster.node(removed).key);
     cluster.runUntil("the change has ended", () => staying.every(isOut), 10_000);
     const { view, height, id } = cluster.node(staying[0] as number).replica.ledger.committed;
-    const toolkit = createToolkit(cluster, removed);
+    const toolkit = createByzantineToolkit(cluster, removed);
     const written = cluster.write(staying[0] as number, "afterwards");
     for (let round = 1_000; round < 1_050; round++) {
       const said =
@@ -470,7 +471,7 @@ describe.each([
       for (const index of staying) toolkit.sendPayload(index, "urgent", said);
       cluster.advance(100);
     }
-    expect(cluster.findPosition(written)).toBeDefined();
+    expect(cluster.findTransactionPosition(written)).toBeDefined();
   });
 });
 
@@ -481,12 +482,12 @@ describe("A Byzantine producer that was removed when BFT gave way to VSR [P3]", 
     cluster.propose(1, HONEST, "vsr");
     cluster.runUntil("all run VSR", () => HONEST.every((index) => cluster.node(index).engine === "vsr"), 15_000);
     cluster.commit(1);
-    const byzantine = cluster.scriptPeer(0);
+    const byzantine = cluster.replaceWithScriptedPeer(0);
     const until = (what: string, holds: () => boolean): void => {
       const forgeries = (): boolean => {
         for (const to of cluster.up) {
           byzantine.connect(to);
-          byzantine.sendSigned(to, forgery(cluster, to));
+          byzantine.sendSignedMessage(to, forgery(cluster, to));
         }
         return holds();
       };
@@ -507,7 +508,7 @@ describe("A Byzantine producer that was removed when BFT gave way to VSR [P3]", 
     });
     cluster.crash(cluster.leader);
     const written = cluster.write(cluster.up[0] as number, "afterwards");
-    until("the others go on", () => cluster.findPosition(written) !== undefined);
+    until("the others go on", () => cluster.findTransactionPosition(written) !== undefined);
   });
 
   it("cannot tell a replica that has lost its record what it has promised", () => {

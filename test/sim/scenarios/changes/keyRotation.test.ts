@@ -4,7 +4,7 @@ import { createSeededRandom } from "../../../../base/random.ts";
 import type { EngineName } from "../../../../chain/producers/engineName.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { calmNetwork, Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import { prepareRotation, type Rotation } from "../../../../tools/sim/scenarios/keyRotation.ts";
+import { prepareKeyRotation, type Rotation } from "../../../../tools/sim/scenarios/keyRotation.ts";
 
 /** Opens a cluster whose last node stands for the new key. */
 function open(engine: EngineName, producers: number, seed = 7, rules = RULES_VERSION): Cluster {
@@ -13,7 +13,7 @@ function open(engine: EngineName, producers: number, seed = 7, rules = RULES_VER
 
 function rotate(cluster: Cluster, producer: number): Rotation {
   const spare = cluster.simulation.nodes.length - 1;
-  const rotation = prepareRotation(cluster, producer, spare);
+  const rotation = prepareKeyRotation(cluster, producer, spare);
   const next = cluster.listProducers(producer).map((index) => (index === producer ? spare : index));
   cluster.propose(producer, next);
   return rotation;
@@ -45,7 +45,7 @@ describe.each(SETS)("Under %s with %i producers, of which %i are down", (engine,
     const others = cluster.listOtherNodes(cluster.leader, producers);
     if (down > 0) cluster.crash(others.at(-1) as number);
     expectToEnd(cluster, rotate(cluster, role === "leader" ? cluster.leader : (others[0] as number)), 6_000);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("a rotation ends although all nodes restart as soon as its first block is irreversible", () => {
@@ -83,7 +83,7 @@ describe.each(SETS)("Under %s with %i producers, of which %i are down", (engine,
     cluster.simulation.endWorkload();
     expectToEnd(cluster, rotation, 30_000);
     if (dead !== undefined) cluster.start(dead);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -94,7 +94,7 @@ it("A rotation also works under rules by which newcomers confirm nothing", () =>
 
 it("A producer goes on with its old key while no change names the next key", () => {
   const cluster = open("bft", 3);
-  const rotation = prepareRotation(cluster, 0, 3);
+  const rotation = prepareKeyRotation(cluster, 0, 3);
   cluster.changeProducers(0, [2, 1, 0]);
   cluster.commit(0);
   expect(rotation).toMatchObject({ holder: 0, isRetired: false });
@@ -102,7 +102,7 @@ it("A producer goes on with its old key while no change names the next key", () 
 
 it("A producer does not confirm a change that would give it two seats", () => {
   const cluster = open("raft", 3);
-  prepareRotation(cluster, 0, 3);
+  prepareKeyRotation(cluster, 0, 3);
   cluster.propose(0, [0, 1, 2, 3]);
   cluster.advance(3_000);
   expect(cluster.head(0).setsAfter.members).toHaveLength(3);

@@ -10,7 +10,7 @@ import { BftLeadership } from "../../../../consensus/bft/leadership.ts";
 import { Leadership } from "../../../../consensus/leading/leadership.ts";
 import { IDLE_HELLO_MS, UNCOMMITTED_VIEWS_MAX } from "../../../../consensus/sync/constants.ts";
 import { SyncConnection } from "../../../../consensus/sync/stream/syncConnection.ts";
-import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Time in which more views pass than may have uncommitted blocks, ms. */
@@ -27,16 +27,17 @@ const carriersAt = (cluster: Cluster, index: number): number =>
 function expectToGoOn(cluster: Cluster, engine: EngineName): void {
   const id = cluster.write(0, "afterwards");
   const isDone = (): boolean =>
-    cluster.findPosition(id) !== undefined && cluster.up.every((index) => cluster.node(index).engine === engine);
+    cluster.findTransactionPosition(id) !== undefined &&
+    cluster.up.every((index) => cluster.node(index).engine === engine);
   cluster.runUntil(`the chain goes on under ${engine}`, isDone, 30_000);
-  cluster.settle();
+  cluster.awaitConvergence();
 }
 
 /** Begins a change from two producers to four, of which the new ones get votes and no blocks. */
 function withDeafNewcomers(from: EngineName, to: EngineName, settings = {}): Cluster {
   const cluster = Cluster.open(2, { engine: from, changes: "proposed", followers: 2, settings });
   cluster.commit(0, 3);
-  cluster.beginChange(0, [0, 1, 2, 3], to);
+  cluster.beginProducerChange(0, [0, 1, 2, 3], to);
   for (const index of [2, 3]) cluster.simulation.network.clog(index);
   return cluster;
 }
@@ -46,8 +47,8 @@ function withoutLastCommits(rules: number): [Cluster, () => void] {
   const cluster = Cluster.open(4, { engine: "bft", rules, changes: "proposed", settings: HASTY });
   let isLost = true;
   for (const index of cluster.up)
-    cluster.intercept(index, (lane, parts) => {
-      const message = readWire(lane, parts);
+    cluster.interceptFrames(index, (lane, parts) => {
+      const message = decodeWireFrame(lane, parts);
       const isLast = (id: string): boolean =>
         cluster.node(index).replica.ledger.get(id)?.setsAfter.successor !== undefined;
       return isLost && message.kind === "votes" && message.votes.some(({ commit, id }) => commit && isLast(id))
@@ -171,7 +172,7 @@ it("BFT producers that stood still for an hour replace dead leaders as fast as b
   const dead = [cluster.leader, (cluster.leader + 1) % 7];
   const others = cluster.listOtherNodes(...dead);
   // Their links stay, so only timeouts replace them.
-  for (const index of dead) cluster.intercept(index, () => []);
+  for (const index of dead) cluster.interceptFrames(index, () => []);
   const id = cluster.write(others[0] as number, "before");
   cluster.advance(500);
   for (const index of cluster.up) cluster.node(index).pause(3_600_000);
@@ -179,7 +180,7 @@ it("BFT producers that stood still for an hour replace dead leaders as fast as b
   const later = cluster.write(others[0] as number, "afterwards");
   cluster.runUntil(
     "a write is committed",
-    () => (cluster.findPosition(id) ?? cluster.findPosition(later)) !== undefined,
+    () => (cluster.findTransactionPosition(id) ?? cluster.findTransactionPosition(later)) !== undefined,
     8_000,
   );
 });

@@ -3,9 +3,9 @@ import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { ok } from "../../../../base/result.ts";
 import type { Application, StateAccess } from "../../../../chain/execution/application.ts";
-import { STEPS_PER_MS } from "../../../../chain/execution/isolation.ts";
+import { STEPS_PER_MS } from "../../../../chain/execution/isolationLimits.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/genesis.ts";
-import { getViewLeader } from "../../../../consensus/bft/rules.ts";
+import { getViewLeader } from "../../../../consensus/bft/safetyRules.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Longer than a transaction may wait. */
@@ -62,7 +62,7 @@ describe.each(ENGINE_NAMES)("a long migration under %s", (engine) => {
     expect(cluster.head(0).view).toBe(view + 1);
     expect(awaited).not.toContain(false);
     expect(findLedger(0).awaitsMigration).toBe(false);
-    cluster.settle(3_000);
+    cluster.awaitConvergence(3_000);
     cluster.commit(0);
   });
 

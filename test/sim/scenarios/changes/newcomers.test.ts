@@ -45,7 +45,7 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     cluster.start(2);
     expectToWaitFor(cluster, [3]);
     cluster.heal();
-    cluster.awaitProducers([0, 1, 2, 3], 20_000);
+    cluster.awaitProducerChangeDone([0, 1, 2, 3], 20_000);
     cluster.commit(0);
   });
 });
@@ -63,7 +63,7 @@ it("A node that sees the proposal while it is far behind confirms only when it h
     },
   });
   cluster.start(1);
-  cluster.awaitProducers([0, 1], 20_000);
+  cluster.awaitProducerChangeDone([0, 1], 20_000);
   expect(lackedAtMost).toBeLessThan(10);
 });
 
@@ -85,7 +85,7 @@ it("A BFT producer that claims a better chain keeps no node from being synced, a
     expect(cluster.status(index).sync.state).toBe("synced");
   }
   cluster.propose(0, [0, 1, 2, 4]);
-  cluster.awaitProducers([0, 1, 2, 4], 20_000, [byzantine.index]);
+  cluster.awaitProducerChangeDone([0, 1, 2, 4], 20_000, [byzantine.index]);
 });
 
 it("A node that a Byzantine node has put in a view which BFT never reaches joins the producers, and votes [E3]", () => {
@@ -94,14 +94,14 @@ it("A node that a Byzantine node has put in a view which BFT never reaches joins
   cluster.propose(0, [0, 1, 2, 3], "bft");
   cluster.runUntil("all run BFT", () => cluster.up.every((index) => cluster.node(index).engine === "bft"), 15_000);
   cluster.commit(0);
-  const byzantine = cluster.scriptPeer(2);
+  const byzantine = cluster.replaceWithScriptedPeer(2);
   cluster.isolate(4);
   cluster.start(4);
   byzantine.connect(4);
   cluster.advance(5_000);
-  byzantine.sendSigned(4, { kind: "heartbeat", content: { view: 1_000_000, round: 1, irreversibleHeight: 0 } });
+  byzantine.sendSignedMessage(4, { kind: "heartbeat", content: { view: 1_000_000, round: 1, irreversibleHeight: 0 } });
   cluster.heal();
-  cluster.settle();
+  cluster.awaitConvergence();
   cluster.changeProducers(0, [0, 1, 3, 4]);
   cluster.crash(cluster.listOtherNodes(cluster.leader, 2, 4)[0] as number);
   cluster.commit(4);
@@ -116,5 +116,5 @@ it("A newcomer has one confirmation under way while the producers commit nothing
   cluster.advance(60_000);
   expect(cluster.node(2).replica.mempool.count).toBe(1);
   cluster.startAll();
-  cluster.awaitProducers([0, 1, 2], 30_000);
+  cluster.awaitProducerChangeDone([0, 1, 2], 30_000);
 });

@@ -10,7 +10,7 @@ import { SYNC_LIMITS } from "../../../../consensus/sync/constants.ts";
 import type { ProofStep } from "../../../../consensus/sync/catchUpProof.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import type { Lane } from "../../../../net/types.ts";
-import { assertStates } from "../../../../tools/sim/oracles/convergence.ts";
+import { assertStatesMatchModel } from "../../../../tools/sim/oracles/convergence.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 
 function open(engine: EngineName, producers: number, followers: number, options: ClusterOptions = {}): Cluster {
@@ -38,7 +38,7 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
     expect([first, rest.length]).toEqual([[0, 1, 2, 3], 210]);
     for (const set of rest) cluster.changeProducers(0, set);
     cluster.commit(0);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A change that begins while a node is cut off completes when the node is back, at the latest", () => {
@@ -51,10 +51,10 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
       cluster.propose(at, set);
       cluster.advance(1_500);
       cluster.heal();
-      cluster.awaitProducers(set, 30_000);
+      cluster.awaitProducerChangeDone(set, 30_000);
     }
     cluster.commit(0);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A change completes on an idle network, which makes no further blocks afterwards", () => {
@@ -81,7 +81,7 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
     cluster.commit(0);
     cluster.start(1);
     cluster.start(4);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.status(1).engine.status).toBe("observer");
   });
 
@@ -93,16 +93,16 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
     expect(rest).toContain(cluster.awaitLeader(before));
     cluster.commit(before);
     expect(cluster.status(before).engine.status).toBe("observer");
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A set that is proposed during another change has no effect", () => {
     const cluster = open(engine, 4, 2);
-    cluster.beginChange(0, [0, 1, 2, 3, 4]);
+    cluster.beginProducerChange(0, [0, 1, 2, 3, 4]);
     cluster.propose(cluster.leader, [0, 1, 2]);
     cluster.propose(cluster.leader, [0, 1, 2, 3, 5]);
     cluster.runUntil("one set is in force", () => cluster.listProducers(0).length === 5, 10_000);
-    cluster.settle();
+    cluster.awaitConvergence();
     const { changes } = cluster.simulation.oracles.producerSets;
     expect([changes, cluster.up.every((index) => cluster.listProducers(index).length === 5)]).toEqual([1, true]);
   });
@@ -119,20 +119,20 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
       cluster.runUntil("the change is done", () => cluster.listProducers(at).includes(4), 20_000);
       cluster.commit(at);
       cluster.start(leader);
-      cluster.settle();
+      cluster.awaitConvergence();
     }
   });
 
   it("A change goes on when all nodes restart in the middle of it", () => {
     for (let afterMs = 2; afterMs <= 14; afterMs += 4) {
       const cluster = open(engine, 3, 2);
-      cluster.beginChange(0, [1, 2, 3, 4]);
+      cluster.beginProducerChange(0, [1, 2, 3, 4]);
       cluster.advance(afterMs);
       for (const index of cluster.up) cluster.crash(index);
       cluster.startAll();
       if (engine !== "bft") cluster.awaitLeader(undefined, 10_000);
       cluster.commit(1);
-      cluster.settle();
+      cluster.awaitConvergence();
     }
   });
 
@@ -146,14 +146,14 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
         [4, 5, 2, 3],
       ]) {
         cluster.propose(set[0] as number, set);
-        cluster.awaitProducers(set, undefined, [6]);
+        cluster.awaitProducerChangeDone(set, undefined, [6]);
         for (let i = 0; i < 4; i++) cluster.commit(4);
       }
       cluster.heal();
       cluster.runUntil("node 6 is there", () => cluster.head(6).id === cluster.head(4).id, 30_000);
       // The node can be a producer as soon as it has caught up.
       cluster.changeProducers(6, [4, 5, 6, 2]);
-      cluster.settle();
+      cluster.awaitConvergence();
     }
   });
 });
@@ -177,7 +177,7 @@ describe("a fork at the block that proposes a set", () => {
       const { height } = cluster.head(at);
       cluster.heal();
       cluster.runUntil("all know", () => cluster.up.every((index) => cluster.height(index) >= height), 20_000);
-      cluster.settle();
+      cluster.awaitConvergence();
       // The set that the cut-off leader proposed may still be proposed, because its transaction waited.
       expect(cluster.up.every((index) => cluster.head(index).id === cluster.head(at).id)).toBe(true);
     },
@@ -186,7 +186,7 @@ describe("a fork at the block that proposes a set", () => {
   it("A change that waits because the new set cannot be reached completes when it can be reached again", () => {
     for (const engine of ENGINE_NAMES) {
       const cluster = open(engine, 4, 3);
-      cluster.beginChange(0, [0, 4, 5, 6]);
+      cluster.beginProducerChange(0, [0, 4, 5, 6]);
       // The new set cannot be reached. The old set commits the proposal and nothing more.
       cluster.part([0, 1, 2, 3], [4, 5, 6]);
       cluster.advance(5_000);
@@ -198,9 +198,9 @@ describe("a fork at the block that proposes a set", () => {
       cluster.advance(5_000);
       expect(Math.max(...[0, 1, 2, 3].map((index) => cluster.height(index)))).toBe(height);
       cluster.heal();
-      cluster.awaitProducers([0, 4, 5, 6], 30_000);
+      cluster.awaitProducerChangeDone([0, 4, 5, 6], 30_000);
       cluster.commit(4);
-      cluster.settle();
+      cluster.awaitConvergence();
     }
   });
 });
@@ -255,10 +255,10 @@ function withByzantine(
 ): void {
   let byzantine: number | undefined;
   for (const index of [1, 2]) {
-    cluster.intercept(index, (lane, parts) => {
+    cluster.interceptFrames(index, (lane, parts) => {
       const payload = payloadOf(lane, parts);
       if (payload?.kind !== "proofResponse" || (byzantine ??= index) !== index) return [parts];
-      cluster.simulation.oracles.distrust(cluster.node(index).key);
+      cluster.simulation.oracles.markFaulty(cluster.node(index).key);
       const steps = changed(payload.steps);
       const { envelope } = decodeEnvelope(concatBytes(...parts))!;
       return steps === undefined ? [] : [encodeEnvelope(envelope, encodeProofResponse(steps))];
@@ -277,7 +277,7 @@ describe.each(ENGINE_NAMES)("a producer that was away during two changes of the 
     const { cluster, seen } = changedTwice(engine);
     cluster.start(AWAY);
     cluster.submit(1);
-    cluster.settle(5_000);
+    cluster.awaitConvergence(5_000);
     expect(seen.pulls).toBe(1);
     expect(seen.requests).toBeLessThanOrEqual(2);
   });
@@ -294,7 +294,7 @@ describe.each(ENGINE_NAMES)("a producer that was away during two changes of the 
     expect(seen.pulls).toBe(1);
     expect(cluster.status(AWAY).faults["badSignature"]).toBe(blamed);
     cluster.submit(1);
-    cluster.settle(10_000);
+    cluster.awaitConvergence(10_000);
   });
 });
 
@@ -302,7 +302,7 @@ it("A node that dropped the blocks of a change while it chose a chain blames nob
   const [source, late, successor] = [0, 4, 5];
   const cluster = Cluster.open(4, { engine: "bft", followers: 2, changes: true });
   // The only neighbour streams blocks at once, but its proof is too late for the choice.
-  cluster.intercept(source, (lane, parts) => (payloadOf(lane, parts)?.kind === "proofResponse" ? [] : [parts]));
+  cluster.interceptFrames(source, (lane, parts) => (payloadOf(lane, parts)?.kind === "proofResponse" ? [] : [parts]));
   cluster.part([late], cluster.listOtherNodes(source, late));
   cluster.growChain(source, 1);
   cluster.advance(2 * CHAIN_PROOF_WAIT_MS);
@@ -311,7 +311,7 @@ it("A node that dropped the blocks of a change while it chose a chain blames nob
   cluster.start(late);
   cluster.runUntil("it is linked", () => cluster.status(late).peers.length > 0, 2_000);
   cluster.propose(source, [successor]);
-  cluster.awaitProducers([successor], undefined, [late]);
+  cluster.awaitProducerChangeDone([successor], undefined, [late]);
   cluster.advance(CHAIN_PROOF_WAIT_MS / 2);
   cluster.commit(successor);
   const before = cluster.head(late).height;
@@ -320,7 +320,7 @@ it("A node that dropped the blocks of a change while it chose a chain blames nob
   cluster.commit(successor);
   cluster.runUntil("it has caught up", () => cluster.height(late) === cluster.height(source), 2_000);
   cluster.heal();
-  cluster.settle();
+  cluster.awaitConvergence();
 });
 
 it("A node proves its state also while the newest block that it has begins a change of the producers", () => {
@@ -332,14 +332,14 @@ it("A node proves its state also while the newest block that it has begins a cha
     return setsAfter.next?.height === height;
   };
   cluster.runUntil("the block is irreversible", () => cluster.up.some(begins), 5_000);
-  assertStates(cluster.simulation);
+  assertStatesMatchModel(cluster.simulation);
 });
 
 it("A certificate that overtakes a change of the producers counts as soon as the blocks have come [H5]", () => {
   const follower = 3;
   const cluster = Cluster.open(3, { changes: "proposed", followers: 1 });
   cluster.commit(0);
-  cluster.settle();
+  cluster.awaitConvergence();
   cluster.simulation.network.clog(follower);
   cluster.propose(0, [0, 1]);
   cluster.runUntil("the set has changed", () => cluster.head(0).sets.members.length === 2, 5_000);

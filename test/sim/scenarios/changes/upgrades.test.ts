@@ -11,7 +11,7 @@ import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { SYNC_LIMITS } from "../../../../consensus/sync/constants.ts";
 import { StoredCollection } from "../../../../src/application/collection.ts";
 import type { TestedApplication } from "../../../../tools/sim/world/application.ts";
-import { DEFAULT_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { DEFAULT_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const LABELS = ["a", "\ufeffa", "b", "\ufeffb"];
@@ -133,7 +133,7 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
     cluster.advance(5_000);
     install(3);
     cluster.startAll();
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.up.map(versionsAt)).toEqual(Array(6).fill({ rules: RULES_VERSION, application: 1 }));
     expect(cluster.simulation.oracles.snapshots.joined).toBeGreaterThan(0);
 
@@ -141,7 +141,7 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
     cluster.startAll();
     cluster.awaitLeader(undefined, 10_000);
     cluster.upgrade(0, { application: 3 });
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.up.map(versionsAt)).toEqual(Array(6).fill({ rules: RULES_VERSION, application: 3 }));
   });
 });

@@ -1,18 +1,23 @@
 /** BFT: votes, view changes, turns, early votes, and Byzantine producers. All oracles check these runs, too. */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { createStaticLookup } from "../../../../chain/producers/producerSets.ts";
-import { decodeQuorumCertificate, encodeHandoffEntry } from "../../../../consensus/bft/certificates.ts";
+import { createStaticProducerLookup } from "../../../../chain/producers/producerSets.ts";
+import { decodeQuorumCertificate, encodeHandoffJustification } from "../../../../consensus/bft/certificates.ts";
 import { CONSENSUS_DEFAULTS, EARLY_VOTE_TTL_MS } from "../../../../consensus/constants.ts";
 import { decodePayload, encodeBlockRequest, encodeVotes } from "../../../../consensus/messages.ts";
 import type { Effect } from "../../../../consensus/replica/types.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { assertConflictNoticed } from "../../../../tools/sim/oracles/convergence.ts";
-import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { assertCommitConflictDetected } from "../../../../tools/sim/oracles/convergence.ts";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { runSimulation } from "../../../../tools/sim/run.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, misbehave, createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import {
+  Cluster,
+  startByzantineBehaviour,
+  createByzantineToolkit,
+  openBftCluster,
+} from "../../../../tools/sim/scenarios/cluster.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 const view = (cluster: Cluster, index: number): number => cluster.status(index).engine.view;
@@ -52,7 +57,7 @@ describe("votes", () => {
     const cluster = openBftCluster(4, { faults: EVEN });
     const deaf = 3;
     for (const index of cluster.listOtherNodes(deaf)) {
-      cluster.intercept(index, (lane, parts, to) =>
+      cluster.interceptFrames(index, (lane, parts, to) =>
         to === deaf && lane === "urgent" ? without("prepares", cluster, parts) : [parts],
       );
     }
@@ -69,7 +74,7 @@ describe("votes", () => {
     cluster.advance(200);
     expect(cluster.height(3)).toBe(before);
     cluster.simulation.network.unclog(3);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.height(3)).toBe(cluster.height(0));
   });
 });
@@ -95,8 +100,8 @@ describe("view changes", () => {
     const before = view(cluster, old);
     cluster.crash(old);
     const [id] = cluster.submit(cluster.listOtherNodes(old)[0] as number) as [string];
-    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, 8_000);
-    cluster.settle();
+    cluster.runUntil("it is committed", () => cluster.findTransactionPosition(id) !== undefined, 8_000);
+    cluster.awaitConvergence();
     for (const index of cluster.up) expect(view(cluster, index)).toBe(before + 1);
   });
 
@@ -115,14 +120,14 @@ describe("view changes", () => {
       const [id] = cluster.submit(at) as [string];
       // The bound of 5 s is longer than the 2 s after which a transaction is forwarded again, and shorter than a view
       // timeout.
-      expect(cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, 5_000)).toBeLessThan(
-        500,
-      );
-      cluster.settle();
+      expect(
+        cluster.runUntil("it is committed", () => cluster.findTransactionPosition(id) !== undefined, 5_000),
+      ).toBeLessThan(500);
+      cluster.awaitConvergence();
       for (const index of cluster.up) expect(view(cluster, index)).toBe(before + views);
       if (views === 2) break;
       cluster.start(old);
-      cluster.settle();
+      cluster.awaitConvergence();
       cluster.crash(cluster.leader);
       cluster.advance(5_000);
     }
@@ -137,12 +142,12 @@ describe("view changes", () => {
     const more = cluster.submit(cluster.listOtherNodes(old)[1] as number);
     cluster.runUntil(
       "another view is open",
-      () => cluster.simulation.findLeader() !== old && cluster.findPosition(more[0] as string) !== undefined,
+      () => cluster.simulation.findLeader() !== old && cluster.findTransactionPosition(more[0] as string) !== undefined,
       15_000,
     );
     cluster.heal();
-    cluster.settle();
-    for (const id of [...ids, ...more]) expect(cluster.findPosition(id)).toBeDefined();
+    cluster.awaitConvergence();
+    for (const id of [...ids, ...more]) expect(cluster.findTransactionPosition(id)).toBeDefined();
   });
 
   it("When the next two leaders fail during a view change, the third one leads", () => {
@@ -153,17 +158,17 @@ describe("view changes", () => {
     cluster.crash((before + 1) % 7);
     const [id] = cluster.submit((before + 3) % 7) as [string];
     cluster.runUntil("a view change is under way", () => view(cluster, (before + 3) % 7) > before, 5_000);
-    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, 20_000);
+    cluster.runUntil("it is committed", () => cluster.findTransactionPosition(id) !== undefined, 20_000);
     expect(view(cluster, (before + 3) % 7)).toBe(before + 2);
     cluster.startAll();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A new view begins above all committed blocks, although a Byzantine producer reports too low a block", () => {
     // Node 2 is Byzantine, so that all three others are needed.
     const cluster = openBftCluster(4, { byzantine: 1 });
     const [byzantine] = cluster.simulation.byzantineNodes.map(({ index }) => index) as [number];
-    misbehave(cluster, byzantine, "staleReports");
+    startByzantineBehaviour(cluster, byzantine, "staleReports");
     const old = cluster.leader;
     expect(old).not.toBe(byzantine);
     for (let i = 0; i < 4; i++) cluster.commit(old);
@@ -171,8 +176,8 @@ describe("view changes", () => {
     cluster.crash(old);
     const [witness] = cluster.listOtherNodes(old, byzantine) as [number];
     const [id] = cluster.submit(witness) as [string];
-    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, 20_000);
-    expect(cluster.findPosition(id)?.height).toBeGreaterThan(committed);
+    cluster.runUntil("it is committed", () => cluster.findTransactionPosition(id) !== undefined, 20_000);
+    expect(cluster.findTransactionPosition(id)?.height).toBeGreaterThan(committed);
     expect(cluster.status(witness).producers.find(({ key }) => key === cluster.node(byzantine).key)).toMatchObject({
       state: "faulty",
       because: "a view change that reports less than was committed",
@@ -181,7 +186,7 @@ describe("view changes", () => {
 
   it("An idle network does not grow while one producer asks for other views all the time", () => {
     const cluster = openBftCluster(4, { byzantine: 1 });
-    misbehave(cluster, cluster.simulation.byzantineNodes[0]?.index as number, "viewChanges");
+    startByzantineBehaviour(cluster, cluster.simulation.byzantineNodes[0]?.index as number, "viewChanges");
     cluster.advance(1_000);
     const [first] = cluster.simulation.honest.map(({ index }) => index) as [number];
     const [before, height] = [view(cluster, first), cluster.head(first).height];
@@ -197,7 +202,7 @@ describe("a producer that makes two blocks", () => {
     const byzantine = cluster.leader;
     const [one, follower] = [cluster.listOtherNodes(byzantine)[0] as number, 4];
     cluster.crash(follower);
-    misbehave(cluster, byzantine, "bothBlocks");
+    startByzantineBehaviour(cluster, byzantine, "bothBlocks");
     cluster.commit(one, 3);
     const accused = (index: number): boolean =>
       cluster
@@ -218,7 +223,7 @@ describe("a producer that makes two blocks", () => {
     const cluster = openBftCluster(4, { seed: 4, byzantine: 1, workload: BUSY });
     const byzantine = cluster.leader;
     const [one] = cluster.listOtherNodes(byzantine) as [number];
-    misbehave(cluster, byzantine, "bothBlocks");
+    startByzantineBehaviour(cluster, byzantine, "bothBlocks");
     cluster.commit(one, 3);
     cluster.advance(500);
     cluster.node(byzantine).hostile = {
@@ -259,11 +264,11 @@ describe("more Byzantine producers than BFT tolerates", () => {
     });
     cluster.part([honest[0]], [honest[1]]);
     for (const index of honest) cluster.start(index);
-    const scriptedPeers = byzantineNodes.map((index) => cluster.scriptPeer(index));
+    const scriptedPeers = byzantineNodes.map((index) => cluster.replaceWithScriptedPeer(index));
     for (const [i, index] of honest.entries()) {
-      const entry = encodeHandoffEntry(new Uint8Array(0));
+      const entry = encodeHandoffJustification(new Uint8Array(0));
       const zero = cluster.head(index);
-      const block = createToolkit(cluster, leader).makeEmptyChild(
+      const block = createByzantineToolkit(cluster, leader).makeEmptyChild(
         zero,
         1,
         { time: zero.block.header.time + 1 + i },
@@ -272,9 +277,9 @@ describe("more Byzantine producers than BFT tolerates", () => {
       const ref = { view: 1, height: 1, id: block.id };
       for (const [at, scripted] of scriptedPeers.entries()) {
         scripted.connect(index);
-        scripted.answerStartupRequest(index);
+        scripted.answerVoteRecoveryRequest(index);
         if (at === 0) scripted.sendFrame(index, "chain", encodeBlockFrame(block));
-        const toolkit = createToolkit(cluster, scripted.index);
+        const toolkit = createByzantineToolkit(cluster, scripted.index);
         scripted.unicast(
           index,
           "urgent",
@@ -291,13 +296,13 @@ describe("more Byzantine producers than BFT tolerates", () => {
     expect(a).not.toBe(b);
     cluster.heal();
     cluster.runUntil("it is found out", () => halts.length > 0, 10_000);
-    assertConflictNoticed(cluster.simulation);
+    assertCommitConflictDetected(cluster.simulation);
     const [halt] = halts as [(typeof halts)[0]];
     expect(halt.reason.code).toBe("FINALITY_CONFLICT");
     const { chainId, configuration } = cluster.simulation.genesis;
     const context = {
       chainId,
-      ...createStaticLookup(configuration),
+      ...createStaticProducerLookup(configuration),
       genesis: { view: 0, height: 0, id: cluster.simulation.genesisBlock.id },
     };
     const proven = halt.certificates.map((bytes) => {
@@ -320,11 +325,11 @@ describe("more Byzantine producers than BFT tolerates", () => {
 it("A follower that was away takes a block at once that its neighbours have only prepared", () => {
   const cluster = openBftCluster(4, { followers: 1 });
   cluster.commit(0, 3);
-  cluster.settle();
+  cluster.awaitConvergence();
   cluster.crash(4);
   // Nobody hears a commit, so the next block stays prepared.
   for (const index of cluster.up)
-    cluster.intercept(index, (lane, parts) => (lane === "urgent" ? without("commits", cluster, parts) : [parts]));
+    cluster.interceptFrames(index, (lane, parts) => (lane === "urgent" ? without("commits", cluster, parts) : [parts]));
   const committed = cluster.height(0);
   cluster.submit(0);
   cluster.advance(100);
@@ -337,7 +342,7 @@ it("A follower that was away takes a block at once that its neighbours have only
 
 it("A follower beside producers that know of a commit from votes hears of it at once", () => {
   const cluster = Cluster.open(4, { engine: "bft", followers: 1, wired: (a, b) => Math.abs(a - b) === 1 });
-  cluster.settle();
+  cluster.awaitConvergence();
   for (let i = 0; i < 10; i++) {
     const begun = cluster.simulation.nowMs;
     cluster.commit(4);
@@ -347,11 +352,11 @@ it("A follower beside producers that know of a commit from votes hears of it at 
 
 it("A producer that missed all commits and the certificate of the last block gets the certificate within seconds", () => {
   const cluster = openBftCluster(4);
-  cluster.settle();
+  cluster.awaitConvergence();
   const late = cluster.listOtherNodes(cluster.leader)[0]!;
   for (const other of cluster.listOtherNodes(late)) {
-    cluster.intercept(other, (lane, parts, to) => {
-      const { kind, votes } = readWire(lane, parts);
+    cluster.interceptFrames(other, (lane, parts, to) => {
+      const { kind, votes } = decodeWireFrame(lane, parts);
       return to === late && (kind === "quorum" || (kind === "votes" && votes[0].commit)) ? [] : [parts];
     });
   }
@@ -393,12 +398,12 @@ describe("a turn", () => {
     const late: (() => void)[] = [];
     let isLate = true;
     for (const index of cluster.listOtherNodes(next))
-      cluster.intercept(index, (lane, parts, to) => {
+      cluster.interceptFrames(index, (lane, parts, to) => {
         if (!isLate || to !== next) return [parts];
         if (lane !== "urgent") return index === leader ? [parts] : [];
         const frame = concatBytes(...parts);
         // Release 0.3.0 does not pass the prepare certificate on in a summary.
-        if (readWire(lane, parts).kind === "summary") return [];
+        if (decodeWireFrame(lane, parts).kind === "summary") return [];
         if (index === leader) return [parts];
         late.push(() => cluster.node(index).sendFrame(next, lane, [frame]));
         return [];
@@ -454,8 +459,8 @@ describe("a turn", () => {
     cluster.advance(500);
     const viewChanges = countViewChanges(cluster);
     for (const index of cluster.listOtherNodes(leader, next))
-      cluster.intercept(index, (lane, parts, to) =>
-        to === next && readWire(lane, parts).kind !== "summary" ? [] : [parts],
+      cluster.interceptFrames(index, (lane, parts, to) =>
+        to === next && decodeWireFrame(lane, parts).kind !== "summary" ? [] : [parts],
       );
     while (view(cluster, leader) === 1 && !cluster.head(leader).block.header.closing) {
       cluster.commit(leader);
@@ -469,8 +474,8 @@ describe("a turn", () => {
     const cluster = openBftCluster(4);
     if (how === "dead") cluster.crash(3);
     else
-      cluster.intercept(3, (lane, parts) =>
-        lane === "urgent" && readWire(lane, parts).kind !== "votes" ? [parts] : [],
+      cluster.interceptFrames(3, (lane, parts) =>
+        lane === "urgent" && decodeWireFrame(lane, parts).kind !== "votes" ? [parts] : [],
       );
     const waits: number[] = [];
     while (cluster.head(0).view < 17) {
@@ -501,7 +506,7 @@ it.each([1, 2, 3, 4])(
   (seed) => {
     const cluster = openBftCluster(4, { seed });
     for (const index of [0, 1, 2, 3]) cluster.commit(index);
-    cluster.settle();
+    cluster.awaitConvergence();
     const { view } = cluster.status(0).engine;
     const next = (view + 1) % 4;
     cluster.crash(cluster.leader);
@@ -593,7 +598,7 @@ describe("a peer that lacks a block", () => {
     const { cluster, leader, others } = open();
     const [voter, gone, asks] = others as [number, number, number];
     cluster.crash(gone);
-    const scripted = cluster.scriptPeer(asks);
+    const scripted = cluster.replaceWithScriptedPeer(asks);
     scripted.connect(voter);
     cluster.submit(leader);
     cluster.advance(500);

@@ -4,7 +4,7 @@ import { concatBytes } from "../../../../base/bytes.ts";
 import { encodeBlockParts } from "../../../../chain/block/block.ts";
 import { decodeSyncMessage } from "../../../../consensus/messages.ts";
 import { SeededRandom } from "../../../../tools/sim/world/seededRandom.ts";
-import { withInvalidSignature, MissigningProducer } from "../../../../tools/sim/byzantine/hostile.ts";
+import { withInvalidSignature, BadSignatureProducer } from "../../../../tools/sim/byzantine/hostileNodes.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Longer than a leader waits until it makes the next certificate, writes it down and sends a heartbeat. */
@@ -41,8 +41,8 @@ describe.each(["raft", "vsr"] as const)("certificates of a leader, %s", (engine)
     cluster.crash(absent);
     cluster.advance(SOON_MS);
     const certified = certifiedOn(cluster, leader);
-    const missigning = new MissigningProducer(signer, 1, simulation.genesis.chainId, new SeededRandom(1));
-    cluster.intercept(signer, (lane, parts) => missigning.rewriteFrame(lane, parts));
+    const missigning = new BadSignatureProducer(signer, 1, simulation.genesis.chainId, new SeededRandom(1));
+    cluster.interceptFrames(signer, (lane, parts) => missigning.rewriteFrame(lane, parts));
     simulation.oracles.allowAccusation(key);
     cluster.commit(leader);
     cluster.advance(SOON_MS);
@@ -59,7 +59,7 @@ describe.each(["raft", "vsr"] as const)("certificates of a leader, %s", (engine)
     const cluster = Cluster.open(3, { engine });
     const { leader, simulation } = cluster;
     const damaged = new Set<string>();
-    cluster.intercept(leader, (lane, parts) => {
+    cluster.interceptFrames(leader, (lane, parts) => {
       const frame = concatBytes(...parts);
       const decoded = lane === "chain" ? decodeSyncMessage(frame) : undefined;
       if (decoded?.ok !== true || !("block" in decoded.value)) return [parts];

@@ -38,7 +38,7 @@ function submitAmong(
 }
 
 function areCommitted(cluster: Cluster, ids: readonly string[]): boolean {
-  return ids.every((id) => cluster.findPosition(id) !== undefined);
+  return ids.every((id) => cluster.findTransactionPosition(id) !== undefined);
 }
 
 describe.each(ENGINES)("%s: one producer of four with another result", (engine) => {
@@ -63,7 +63,7 @@ describe.each(ENGINES)("%s: one producer of four with another result", (engine) 
     cluster.crash(odd);
     cluster.simulation.differing = (_, payload) => (fromUtf8(payload)?.includes("disputed") === true ? "a" : undefined);
     cluster.start(odd);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -93,20 +93,20 @@ describe.each(ENGINES)("%s: no quorum for any result", (engine) => {
     cluster.advance(SOON_MS);
     const view = Math.max(...cluster.up.map((each) => cluster.status(each).engine.view));
     cluster.runUntil("its submitter is told", () => cluster.simulation.workload.unresolved.length === 0, 65_000);
-    expect(cluster.findPosition(disputed)).toBeUndefined();
+    expect(cluster.findTransactionPosition(disputed)).toBeUndefined();
     expect(cluster.simulation.workload.counts.expired).toBe(1);
     expect(cluster.up.map((each) => cluster.status(each).halted)).toEqual(cluster.up.map(() => undefined));
     // The disputed transaction causes no further change of the leader.
     expect(cluster.up.map((each) => cluster.status(each).engine.view)).toEqual(cluster.up.map(() => view));
     cluster.startAll();
-    cluster.settle(CONVERGENCE_MS);
+    cluster.awaitConvergence(CONVERGENCE_MS);
   });
 
   it("One disputed transaction among two thousand in a block delays the others only by seconds", () => {
     const cluster = clusterOf("abcd", { engine });
     const { disputed, others } = submitAmong(cluster, cluster.leader, 1_000);
     cluster.runUntil("the others are committed", () => areCommitted(cluster, others), SOON_MS);
-    expect(cluster.findPosition(disputed)).toBeUndefined();
+    expect(cluster.findTransactionPosition(disputed)).toBeUndefined();
   });
 });
 
@@ -138,7 +138,7 @@ describe.each(["raft", "vsr"] as const)("%s: a leader that has given up its bloc
     cluster.start(leader);
     cluster.awaitLeader();
     cluster.commit(cluster.leader);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -167,7 +167,7 @@ it("A leader never gives up a block that the new producers have committed, altho
     );
   cluster.runUntil(
     "the new set commits",
-    () => committedAt() !== undefined && cluster.findPosition(id) !== undefined,
+    () => committedAt() !== undefined && cluster.findTransactionPosition(id) !== undefined,
     20_000,
   );
   // The leader dies before the others hear of the commit, and the two old producers are back.

@@ -2,7 +2,7 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
-import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 describe("quorum", () => {
@@ -30,7 +30,7 @@ describe("quorum", () => {
       expect(cluster.simulation.findLeader()).toBeUndefined();
     }
     cluster.startAll();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("Two equal halves have no leader, and lose nothing when the partition ends", () => {
@@ -45,8 +45,8 @@ describe("quorum", () => {
     for (const index of cluster.up) expect(cluster.height(index)).toBeLessThanOrEqual(height);
     cluster.heal();
     cluster.awaitLeader();
-    cluster.settle();
-    for (const id of ids) expect(cluster.findPosition(id)).toBeDefined();
+    cluster.awaitConvergence();
+    for (const id of ids) expect(cluster.findTransactionPosition(id)).toBeDefined();
   });
 });
 
@@ -143,7 +143,7 @@ describe("start of all producers at once", () => {
         expect(electAtOnce(cluster)).toBe(leader);
         expect(cluster.status(leader).engine.view).toBe(view + 1);
       }
-      cluster.settle();
+      cluster.awaitConvergence();
     }
   });
 
@@ -158,12 +158,16 @@ describe("start of all producers at once", () => {
       for (const crashed of [cluster.listOtherNodes(), [1], cluster.listOtherNodes()]) {
         link(cluster);
         const [id] = cluster.submit(0) as [string];
-        cluster.runUntil("a transaction is committed", () => cluster.findPosition(id) !== undefined, AT_ONCE_MS);
+        cluster.runUntil(
+          "a transaction is committed",
+          () => cluster.findTransactionPosition(id) !== undefined,
+          AT_ONCE_MS,
+        );
         cluster.advance(2_000);
         for (const index of crashed) cluster.crash(index, true);
         for (const index of crashed) cluster.start(index);
       }
-      cluster.settle();
+      cluster.awaitConvergence();
     }
   });
 
@@ -182,7 +186,7 @@ describe("start of all producers at once", () => {
       cluster.advance(3_000);
       expect(cluster.leader).toBe(leader);
       expect(cluster.status(leader).engine.view).toBe(view);
-      cluster.settle();
+      cluster.awaitConvergence();
     }
   });
 });
@@ -198,11 +202,11 @@ describe("partitions", () => {
     cluster.commit(cluster.awaitLeader(old), 3);
     cluster.runUntil("the old one gives up", () => cluster.status(old).engine.status !== "leader", 1_000);
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
     const { chain } = cluster.node(old).replica;
     cluster.runUntil("its block is dropped", () => chain.findCommonHeight(abandoned) === undefined, 1_000);
     // The transaction of the lost block is still committed, because the node that accepted it keeps it.
-    expect(cluster.findPosition(lost as string)).toBeDefined();
+    expect(cluster.findTransactionPosition(lost as string)).toBeDefined();
   });
 
   it("A leader that is not heard is replaced, and steps down when it hears of the new one", () => {
@@ -213,7 +217,7 @@ describe("partitions", () => {
     cluster.commit(leader);
     expect(cluster.status(mute).engine.status).not.toBe("leader");
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A leader that hears nobody steps down, because no quorum answers", () => {
@@ -224,7 +228,7 @@ describe("partitions", () => {
     cluster.runUntil("it gives up", () => cluster.status(deaf).engine.status !== "leader", 2 * electionTimeoutMs);
     cluster.commit(cluster.awaitLeader(deaf, 6_000));
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A node that returns from a partition does not disturb the leader, and the view stays the same", () => {
@@ -238,7 +242,7 @@ describe("partitions", () => {
     // The node asked for pre-votes all the time and never raised its view.
     expect(cluster.status(away).engine.view).toBe(view);
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.leader).toBe(leader);
     expect(cluster.status(leader).engine.view).toBe(view);
   });
@@ -265,7 +269,7 @@ describe("candidates", () => {
     }
     cluster.commit(cluster.awaitLeader());
     cluster.startAll();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A candidate whose chain is behind gets no vote, however high its view is [S1]", () => {
@@ -282,7 +286,7 @@ describe("candidates", () => {
     expect(cluster.leader).toBe(other);
     cluster.heal();
     cluster.startAll();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -298,25 +302,25 @@ describe("leaders", () => {
     cluster.advance(10_000);
     expect(cluster.head(leader).id).toBe(id);
     cluster.startAll();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A leader that hears of a higher view while it fills a block gives the block up. Its transactions are committed later, once", () => {
     const cluster = Cluster.open(4);
     const { leader } = cluster;
-    const usurper = cluster.scriptPeer(cluster.listOtherNodes(leader)[0] as number);
+    const usurper = cluster.replaceWithScriptedPeer(cluster.listOtherNodes(leader)[0] as number);
     usurper.connect(leader);
     cluster.advance(200);
     const ids = cluster.submit(leader, 5_000);
     cluster.runUntil("it is filling a block", () => cluster.node(leader).replica.ledger.isProducing, 1_000);
     const { view } = cluster.status(leader).engine;
     // The reply has a higher view, like one of a leader that was elected behind a partition.
-    usurper.sendSigned(leader, { kind: "heartbeatReply", content: { view: view + 1, round: 1 } });
+    usurper.sendSignedMessage(leader, { kind: "heartbeatReply", content: { view: view + 1, round: 1 } });
     cluster.runUntil("it follows", () => cluster.status(leader).engine.status !== "leader", 100);
     cluster.runUntil("it gives the block up", () => !cluster.node(leader).replica.ledger.isProducing, 10);
     cluster.awaitLeader();
-    cluster.settle();
-    for (const id of ids) expect(cluster.findPosition(id)).toBeDefined();
+    cluster.awaitConvergence();
+    for (const id of ids) expect(cluster.findTransactionPosition(id)).toBeDefined();
   });
 
   it("An idle leader that gets a transaction after a long time keeps its view, even with a slow disk", () => {
@@ -347,7 +351,7 @@ it("A former leader with an uncommitted block does not keep the following blocks
   cluster.block(other, old);
   cluster.runUntil("another one leads", () => ![old, undefined].includes(cluster.simulation.findLeader()), 10_000);
   cluster.heal();
-  cluster.settle();
+  cluster.awaitConvergence();
   const later: WeakRef<object>[] = [];
   for (let i = 0; i < 20; i++) {
     cluster.commit(cluster.leader);

@@ -11,7 +11,7 @@ import { encodeEvidencePayload } from "../../../../consensus/messages.ts";
 import { EXCESS_DUPLICATES_MAX, SCORE_DISCONNECT } from "../../../../consensus/replica/constants.ts";
 import { FAULT_WEIGHTS } from "../../../../consensus/replica/peers/faults.ts";
 import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import { assertAttackerPays, type ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
+import { assertAttackCostsAttackerMore, type ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 
 /** A dead producer whose key an attacker has. */
 const BYZANTINE = 3;
@@ -23,11 +23,11 @@ const MOST = (EXCESS_DUPLICATES_MAX + 1) * Math.ceil((2 * SCORE_DISCONNECT) / FA
 
 function scene(): { readonly cluster: Cluster; readonly teller: ScriptedPeer } {
   const cluster = openBftCluster(4, { followers: 1 });
-  cluster.scriptPeer(BYZANTINE);
-  const teller = cluster.scriptPeer(TELLER);
+  cluster.replaceWithScriptedPeer(BYZANTINE);
+  const teller = cluster.replaceWithScriptedPeer(TELLER);
   cluster.advance(500);
   teller.connect(0);
-  teller.takeCost();
+  teller.readAndResetCost();
   return { cluster, teller };
 }
 
@@ -88,11 +88,11 @@ describe("true evidence", () => {
     const { cluster, teller } = scene();
     tell(teller, piece(cluster));
     cluster.advance(100);
-    const bill = teller.takeCost();
+    const bill = teller.readAndResetCost();
     expect(bill.bytesPersisted).toBe(piece(cluster).length);
     for (let i = 0; i < 100; i++) tell(teller, piece(cluster, `c${i}`, `d${i}`));
     cluster.advance(100);
-    expect(teller.takeCost()).toMatchObject({ signatureChecks: 0, bytesPersisted: 0 });
+    expect(teller.readAndResetCost()).toMatchObject({ signatureChecks: 0, bytesPersisted: 0 });
     expect(cluster.status(0).sizes["evidence"]).toBe(1);
   });
 
@@ -101,7 +101,7 @@ describe("true evidence", () => {
     const known = piece(cluster);
     for (let told = 0; told < MOST && tell(teller, known); told++) if (told % 50 === 0) cluster.advance(1);
     expect(teller.closed).toMatchObject([{ by: 0, reason: "misbehaviour" }]);
-    assertAttackerPays(teller.takeCost(), { signatures: 2 });
+    assertAttackCostsAttackerMore(teller.readAndResetCost(), { signatures: 2 });
     cluster.commit(0, 3);
   });
 });
@@ -128,7 +128,7 @@ describe("false evidence", () => {
     cluster.advance(200);
     expect(teller.closed).toMatchObject([{ by: 0, reason: "misbehaviour" }]);
     expect(HONEST.map((index) => namedAt(cluster, index))).toEqual([[], [], []]);
-    expect(teller.takeCost().signatureChecks).toBeLessThanOrEqual(2);
+    expect(teller.readAndResetCost().signatureChecks).toBeLessThanOrEqual(2);
     cluster.commit(0, 3);
   });
 
@@ -140,7 +140,7 @@ describe("false evidence", () => {
     cluster.advance(200);
     expect(teller.closed).toEqual([]);
     expect(HONEST.map((index) => namedAt(cluster, index))).toEqual([[], [], []]);
-    expect(teller.takeCost()).toMatchObject({ signatureChecks: 0, bytesPersisted: 0 });
+    expect(teller.readAndResetCost()).toMatchObject({ signatureChecks: 0, bytesPersisted: 0 });
     for (let told = 0; told < MOST && tell(teller, evidence); told++) if (told % 50 === 0) cluster.advance(1);
     expect(teller.closed).toMatchObject([{ by: 0, reason: "misbehaviour" }]);
     cluster.commit(0, 3);

@@ -17,11 +17,16 @@ import {
   encodeTransactionForward,
 } from "../../../../consensus/messages.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
-import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostile.ts";
+import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostileNodes.ts";
 import type { BehaviourName } from "../../../../tools/sim/byzantine/producer.ts";
-import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { type Cluster, misbehave, createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import {
+  type Cluster,
+  startByzantineBehaviour,
+  createByzantineToolkit,
+  openBftCluster,
+} from "../../../../tools/sim/scenarios/cluster.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 /** With seed 4 the Byzantine producer leads the first view. */
@@ -52,13 +57,13 @@ describe("a Byzantine leader", () => {
   ])("A leader leaves out %s: the next leader commits them", (_, how) => {
     const cluster = openBftCluster(4, WITH_BYZANTINE);
     const byzantine = cluster.leader;
-    misbehave(cluster, byzantine, how);
+    startByzantineBehaviour(cluster, byzantine, how);
     const [one] = cluster.listOtherNodes(byzantine) as [number];
     const since = new Map<string, number>();
     let longestMs = 0;
     const look = (): void => {
       for (const [id, from] of since) {
-        if (cluster.findPosition(id) === undefined) continue;
+        if (cluster.findTransactionPosition(id) === undefined) continue;
         longestMs = Math.max(longestMs, cluster.simulation.nowMs - from);
         since.delete(id);
       }
@@ -81,17 +86,17 @@ describe("a Byzantine leader", () => {
   it("A transaction is committed when 64 failing ones are in front of it", () => {
     const cluster = openBftCluster(4, WITH_BYZANTINE);
     const byzantine = cluster.leader;
-    misbehave(cluster, byzantine, "censorship");
+    startByzantineBehaviour(cluster, byzantine, "censorship");
     const honest = cluster.listOtherNodes(byzantine);
     const failing = Array.from(
       { length: 64 },
       (_, i) => transaction(cluster, new Uint8Array(20).fill(255), i + 1).bytes,
     );
-    const toolkit = createToolkit(cluster, byzantine);
+    const toolkit = createByzantineToolkit(cluster, byzantine);
     for (const to of honest) toolkit.sendPayload(to, "bulk", encodeTransactionForward(encodeList(failing)));
     cluster.advance(100);
     const [id] = cluster.submit(honest[0] as number) as [string];
-    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, COMMITTED_MS);
+    cluster.runUntil("it is committed", () => cluster.findTransactionPosition(id) !== undefined, COMMITTED_MS);
     expect(cluster.leader).not.toBe(byzantine);
   });
 
@@ -104,7 +109,7 @@ describe("a Byzantine leader", () => {
     const { block } = cluster.head(honest[0]);
     // The tower has as many blocks as a node accepts without asking for them. Blocks above it would be too far ahead.
     const tower = cluster.blockMaker.makeChain(block, block.header.view, byzantine, 3 * windowBlocks);
-    const scripted = cluster.scriptPeer(byzantine);
+    const scripted = cluster.replaceWithScriptedPeer(byzantine);
     for (const index of honest) scripted.connect(index);
     cluster.submit(honest[0]);
     const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
@@ -128,7 +133,7 @@ describe("a Byzantine leader", () => {
     const digest = hashVote(genesis.chainId, false, { ...top.header, id: top.id });
     const { producers } = genesis.configuration;
     const signatures = producers.slice(0, 3).map((key, signer) => ({ signer, signature: keys.sign(key, digest) }));
-    const scripted = cluster.scriptPeer(byzantine);
+    const scripted = cluster.replaceWithScriptedPeer(byzantine);
     for (const index of honest) scripted.connect(index);
     cluster.submit(honest[0]);
     // From this moment on the producers commit nothing of the Byzantine producer's view.
@@ -163,7 +168,7 @@ describe("a Byzantine leader", () => {
     const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
     cluster.runUntil("the others ask for another view", () => [0, 2, 3].every(asks), 5_000);
     for (const { to, parts } of late) cluster.node(byzantine).sendFrame(to, "chain", parts);
-    cluster.awaitProducers([4, 3, 2, 0], 10_000, [byzantine]);
+    cluster.awaitProducerChangeDone([4, 3, 2, 0], 10_000, [byzantine]);
   });
 });
 
@@ -178,12 +183,12 @@ describe("a correct leader", () => {
     cluster.simulation.beginWorkload();
     const payload = encodeKvPayload([{ kind: "put", key: utf8("untold"), value: utf8("") }]);
     const { id, bytes } = transaction(cluster, payload, 3);
-    const scripted = cluster.scriptPeer(4);
+    const scripted = cluster.replaceWithScriptedPeer(4);
     for (const index of cluster.listOtherNodes(leader, 4)) {
       scripted.connect(index);
       scripted.unicast(index, "bulk", encodeTransactionForward(encodeList([bytes])));
     }
-    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, 1_200);
+    cluster.runUntil("it is committed", () => cluster.findTransactionPosition(id) !== undefined, 1_200);
     cluster.advance(2_000);
     expect(viewChanges()).toBe(0);
   });
@@ -197,7 +202,7 @@ describe("a correct leader", () => {
     const { leader } = cluster;
     const viewChanges = countViewChanges(cluster);
     const ids = cluster.submit(cluster.listOtherNodes(leader)[0] as number, 1_200);
-    const isCommitted = (): boolean => cluster.findPosition(ids.at(-1) as string) !== undefined;
+    const isCommitted = (): boolean => cluster.findTransactionPosition(ids.at(-1) as string) !== undefined;
     const tookMs = cluster.runUntil("all are committed", isCommitted, 10_000);
     expect(tookMs).toBeGreaterThan(COMMITTED_MS);
     expect(viewChanges()).toBe(0);
@@ -212,7 +217,7 @@ describe("a Byzantine follower", () => {
     const cluster = openBftCluster(4, { followers: 1 });
     cluster.advance(2_000);
     const viewChanges = countViewChanges(cluster);
-    const scripted = cluster.scriptPeer(4);
+    const scripted = cluster.replaceWithScriptedPeer(4);
     const payload = encodeKvPayload([{ kind: "put", key: utf8("odd"), value: utf8("") }]);
     const { expiryAheadMs } = cluster.simulation.genesis.limits;
     for (let n = 0; n < 12; n++) {
@@ -230,7 +235,7 @@ describe("a Byzantine follower", () => {
     const [byzantine, honest, origin] = [4, 5, 6];
     const wired = (a: number, b: number): boolean => Math.max(a, b) < origin || Math.min(a, b) >= byzantine;
     const cluster = openBftCluster(4, { followers: 3, wired });
-    cluster.intercept(byzantine, (lane, parts) =>
+    cluster.interceptFrames(byzantine, (lane, parts) =>
       lane === "chain" ? [parts] : advertiseFalseRoutes(cluster.node(byzantine).key, parts),
     );
     cluster.crash(honest);
@@ -246,7 +251,7 @@ describe("a Byzantine follower", () => {
       ),
     ).toEqual(new Set([cluster.node(byzantine).key]));
     const id = cluster.write(origin, "around");
-    cluster.runUntil("it is committed", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
+    cluster.runUntil("it is committed", () => cluster.findTransactionPosition(id) !== undefined, INCLUSION_MAX_MS);
   });
 });
 
@@ -262,7 +267,7 @@ it("A producer that alone waits for another view gives its transactions to the l
   expect(cluster.listOtherNodes(alone).map((index) => view(cluster, index))).toEqual([1, 1, 1]);
   for (let i = 0; i < 3; i++) {
     const [id] = cluster.submit(alone) as [string];
-    cluster.runUntil("it is committed at once", () => cluster.findPosition(id) !== undefined, 500);
+    cluster.runUntil("it is committed at once", () => cluster.findTransactionPosition(id) !== undefined, 500);
   }
 });
 
@@ -279,6 +284,6 @@ it("A former producer whose lost record was confirmed gives its transactions to 
   expect(view(cluster, former)).toBeGreaterThan(view(cluster, leader));
   for (let i = 0; i < 3; i++) {
     const [id] = cluster.submit(former) as [string];
-    cluster.runUntil("it is committed at once", () => cluster.findPosition(id) !== undefined, 500);
+    cluster.runUntil("it is committed at once", () => cluster.findTransactionPosition(id) !== undefined, 500);
   }
 });

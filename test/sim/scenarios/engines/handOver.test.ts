@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../../../chain/genesis.ts";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
 import { SHUTDOWN_TIMEOUTS } from "../../../../consensus/replica/constants.ts";
-import { NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const { electionTimeoutMs } = CONSENSUS_DEFAULTS;
@@ -45,10 +45,10 @@ describe("leadership transfer", () => {
       expect((committedAt as number) - before).toBeLessThan(FEW_ROUND_TRIPS_MS);
       expect(simulation.oracles.finality.height).toBeGreaterThan(height);
       expect(cluster.leader).not.toBe(old);
-      for (const id of held) expect(cluster.findPosition(id)).toBeDefined();
+      for (const id of held) expect(cluster.findTransactionPosition(id)).toBeDefined();
       if (producers === 2) cluster.start(old);
       simulation.endWorkload();
-      cluster.settle();
+      cluster.awaitConvergence();
       // The hand-over changes the view once, and the stop of the old leader does not change it again.
       const highest = Math.max(...cluster.up.map((index) => cluster.status(index).engine.view));
       expect(highest).toBe(view + 1);
@@ -68,7 +68,7 @@ describe("leadership transfer", () => {
     expect(cluster.stop(old)).toBeLessThan(electionTimeoutMs / 2);
     expect(cluster.simulation.findLeader()).toBe(near);
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it.each<EngineName>(["raft", "vsr"])(
@@ -88,7 +88,7 @@ describe("leadership transfer", () => {
       }
       expect(leaders.indexOf(first, 1)).toBeGreaterThan(0);
       cluster.node(cluster.listOtherNodes(cluster.leader)[0] as number).step({ kind: "passLead" }); // a follower has none to pass
-      cluster.settle();
+      cluster.awaitConvergence();
     },
   );
 
@@ -108,7 +108,7 @@ describe("leadership transfer", () => {
     cluster.stop(old, SHUTDOWN_TIMEOUTS * electionTimeoutMs);
     expect(new Set(asked).size).toBe(2);
     expect(cluster.awaitLeader(old)).toBe(asked[1]);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("When nobody can take over, the leader gets its transactions committed and stops in time", () => {
@@ -120,14 +120,14 @@ describe("leadership transfer", () => {
     cluster.advance(10_000);
     cluster.awaitLeader(old);
     cluster.start(old);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A single producer gets its transactions committed and stops", () => {
     const cluster = Cluster.open(1);
     const held = cluster.submit(0, 50);
     expect(cluster.stop(0)).toBeLessThan(50);
-    for (const id of held) expect(cluster.findPosition(id)).toBeDefined();
+    for (const id of held) expect(cluster.findTransactionPosition(id)).toBeDefined();
   });
 
   it.each<EngineName>(["raft", "vsr", "bft"])(
@@ -155,7 +155,7 @@ describe("leadership transfer", () => {
     const { view } = cluster.status(leader).engine;
     const held = cluster.submit(follower, 50);
     cluster.stop(follower);
-    for (const id of held) expect(cluster.findPosition(id)).toBeDefined();
+    for (const id of held) expect(cluster.findTransactionPosition(id)).toBeDefined();
     cluster.advance(2_000);
     expect(cluster.status(leader).engine).toMatchObject({ view, status: "leader" });
   });
@@ -224,13 +224,13 @@ describe("a producer is stopped and started again under load", () => {
       if (needsAll(engine, producers)) longestMs = 0;
       cluster.runUntil(
         "what it was given is committed",
-        () => held.every((id) => cluster.findPosition(id) !== undefined),
+        () => held.every((id) => cluster.findTransactionPosition(id) !== undefined),
         LITTLE_MS,
       );
       cluster.advance(1_000);
       expect(longestMs).toBeLessThan(needsAll(engine, producers) ? 2 * LITTLE_MS : LITTLE_MS);
       simulation.endWorkload();
-      cluster.settle();
+      cluster.awaitConvergence();
     },
   );
 });

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { CERTIFICATE_INTERVAL_MS } from "../../../../consensus/replica/constants.ts";
 import { GRAFT_AFTER_MS } from "../../../../consensus/sync/constants.ts";
-import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
+import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { type Cluster, type ClusterOptions, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const HOP_MS = 10;

@@ -4,12 +4,12 @@
  * Byzantine producer answers with a low view.
  */
 import { expect, it } from "vitest";
-import { encodeHandoffEntry } from "../../../../consensus/bft/certificates.ts";
-import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
+import { encodeHandoffJustification } from "../../../../consensus/bft/certificates.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { type Cluster, createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { type Cluster, createByzantineToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** The Byzantine producer shows its blocks long after it has made them, so these chains tolerate any time. */
 function open(): Cluster {
@@ -33,17 +33,18 @@ it.each([
   const cluster = open();
   if (!watches) {
     const { bftPromises, views } = cluster.simulation.oracles;
-    Object.assign(bftPromises, { onSend: () => {}, onRecordDurable: () => {}, onRecordIssued: () => {} });
+    Object.assign(bftPromises, { onSend: () => {}, onRecordDurable: () => {}, onRecordWriteRequested: () => {} });
     Object.assign(views, {
-      onBlockSeen: (_node: number, block: Parameters<typeof views.addUnchecked>[0]) => views.addUnchecked(block),
+      onBlockSeen: (_node: number, block: Parameters<typeof views.addUncheckedBlock>[0]) =>
+        views.addUncheckedBlock(block),
     });
   }
   const { chainId } = cluster.simulation.genesis;
   expect(cluster.leader).toBe(FIRST);
   cluster.commit(FIRST, 3);
-  cluster.settle();
-  const byzantine = cluster.scriptPeer(BYZANTINE);
-  const toolkit = createToolkit(cluster, BYZANTINE);
+  cluster.awaitConvergence();
+  const byzantine = cluster.replaceWithScriptedPeer(BYZANTINE);
+  const toolkit = createByzantineToolkit(cluster, BYZANTINE);
   for (const to of [LOSER, FIRST, THIRD]) byzantine.connect(to);
 
   // The first leader closes its view. The Byzantine producer leads the next one.
@@ -60,14 +61,14 @@ it.each([
   // The Byzantine producer opens its view for one producer only, and asks that producer for the view after it.
   cluster.part([LOSER], [FIRST, THIRD]);
   cluster.advance(10_000);
-  const entry = encodeHandoffEntry(certificate);
+  const entry = encodeHandoffJustification(certificate);
   const view = closing.view + 1;
   const opening = toolkit.makeEmptyChild(closing, view, { time: closing.block.header.time + 1 }, { entry });
   byzantine.sendFrame(LOSER, "chain", encodeBlockFrame(opening));
   cluster.advance(100);
   const report = { view: closing.view, height: closing.height, id: closing.id };
   const ask = { kind: "viewChange", content: { view: view + 1, highQc: report } } as const;
-  byzantine.sendSigned(LOSER, ask, certificate);
+  byzantine.sendSignedMessage(LOSER, ask, certificate);
   cluster.advance(200);
   const payloads = (from: number) =>
     byzantine.heard.flatMap(({ from: by, lane, frame }) => {
@@ -95,7 +96,7 @@ it.each([
   cluster.start(LOSER);
   byzantine.connect(LOSER);
   cluster.advance(500);
-  byzantine.answerStartupRequest(LOSER);
+  byzantine.answerVoteRecoveryRequest(LOSER);
   cluster.advance(500);
 
   // The Byzantine producer opens its view for all, between two questions of the recovering producer.
@@ -134,14 +135,14 @@ it.each([
 
   // The third producer hears the old view change, and opens the view after it.
   const openRef = recordOf(cluster, THIRD).highQc;
-  byzantine.sendSigned(
+  byzantine.sendSignedMessage(
     THIRD,
     { kind: "viewChange", content: { view: view + 1, highQc: openRef } },
     recordOf(cluster, THIRD).highQcBytes,
   );
   // Evidence against the one that lost its disk is another consequence. The oracles go on without it.
-  if (!watches) cluster.simulation.oracles.distrust(cluster.node(LOSER).key);
-  byzantine.sendAs(LOSER, THIRD, "urgent", asked);
+  if (!watches) cluster.simulation.oracles.markFaulty(cluster.node(LOSER).key);
+  byzantine.sendSpoofed(LOSER, THIRD, "urgent", asked);
   cluster.runUntil("the third one leads", () => cluster.head(THIRD).view === view + 1, 5_000);
   const second = cluster.head(THIRD);
   byzantine.sendFrame(LOSER, "chain", encodeBlockFrame(second.block));
@@ -155,7 +156,7 @@ it.each([
     ] as const)
       for (const payload of payloads(from)) {
         const decoded = decodePayload(chainId, payload);
-        if (decoded.ok && decoded.value.kind === "votes") byzantine.sendAs(from, to, "urgent", payload);
+        if (decoded.ok && decoded.value.kind === "votes") byzantine.sendSpoofed(from, to, "urgent", payload);
       }
   }
   expect(cluster.height(THIRD)).toBeLessThan(committedRef.height);
@@ -167,9 +168,9 @@ it.each([
 it("A prepare that only a Byzantine producer remembers is not contradicted [B4]", () => {
   const cluster = open();
   cluster.commit(FIRST, 3);
-  cluster.settle();
-  const byzantine = cluster.scriptPeer(BYZANTINE);
-  const toolkit = createToolkit(cluster, BYZANTINE);
+  cluster.awaitConvergence();
+  const byzantine = cluster.replaceWithScriptedPeer(BYZANTINE);
+  const toolkit = createByzantineToolkit(cluster, BYZANTINE);
   for (const to of [LOSER, FIRST, THIRD]) byzantine.connect(to);
   cluster.node(FIRST).step({ kind: "handOver" });
   const closed = () =>
@@ -182,7 +183,7 @@ it("A prepare that only a Byzantine producer remembers is not contradicted [B4]"
   cluster.part([LOSER], [FIRST, THIRD]);
   cluster.advance(10_000);
   const view = closing.view + 1;
-  const opening = toolkit.makeEmptyChild(closing, view, {}, { entry: encodeHandoffEntry(certificate) });
+  const opening = toolkit.makeEmptyChild(closing, view, {}, { entry: encodeHandoffJustification(certificate) });
   byzantine.sendFrame(LOSER, "chain", encodeBlockFrame(opening));
   cluster.advance(100);
   const opener = cluster.head(LOSER);
@@ -205,7 +206,7 @@ it("A prepare that only a Byzantine producer remembers is not contradicted [B4]"
   cluster.start(LOSER);
   byzantine.connect(LOSER);
   cluster.advance(500);
-  byzantine.answerStartupRequest(LOSER);
+  byzantine.answerVoteRecoveryRequest(LOSER);
   // Between two questions of the producer that recovers, the Byzantine producer opens its view for all.
   const asks = () => byzantine.heard.filter(({ from, lane }) => from === LOSER && lane === "urgent").length;
   const before = asks();

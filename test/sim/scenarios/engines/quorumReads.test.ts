@@ -4,9 +4,14 @@ import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engin
 import { decodePayload, encodeReadIndexReply } from "../../../../consensus/messages.ts";
 import { READ_TIMEOUT_MS, QUORUM_READ_INTERVAL_MS } from "../../../../consensus/replica/constants.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
-import type { HostileNode } from "../../../../tools/sim/byzantine/hostile.ts";
-import { readWire } from "../../../../tools/sim/oracles/wire.ts";
-import { Cluster, misbehave, createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import type { HostileNode } from "../../../../tools/sim/byzantine/hostileNodes.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
+import {
+  Cluster,
+  startByzantineBehaviour,
+  createByzantineToolkit,
+  openBftCluster,
+} from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Begins a read, and waits for its end. @returns "readable", or why it was refused */
 function read(cluster: Cluster, index: number): string {
@@ -30,11 +35,11 @@ function read(cluster: Cluster, index: number): string {
 function keepBehind(cluster: Cluster, ...behind: number[]): void {
   const passes = new Set(["readIndex", "readIndexReply", "routes", "routeRequest", "seqnoRequest"]);
   for (const index of cluster.up) {
-    if (cluster.node(index).hostile === undefined) cluster.intercept(index, (_, parts) => [parts]);
+    if (cluster.node(index).hostile === undefined) cluster.interceptFrames(index, (_, parts) => [parts]);
     const hostile = cluster.node(index).hostile as HostileNode;
     const instead = hostile.rewriteFrame.bind(hostile);
     hostile.rewriteFrame = (lane, parts, to) =>
-      behind.includes(to) && !passes.has(readWire(lane, parts).kind) ? [] : instead(lane, parts, to);
+      behind.includes(to) && !passes.has(decodeWireFrame(lane, parts).kind) ? [] : instead(lane, parts, to);
   }
 }
 
@@ -42,7 +47,7 @@ function settled(producers: number, options: Parameters<typeof openBftCluster>[1
   const cluster = openBftCluster(producers, options);
   cluster.advance(3_000);
   cluster.commit(cluster.simulation.honest[0]?.index as number);
-  cluster.settle();
+  cluster.awaitConvergence();
   return cluster;
 }
 
@@ -67,7 +72,8 @@ describe("Linearizable reads under BFT", () => {
     const cluster = settled(4, { followers: 1 });
     let questions = 0;
     cluster.simulation.listeners.push({
-      onSend: (_, to, lane, parts) => void (to === 0 && readWire(lane, parts).kind === "readIndex" && questions++),
+      onSend: (_, to, lane, parts) =>
+        void (to === 0 && decodeWireFrame(lane, parts).kind === "readIndex" && questions++),
     });
     for (let ms = 0; ms < 200; ms++) {
       for (let i = 0; i < 10; i++) cluster.read(4);
@@ -81,7 +87,9 @@ describe("Linearizable reads under BFT", () => {
   it("A read is refused if no quorum answers, as when the other producers run a release without such reads", () => {
     const cluster = settled(4);
     for (const index of [2, 3])
-      cluster.intercept(index, (lane, parts) => (readWire(lane, parts).kind === "readIndexReply" ? [] : [parts]));
+      cluster.interceptFrames(index, (lane, parts) =>
+        decodeWireFrame(lane, parts).kind === "readIndexReply" ? [] : [parts],
+      );
     expect(read(cluster, 0)).toBe("noQuorum");
   });
 
@@ -89,7 +97,7 @@ describe("Linearizable reads under BFT", () => {
     const cluster = settled(4, { followers: 1, byzantine: 1 });
     const byzantine = cluster.simulation.byzantineNodes[0]?.index as number;
     const [late, writer] = cluster.listOtherNodes(byzantine, cluster.leader) as [number, number];
-    misbehave(cluster, byzantine, "falseReads");
+    startByzantineBehaviour(cluster, byzantine, "falseReads");
     keepBehind(cluster, late, 4);
     cluster.commit(writer);
     for (let i = 0; i < 3; i++) for (const reader of [late, 4]) expect(read(cluster, reader)).toBe("behind");
@@ -97,7 +105,7 @@ describe("Linearizable reads under BFT", () => {
 
   it("A Byzantine producer cannot hold up reads", () => {
     const cluster = settled(4, { followers: 1, byzantine: 1 });
-    misbehave(cluster, cluster.simulation.byzantineNodes[0]?.index as number, "falseReads");
+    startByzantineBehaviour(cluster, cluster.simulation.byzantineNodes[0]?.index as number, "falseReads");
     for (let i = 0; i < 20; i++) expect(read(cluster, 4)).toBe("readable");
   });
 
@@ -107,8 +115,8 @@ describe("Linearizable reads under BFT", () => {
     const { height } = cluster.head(knowing);
     // Commits and certificates reach one producer only.
     for (const index of cluster.up)
-      cluster.intercept(index, (lane, parts, to) => {
-        const message = readWire(lane, parts);
+      cluster.interceptFrames(index, (lane, parts, to) => {
+        const message = decodeWireFrame(lane, parts);
         const tells = message.kind === "votes" ? message.votes.some(({ commit }) => commit) : message.kind === "quorum";
         return tells && to !== knowing ? [] : [parts];
       });
@@ -117,7 +125,7 @@ describe("Linearizable reads under BFT", () => {
     cluster.read(4);
     cluster.advance(100);
     expect([cluster.height(4), cluster.reads.seen]).toEqual([height, 0]);
-    for (const index of cluster.up) cluster.intercept(index, (_, parts) => [parts]);
+    for (const index of cluster.up) cluster.interceptFrames(index, (_, parts) => [parts]);
     cluster.runUntil("the read is answered", () => cluster.reads.seen === 1, READ_TIMEOUT_MS);
   });
 
@@ -125,8 +133,8 @@ describe("Linearizable reads under BFT", () => {
     const cluster = settled(4, { followers: 1 });
     const old = new Map<number, readonly Uint8Array[]>();
     for (const index of [0, 1, 2, 3])
-      cluster.intercept(index, (lane, parts) => {
-        if (readWire(lane, parts).kind !== "readIndexReply") return [parts];
+      cluster.interceptFrames(index, (lane, parts) => {
+        if (decodeWireFrame(lane, parts).kind !== "readIndexReply") return [parts];
         if (!old.has(index))
           old.set(
             index,
@@ -197,7 +205,7 @@ describe("Linearizable reads across changes", () => {
 
   /** Lets a node answer each question of a read at once with height 0. */
   function answerWithZero(cluster: Cluster, byzantine: number): void {
-    const toolkit = createToolkit(cluster, byzantine);
+    const toolkit = createByzantineToolkit(cluster, byzantine);
     cluster.simulation.corrupt(cluster.node(byzantine));
     cluster.node(byzantine).hostile = {
       index: byzantine,
@@ -257,8 +265,8 @@ describe("Linearizable reads across changes", () => {
     cluster.propose(0, [0, 1, 2, 3], "bft");
     cluster.runUntil("the follower has the proposal", () => cluster.head(4).setsAfter.next !== undefined, 1_000);
     let questions = 0;
-    cluster.intercept(4, (lane, parts) => {
-      if (readWire(lane, parts).kind === "readIndex" && cluster.node(4).engine === "raft") questions++;
+    cluster.interceptFrames(4, (lane, parts) => {
+      if (decodeWireFrame(lane, parts).kind === "readIndex" && cluster.node(4).engine === "raft") questions++;
       return [parts];
     });
     expect([read(cluster, 4), questions]).toEqual(["readable", 0]);

@@ -74,7 +74,7 @@ describe("linearizable reads", () => {
     cluster.advance(READ_TIMEOUT_MS + 1_000);
     expect(cluster.reads).toEqual({ seen: 2, refused: 2 });
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
     cluster.read(old);
     cluster.runUntil("it reads again", () => cluster.reads.seen === 3, 1_000);
   });

@@ -4,15 +4,15 @@
  */
 import { describe, expect, it, vi } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { encodeHandoffEntry } from "../../../../consensus/bft/certificates.ts";
-import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
+import { encodeHandoffJustification } from "../../../../consensus/bft/certificates.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import { type ConsensusMessage, decodePayload } from "../../../../consensus/messages.ts";
-import { raftRecordMessage } from "../../../../consensus/raft/record.ts";
+import { raftRecordMessage } from "../../../../consensus/raft/raftVoteRecord.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, createByzantineToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
-import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 
 /** Returns the signed consensus message in a frame of the urgent lane. */
 function signedMessage(cluster: Cluster, frame: Uint8Array): ConsensusMessage | undefined {
@@ -28,7 +28,7 @@ function isOutdated(cluster: Cluster, index: number): boolean {
 
 it("A BFT producer that starts before the others waits for a quorum, and reports no lost record", () => {
   const cluster = openBftCluster(4);
-  cluster.settle();
+  cluster.awaitConvergence();
   for (const index of [0, 1, 2, 3]) cluster.crash(index);
   cluster.start(0);
   cluster.advance(2_000);
@@ -44,7 +44,7 @@ describe("a BFT producer restored from an old backup", () => {
   /** A producer that voted for committed blocks, died, and comes back with an old copy of its directory. */
   function restored(): Cluster {
     const cluster = openBftCluster(4, { backsUp: true });
-    cluster.settle();
+    cluster.awaitConvergence();
     cluster.commit(cluster.leader, 3);
     cluster.crash(VOTER);
     cluster.damageDisk(VOTER, "backup");
@@ -56,10 +56,15 @@ describe("a BFT producer restored from an old backup", () => {
    */
   function secondBlock(cluster: Cluster): void {
     const zero = cluster.simulation.genesisBlock;
-    const byzantine = cluster.scriptPeer(1);
+    const byzantine = cluster.replaceWithScriptedPeer(1);
     const node = cluster.node(0).replica.ledger.get(zero.id) ?? cluster.node(VOTER).replica.ledger.oldest;
-    const entry = encodeHandoffEntry(new Uint8Array(0));
-    const block = createToolkit(cluster, 1).makeEmptyChild(node, 1, { time: zero.header.time + 99 }, { entry });
+    const entry = encodeHandoffJustification(new Uint8Array(0));
+    const block = createByzantineToolkit(cluster, 1).makeEmptyChild(
+      node,
+      1,
+      { time: zero.header.time + 99 },
+      { entry },
+    );
     byzantine.connect(VOTER);
     byzantine.sendFrame(VOTER, "chain", encodeBlockFrame(block));
   }
@@ -79,7 +84,7 @@ describe("a BFT producer restored from an old backup", () => {
       cluster.crash(index);
       cluster.start(index);
     }
-    cluster.settle();
+    cluster.awaitConvergence();
     cluster.advance(2_000);
     expect(cluster.status(VOTER)).toMatchObject({
       engine: { status: "recovering" },
@@ -92,7 +97,7 @@ describe("a BFT producer restored from an old backup", () => {
     const cluster = restored();
     cluster.start(VOTER);
     cluster.commit(cluster.leader, 2);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(isOutdated(cluster, VOTER)).toBe(true);
     expect(cluster.height(VOTER)).toBe(cluster.height(cluster.leader));
   });
@@ -111,7 +116,7 @@ describe("a BFT producer restored from an old backup", () => {
     // The only neighbour has restarted and cannot tell any votes.
     cluster.crash(1);
     cluster.start(1);
-    cluster.settle();
+    cluster.awaitConvergence();
     for (const index of [0, 3]) cluster.block(VOTER, index);
     cluster.simulation.network.clog(VOTER);
     cluster.start(VOTER);
@@ -137,11 +142,11 @@ describe("a BFT producer restored from an old backup", () => {
     cluster.commit(cluster.leader, 3);
     cluster.crash(VOTER);
     cluster.damageDisk(VOTER, "backup");
-    const byzantine = cluster.scriptPeer(1);
+    const byzantine = cluster.replaceWithScriptedPeer(1);
     cluster.isolate(VOTER);
     cluster.start(VOTER);
     byzantine.connect(VOTER);
-    for (const { from, payload } of early) byzantine.sendAs(from, VOTER, "urgent", payload);
+    for (const { from, payload } of early) byzantine.sendSpoofed(from, VOTER, "urgent", payload);
     secondBlock(cluster);
     cluster.advance(3_000);
     expect(cluster.status(VOTER).engine.status).toBe("recovering");
@@ -151,8 +156,8 @@ describe("a BFT producer restored from an old backup", () => {
   it("It votes twice when all producers that heard its votes are Byzantine or have restarted (a known limit)", () => {
     const cluster = restored();
     // An uncommitted block would end the view before the second block arrives.
-    cluster.settle();
-    cluster.scriptPeer(1);
+    cluster.awaitConvergence();
+    cluster.replaceWithScriptedPeer(1);
     for (const index of [0, 3]) {
       cluster.crash(index);
       cluster.start(index);
@@ -243,7 +248,7 @@ describe.each([
     cluster.start(loser);
     cluster.commit(loser, 2);
     cluster.start(spare);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("The producer never takes part without the confirmation", () => {
@@ -257,7 +262,7 @@ describe.each([
 /** Lets only one candidate stand for election, and only the voter hear its request. Its requests for pre-votes reach all. */
 function letOneHear(cluster: Cluster, voter: number, candidate: number, others: readonly number[]): void {
   for (const index of others)
-    cluster.intercept(index, (lane, parts, to) => {
+    cluster.interceptFrames(index, (lane, parts, to) => {
       const said = lane === "urgent" ? signedMessage(cluster, concatBytes(...parts)) : undefined;
       if (said?.kind !== "requestVote") return [parts];
       return index === candidate && (said.content.preVote || to === voter) ? [parts] : [];
@@ -269,7 +274,7 @@ describe("a Raft voter that lost its record when only a candidate knows its vote
   function lost() {
     const cluster = Cluster.open(5);
     cluster.commit(cluster.leader);
-    cluster.settle();
+    cluster.awaitConvergence();
     const dead = cluster.leader;
     const others = cluster.listOtherNodes(dead);
     const [candidate, voter] = others as [number, number];
@@ -301,7 +306,7 @@ describe("a Raft voter that lost its record when only a candidate knows its vote
     cluster.heal();
     cluster.runUntil("it takes part again", () => cluster.status(voter).engine.status !== "recovering", 20_000);
     expect(cluster.head(voter).view).toBeGreaterThan(votedIn);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("It stays out of the earlier views when the candidate tells its view to the voter alone [S13]", () => {
@@ -342,12 +347,12 @@ describe("an old backup of a producer whose loss was once confirmed", () => {
     }
     cluster.runUntil("the voter leads", () => cluster.simulation.findLeader() === VOTER, 10_000);
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
     cluster.isolate(2);
     cluster.node(VOTER).step({ kind: "handOver" });
     cluster.runUntil("1 leads", () => cluster.simulation.findLeader() === 1, 10_000);
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
     cluster.isolate(2);
     cluster.commit(1, 3);
     cluster.crash(VOTER);
@@ -360,7 +365,7 @@ describe("an old backup of a producer whose loss was once confirmed", () => {
     expect(cluster.simulation.findLeader([cluster.node(2), cluster.node(VOTER)])).toBeUndefined();
     cluster.heal();
     cluster.awaitLeader(undefined, 15_000);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -405,8 +410,8 @@ describe.each(["raft", "vsr"] as const)("a restored %s producer that meets only 
     cluster.awaitLeader(first, 10_000);
     // The new leader has heard no ack of the restored producer, and sends it nothing but heartbeats.
     cluster.part([restored], [first]);
-    cluster.intercept(next, (lane, parts, to) => {
-      const isHeartbeat = lane === "urgent" && readWire(lane, parts).kind !== "certificate";
+    cluster.interceptFrames(next, (lane, parts, to) => {
+      const isHeartbeat = lane === "urgent" && decodeWireFrame(lane, parts).kind !== "certificate";
       return to !== restored || isHeartbeat ? [parts] : [];
     });
     cluster.start(restored);
@@ -430,7 +435,7 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
     const options = { followers, changes: "proposed", settings: { tenureBlocks: 5 } } as const;
     const cluster = openBftCluster(7, options);
     for (let i = 0; i < 3; i++) cluster.commit(1);
-    cluster.settle();
+    cluster.awaitConvergence();
     return cluster;
   }
 
@@ -450,7 +455,10 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
       const question = message?.kind === "summary" ? message.content.question : undefined;
       if (question === undefined) continue;
       const answer = { asker, question, votes: [] };
-      byzantine.sendSigned(LOSER, { kind: "summary", content: { view: NEVER_REACHED, irreversibleHeight: 0, answer } });
+      byzantine.sendSignedMessage(LOSER, {
+        kind: "summary",
+        content: { view: NEVER_REACHED, irreversibleHeight: 0, answer },
+      });
     }
   }
 
@@ -465,7 +473,7 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
 
   it("A Byzantine producer that was removed does not keep the producer out for ever", () => {
     const cluster = open(0);
-    const byzantine = cluster.scriptPeer(BYZANTINE);
+    const byzantine = cluster.replaceWithScriptedPeer(BYZANTINE);
     loseRecord(cluster);
     mislead(cluster, byzantine);
     cluster.advance(1_000);
@@ -475,10 +483,10 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
 
   it("Three Byzantine producers, each in the place of the one before, do not keep the producer out for ever", () => {
     const cluster = open(2);
-    const first = cluster.scriptPeer(BYZANTINE);
+    const first = cluster.replaceWithScriptedPeer(BYZANTINE);
     const silent = 6;
     // The producer must wait for this answer while the Byzantine producers take turns.
-    cluster.intercept(silent, (lane, parts, to) => {
+    cluster.interceptFrames(silent, (lane, parts, to) => {
       const isAnswer =
         to === LOSER && lane === "urgent" && signedMessage(cluster, concatBytes(...parts))?.kind === "summary";
       return isAnswer ? [] : [parts];
@@ -487,9 +495,9 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
     mislead(cluster, first);
     for (const index of [7, 8]) {
       const producers = [0, 1, 2, 4, 5, 6, index];
-      cluster.beginChange(1, producers);
-      const byzantine = cluster.scriptPeer(index);
-      cluster.awaitProducers(producers, 60_000);
+      cluster.beginProducerChange(1, producers);
+      const byzantine = cluster.replaceWithScriptedPeer(index);
+      cluster.awaitProducerChangeDone(producers, 60_000);
       mislead(cluster, byzantine);
     }
     expect(cluster.status(LOSER).engine.status).toBe("recovering");
@@ -504,7 +512,7 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
 it("A producer with a new record does not vote in views that it was told, even when no other node has to answer any more", () => {
   const cluster = Cluster.open(7, { changes: "proposed" });
   cluster.commit(cluster.leader);
-  cluster.settle();
+  cluster.awaitConvergence();
   const first = cluster.leader;
   const others = cluster.listOtherNodes(first);
   const [candidate, voter, dead] = others as [number, number, number];
@@ -537,7 +545,7 @@ it("A producer with a new record does not vote in views that it was told, even w
   cluster.advance(3_000);
   expect(cluster.status(voter).engine.status).toBe("recovering");
   // The messages of the voter are lost for a while, so that the others do not hear of the later view from it.
-  cluster.intercept(voter, (lane, parts) => (lane === "urgent" ? [] : [parts]));
+  cluster.interceptFrames(voter, (lane, parts) => (lane === "urgent" ? [] : [parts]));
   // The dead producer is removed, as docs/guides/recovery.md says.
   const set = [0, 1, 2, 3, 4, 5, 6].filter((each) => each !== dead);
   cluster.propose(cluster.leader, set);
@@ -562,8 +570,8 @@ it("A BFT producer with an old record reports no less than it has committed, alt
   const { leader } = cluster;
   const voter = cluster.listOtherNodes(leader, leader + 1)[0] as number;
   cluster.advance(500);
-  cluster.intercept(voter, (lane, parts) =>
-    lane === "urgent" && readWire(lane, parts).kind === "votes" ? [] : [parts],
+  cluster.interceptFrames(voter, (lane, parts) =>
+    lane === "urgent" && decodeWireFrame(lane, parts).kind === "votes" ? [] : [parts],
   );
   cluster.commit(leader);
   cluster.advance(500);

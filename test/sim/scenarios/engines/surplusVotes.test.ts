@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import type { SignedVote } from "../../../../consensus/bft/messages.ts";
 import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
-import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { withFaultyLeader } from "../guarantees/faultyLeader.ts";
 
 /** The honest producers certify a block without its leader. Their commit votes are lost, so that it stays uncommitted. */
@@ -10,8 +10,8 @@ function withCertifiedBlock(isValid?: boolean) {
   const faulty = withFaultyLeader();
   const { cluster, honest, toolkit, timeMs, show, tell } = faulty;
   for (const index of honest)
-    cluster.intercept(index, (lane, parts) => {
-      const message = readWire(lane, parts);
+    cluster.interceptFrames(index, (lane, parts) => {
+      const message = decodeWireFrame(lane, parts);
       return message.kind === "votes" && message.votes.some(({ commit }) => commit) ? [] : [parts];
     });
   const { block } = forgeBlock(toolkit, cluster.head(honest[0]), { time: timeMs() });
@@ -38,7 +38,7 @@ it.each([true, false])("A surplus prepare returns to its signer only if its sign
   cluster.advance(20);
   peer.connect(honest[0]);
   const returned = peer.heard
-    .map(({ lane, frame }) => readWire(lane, [frame]))
+    .map(({ lane, frame }) => decodeWireFrame(lane, [frame]))
     .flatMap((message) =>
       message.kind === "votes" && message.signer === peer.key ? message.votes.map(({ id }) => id) : [],
     );

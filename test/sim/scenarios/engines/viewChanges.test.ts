@@ -5,7 +5,7 @@ import { toBlockRef } from "../../../../chain/block/header.ts";
 import { getPrimary } from "../../../../consensus/leading/headerRules.ts";
 import { encodeSigned } from "../../../../consensus/messages.ts";
 import { Incarnations } from "../../../../consensus/vsr/incarnations.ts";
-import { vsrRecordMessage } from "../../../../consensus/vsr/record.ts";
+import { vsrRecordMessage } from "../../../../consensus/vsr/vsrVoteRecord.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -44,7 +44,7 @@ function meetAndSettle(cluster: Cluster, opener: number, backup: number): void {
   cluster.unblock(backup, opener);
   cluster.advance(400);
   cluster.heal();
-  cluster.settle();
+  cluster.awaitConvergence();
 }
 
 /** The replica loses its disk with its record, and recovers from what the others tell it. */
@@ -88,7 +88,7 @@ describe("view changes", () => {
     for (const victim of victims) cluster.crash(victim);
     cluster.commit(cluster.awaitLeader());
     cluster.startAll();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("The turn passes to a living producer when the next primaries are dead without anybody being told", () => {
@@ -110,7 +110,7 @@ describe("view changes", () => {
     cluster.commit(cluster.leader);
     expect(viewOf(cluster, away)).toBe(view);
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(viewOf(cluster, cluster.leader)).toBe(view);
   });
 
@@ -124,7 +124,7 @@ describe("view changes", () => {
     cluster.commit(leader);
     expect(cluster.status(old).engine.status).not.toBe("leader");
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.status(old).engine.status).toBe("follower");
   });
 
@@ -136,7 +136,7 @@ describe("view changes", () => {
     cluster.start(old);
     cluster.commit(cluster.awaitLeader());
     expect(viewOf(cluster, cluster.leader)).toBeGreaterThan(view);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -163,7 +163,7 @@ describe("a lost record [V2]", () => {
     cluster.start(old);
     cluster.awaitLeader(old, 5_000);
     cluster.runUntil("it follows", () => cluster.status(old).engine.status === "follower", 10_000);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("Two replicas of three that lost their disks at the same time wait for an operator", () => {
@@ -206,7 +206,7 @@ describe("a lost record [V2]", () => {
         () => cluster.up.every((index) => cluster.status(index).engine.status !== "recovering"),
         30_000,
       );
-      cluster.settle();
+      cluster.awaitConvergence();
     },
   );
 

@@ -1,7 +1,7 @@
 /** A BFT producer with a new vote record asks the others for the view from which it may vote [B11]. */
 import { expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { VIEW_REQUEST_ID } from "../../../../consensus/bft/viewRequests.ts";
+import { VIEW_REQUEST_ID } from "../../../../consensus/bft/viewSkipRequests.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -17,7 +17,7 @@ it.each([0, 1, 2, 3])(
   (loser) => {
     const cluster = openBftCluster(4);
     cluster.commit(0);
-    cluster.settle();
+    cluster.awaitConvergence();
     loseDisk(cluster, loser);
     cluster.runUntil("it votes again", () => cluster.status(loser).engine.status !== "recovering", 5_000);
     const { view } = cluster.head(loser);
@@ -34,7 +34,7 @@ it("A producer comes back although a busy leader ignores its request", () => {
   const cluster = openBftCluster(4);
   const { leader } = cluster;
   const { chainId } = cluster.simulation.genesis;
-  cluster.intercept(0, (lane, parts, to) => {
+  cluster.interceptFrames(0, (lane, parts, to) => {
     const payload = lane === "urgent" && to === leader ? decodeEnvelope(concatBytes(...parts))?.payload : undefined;
     const decoded = payload && decodePayload(chainId, payload);
     const message = decoded?.ok === true && decoded.value.kind === "signed" ? decoded.value.message : undefined;
@@ -50,14 +50,14 @@ it("A producer comes back although a busy leader ignores its request", () => {
 
 it("A Byzantine producer that asks for later views all the time gets ever fewer of them, and the chain goes on", () => {
   const cluster = openBftCluster(4);
-  const byzantine = cluster.scriptPeer(3);
+  const byzantine = cluster.replaceWithScriptedPeer(3);
   const honest = [0, 1, 2];
   for (const to of honest) byzantine.connect(to);
   const viewsIn = (seconds: number, ahead: number): number => {
     const before = cluster.status(0).engine.view;
     for (let second = 0; second < seconds; second++) {
       const content = { view: cluster.status(0).engine.view + ahead, irreversibleHeight: 0, question: VIEW_REQUEST_ID };
-      for (const to of honest) byzantine.sendSigned(to, { kind: "summary", content });
+      for (const to of honest) byzantine.sendSignedMessage(to, { kind: "summary", content });
       cluster.advance(1_000);
     }
     return cluster.status(0).engine.view - before;

@@ -1,9 +1,9 @@
 /** The view timeout of BFT adapts to the network (docs/design/protocol.md, section 7, "View changes"). */
 import { expect, it } from "vitest";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
-import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
+import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import { commitOne, getHighestView, getLeaderIndex } from "../../../../tools/sim/scenarios/conformance.ts";
+import { commitOneTransaction, getHighestView, getLeaderIndex } from "../../../../tools/sim/scenarios/conformance.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 const { viewTimeoutMs } = CONSENSUS_DEFAULTS;
@@ -12,7 +12,7 @@ const { viewTimeoutMs } = CONSENSUS_DEFAULTS;
 function write(cluster: Cluster, count: number): number[] {
   return Array.from({ length: count }, (_, n) => {
     const id = cluster.write(n % 4, `key ${n}`);
-    return cluster.runUntil("a write is committed", () => cluster.findPosition(id) !== undefined, 50_000);
+    return cluster.runUntil("a write is committed", () => cluster.findTransactionPosition(id) !== undefined, 50_000);
   });
 }
 
@@ -23,7 +23,7 @@ function failover(cluster: Cluster): number {
   cluster.crash(leader, true);
   for (const index of cluster.up) cluster.submit(index);
   const tookMs = cluster.runUntil("the view changes", () => getHighestView(cluster) > view, 10 * viewTimeoutMs);
-  commitOne(cluster, cluster.up[0] as number, 10 * viewTimeoutMs);
+  commitOneTransaction(cluster, cluster.up[0] as number, 10 * viewTimeoutMs);
   return tookMs;
 }
 
@@ -49,7 +49,7 @@ it("After a slow time a fast network replaces a silent leader as quickly as befo
   network.profile = NO_FAULTS;
   cluster.advance(5_000);
   write(cluster, 25);
-  cluster.settle();
+  cluster.awaitConvergence();
   expect(failover(cluster)).toBeLessThan(1.3 * viewTimeoutMs);
 });
 
@@ -58,6 +58,6 @@ it("A failover on a fast network does not slow down the next one", () => {
   cluster.advance(3_000);
   for (let i = 0; i < 2; i++) {
     expect(failover(cluster)).toBeLessThan(1.3 * viewTimeoutMs);
-    cluster.settle();
+    cluster.awaitConvergence();
   }
 });

@@ -1,9 +1,13 @@
 /** Calls without priority get their share of a busy chain, and leave the rest to submitted transactions [Q3]. */
 import { describe, expect, it } from "vitest";
-import { STEPS_PER_MS } from "../../../../chain/execution/isolation.ts";
+import { STEPS_PER_MS } from "../../../../chain/execution/isolationLimits.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
-import { createCallApplication, encodeOrder, schedulePlanned } from "../../../../tools/sim/flood/calls.ts";
-import { beginLoad } from "../../../../tools/sim/flood/members.ts";
+import {
+  createSchedulingApplication,
+  encodeSchedulePayload,
+  scheduleIgnoringRefusal,
+} from "../../../../tools/sim/flood/scheduledCallWorkload.ts";
+import { beginHonestLoad } from "../../../../tools/sim/flood/honestMembers.ts";
 import { InclusionOracle } from "../../../../tools/sim/oracles/guarantees/inclusion.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -17,9 +21,9 @@ const MEASURED_MS = 4_000;
 function measure(engine, jobs: string[], { underWay = 1, steps = 3_000_000, slowness = 1 } = {}) {
   const plan = (key: string) => ({ key, kind: "background", steps: 10_000_000, takes: steps, copies: 1 }) as const;
   const application = () => ({
-    ...createCallApplication(),
+    ...createSchedulingApplication(),
     prepare(_state, _version, _rules, { scheduler, time }) {
-      if (jobs.includes("migration")) schedulePlanned(scheduler, time, plan("migration"));
+      if (jobs.includes("migration")) scheduleIgnoringRefusal(scheduler, time, plan("migration"));
     },
   });
   const heavy = ([first]) => ((slowness - 1) * 1_000 * (first === 0x7b ? steps : 1_340_000)) / STEPS_PER_MS;
@@ -31,10 +35,12 @@ function measure(engine, jobs: string[], { underWay = 1, steps = 3_000_000, slow
   cluster.awaitLeader();
   const node = cluster.node(1);
   if (jobs.includes("member"))
-    workload.submit(node, [workload.sign(node, encodeOrder({ schedule: [plan("member")] }), 9)]);
+    workload.submit(node, [
+      workload.makeSignedTransaction(node, encodeSchedulePayload({ schedule: [plan("member")] }), 9),
+    ]);
   const inclusion = new InclusionOracle(() => simulation.nowMs);
   simulation.listeners.push({ onStep: (_, __, effects) => inclusion.onStep(effects) });
-  beginLoad(simulation, node, { load: { underWay, operations: 20 } }, inclusion);
+  beginHonestLoad(simulation, node, { load: { underWay, operations: 20 } }, inclusion);
   // The calls may take the share of a second at once.
   cluster.advance(2_000);
   const [from, writesBefore] = [node.replica.ledger.irreversible.height, inclusion.count];

@@ -1,11 +1,11 @@
 /** A cap binds a member whichever way it submits, also as a faulty leader, and takes nothing from the others. */
 import { describe, expect, it } from "vitest";
 import { concatBytes, toHex } from "../../../../base/bytes.ts";
-import { billMessage, readBill, computeVoucherDigest } from "../../../../chain/block/bill.ts";
+import { billMessage, decodeUsageBill, hashPayerVoucher } from "../../../../chain/block/usageBill.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import { decodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { computeFee } from "../../../../chain/execution/cost.ts";
-import { findCaps } from "../../../../chain/producers/caps.ts";
+import { getUsageCaps } from "../../../../chain/producers/usageCaps.ts";
 import { encodeBlockEvidence } from "../../../../consensus/bft/evidence.ts";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { encodeEvidencePayload, encodeTransactionForward } from "../../../../consensus/messages.ts";
@@ -22,7 +22,7 @@ const FEE = computeFee(new Uint8Array(BYTES));
 function decide(cluster: Cluster, at: number, caps: Record<number, string>): void {
   const clauses = Object.entries(caps).map(([index, cap]) => [`cap/${cluster.node(+index).key}`, `${index},${cap}`]);
   cluster.simulation.proposeClauses(at, Object.fromEntries(clauses));
-  const isDone = (index) => findCaps(cluster.node(index).replica.ledger.irreversible.sets).size === clauses.length;
+  const isDone = (index) => getUsageCaps(cluster.node(index).replica.ledger.irreversible.sets).size === clauses.length;
   cluster.runUntil("the caps are in force", () => cluster.up.every(isDone), 20_000);
 }
 
@@ -34,7 +34,7 @@ function open(engine, options = {}) {
   const [other] = cluster.listOtherNodes(capped);
   gates.setAdmission(capped, [4], true);
   gates.setAdmission(other, [5], true);
-  cluster.settle();
+  cluster.awaitConvergence();
   const answers = [];
   listeners.push({
     onStep: (_node, _input, effects) => answers.push(...effects.flatMap((each) => each.answers ?? [])),
@@ -47,7 +47,7 @@ function open(engine, options = {}) {
     );
     return answers.slice(-count);
   };
-  const countCommitted = (some) => some.filter(({ id }) => cluster.findPosition(id) !== undefined).length;
+  const countCommitted = (some) => some.filter(({ id }) => cluster.findTransactionPosition(id) !== undefined).length;
   return { cluster, capped, other, submit, countCommitted };
 }
 
@@ -66,7 +66,7 @@ describe.each(["raft", "bft"] as const)("Under %s", (engine) => {
     expect(countCommitted(flood)).toBeGreaterThan(55);
     expect(countCommitted(flood)).toBeLessThanOrEqual(71);
     expect(flood.at(-1)).toMatchObject({ status: "full", retryAfterMs: expect.any(Number) });
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(countCommitted(flood)).toBe(flood.filter(({ status }) => status === "accepted").length);
   });
 
@@ -76,7 +76,7 @@ describe.each(["raft", "bft"] as const)("Under %s", (engine) => {
     const { workload } = cluster.simulation;
     const { payload } = decodeTransaction(workload.makeSizedTransaction(cluster.node(capped), BYTES)).value;
     const submitAs = (at, author) =>
-      workload.submit(cluster.node(at), [workload.sign(cluster.node(at), payload, author)]);
+      workload.submit(cluster.node(at), [workload.makeSignedTransaction(cluster.node(at), payload, author)]);
     const ids = [];
     for (let round = 0; round < 250; round++) {
       submitAs(capped, 0);
@@ -106,7 +106,7 @@ describe.each(["raft", "bft"] as const)("Under %s", (engine) => {
     const before = observe();
     cluster.advance(3_000);
     expect(observe()).toEqual(before);
-    cluster.settle(15_000);
+    cluster.awaitConvergence(15_000);
     expect([countCommitted(accepted), cluster.simulation.workload.counts.expired]).toEqual([2, 2]);
   });
 });
@@ -118,7 +118,7 @@ it("A member that submits one by one signs a voucher for several transactions", 
   cluster.advance(50);
   const blocks = cluster.simulation.oracles.listCommittedBlocks(cluster.height(other));
   expect(countCommitted(sent)).toBe(100);
-  expect(blocks.flatMap(({ bill }) => readBill(bill).vouchers).length).toBeLessThan(20);
+  expect(blocks.flatMap(({ bill }) => decodeUsageBill(bill).vouchers).length).toBeLessThan(20);
 });
 
 it.each([
@@ -141,7 +141,7 @@ it.each([
     const node = cluster.node(cluster.leader);
     for (const index of when === "before" ? [poor, rich] : [rich, poor]) {
       const from = cluster.node(index).key;
-      const voucher = { signer: from, ids, signature: keys.sign(from, computeVoucherDigest(genesis.chainId, ids)) };
+      const voucher = { signer: from, ids, signature: keys.sign(from, hashPayerVoucher(genesis.chainId, ids)) };
       const envelope = { source: from, destinations: [node.key], ttl: 1, broadcast: false };
       const parts = encodeEnvelope(envelope, encodeTransactionForward(encodeList(transactions), [voucher]));
       node.step({ kind: "received", from, lane: "bulk", frame: concatBytes(...parts) });
@@ -165,7 +165,7 @@ it("The use of a cap outlasts a restart of all nodes, and reaches a node that jo
   for (const index of cluster.up) cluster.crash(index);
   cluster.startAll();
   cluster.awaitLeader();
-  cluster.settle();
+  cluster.awaitConvergence();
   expect(cluster.simulation.oracles.snapshots.joined).toBeGreaterThan(0);
   for (const at of [capped, 4]) expect(submit(at)).toMatchObject([{ code: "CAP_REACHED" }]);
 });
@@ -180,11 +180,11 @@ describe("a faulty leader whose cap is used up", () => {
     });
     const { cluster, honest, toolkit, byzantine } = faulty;
     const { workload, oracles } = cluster.simulation;
-    expect(readBill(cluster.head(honest[0]).block.bill).uses).toMatchObject([{ account: byzantine }]);
+    expect(decodeUsageBill(cluster.head(honest[0]).block.bill).uses).toMatchObject([{ account: byzantine }]);
     const bytes = workload.makeSizedTransaction(cluster.node(honest[0]), BYTES);
     const id = toHex(computeTransactionId(bytes));
     oracles.transactions.onSubmit(id);
-    const digest = computeVoucherDigest(toolkit.chainId, [id]);
+    const digest = hashPayerVoucher(toolkit.chainId, [id]);
     const stranger = cluster.simulation.keys.makeKey("stranger");
     const vouchers = {
       "no voucher": [],
@@ -219,9 +219,13 @@ describe("a faulty leader whose cap is used up", () => {
       expect(cluster.node(to).replica.mempool.get(id)).toBeUndefined();
     }
     cluster.commit(honest[0]);
-    expect(cluster.findPosition(id)).toBeUndefined();
+    expect(cluster.findTransactionPosition(id)).toBeUndefined();
     cluster.simulation.workload.submit(cluster.node(honest[1]), [bytes]);
-    cluster.runUntil("another member can pay for it", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
+    cluster.runUntil(
+      "another member can pay for it",
+      () => cluster.findTransactionPosition(id) !== undefined,
+      INCLUSION_MAX_MS,
+    );
   });
 
   it("It cannot forget its use", () => {
@@ -230,7 +234,7 @@ describe("a faulty leader whose cap is used up", () => {
 
   it("It cannot charge another member for nothing", () => {
     const { cluster, honest, judge } = withCaps();
-    const { uses } = readBill(cluster.head(honest[0]).block.bill);
+    const { uses } = decodeUsageBill(cluster.head(honest[0]).block.bill);
     const bill = billMessage.encode({ vouchers: [], uses: [...uses, { account: honest[0], steps: 0, bytes: 10_000 }] });
     expect(judge({ bill })).toBe("EXECUTION_DIFFERS");
   });
@@ -247,7 +251,7 @@ it.each([
   );
   const bytes = cluster.simulation.workload.makeSizedTransaction(cluster.node(honest[0]), BYTES);
   const ids = [toHex(computeTransactionId(bytes))];
-  const voucher = { signer: toolkit.key, ids, signature: toolkit.sign(computeVoucherDigest(toolkit.chainId, ids)) };
+  const voucher = { signer: toolkit.key, ids, signature: toolkit.sign(hashPayerVoucher(toolkit.chainId, ids)) };
   peer.unicast(honest[0], "bulk", encodeTransactionForward(encodeList([bytes]), [voucher]));
   tell(encodeEvidencePayload(encodeBlockEvidence(one, other)));
   expect([replica.mempool.count > 0, replica.sizes.evidence > 0]).toEqual([isKept, isKept]);

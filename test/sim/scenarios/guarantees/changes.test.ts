@@ -8,13 +8,13 @@ import { appendLeaf, hashLeaf } from "../../../../chain/history/merkle.ts";
 import { type Configuration, encodeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { makeJointSets } from "../../../../chain/producers/producerSets.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
-import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import { encodeProofResponse } from "../../../../consensus/messages.ts";
 import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
-import { readWire } from "../../../../tools/sim/oracles/wire.ts";
-import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
+import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
+import { createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { encodeProposalPayload } from "../../../../tools/sim/world/application.ts";
 import { FAR_AHEAD, sayHello } from "./falseHellos.ts";
@@ -30,7 +30,7 @@ it.each([
   const { oracles, network } = cluster.simulation;
   const [ahead, ...voters] = [1, 2, 3].map((after) => (byzantine + after) % 4) as [number, number, number];
   // Silent followers have the oldest links, and claim to have every block.
-  const followers = [4, 5, 6].map((index) => cluster.scriptPeer(index));
+  const followers = [4, 5, 6].map((index) => cluster.replaceWithScriptedPeer(index));
   for (const follower of followers) follower.connect(ahead);
   for (const to of voters) network.breakLink(ahead, to);
   cluster.advance(5_000);
@@ -40,7 +40,7 @@ it.each([
 
   const top = cluster.head(ahead);
   const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(ahead).disk.record).value;
-  peer.sendSigned(ahead, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
+  peer.sendSignedMessage(ahead, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
   const payload = encodeProposalPayload(top.setsAfter.members.toReversed());
   const proposal = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: top.block.header.time + 50_000 });
   oracles.transactions.onSubmit(toHex(computeTransactionId(proposal)));
@@ -55,7 +55,7 @@ it.each([
   const refOf = ({ header, id }: Block): BlockRef => ({ ...header, id });
   let isHidden = true;
   for (const index of voters) {
-    cluster.intercept(index, (lane, parts, to) => (isHidden && to === ahead && lane === "chain" ? [] : [parts]));
+    cluster.interceptFrames(index, (lane, parts, to) => (isHidden && to === ahead && lane === "chain" ? [] : [parts]));
     for (const each of blocks) peer.sendFrame(index, "chain", encodeBlockFrame(each));
     peer.unicast(index, "urgent", toolkit.encodeVotes(blocks.map((each) => toolkit.signVote(false, refOf(each)))));
   }
@@ -64,7 +64,7 @@ it.each([
   const steps = blocks.map((each) => {
     const commits = [byzantine, ...voters].map((signer) => ({
       signer,
-      signature: createToolkit(cluster, signer).signVote(true, refOf(each)).signature,
+      signature: createByzantineToolkit(cluster, signer).signVote(true, refOf(each)).signature,
     }));
     const certificate = encodeQuorumCertificate(true, each.headerBytes, commits);
     return each === block ? { certificate, producers: encodeConfiguration(producers) } : { certificate };
@@ -75,7 +75,9 @@ it.each([
   for (const after of shownTo) for (let i = 0; i < 20; i++) peer.unicast((byzantine + after) % 4, "bulk", proof);
   cluster.advance(10);
   // Each of the two certificates is passed on once at most.
-  expect(heard.filter(({ lane, frame }) => readWire(lane, [frame]).kind === "quorum").length).toBeLessThanOrEqual(2);
+  expect(
+    heard.filter(({ lane, frame }) => decodeWireFrame(lane, [frame]).kind === "quorum").length,
+  ).toBeLessThanOrEqual(2);
   expect(cluster.node(ahead).replica.shownChain?.ends).toHaveLength(1);
   cluster.commit(voters[0]);
 });

@@ -18,7 +18,7 @@ it.each([SHARE_RULES - 1, SHARE_RULES])("Under rules %i, a flood beyond the wind
     const id = cluster.write(member, "other");
     cluster.runUntil(
       "another member's transaction commits",
-      () => cluster.findPosition(id) !== undefined,
+      () => cluster.findTransactionPosition(id) !== undefined,
       INCLUSION_MAX_MS,
     );
   }

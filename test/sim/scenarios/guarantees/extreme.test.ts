@@ -4,18 +4,18 @@ import { concatBytes } from "../../../../base/bytes.ts";
 import { bytes, message, repeated, text, uint } from "../../../../base/codec.ts";
 import { decodeSyncMessage } from "../../../../consensus/messages.ts";
 import { decodeGossip, findFrameFeature } from "../../../../consensus/replica/gossip/messages.ts";
-import { MESSAGE_KINDS } from "../../../../consensus/replica/inbox/access.ts";
-import { decodeFramePayload } from "../../../../tools/sim/byzantine/messages.ts";
-import { drawExtreme } from "../../../../tools/sim/extreme/fields.ts";
-import { makeMemberSource } from "../../../../tools/sim/extreme/memberSource.ts";
+import { MESSAGE_KINDS } from "../../../../consensus/replica/inbox/messageAccessTable.ts";
+import { decodeFramePayload } from "../../../../tools/sim/byzantine/messageBehaviours.ts";
+import { drawExtremeMessage } from "../../../../tools/sim/extreme/fields.ts";
+import { makeChainFieldSource } from "../../../../tools/sim/extreme/chainFieldSource.ts";
 import { EXTREME_MESSAGES } from "../../../../tools/sim/extreme/messages.ts";
-import { openBftCluster, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
+import { openBftCluster, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import { CHANGED_TERMS, openWithLimit, runExtremeMember } from "./extremeMember.ts";
 
 it("The generator reaches the bounds of each field of a message that it does not know", () => {
-  const source = makeMemberSource(createToolkit(openBftCluster(1), 0), 2_048);
+  const source = makeChainFieldSource(createByzantineToolkit(openBftCluster(1), 0), 2_048);
   const codec = message("Later", { count: uint(1), data: bytes(2, 77), names: repeated(text(3, 5), 9) });
-  const drawn = Array.from({ length: 500 }, () => codec.decode(codec.encode(drawExtreme(source, codec))).value);
+  const drawn = Array.from({ length: 500 }, () => codec.decode(codec.encode(drawExtremeMessage(source, codec))).value);
   const spanOf = (numbers: number[]) => [Math.min(...numbers), Math.max(...numbers)];
   expect(spanOf(drawn.map(({ count }) => count))).toEqual([0, Number.MAX_SAFE_INTEGER]);
   expect(spanOf(drawn.map(({ data }) => data.length))).toEqual([0, 77]);
@@ -24,9 +24,9 @@ it("The generator reaches the bounds of each field of a message that it does not
 
 it("Extreme messages of each kind decode as that kind, and their signatures hold", () => {
   const cluster = openBftCluster(4);
-  const toolkit = createToolkit(cluster, 3);
+  const toolkit = createByzantineToolkit(cluster, 3);
   const drawKind = (kind: string): string | undefined => {
-    const { lane, parts } = EXTREME_MESSAGES[kind](makeMemberSource(toolkit, 2_048), 0);
+    const { lane, parts } = EXTREME_MESSAGES[kind](makeChainFieldSource(toolkit, 2_048), 0);
     const frame = concatBytes(...parts);
     if (lane === "chain") return decodeSyncMessage(frame).value?.kind;
     const feature = findFrameFeature(lane, frame);

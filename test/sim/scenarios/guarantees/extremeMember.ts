@@ -3,10 +3,10 @@ import { LIMIT_RANGES } from "../../../../chain/constants.ts";
 import { findClausesError } from "../../../../chain/producers/clauseRules.ts";
 import { CLAUSE, formatClauses } from "../../../../chain/producers/clauses.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
-import { makeMemberSource } from "../../../../tools/sim/extreme/memberSource.ts";
-import { EXTREME_MESSAGES, sendExtreme } from "../../../../tools/sim/extreme/messages.ts";
-import { DEFAULT_WORKLOAD } from "../../../../tools/sim/profile.ts";
-import { type Cluster, openBftCluster, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
+import { makeChainFieldSource } from "../../../../tools/sim/extreme/chainFieldSource.ts";
+import { EXTREME_MESSAGES, sendExtremeMessage } from "../../../../tools/sim/extreme/messages.ts";
+import { DEFAULT_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
+import { type Cluster, openBftCluster, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Each limit that is a number, at both ends of its range. */
 export const CHANGED_TERMS = Object.entries(LIMIT_RANGES).flatMap(([limit, range]) =>
@@ -49,9 +49,10 @@ export function runExtremeMember(cluster: Cluster, durationMs: number, rounds: n
   simulation.corrupt(cluster.node(3)).begin("extreme", Infinity);
   simulation.beginWorkload();
   cluster.advance(durationMs);
-  const toolkit = createToolkit(cluster, 3);
+  const toolkit = createByzantineToolkit(cluster, 3);
   for (let round = 0; round < rounds; round++) {
-    for (const kind of Object.keys(EXTREME_MESSAGES)) sendExtreme(makeMemberSource(toolkit, 2_048), kind, round % 3);
+    for (const kind of Object.keys(EXTREME_MESSAGES))
+      sendExtremeMessage(makeChainFieldSource(toolkit, 2_048), kind, round % 3);
     cluster.advance(50);
   }
   simulation.endWorkload();
@@ -60,5 +61,5 @@ export function runExtremeMember(cluster: Cluster, durationMs: number, rounds: n
   for (const index of [0, 1, 2]) cluster.start(index);
   cluster.advance(1_000);
   const [id] = cluster.submit(0);
-  cluster.runUntil("the honest producers commit", () => cluster.findPosition(id) !== undefined, 15_000);
+  cluster.runUntil("the honest producers commit", () => cluster.findTransactionPosition(id) !== undefined, 15_000);
 }

@@ -45,7 +45,7 @@ it("A node starts with stored blocks that are dated at the end of the integers",
 it("A node catches up with a chain that all clocks have once moved a year ahead", () => {
   const cluster = openBftCluster(4);
   const [witness, absent] = cluster.listOtherNodes(cluster.leader);
-  cluster.intercept(absent, (lane, parts) => (lane === "chain" ? [] : [parts]));
+  cluster.interceptFrames(absent, (lane, parts) => (lane === "chain" ? [] : [parts]));
   cluster.crash(absent);
   for (const jumpMs of [365 * DAY_MS, -365 * DAY_MS]) {
     for (const index of cluster.up) cluster.node(index).jumpClock(jumpMs);
@@ -57,6 +57,6 @@ it("A node catches up with a chain that all clocks have once moved a year ahead"
   cluster.runUntil("the time is known", () => cluster.node(absent).replica.isTimeKnown, 5_000);
   cluster.node(absent).hostile = undefined;
   for (const index of cluster.listOtherNodes(absent)) cluster.simulation.network.close(absent, index);
-  cluster.settle();
+  cluster.awaitConvergence();
   expect(cluster.head(absent).block.header.time - cluster.simulation.genesis.time).toBeGreaterThan(300 * DAY_MS);
 });

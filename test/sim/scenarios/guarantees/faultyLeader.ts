@@ -4,7 +4,7 @@ import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts"
 import {
   type Cluster,
   type ClusterOptions,
-  createToolkit,
+  createByzantineToolkit,
   openBftCluster,
 } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -13,12 +13,12 @@ export function withFaultyLeader(options: ClusterOptions = {}, before?: (cluster
   const cluster = openBftCluster(producers, options);
   cluster.commit(cluster.listOtherNodes(cluster.leader)[0] as number, 3);
   before?.(cluster);
-  cluster.settle();
+  cluster.awaitConvergence();
   cluster.advance(5_000);
   const byzantine = cluster.leader;
   const honest = cluster.listOtherNodes(byzantine) as [number, number, number, ...number[]];
-  const toolkit = createToolkit(cluster, byzantine);
-  const peer = cluster.scriptPeer(byzantine);
+  const toolkit = createByzantineToolkit(cluster, byzantine);
+  const peer = cluster.replaceWithScriptedPeer(byzantine);
   for (const each of honest) peer.connect(each);
   return {
     cluster,

@@ -3,10 +3,10 @@ import { describe, expect, it } from "vitest";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
-import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import { type ParentBlock, forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { createByzantineToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 const BEAT_MS = 500;
@@ -37,7 +37,7 @@ describe("inclusion under BFT", () => {
       view,
       producer: toolkit.key,
     });
-    expect(cluster.findPosition(id)).toBeDefined();
+    expect(cluster.findTransactionPosition(id)).toBeDefined();
     expect(cluster.node(witness).replica.ledger.irreversible.view).toBeGreaterThan(view);
   });
 
@@ -46,10 +46,10 @@ describe("inclusion under BFT", () => {
     const [next, voter, absent] = [1, 2, 3].map((after) => (byzantine + after) % 4) as [number, number, number];
     const top = cluster.head(next);
     const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(next).disk.record).value;
-    peer.sendSigned(absent, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
+    peer.sendSignedMessage(absent, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
     let held: (() => void)[] | undefined = [];
     for (const index of [voter, absent])
-      cluster.intercept(index, (lane, parts, to) => {
+      cluster.interceptFrames(index, (lane, parts, to) => {
         if (held === undefined || to !== next || lane !== "urgent") return [parts];
         held.push(() => cluster.node(index).sendFrame(to, lane, parts));
         return [];
@@ -60,12 +60,12 @@ describe("inclusion under BFT", () => {
     const ref = { ...block.header, id: block.id };
     const prepares = [byzantine, next, voter]
       .sort((a, b) => a - b)
-      .map((signer) => ({ signer, signature: createToolkit(cluster, signer).signVote(false, ref).signature }));
+      .map((signer) => ({ signer, signature: createByzantineToolkit(cluster, signer).signVote(false, ref).signature }));
     // An invalid block makes the next leader ask for its view.
     peer.sendFrame(next, "chain", encodeBlockFrame(forgeBlock(toolkit, secret, { stateHash: "f".repeat(64) }).block));
     cluster.advance(30);
     const certificate = encodeQuorumCertificate(false, block.headerBytes, prepares);
-    peer.sendSigned(next, { kind: "summary", content: { view: 0, irreversibleHeight: 0 } }, certificate);
+    peer.sendSignedMessage(next, { kind: "summary", content: { view: 0, irreversibleHeight: 0 } }, certificate);
     const late = held;
     held = undefined;
     for (const send of late) send();
@@ -86,8 +86,8 @@ describe("inclusion under BFT", () => {
     cluster.advance(3_000);
     cluster.heal();
     cluster.start(near);
-    expect(cluster.findPosition(id)).toBeUndefined();
-    cluster.runUntil("the write commits", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
+    expect(cluster.findTransactionPosition(id)).toBeUndefined();
+    cluster.runUntil("the write commits", () => cluster.findTransactionPosition(id) !== undefined, INCLUSION_MAX_MS);
   });
 
   it.each([
@@ -100,9 +100,9 @@ describe("inclusion under BFT", () => {
       const { workload } = cluster.simulation;
       const follower = cluster.node(4);
       cluster.commit(4);
-      cluster.settle();
+      cluster.awaitConvergence();
       let sentBytes = 0;
-      cluster.intercept(4, (lane, parts) => {
+      cluster.interceptFrames(4, (lane, parts) => {
         if (lane !== "bulk") return [parts];
         for (const { length } of parts) sentBytes += length;
         return [];
@@ -125,7 +125,7 @@ describe("inclusion under BFT", () => {
         const [id] = workload.submit(asked, [workload.makeSizedTransaction(asked, bytes)]) as [string];
         cluster.runUntil(
           `a write of ${bytes} bytes commits`,
-          () => cluster.findPosition(id) !== undefined,
+          () => cluster.findTransactionPosition(id) !== undefined,
           INCLUSION_MAX_MS,
         );
       };
@@ -134,7 +134,7 @@ describe("inclusion under BFT", () => {
       cluster.crash(cluster.leader);
       write(largeBytes);
       write(10);
-      cluster.settle();
+      cluster.awaitConvergence();
       expect(workload.counts).toMatchObject({ irreversible: 3, expired: 0, refused: 0 });
     },
   );

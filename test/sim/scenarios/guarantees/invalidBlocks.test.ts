@@ -52,7 +52,7 @@ describe("blocks that never commit", () => {
     // The child comes first, and takes longer than the turn, so the head never moves.
     show(forgeBlock(toolkit, locked, { time: timeMs() }, { transactions: slow }).block);
     show(block);
-    cluster.runUntil("the write commits", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
+    cluster.runUntil("the write commits", () => cluster.findTransactionPosition(id) !== undefined, INCLUSION_MAX_MS);
   });
 
   it("A node that starts with a slow block on its disk does not execute all of it before it takes part", () => {

@@ -4,8 +4,8 @@ import { concatBytes } from "../../../../base/bytes.ts";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { encodeProofResponse } from "../../../../consensus/messages.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostile.ts";
-import { createToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostileNodes.ts";
+import { createByzantineToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { FAR_AHEAD, sayHello } from "./falseHellos.ts";
 
 describe("Byzantine followers", () => {
@@ -17,14 +17,16 @@ describe("Byzantine followers", () => {
       const wired = (a: number, b: number): boolean => Math.min(a, b) >= 4 || Math.abs(a - b) === 4;
       const cluster = openBftCluster(4, { followers: 5, wired });
       const { key } = cluster.node(byzantine);
-      cluster.intercept(byzantine, (lane, parts) => (lane === "chain" ? [parts] : advertiseFalseRoutes(key, parts)));
+      cluster.interceptFrames(byzantine, (lane, parts) =>
+        lane === "chain" ? [parts] : advertiseFalseRoutes(key, parts),
+      );
       // The routes of the Byzantine follower come first.
       for (const index of restarting) cluster.crash(index);
       cluster.advance(1_000);
       for (const index of restarting) cluster.start(index);
       cluster.advance(8_000);
       const id = cluster.write(0, "around");
-      cluster.runUntil("the write commits", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
+      cluster.runUntil("the write commits", () => cluster.findTransactionPosition(id) !== undefined, INCLUSION_MAX_MS);
     },
   );
 
@@ -36,7 +38,7 @@ describe("Byzantine followers", () => {
     cluster.crash(victim);
     cluster.start(victim);
     cluster.advance(5_000);
-    const peer = cluster.scriptPeer(5);
+    const peer = cluster.replaceWithScriptedPeer(5);
     peer.connect(victim);
     const level = cluster.head(victim);
     for (let second = 0; second < 3; second++) {
@@ -57,7 +59,7 @@ describe("Byzantine followers", () => {
       cluster.advance(5_000);
       cluster.crash(victim);
       cluster.start(victim);
-      const peers = [6, 7, 8].map((index) => cluster.scriptPeer(index));
+      const peers = [6, 7, 8].map((index) => cluster.replaceWithScriptedPeer(index));
       for (const peer of peers) peer.connect(victim);
       // Among equal sources of a range, the oldest link is asked first.
       cluster.simulation.network.breakLink(victim, upstream);
@@ -66,7 +68,7 @@ describe("Byzantine followers", () => {
       for (const peer of peers) sayHello(peer, victim, 1, FAR_AHEAD);
       cluster.advance(2_500);
       let held: (() => void)[] | undefined = [];
-      cluster.intercept(upstream, (lane, parts, to) => {
+      cluster.interceptFrames(upstream, (lane, parts, to) => {
         if (held === undefined || to !== victim) return [parts];
         held.push(() => cluster.node(upstream).sendFrame(to, lane, parts));
         return [];
@@ -87,9 +89,9 @@ describe("Byzantine followers", () => {
 it("A Byzantine producer cannot get an honest one blamed by having it relay its own messages in another name", () => {
   const cluster = openBftCluster(4);
   const [byzantine, relay, next] = [3, 1, 2];
-  const peer = cluster.scriptPeer(byzantine);
+  const peer = cluster.replaceWithScriptedPeer(byzantine);
   peer.connect(relay);
-  const summary = createToolkit(cluster, relay).signMessage({
+  const summary = createByzantineToolkit(cluster, relay).signMessage({
     kind: "summary",
     content: { view: 1, irreversibleHeight: 0 },
   });

@@ -11,7 +11,7 @@ import {
   encodeRangeRequestPayload,
   encodeRangeResponsePayload,
 } from "../../../../consensus/messages.ts";
-import type { RangeRequest } from "../../../../consensus/sync/bulk/range.ts";
+import type { RangeRequest } from "../../../../consensus/sync/bulk/blockRange.ts";
 import { RANGE_TIMEOUT_MS } from "../../../../consensus/sync/constants.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
@@ -36,21 +36,21 @@ function askProducer(cluster: Cluster, peer: ScriptedPeer, request: Uint8Array):
 function changeUnseen(): { cluster: Cluster; peers: ScriptedPeer[]; proof: Uint8Array; deliver: () => void } {
   const wired = (a: number, b: number): boolean => (a !== VICTIM && b !== VICTIM) || a + b === VICTIM + UPSTREAM;
   const cluster = openBftCluster(4, { followers: 6, wired, changes: "proposed" });
-  const peers = BYZANTINE.map((index) => cluster.scriptPeer(index));
+  const peers = BYZANTINE.map((index) => cluster.replaceWithScriptedPeer(index));
   for (const peer of peers) peer.connect(VICTIM);
   cluster.simulation.network.breakLink(VICTIM, UPSTREAM);
   cluster.advance(5_000);
   for (const peer of peers) sayHello(peer, VICTIM, 1, FAR_AHEAD);
   cluster.advance(2_500);
   let held: (() => void)[] | undefined = [];
-  cluster.intercept(UPSTREAM, (lane, parts, to) => {
+  cluster.interceptFrames(UPSTREAM, (lane, parts, to) => {
     if (held === undefined || to !== VICTIM) return [parts];
     held.push(() => cluster.node(UPSTREAM).sendFrame(to, lane, parts));
     return [];
   });
   cluster.growChain(0, 4);
   cluster.propose(0, [1, 2, 3, 0]);
-  cluster.awaitProducers([1, 2, 3, 0], 1_000, [VICTIM]);
+  cluster.awaitProducerChangeDone([1, 2, 3, 0], 1_000, [VICTIM]);
   const proof = askProducer(cluster, peers[0] as ScriptedPeer, encodeProofRequest(0));
   const deliver = (): void => {
     const late = held ?? [];
@@ -125,14 +125,14 @@ it("A follower that has not stored a change takes one answer to its request for 
   cluster.advance(100);
   const { committed, irreversible } = victim.replica.ledger;
   expect(committed.setsAfter).not.toBe(irreversible.setsAfter);
-  cluster.intercept(UPSTREAM, () => []);
+  cluster.interceptFrames(UPSTREAM, () => []);
   cluster.commit(0);
   const certificate = cluster.node(0).replica.newestCertificate?.bytes as Uint8Array;
   const checksOfAnswer = (): number => {
-    prover.takeCost();
+    prover.readAndResetCost();
     prover.unicast(VICTIM, "bulk", encodeProofResponse([{ certificate }]));
     cluster.advance(STEP_MS);
-    return prover.takeCost().signatureChecks;
+    return prover.readAndResetCost().signatureChecks;
   };
   expect(checksOfAnswer()).toBeGreaterThan(0);
   expect(checksOfAnswer()).toBe(0);

@@ -4,12 +4,15 @@ import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { EMPTY_BLOCKS_MAX, UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { DISK_STUCK_MS } from "../../../../consensus/replica/constants.ts";
 import {
-  forgeBaitChild,
+  forgeChildToTriggerFetch,
   type ParentBlock,
   forgeBlock,
-  inventProducers,
+  forgeFakeProducerSet,
 } from "../../../../tools/sim/byzantine/forgery.ts";
-import { assertLinksKept, checkNoLastingDamage } from "../../../../tools/sim/oracles/guarantees/damage.ts";
+import {
+  assertNoHonestLinkClosed,
+  checkNoLastingDamage,
+} from "../../../../tools/sim/oracles/guarantees/noLastingDamage.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { makeSizedPayload } from "../../../../tools/sim/workload.ts";
@@ -38,7 +41,7 @@ describe("resources under BFT", () => {
     let most = 0;
     for (let i = 0; i < 3_000; i++) {
       const made = forgeBlock(toolkit, base, { time: began + 200_000 + i }, { transactions });
-      show(forgeBaitChild(toolkit, made));
+      show(forgeChildToTriggerFetch(toolkit, made));
       show(made.block, true);
       cluster.advance(20);
       most = Math.max(most, held());
@@ -50,7 +53,7 @@ describe("resources under BFT", () => {
 
   it("A leader commits no more empty blocks by leaving out another voter each time", () => {
     const { cluster, honest, peer, toolkit, timeMs, show, tell } = withFaultyLeader();
-    for (const index of honest) cluster.intercept(index, (lane, parts) => (lane === "chain" ? [] : [parts]));
+    for (const index of honest) cluster.interceptFrames(index, (lane, parts) => (lane === "chain" ? [] : [parts]));
     let top: ParentBlock = cluster.head(honest[0]);
     const { height } = top.block.header;
     for (let i = 0; i < 1.5 * EMPTY_BLOCKS_MAX; i++) {
@@ -89,7 +92,7 @@ describe("resources under BFT", () => {
     const id = cluster.write(0, "second");
     cluster.advance(1_000);
     expect(cluster.head(0).height).toBe(height);
-    cluster.runUntil("the write commits", () => cluster.findPosition(id) !== undefined, 20_000);
+    cluster.runUntil("the write commits", () => cluster.findTransactionPosition(id) !== undefined, 20_000);
   });
 
   it("Keys that only unexecuted blocks propose are no producers, and evidence against them parts no honest nodes", () => {
@@ -97,7 +100,7 @@ describe("resources under BFT", () => {
     const [witness] = honest;
     const { simulation } = cluster;
     simulation.byzantineNodes.push(cluster.node(byzantine));
-    simulation.listeners.push({ onStep: (node, _, effects) => assertLinksKept(simulation, node, effects) });
+    simulation.listeners.push({ onStep: (node, _, effects) => assertNoHonestLinkClosed(simulation, node, effects) });
     // The invalid blocks hang beside a run of valid ones, so nobody executes them.
     const began = timeMs();
     const valid: ParentBlock[] = [];
@@ -105,7 +108,7 @@ describe("resources under BFT", () => {
       valid.push(forgeBlock(toolkit, valid.at(-1) ?? cluster.head(witness), { time: began + i }));
     for (const { block } of valid) show(block);
     for (const parent of valid.slice(0, 4)) {
-      const { block, evidence } = inventProducers(toolkit, parent, 200);
+      const { block, evidence } = forgeFakeProducerSet(toolkit, parent, 200);
       // A node may close the link of a peer that accuses an unknown key.
       for (const each of honest) peer.connect(each);
       show(block);

@@ -15,7 +15,7 @@ import {
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { withStepLimit } from "../../../../src/application/trusted/sandbox.ts";
 import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
-import { assertStates } from "../../../../tools/sim/oracles/convergence.ts";
+import { assertStatesMatchModel } from "../../../../tools/sim/oracles/convergence.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { simulate } from "../../../../tools/sim/testing.ts";
 import type { TestedApplication } from "../../../../tools/sim/world/application.ts";
@@ -42,7 +42,11 @@ function encoded(cluster: Cluster, at: number, json: unknown): Uint8Array {
 /** Submits a transaction, and waits until it is irreversible. */
 function commit(cluster: Cluster, at: number, json: unknown): void {
   const [id = ""] = cluster.simulation.workload.submit(cluster.node(at), [encoded(cluster, at, json)]);
-  cluster.runUntil("the transaction is irreversible", () => cluster.findPosition(id) !== undefined, INCLUSION_MAX_MS);
+  cluster.runUntil(
+    "the transaction is irreversible",
+    () => cluster.findTransactionPosition(id) !== undefined,
+    INCLUSION_MAX_MS,
+  );
   cluster.advance(50);
 }
 
@@ -68,7 +72,7 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     expect([rungAt >= first, rungAt < first + 50, again]).toEqual([true, true, []]);
     cluster.crash(cluster.leader, true);
     cluster.runUntil("the second call runs", () => viewOf(cluster, 4).rung.has("b"), 2_000 + INCLUSION_MAX_MS);
-    assertStates(cluster.simulation);
+    assertStatesMatchModel(cluster.simulation);
   });
 
   it("Trusted code schedules nothing, and a waiting call fails without it, so differing results stall nothing", () => {
@@ -97,7 +101,7 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     commit(cluster, 1, { set: { id: "a", at: 0 } });
     commit(cluster, 1, { look: { id: "a" } });
     expect(viewOf(cluster, 1).looked.get("a")).toBe(true);
-    assertStates(cluster.simulation);
+    assertStatesMatchModel(cluster.simulation);
   });
 });
 
@@ -119,7 +123,7 @@ it("All due calls run before a waiting transaction, even if they need several bl
     return first?.ok === true && getScheduledTime(first.value) === at;
   });
   expect(blocks.length).toBeGreaterThan(5);
-  assertStates(cluster.simulation);
+  assertStatesMatchModel(cluster.simulation);
 });
 
 it("Calls that were booked under rules 6 run after the upgrade, and free the room that they have taken", () => {

@@ -2,27 +2,36 @@
 import { expect, it } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
 import { computeTransactionId } from "../../../../chain/block/transaction.ts";
-import { CALL_STEPS_MAX } from "../../../../chain/execution/isolation.ts";
-import { SlowSteps } from "../../../../consensus/bft/slowSteps.ts";
+import { CALL_STEPS_MAX } from "../../../../chain/execution/isolationLimits.ts";
+import { SlowExecutionTracker } from "../../../../consensus/bft/slowExecutionTracker.ts";
 import { TIMELY_NETWORK } from "../../../../tools/sim/attack/attack.ts";
 import { Attacker } from "../../../../tools/sim/attack/attacker.ts";
-import { countWork, createWorkApplication, encodeWork, type Work } from "../../../../tools/sim/flood/application.ts";
-import { beginLoad } from "../../../../tools/sim/flood/members.ts";
-import { wasteTurns } from "../../../../tools/sim/flood/turns.ts";
+import {
+  computeStepCosts,
+  createDeclaredCostApplication,
+  encodeCostPayload,
+  type Work,
+} from "../../../../tools/sim/flood/application.ts";
+import { beginHonestLoad } from "../../../../tools/sim/flood/honestMembers.ts";
+import { wasteLeaderTurns } from "../../../../tools/sim/flood/flooderLeaderTurns.ts";
 import { InclusionOracle } from "../../../../tools/sim/oracles/guarantees/inclusion.ts";
 import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 /** @param busy nodes that keep a quick transaction under way */
 function openChain(busy: number[]) {
-  const cluster = openBftCluster(4, { costs: true, application: createWorkApplication, faults: TIMELY_NETWORK });
+  const cluster = openBftCluster(4, {
+    costs: true,
+    application: createDeclaredCostApplication,
+    faults: TIMELY_NETWORK,
+  });
   const { simulation } = cluster;
   const { workload, queue } = simulation;
   cluster.advance(1_000);
   const inclusion = new InclusionOracle(() => simulation.nowMs);
   simulation.listeners.push({ onStep: (_, __, effects) => inclusion.onStep(effects) });
   for (const index of busy)
-    beginLoad(simulation, cluster.node(index), { load: { underWay: 1, operations: 20 } }, inclusion);
+    beginHonestLoad(simulation, cluster.node(index), { load: { underWay: 1, operations: 20 } }, inclusion);
   const node = cluster.node(0);
   const submitUntilAccepted = (bytes: Uint8Array): string => {
     const id = toHex(computeTransactionId(bytes));
@@ -36,8 +45,14 @@ function openChain(busy: number[]) {
     return workload.submit(node, [bytes])[0];
   };
   const commit = (work: Work, length: number, boundMs: number): string[] => {
-    const ids = Array.from({ length }, () => submitUntilAccepted(workload.sign(node, encodeWork(work), 0)));
-    cluster.runUntil("the slow transactions commit", () => ids.every((id) => cluster.findPosition(id)), boundMs);
+    const ids = Array.from({ length }, () =>
+      submitUntilAccepted(workload.makeSignedTransaction(node, encodeCostPayload(work), 0)),
+    );
+    cluster.runUntil(
+      "the slow transactions commit",
+      () => ids.every((id) => cluster.findTransactionPosition(id)),
+      boundMs,
+    );
     return ids;
   };
   return { cluster, simulation, inclusion, commit, viewChanges: countViewChanges(cluster) };
@@ -45,7 +60,7 @@ function openChain(busy: number[]) {
 
 it("A leader that sends slow blocks without end delays nobody for over 3.5 s, and misses its next turn", () => {
   const { cluster, simulation, inclusion } = openChain([0, 1]);
-  wasteTurns(new Attacker(simulation, cluster.node(2)), "slow", () => undefined);
+  wasteLeaderTurns(new Attacker(simulation, cluster.node(2)), "slow", () => undefined);
   const reachView = (view: number): number =>
     cluster.runUntil("the view begins", () => cluster.head(0).view >= view, 10_000);
   reachView(5);
@@ -55,10 +70,10 @@ it("A leader that sends slow blocks without end delays nobody for over 3.5 s, an
 });
 
 it("A slow block earns time only for the other leaders", () => {
-  const steps = new SlowSteps();
+  const steps = new SlowExecutionTracker();
   steps.record({ view: 1, producer: "b" }, 3_000);
   const producers = ["a", "b", "c", "d"];
-  expect(producers.map((leader) => steps.estimateSilenceMs(5, leader, { producers }))).toEqual([
+  expect(producers.map((leader) => steps.estimateLeaderSilenceMs(5, leader, { producers }))).toEqual([
     3_000, 0, 3_000, 3_000,
   ]);
 });
@@ -67,7 +82,7 @@ it("A slow block earns time only for the other leaders", () => {
 it.each([5, 10])("A check and an execution at the step limit cause no view change after %i quick writes", (count) => {
   const { simulation, commit, viewChanges } = openChain([]);
   for (let i = 0; i < count; i++) {
-    commit(countWork(1), 1, 1_000);
+    commit(computeStepCosts(1), 1, 1_000);
     simulation.advance(400);
   }
   commit({ check: CALL_STEPS_MAX, execute: CALL_STEPS_MAX }, 1, 15_000);
@@ -78,7 +93,7 @@ it("Beside other traffic, a transaction at the step limit commits in its own mem
   const { cluster, simulation, commit, viewChanges } = openChain([1, 2]);
   cluster.advance(300);
   const [id] = commit({ check: 0, execute: CALL_STEPS_MAX }, 1, 15_000);
-  const blocks = simulation.oracles.listCommittedBlocks(cluster.findPosition(id).height);
+  const blocks = simulation.oracles.listCommittedBlocks(cluster.findTransactionPosition(id).height);
   expect(blocks.at(-1).header.producer).toBe(cluster.node(0).key);
   expect(viewChanges()).toBe(0);
 });
@@ -87,7 +102,7 @@ it("A lone member's long transaction never runs in the turn before its own", () 
   const { cluster, simulation, commit } = openChain([]);
   const leaders = Array.from({ length: 8 }, () => {
     const [id] = commit({ check: 0, execute: CALL_STEPS_MAX }, 1, 15_000);
-    return simulation.oracles.listCommittedBlocks(cluster.findPosition(id).height).at(-1).header.producer;
+    return simulation.oracles.listCommittedBlocks(cluster.findTransactionPosition(id).height).at(-1).header.producer;
   });
   expect(new Set(leaders)).toEqual(new Set([0, 1, 2].map((index) => cluster.node(index).key)));
 });
@@ -105,7 +120,7 @@ it.each([
   const { simulation, commit, viewChanges } = openChain([]);
   for (const node of simulation.nodes) node.slowness = slowness;
   const commitRounds = (): number => {
-    for (let i = 0; i < 4; i++) commit(countWork(size), 2, 15_000);
+    for (let i = 0; i < 4; i++) commit(computeStepCosts(size), 2, 15_000);
     return viewChanges();
   };
   const atFirst = commitRounds();

@@ -3,8 +3,11 @@ import { expect, it } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
 import { computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
-import { countWork, encodeWork } from "../../../../tools/sim/flood/application.ts";
-import { createCallApplication, schedulePlanned } from "../../../../tools/sim/flood/calls.ts";
+import { computeStepCosts, encodeCostPayload } from "../../../../tools/sim/flood/application.ts";
+import {
+  createSchedulingApplication,
+  scheduleIgnoringRefusal,
+} from "../../../../tools/sim/flood/scheduledCallWorkload.ts";
 import { InclusionOracle } from "../../../../tools/sim/oracles/guarantees/inclusion.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -15,8 +18,8 @@ const SLOW = 3;
 /** Starts four producers with a migration that never ends. */
 function beginMigration() {
   const application = () => ({
-    ...createCallApplication(),
-    prepare: (_state, _version, _rules, { scheduler, time }) => schedulePlanned(scheduler, time, PIECE),
+    ...createSchedulingApplication(),
+    prepare: (_state, _version, _rules, { scheduler, time }) => scheduleIgnoringRefusal(scheduler, time, PIECE),
   });
   const cluster = Cluster.closed(4, { engine: "bft", costs: true, limits: HARD_LIMITS, application });
   const { simulation } = cluster;
@@ -34,7 +37,7 @@ function beginMigration() {
     const before = countPieces();
     for (let turn = 0; turn < (1_000 * seconds) / WRITE_EVERY_MS; turn++) {
       const node = cluster.node(nodes[turn % nodes.length]);
-      const bytes = workload.sign(node, encodeWork(countWork(3)), node.index);
+      const bytes = workload.makeSignedTransaction(node, encodeCostPayload(computeStepCosts(3)), node.index);
       inclusion.onSubmit(node.index, toHex(computeTransactionId(bytes)), bytes.length);
       queue.schedule(queue.now, () => workload.submit(node, [bytes]), node);
       cluster.advance(WRITE_EVERY_MS);

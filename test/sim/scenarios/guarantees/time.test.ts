@@ -6,9 +6,9 @@ import { computeApprovalDigest, encodeProducerChange } from "../../../../chain/p
 import { BLOCK_TIME_SKEW_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { encodeSigned } from "../../../../consensus/messages.ts";
 import { Attacker } from "../../../../tools/sim/attack/attacker.ts";
-import { interpret } from "../../../../tools/sim/attack/interpreter.ts";
-import { readProgram } from "../../../../tools/sim/attack/program.ts";
-import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
+import { runAttackProgram } from "../../../../tools/sim/attack/interpreter.ts";
+import { parseProgramText } from "../../../../tools/sim/attack/attackProgram.ts";
+import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
@@ -55,7 +55,10 @@ describe("time under BFT", () => {
     const ages: number[] = [];
     simulation.listeners.push({ onCommit: ({ header }) => ages.push(cluster.node(leader).timeMs - header.time) });
     const attacker = new Attacker(simulation, cluster.node(byzantine));
-    interpret(attacker, readProgram("producer,holdAll:0,dated:-2420,wait:1300,vote:0,wait:10000").value.steps);
+    runAttackProgram(
+      attacker,
+      parseProgramText("producer,holdAll:0,dated:-2420,wait:1300,vote:0,wait:10000").value.steps,
+    );
     // Only the voters hear the request for the next view, so they wait in vain for the leader to close this one.
     const view = cluster.status(leader).engine.view + 1;
     const content = { view, irreversibleHeight: cluster.height(leader), question: 0 };
@@ -78,13 +81,13 @@ describe("time under BFT", () => {
       content: { view: 0, irreversibleHeight: 0, clock: { clock: wrong, time: wrong } },
     } as const;
     const { key } = cluster.node(corrected);
-    peer.sendAs(
+    peer.sendSpoofed(
       corrected,
       witness,
       "urgent",
       encodeSigned(genesis.chainId, key, summary, (digest) => keys.sign(key, digest)),
     );
-    peer.sendSigned(witness, summary);
+    peer.sendSignedMessage(witness, summary);
     cluster.advance(10);
     expect(timeMs()).toBeLessThan(wrong - 3_600_000);
   });

@@ -1,13 +1,13 @@
 /** Under BFT a leader can neither take its successor's turn nor prolong its own by sending one voter ahead to the next view. */
 import { describe, expect, it } from "vitest";
 import type { BlockRef } from "../../../../chain/block/header.ts";
-import { encodeQuorumCertificate, encodeHandoffEntry } from "../../../../consensus/bft/certificates.ts";
+import { encodeQuorumCertificate, encodeHandoffJustification } from "../../../../consensus/bft/certificates.ts";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
-import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import { type ParentBlock, forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
-import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
+import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { openBftCluster, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
+import { openBftCluster, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
@@ -26,7 +26,7 @@ function withVoterAhead(producers: number, after: number, blocks: number) {
   let top: ParentBlock = cluster.head(ahead);
   const { view } = top.block.header;
   const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(ahead).disk.record).value;
-  peer.sendSigned(ahead, { kind: "viewChange", content: { view: view + 1, highQc } }, highQcBytes);
+  peer.sendSignedMessage(ahead, { kind: "viewChange", content: { view: view + 1, highQc } }, highQcBytes);
   const refs = Array.from({ length: blocks }, (_, index): BlockRef => {
     top = forgeBlock(toolkit, top, { time: timeMs() + index, closing: index === blocks - 1 });
     show(top.block);
@@ -83,19 +83,19 @@ describe("turns under BFT", () => {
       cluster.advance(BEAT_MS);
       vote(true, ref);
     }
-    expect(cluster.findPosition(id)).toBeDefined();
+    expect(cluster.findTransactionPosition(id)).toBeDefined();
   });
 
   it("The next leader cannot keep a closing block from committing by sending a voter ahead before it has the certificate", () => {
     const cluster = openBftCluster(4);
     cluster.commit(0);
-    cluster.settle();
+    cluster.awaitConvergence();
     const { leader } = cluster;
     const [byzantine, near, far] = [1, 2, 3].map((after) => (leader + after) % 4) as [number, number, number];
-    const peer = cluster.scriptPeer(byzantine);
+    const peer = cluster.replaceWithScriptedPeer(byzantine);
     for (const to of [leader, near, far]) peer.connect(to);
     const { queue } = cluster.simulation;
-    cluster.intercept(far, (lane, parts, to) => {
+    cluster.interceptFrames(far, (lane, parts, to) => {
       if (to !== near) return [parts];
       queue.schedule(queue.now + 20_000, () => cluster.node(far).sendFrame(to, lane, parts));
       return [];
@@ -108,15 +108,15 @@ describe("turns under BFT", () => {
     const closing = cluster.head(near);
     const prepares = [byzantine, leader, near].map((signer) => ({
       signer,
-      signature: createToolkit(cluster, signer).signVote(false, closing).signature,
+      signature: createByzantineToolkit(cluster, signer).signVote(false, closing).signature,
     }));
-    const entry = encodeHandoffEntry(encodeQuorumCertificate(false, closing.block.headerBytes, prepares));
+    const entry = encodeHandoffJustification(encodeQuorumCertificate(false, closing.block.headerBytes, prepares));
     // An invalid block makes its receiver ask for the next view.
     const fields = { view: closing.view + 1, stateHash: "f".repeat(64) };
     peer.sendFrame(
       near,
       "chain",
-      encodeBlockFrame(forgeBlock(createToolkit(cluster, byzantine), closing, fields, { entry }).block),
+      encodeBlockFrame(forgeBlock(createByzantineToolkit(cluster, byzantine), closing, fields, { entry }).block),
     );
     cluster.advance(100);
     expect(cluster.status(near).engine.view).toBe(closing.view + 2);

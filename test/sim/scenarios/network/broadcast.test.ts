@@ -156,7 +156,7 @@ it.each([
       engine,
       listener: { onSend: () => void frames++, onPersist: () => void writes++ },
     });
-    cluster.settle();
+    cluster.awaitConvergence();
     // The first blocks find the tree of links, and neighbours exchange more messages until it is stable.
     for (const until = cluster.simulation.nowMs + SETTLED_MS; cluster.simulation.nowMs < until;)
       cluster.commit(cluster.leader);

@@ -11,7 +11,7 @@ import {
 } from "../../../../consensus/replica/constants.ts";
 import { encodeAddressRecords, makeAddressRecord, RECORDS_MAX } from "../../../../net/transport/addressMessages.ts";
 import { DIAL_CANDIDATE_TIMEOUT_MS, RECORDS_PER_NEIGHBOUR_MAX } from "../../../../net/transport/constants.ts";
-import { measureFollowers } from "../../../../tools/bench/broadcast.ts";
+import { measureFollowerTraffic } from "../../../../tools/bench/broadcast.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Each node is configured with the address of node 0 only. */
@@ -30,7 +30,7 @@ describe("a node with one configured address", () => {
     const cluster = Cluster.open(1, { followers: 4, ...ONE_ADDRESS });
     cluster.runUntil("all are linked", () => links(cluster) === 10, 10_000);
     cluster.commit(4);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A node that starts late finds the others", () => {
@@ -40,7 +40,7 @@ describe("a node with one configured address", () => {
     cluster.runUntil("the others are linked", () => links(cluster) === 10, 10_000);
     cluster.start(5);
     cluster.runUntil("so is the newcomer", () => links(cluster) === 15, 10_000);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it.each([30, -30])("A node whose clock is %i days ahead finds the others, and they find it", (days) => {
@@ -87,7 +87,7 @@ describe("a neighbour that misreports addresses", () => {
   /** Three connected nodes, and their neighbour 3, which is scripted by the test. */
   function open(): { cluster: Cluster; say: (keys: number, from: number, forged: boolean) => boolean } {
     const cluster = Cluster.open(1, { followers: 3, ...ONE_ADDRESS });
-    const scripted = cluster.scriptPeer(3);
+    const scripted = cluster.replaceWithScriptedPeer(3);
     scripted.connect(1);
     const { keys, genesis } = cluster.simulation;
     const say = (count: number, from: number, forged: boolean): boolean => {
@@ -118,9 +118,9 @@ describe("a neighbour that misreports addresses", () => {
   it("A neighbour with ever more keys and links gets no more than its share, and linked nodes and producers stay known", () => {
     const { cluster, say } = open();
     cluster.advance(1_000);
-    const scripted = cluster.scriptPeer(3);
+    const scripted = cluster.replaceWithScriptedPeer(3);
     const known = size(cluster, 1);
-    scripted.takeCost();
+    scripted.readAndResetCost();
     for (let from = 0; from < 6_000; from += RECORDS_MAX) {
       say(RECORDS_MAX, from, false);
       cluster.advance(100);
@@ -128,7 +128,7 @@ describe("a neighbour that misreports addresses", () => {
     const seconds = (6_000 / RECORDS_MAX) * 0.1;
     expect(size(cluster, 1)).toBe(known + RECORDS_PER_NEIGHBOUR_MAX);
     // The node checks only a few of the signatures that come over one link.
-    expect(scripted.takeCost().signatureChecks).toBeLessThanOrEqual(
+    expect(scripted.readAndResetCost().signatureChecks).toBeLessThanOrEqual(
       ADDRESS_RECORD_BURST + ADDRESS_RECORDS_PER_SECOND * seconds + 1,
     );
     for (let from = 6_000; from < 12_000; from += RECORDS_MAX) {
@@ -155,7 +155,7 @@ const followersOf = (cluster, producer, producers = PRODUCERS) =>
 
 describe("many followers", () => {
   it("Followers cost the leader only a few copies of a block, however many they are", () => {
-    const { leaderCopies, copiesANode, leaderFollowers } = measureFollowers({
+    const { leaderCopies, copiesANode, leaderFollowers } = measureFollowerTraffic({
       producers: PRODUCERS,
       followers: OUTBOUND_PEERS + 4,
       seed: 1,
@@ -175,7 +175,7 @@ describe("many followers", () => {
     for (const index of followersOf(cluster, 0, 1)) cluster.crash(index);
     expect(cluster.up).toHaveLength(1 + 20 - OUTBOUND_PEERS);
     cluster.commit(0);
-    cluster.settle(4_000);
+    cluster.awaitConvergence(4_000);
   });
 });
 

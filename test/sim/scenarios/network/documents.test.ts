@@ -4,7 +4,7 @@ import { NODES_MAX, PART_BYTES } from "../../../../chain/documents/records.ts";
 import { OPEN_REQUEST_LIMITS } from "../../../../consensus/replica/documents/exchange.ts";
 import { encodeGossip } from "../../../../consensus/replica/gossip/messages.ts";
 import { readDocumentFrame } from "../../../../tools/sim/documents/oracle.ts";
-import { DocumentParties } from "../../../../tools/sim/documents/parties.ts";
+import { DocumentWorkload } from "../../../../tools/sim/documents/documentWorkload.ts";
 import { DocumentEdit } from "../../../../tools/sim/documents/state.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -14,24 +14,28 @@ const linking = (pairs: string) => (a: number, b: number) => pairs.includes(`${a
 function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined) {
   const cluster = Cluster.closed(4, { engine: "bft", ...options });
   const { simulation } = cluster;
-  const parties = new DocumentParties(simulation);
+  const parties = new DocumentWorkload(simulation);
   prepare(cluster);
   cluster.startAll();
   cluster.advance(3_000);
   const commit = <T>(change: (edit: DocumentEdit) => T): T => {
     const edit = new DocumentEdit(cluster.node(0).replica.ledger);
     const result = change(edit);
-    const id = simulation.workload.propose(cluster.node(0), edit.encode());
-    cluster.runUntil("the edit is committed", () => cluster.height(0) >= cluster.findPosition(id)?.height, 20_000);
+    const id = simulation.workload.submitProposal(cluster.node(0), edit.encode());
+    cluster.runUntil(
+      "the edit is committed",
+      () => cluster.height(0) >= cluster.findTransactionPosition(id)?.height,
+      20_000,
+    );
     return result;
   };
-  commit((edit) => parties.assignHolderNodes(edit));
+  commit((edit) => parties.assignDocumentNodes(edit));
   const listStates = (index: number, id: string): string[] =>
     cluster
       .node(0)
       .replica.documents.readState()
       .findRecord(id)
-      .files.map(({ root }) => cluster.node(index).documentFiles.findState(id, root));
+      .files.map(({ root }) => cluster.node(index).documentFiles.findFileState(id, root));
   return {
     cluster,
     parties,
@@ -39,11 +43,11 @@ function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined)
     listStates,
     attach: (to: string[], size = 100) => commit((edit) => parties.attach(edit, cluster.node(0), "north", to, size)),
     listHolders: (id: string) =>
-      cluster.listOtherNodes().filter((index) => cluster.node(index).documentFiles?.hasBytes(id)),
+      cluster.listOtherNodes().filter((index) => cluster.node(index).documentFiles?.hasAnyFileOfDocument(id)),
     /** No client asks meanwhile, so the nodes act by themselves. */
     settle: (ms = 2_000) => {
       cluster.advance(ms);
-      const violation = parties.oracle.findUnsettled(simulation.nodes);
+      const violation = parties.oracle.findPendingFetchOrErasure(simulation.nodes);
       if (violation !== undefined) throw violation;
     },
     findCopies: (id: string) => {
@@ -60,7 +64,7 @@ function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined)
 
 /** Replaces the frames about documents that a node sends. */
 function tamper(cluster: Cluster, index: number, change): void {
-  cluster.intercept(index, (lane, parts) => {
+  cluster.interceptFrames(index, (lane, parts) => {
     const message = readDocumentFrame(lane, parts[0]);
     return message === undefined ? [parts] : change(message).map((each) => [encodeGossip(each).frame]);
   });
@@ -129,7 +133,7 @@ test.each(["was down", "has lost its disk", "is restored"])(
     documentFiles.makeBackup();
     cluster.crash(4);
     if (fate === "has lost its disk") cluster.loseDisk(4);
-    if (fate === "is restored") documentFiles.replace("backup");
+    if (fate === "is restored") documentFiles.replaceWithBackupOrEmpty("backup");
     commit((edit) => edit.erase(erased));
     const added = attach([]);
     const height = cluster.height(0);
@@ -171,7 +175,7 @@ test("A node stores nothing without both its listing and its consent, but keeps 
   const { cluster, attach, commit, settle, listHolders } = open();
   const earlier = attach(["south"]);
   settle();
-  commit((edit) => edit.setNodes("south", [cluster.node(3).key]));
+  commit((edit) => edit.setDocumentNodes("south", [cluster.node(3).key]));
   const later = attach(["south"]);
   settle();
   expect([listHolders(earlier), listHolders(later)]).toEqual([[0, 1], [0]]);
@@ -190,7 +194,7 @@ test("A node that is restored from before an erasure serves nothing while it is 
   cluster.crash(4);
   cluster.damageDisk(4, "backup");
   for (const index of cluster.listOtherNodes(4))
-    cluster.intercept(index, (lane, parts, to) => (to === 4 ? [] : [parts]));
+    cluster.interceptFrames(index, (lane, parts, to) => (to === 4 ? [] : [parts]));
   cluster.start(4);
   cluster.advance(2_000);
   parties.request(cluster.node(1), 4, { id, organisation: "south" });
@@ -339,7 +343,7 @@ test("A document passes a relay that holds back each piece almost until the time
 test("A recipient that names silent nodes does not hold up the sender's documents for others", () => {
   const { cluster, attach, commit, listStates } = open();
   const invented = Array.from({ length: NODES_MAX }, (_, at) => `${at + 1}`.repeat(64));
-  commit((edit) => edit.setNodes("west", invented));
+  commit((edit) => edit.setDocumentNodes("west", invented));
   tamper(cluster, 3, () => []);
   // The sender's node refuses a request that comes before it has applied the block.
   let refusals = 2;

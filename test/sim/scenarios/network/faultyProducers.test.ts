@@ -32,7 +32,7 @@ describe("a producer that crashes", () => {
       cluster.start(victim);
       cluster.runUntil("it is shown as active", () => all(cluster, victim, "active"), SHOWN_MS);
       cluster.commit(cluster.leader);
-      cluster.settle();
+      cluster.awaitConvergence();
     },
   );
 
@@ -81,7 +81,7 @@ const OBSERVER = 3;
 function open(): Cluster {
   const cluster = Cluster.open(3, { followers: 2 });
   cluster.commit(cluster.leader);
-  cluster.settle();
+  cluster.awaitConvergence();
   return cluster;
 }
 const named = (cluster: Cluster): string | undefined => cluster.status(OBSERVER).engine.leader;
@@ -103,7 +103,7 @@ describe("the leader as a follower reports it", () => {
     expect(named(cluster)).toBeUndefined();
     cluster.startAll();
     cluster.awaitLeader();
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(named(cluster)).toBe(cluster.node(cluster.leader).key);
   });
 

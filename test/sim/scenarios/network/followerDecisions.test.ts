@@ -1,20 +1,20 @@
 /** The newest decision about a follower wins (docs/design/network.md, "Private chains"). */
 import { expect, test } from "vitest";
 import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
-import { drawFollowerDecisions } from "../../../../tools/sim/scenarios/followerDecisions.ts";
+import { runRandomAdmissionDecisions } from "../../../../tools/sim/scenarios/admissionDecisions.ts";
 
 const SEEDS = Number(process.env["SEEDS"] ?? 8);
 
 test.each(ENGINE_NAMES)("Under %s, no order of restores, rotations and replacements undoes a decision", (engine) => {
   const first = 1_000 * ENGINE_NAMES.indexOf(engine);
-  const steps = Array.from({ length: SEEDS }, (_, i) => drawFollowerDecisions(first + i, engine)).flat();
+  const steps = Array.from({ length: SEEDS }, (_, i) => runRandomAdmissionDecisions(first + i, engine)).flat();
   expect(new Set(steps).size).toBe(7);
 });
 
 test("A rotation after a restore does not admit a revoked follower for a moment", () => {
-  expect(drawFollowerDecisions(17, "raft").join()).toContain("revoke,loseFiles,rotate");
+  expect(runRandomAdmissionDecisions(17, "raft").join()).toContain("revoke,loseFiles,rotate");
 });
 
 test("A producer rotates its key twice in a row", () => {
-  expect(drawFollowerDecisions(2_025, "bft").join()).toContain("rotate,rotate");
+  expect(runRandomAdmissionDecisions(2_025, "bft").join()).toContain("rotate,rotate");
 });

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
 import { encodeGossip, findFrameFeature } from "../../../../consensus/replica/gossip/messages.ts";
-import { Proposers } from "../../../../tools/sim/proposers.ts";
+import { ProposalWorkload } from "../../../../tools/sim/proposalWorkload.ts";
 import { runSimulation } from "../../../../tools/sim/run.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { proposalOf } from "../../../fixtures/proposals.ts";
@@ -32,7 +32,7 @@ test("A halted node reports its halt, learns proposals and fetches their code, a
   });
   for (const index of cluster.listOtherNodes(FOLLOWER)) cluster.simulation.network.breakLink(FOLLOWER, index);
   cluster.node(0).gossipFiles.code.set(code, FILE);
-  cluster.node(0).publish(proposalOf(cluster, 0, { code }));
+  cluster.node(0).publishProposal(proposalOf(cluster, 0, { code }));
   cluster.commit(cluster.leader);
   cluster.advance(5_000);
   expect(cluster.node(1).replica.reports.all.get(halted.key).report.problems).toEqual(["HALTED"]);
@@ -43,7 +43,7 @@ test("A halted node reports its halt, learns proposals and fetches their code, a
 test("A peer that lists no feature, as commands do, gets no gossip, and its gossip counts against it", () => {
   const cluster = open();
   const node = cluster.node(0);
-  node.publish(proposalOf(cluster, 0, { code }));
+  node.publishProposal(proposalOf(cluster, 0, { code }));
   cluster.advance(2_000);
   const peer = "ab".repeat(32);
   const { lane, frame } = encodeGossip({ kind: "codeRequest", code });
@@ -57,7 +57,7 @@ test("A peer that lists no feature, as commands do, gets no gossip, and its goss
 
 test("A follower whose gossip does not decode loses its link", () => {
   const cluster = open();
-  const peer = cluster.scriptPeer(FOLLOWER);
+  const peer = cluster.replaceWithScriptedPeer(FOLLOWER);
   peer.connect(0);
   peer.sendFrame(0, "urgent", Uint8Array.of(0xf0, 0x7b));
   cluster.advance(10);
@@ -67,7 +67,7 @@ test("A follower whose gossip does not decode loses its link", () => {
 test("An approved proposal takes effect by one transaction, which every node names also after a crash", () => {
   const cluster = open();
   cluster.advance(2_000);
-  for (const index of [0, 1]) cluster.node(index + 2).publish(proposalOf(cluster, 0, { code }, [index]));
+  for (const index of [0, 1]) cluster.node(index + 2).publishProposal(proposalOf(cluster, 0, { code }, [index]));
   cluster.simulation.listeners.push({
     onCommit: ({ transactionIds }) =>
       cluster.simulation.oracles.transactions.onSubmit(Buffer.from(transactionIds).toString("hex")),
@@ -100,7 +100,7 @@ test("A node does not submit an approval that its disk has damaged, and says so"
 test("A node says why the chain refuses the transaction of an approved proposal", () => {
   const cluster = open({ limits: { transactionBytes: 200 } });
   cluster.advance(2_000);
-  cluster.node(1).publish(proposalOf(cluster, 0, { code }, [0, 1]));
+  cluster.node(1).publishProposal(proposalOf(cluster, 0, { code }, [0, 1]));
   expect(viewsAt(cluster, 1)).toMatchObject([{ state: "refused", because: expect.stringContaining("TOO_LARGE") }]);
 });
 
@@ -123,7 +123,7 @@ test("Right after an upgrade of the rules, the simulated operator of a single pr
   const { simulation } = cluster;
   const { ledger } = cluster.node(0).replica;
   const decided = () => ledger.irreversible.setsAfter.current.versions?.rules;
-  const proposers = new Proposers(simulation);
+  const proposers = new ProposalWorkload(simulation);
   cluster.runUntil("the upgrade ends", () => decided() === 2, 30_000);
   expect(ledger.getVersionsAt("irreversible").rules).toBe(1);
   simulation.faults.heal();

@@ -23,19 +23,19 @@ import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { LANES } from "../../../../net/types.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { SeededRandom } from "../../../../tools/sim/world/seededRandom.ts";
-import { NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
-import { assertAttackerPays, type ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
+import { assertAttackCostsAttackerMore, type ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 
 /** Three producers with some blocks, and the attacker, which is follower 3. */
 function besieged(options: ClusterOptions = {}): { cluster: Cluster; victim: number; attacker: ScriptedPeer } {
   const cluster = Cluster.open(3, { followers: 1, ...options });
-  const attacker = cluster.scriptPeer(3);
+  const attacker = cluster.replaceWithScriptedPeer(3);
   for (let i = 0; i < 10; i++) cluster.commit(cluster.leader);
   const victim = cluster.leader;
   cluster.advance(100);
-  attacker.takeCost();
+  attacker.readAndResetCost();
   return { cluster, victim, attacker };
 }
 
@@ -45,7 +45,7 @@ function assertUnharmed(cluster: Cluster, attacker: ScriptedPeer): void {
   for (const to of cluster.up) attacker.disconnect(to);
   cluster.advance(100);
   cluster.commit(cluster.leader, 3);
-  cluster.settle();
+  cluster.awaitConvergence();
   expect(cluster.status(cluster.leader).engine.view).toBe(view);
   for (const index of cluster.up) {
     const { sizes, halted } = cluster.status(index);
@@ -69,12 +69,12 @@ describe("a peer that reads slowly", () => {
     for (let i = 0; i < 100; i++) attacker.sendFrame(victim, "chain", encodeBlockRequest(head));
     cluster.commit(victim, 8);
     cluster.advance(5_000);
-    const { bytesOut } = attacker.takeCost();
+    const { bytesOut } = attacker.readAndResetCost();
     expect(bytesOut).toBeGreaterThan(SEND_BUDGET_BYTES);
     expect(bytesOut).toBeLessThan(SEND_BUDGET_BYTES + BLOCK_MAX_BYTES);
     cluster.node(victim).onDrained(attacker.index, "chain", 1024 * 1024);
     cluster.advance(100);
-    expect(attacker.takeCost().bytesOut).toBeGreaterThan(512 * 1024);
+    expect(attacker.readAndResetCost().bytesOut).toBeGreaterThan(512 * 1024);
     assertUnharmed(cluster, attacker);
   });
 });
@@ -87,7 +87,7 @@ describe("floods", () => {
     cluster.submit(at, 2_000);
     expect(cluster.status(at).mempool.count).toBe(500);
     expect(cluster.simulation.workload.counts.refused - before.refused).toBe(1_500);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.simulation.workload.counts.irreversible - before.irreversible).toBe(500);
   });
 
@@ -102,7 +102,7 @@ describe("floods", () => {
       expect(cluster.status(victim).mempool.count).toBeLessThanOrEqual(500);
     }
     cluster.advance(2_000);
-    assertAttackerPays(attacker.takeCost());
+    assertAttackCostsAttackerMore(attacker.readAndResetCost());
     assertUnharmed(cluster, attacker);
   });
 
@@ -130,7 +130,7 @@ describe("floods", () => {
       );
       if (seq % 10 === 0) cluster.advance(1);
     }
-    assertAttackerPays(attacker.takeCost());
+    assertAttackCostsAttackerMore(attacker.readAndResetCost());
     assertUnharmed(cluster, attacker);
   });
 
@@ -142,9 +142,9 @@ describe("floods", () => {
     for (let i = 0; i < 1_000; i++)
       attacker.sendFrame(victim, "chain", encodeBlockFrame({ ...junk, signature: falseSignature(i) }));
     cluster.advance(100);
-    const bill = attacker.takeCost();
+    const bill = attacker.readAndResetCost();
     expect(bill.signatureChecks).toBeLessThanOrEqual(2);
-    assertAttackerPays(bill);
+    assertAttackCostsAttackerMore(bill);
     expect(attacker.closed).toMatchObject([{ reason: "misbehaviour" }]);
     assertUnharmed(cluster, attacker);
   });
@@ -159,7 +159,7 @@ describe("floods", () => {
       cluster.advance(1);
       attacker.disconnect(victim);
     }
-    assertAttackerPays(attacker.takeCost());
+    assertAttackCostsAttackerMore(attacker.readAndResetCost());
     // Meanwhile each producer broadcasts at most one message about its routes and one about its clock.
     const after = cluster.status(victim).sizes;
     for (const kept of ["arrivals", "broadcastsKept"])
@@ -206,9 +206,9 @@ describe("invalid frames", () => {
     }
     // A frame that is cut between two fields can be a valid message with fewer fields.
     expect(harmless).toBeLessThanOrEqual(3);
-    const bill = attacker.takeCost();
+    const bill = attacker.readAndResetCost();
     expect(bill.signatureChecks).toBe(0);
-    assertAttackerPays(bill);
+    assertAttackCostsAttackerMore(bill);
     assertUnharmed(cluster, attacker);
   });
 
@@ -231,7 +231,7 @@ describe("invalid frames", () => {
       if (i % 10 === 0) cluster.advance(5);
     }
     cluster.advance(100);
-    assertAttackerPays(attacker.takeCost());
+    assertAttackCostsAttackerMore(attacker.readAndResetCost());
     assertUnharmed(cluster, attacker);
   });
 });
@@ -239,28 +239,28 @@ describe("invalid frames", () => {
 describe("an attacker with the key of a producer", () => {
   it("Many blocks of a fork without its beginning take bounded memory, cause few requests and are forgotten", () => {
     const cluster = Cluster.closed(5, { followers: 1 });
-    const attacker = cluster.scriptPeer(4);
+    const attacker = cluster.replaceWithScriptedPeer(4);
     cluster.startAll();
     cluster.awaitLeader();
     for (let i = 0; i < 5; i++) cluster.commit(0);
     const victim = cluster.leader;
     attacker.connect(victim);
     const forked = cluster.blockMaker.makeChain(cluster.blockMaker.genesis, 1, 4, 100);
-    attacker.takeCost();
+    attacker.readAndResetCost();
     // The first blocks are missing, so that the others cannot be checked. Their view is one that was really open.
     for (const block of forked.slice(10)) attacker.sendFrame(victim, "chain", encodeBlockFrame(block));
     cluster.advance(5_000);
     expect(cluster.status(victim).sizes["blockRequests"]).toBeLessThanOrEqual(1);
-    assertAttackerPays(attacker.takeCost(), { signatures: forked.length });
+    assertAttackCostsAttackerMore(attacker.readAndResetCost(), { signatures: forked.length });
     while (cluster.height(victim) <= 100) cluster.commit(victim);
     cluster.commit(cluster.leader);
     expect(cluster.status(victim).sizes["orphanBytes"]).toBe(0);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("Votes and acks for unknown blocks commit nothing, and acks are kept for a limited time", () => {
     const cluster = Cluster.closed(4);
-    const attacker = cluster.scriptPeer(3);
+    const attacker = cluster.replaceWithScriptedPeer(3);
     cluster.startAll();
     cluster.awaitLeader();
     cluster.commit(0);
@@ -269,17 +269,17 @@ describe("an attacker with the key of a producer", () => {
     const before = cluster.status(victim);
     const { view } = before.engine;
     attacker.connect(victim);
-    attacker.takeCost();
+    attacker.readAndResetCost();
     for (let i = 0; i < 500; i++) {
       const id = i.toString(16).padStart(64, "0");
-      attacker.sendSigned(victim, { kind: "ack", content: { view, height: before.head.height + 1 + i, id } });
-      attacker.sendSigned(victim, {
+      attacker.sendSignedMessage(victim, { kind: "ack", content: { view, height: before.head.height + 1 + i, id } });
+      attacker.sendSignedMessage(victim, {
         kind: "vote",
         content: { view, candidate: cluster.node(victim).key, granted: true, preVote: false },
       });
     }
     cluster.advance(500);
-    assertAttackerPays(attacker.takeCost(), { signatures: 1_000 });
+    assertAttackCostsAttackerMore(attacker.readAndResetCost(), { signatures: 1_000 });
     const after = cluster.status(victim);
     // Producers broadcast routes and clocks meanwhile.
     const { arrivals, broadcastsKept, broadcastBytesKept, workAccounts } = after.sizes;
@@ -291,7 +291,7 @@ describe("an attacker with the key of a producer", () => {
     cluster.advance(EARLY_VOTE_TTL_MS);
     cluster.commit(victim);
     expect(cluster.status(victim).sizes.earlyVotes).toBe(0);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("Votes of a node that is not a producer are dropped without a signature check", () => {
@@ -301,9 +301,9 @@ describe("an attacker with the key of a producer", () => {
     const { chainId } = cluster.simulation.genesis;
     const frame = encodeSigned(chainId, attacker.key, { kind: "ack", content }, () => falseSignature(1));
     for (let i = 0; i < 1_000; i++) attacker.unicast(victim, "urgent", frame);
-    const bill = attacker.takeCost();
+    const bill = attacker.readAndResetCost();
     expect(bill.signatureChecks).toBe(0);
-    assertAttackerPays(bill);
+    assertAttackCostsAttackerMore(bill);
     assertUnharmed(cluster, attacker);
   });
 });

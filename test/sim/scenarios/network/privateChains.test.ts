@@ -1,12 +1,12 @@
 /** Only admitted nodes get links on a private chain (docs/design/network.md, "Private chains"). */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
-import { hashDecision } from "../../../../consensus/replica/membership/followerList.ts";
-import { type GateFrame, gateFrameMessage } from "../../../../consensus/replica/membership/memberGate.ts";
+import { hashFollowerDecision } from "../../../../consensus/replica/membership/followerList.ts";
+import { type GateFrame, gateFrameMessage } from "../../../../consensus/replica/membership/memberAdmission.ts";
 import { describeFailure } from "../../../../tools/sim/command.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
-import { planSweep, runOne } from "../../../../tools/sim/sweep/plan.ts";
-import type { Gates } from "../../../../tools/sim/world/gates.ts";
+import { planSweep, runPlannedSimulation } from "../../../../tools/sim/sweep/plan.ts";
+import type { SimulatedAdmission } from "../../../../tools/sim/world/simulatedAdmission.ts";
 
 /** Time in which a refused node dials again, ms. */
 const REDIAL_MS = 5_000;
@@ -23,19 +23,19 @@ function open(producers: number, followers: number, options: ClusterOptions = {}
   const isLinked = (a: number, b: number): boolean => network.isLinked(a, b);
   const awaitLink = (a: number, b: number): number =>
     cluster.runUntil("two nodes link", () => isLinked(a, b), 2 * REDIAL_MS);
-  return { cluster, network, gates: cluster.simulation.gates as Gates, isLinked, awaitLink };
+  return { cluster, network, gates: cluster.simulation.gates as SimulatedAdmission, isLinked, awaitLink };
 }
 
 /** Connects a stranger with the gate of a node, and lets it send frames. */
-function knock(gates: Gates, at: number, frames: readonly Partial<GateFrame>[], hasGate = true) {
+function knock(gates: SimulatedAdmission, at: number, frames: readonly Partial<GateFrame>[], hasGate = true) {
   const seen: unknown[] = [];
-  const connection = gates.getGate(at).connect({
+  const connection = gates.getAdmissionControl(at).connect({
     peer: STRANGER,
     isDialed: false,
     hasGate,
     isVeiled: true,
     send: (frame) => void seen.push(gateFrameMessage.decode(frame)),
-    sendFullInit: () => void seen.push("unveil"),
+    sendUnredactedInit: () => void seen.push("unveil"),
     admit: () => void seen.push("pass"),
     close: (reason) => void seen.push(reason),
   });
@@ -79,7 +79,7 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     gates.setAdmission(0, [2], true);
     awaitLink(0, 2);
     cluster.propose(0, [1], engine === "bft" ? "raft" : "bft");
-    cluster.awaitProducers([1], 30_000, [0, 2]);
+    cluster.awaitProducerChangeDone([1], 30_000, [0, 2]);
     cluster.commit(1);
     cluster.advance(REDIAL_MS);
     expect([isLinked(0, 1), isLinked(1, 2)]).toEqual([false, false]);
@@ -92,8 +92,8 @@ it("A node that has missed the closing of the chain drops the outsider before it
   gates.setAdmission(0, [away], true);
   cluster.part([0], [away, outsider]);
   for (const index of [away, outsider]) network.breakLink(0, index);
-  cluster.simulation.proposePrivate(0, true);
-  cluster.runUntil("the chain is closed", () => gates.getGate(0).isPrivate, 5_000);
+  cluster.simulation.proposePrivacyChange(0, true);
+  cluster.runUntil("the chain is closed", () => gates.getAdmissionControl(0).isPrivate, 5_000);
   cluster.commit(0);
   awaitLink(away, outsider);
   network.clog(away);
@@ -101,8 +101,8 @@ it("A node that has missed the closing of the chain drops the outsider before it
   awaitLink(0, away);
   expect(isLinked(away, outsider)).toBe(false);
   cluster.heal();
-  cluster.simulation.proposePrivate(0, false);
-  cluster.settle();
+  cluster.simulation.proposePrivacyChange(0, false);
+  cluster.awaitConvergence();
 });
 
 it("A follower stays admitted while its producer is down, and a node that missed its revocation learns it first", () => {
@@ -129,7 +129,7 @@ it("A node that has missed the end of its own key rotation gets a link with the 
   gates.setAdmission(old, [follower], true);
   cluster.crash(old);
   cluster.propose(0, [0, 1, next]);
-  cluster.awaitProducers([0, 1, next], 30_000, [follower]);
+  cluster.awaitProducerChangeDone([0, 1, next], 30_000, [follower]);
   cluster.node(old).otherKey = { role: "next", key: cluster.node(next).key };
   gates.everAdmitted.add(cluster.node(old).key);
   cluster.start(old);
@@ -146,7 +146,7 @@ describe("The gate of a producer", () => {
   const { keys, genesis } = cluster.simulation;
   const listOf = (producer: number, signer: number, chainId = genesis.chainId, at = 1): Partial<GateFrame> => {
     const decision = { key: STRANGER, name: "", at, admitted: true };
-    const signature = keys.sign(cluster.node(signer).key, hashDecision(chainId, decision));
+    const signature = keys.sign(cluster.node(signer).key, hashFollowerDecision(chainId, decision));
     return { list: { producer: cluster.node(producer).key, decisions: [{ ...decision, signature }] } };
   };
   gates.setAdmission(0, [1], true);
@@ -182,8 +182,8 @@ describe("The gate of a producer", () => {
       lists.map((list) => ({ ...list, admits: true })),
     );
     expect(seen.length).toBeLessThan(20);
-    gates.getGate(0).tick();
-    expect(gates.getGate(0).members.lists[0]?.decisions[0]?.at).toBe(1_099);
+    gates.getAdmissionControl(0).tick();
+    expect(gates.getAdmissionControl(0).members.lists[0]?.decisions[0]?.at).toBe(1_099);
   });
 });
 
@@ -192,14 +192,16 @@ describe("Proofs of later producers", () => {
   const handedTo = (next: number) => {
     const { cluster, gates } = open(1, 3);
     cluster.propose(0, [next]);
-    cluster.awaitProducers([next], 30_000, cluster.listOtherNodes(next));
+    cluster.awaitProducerChangeDone([next], 30_000, cluster.listOtherNodes(next));
     cluster.commit(next);
-    return [...gates.getGate(next).members.proveAbove(0)];
+    return [...gates.getAdmissionControl(next).members.listChangeProofsAbove(0)];
   };
   const admittedAfter = (steps: ReturnType<typeof handedTo>): number[] => {
     const { cluster, gates } = open(1, 3);
     knock(gates, 3, [...steps.map((step) => ({ step })), { admits: true }]);
-    return cluster.listOtherNodes().filter((index) => gates.getGate(3).members.isAdmitted(cluster.node(index).key));
+    return cluster
+      .listOtherNodes()
+      .filter((index) => gates.getAdmissionControl(3).members.isAdmitted(cluster.node(index).key));
   };
 
   it("The old set stays admitted until the new set has certified a block alone", () => {
@@ -226,7 +228,7 @@ it.each(ENGINE_NAMES)("Under %s a private chain keeps all rules through changes,
   const options = { firstSeed: 1, seeds: 1, producers: [4, 4], followers: [3, 3], durationMs: 3_000 } as const;
   const drawn = { private: true, changes: true, snapshots: true, prunes: true, long: false, byzantine: 0 };
   for (const run of planSweep({ ...options, ...drawn, engine, faults: "default", topology: "mesh" })) {
-    const result = runOne(run);
+    const result = runPlannedSimulation(run);
     if (result.violation !== undefined) expect.fail(describeFailure(run, result));
   }
 });
@@ -235,7 +237,7 @@ it("Every node knows which producers admit a follower, until they revoke it", ()
   const { cluster, gates } = open(3, 1);
   const findAdmitters = (): number[] => {
     cluster.advance(REDIAL_MS);
-    const keys = gates.getGate(2).members.findAdmitters(cluster.node(3).key);
+    const keys = gates.getAdmissionControl(2).members.findAdmittingProducers(cluster.node(3).key);
     return keys.map((key) => cluster.simulation.indexOf(key)).toSorted((a, b) => a - b);
   };
   for (const producer of [0, 1]) gates.setAdmission(producer, [3], true);

@@ -1,9 +1,9 @@
 /** Producers that are not neighbours and reach each other through other nodes. */
 import { describe, expect, it } from "vitest";
 import { SeededRandom } from "../../../../tools/sim/world/seededRandom.ts";
-import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostile.ts";
-import { assertNoLoop } from "../../../../tools/sim/oracles/links.ts";
-import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
+import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostileNodes.ts";
+import { assertNoRoutingLoop } from "../../../../tools/sim/oracles/links.ts";
+import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 import { TOPOLOGIES, buildTopology } from "../../../../tools/sim/world/topologies.ts";
 
@@ -22,7 +22,7 @@ function watched(cluster: Cluster): Cluster {
     indexOf: (key: string) => simulation.indexOf(key),
     isLinked: (a: number, b: number) => simulation.network.isLinked(a, b),
   };
-  simulation.listeners.push({ onStep: () => assertNoLoop(routers) });
+  simulation.listeners.push({ onStep: () => assertNoRoutingLoop(routers) });
   return cluster;
 }
 
@@ -60,7 +60,7 @@ describe("producers that are not neighbours", () => {
       cluster.advance(3_000);
     }
     expect(cluster.reads).toEqual({ seen: 15, refused: 0 });
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it.each(TOPOLOGIES)(
@@ -84,7 +84,7 @@ describe("producers that are not neighbours", () => {
         cluster.advance(2_000);
       }
       for (const index of cluster.listOtherNodes()) cluster.commit(index);
-      cluster.settle();
+      cluster.awaitConvergence();
     },
   );
 
@@ -111,7 +111,7 @@ describe("producers that are not neighbours", () => {
     cluster.awaitLeader();
     for (const index of [0, 1, 2]) cluster.commit(index);
     cluster.start(relay);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("When the link between two groups breaks, the larger group goes on, and the smaller one catches up later", () => {
@@ -131,7 +131,7 @@ describe("producers that are not neighbours", () => {
     expect(cluster.leader).toBeLessThan(3);
     cluster.commit(0, 3);
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
     cluster.commit(4);
   });
 
@@ -142,7 +142,7 @@ describe("producers that are not neighbours", () => {
     for (const { replica } of cluster.simulation.nodes)
       for (const route of replica.listRoutes()) expect(route.via).toBeDefined();
     cluster.commit(49);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -160,7 +160,9 @@ describe.each(["raft", "vsr", "bft"] as const)("a follower that attracts message
     const toByzantine = Array.from({ length: 7 }, (__, at): Edge => [at, byzantine]);
     const cluster = Cluster.closed(7, { engine, followers: 1, ...wiredBy(...edges, ...toByzantine) });
     const { key } = cluster.node(byzantine);
-    cluster.intercept(byzantine, (lane, parts) => (lane === "chain" ? [parts] : advertiseFalseRoutes(key, parts)));
+    cluster.interceptFrames(byzantine, (lane, parts) =>
+      lane === "chain" ? [parts] : advertiseFalseRoutes(key, parts),
+    );
     // The producers know the Byzantine node before they know each other.
     cluster.start(byzantine);
     cluster.startAll();

@@ -16,7 +16,7 @@ import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, openBftCluster, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, openBftCluster, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Signature checks that take a tenth of a second. */
 const TENTH_CHECKS = 1_000;
@@ -62,7 +62,7 @@ function writeDuring(cluster: Cluster, at: number, seconds: number, flood: () =>
     flood();
     const id = cluster.write(at, "honest");
     cluster.advance(200);
-    expect(cluster.findPosition(id)).toBeDefined();
+    expect(cluster.findTransactionPosition(id)).toBeDefined();
   }
 }
 
@@ -73,7 +73,7 @@ describe("A flood", () => {
   ])("A producer's worthless transactions with %s signatures take under a tenth of a node's time", (_, signer) => {
     const cluster = openBftCluster(4);
     const from = cluster.node(3).key;
-    cluster.simulation.oracles.distrust(from);
+    cluster.simulation.oracles.markFaulty(from);
     const flood = (): void => {
       const frame = address(cluster, 3, [0], encodeForward(signTransactions(cluster, 1_000, 1, signer)));
       cluster.node(0).step({ kind: "received", from, lane: "bulk", frame });
@@ -88,7 +88,7 @@ describe("A flood", () => {
     const followers = [4, 5, 6, 7];
     const cluster = openBftCluster(4, { followers: followers.length, private: true, changes: "proposed" });
     cluster.simulation.gates?.setAdmission(3, followers, true);
-    const peers = followers.map((index) => cluster.scriptPeer(index));
+    const peers = followers.map((index) => cluster.replaceWithScriptedPeer(index));
     for (const peer of peers) peer.connect(0);
     const flood = (): void => {
       for (const peer of peers) peer.unicast(0, "bulk", encodeForward(signTransactions(cluster, 200)));
@@ -105,7 +105,7 @@ describe("A flood", () => {
 
   it("Requests wait for their account, and all are answered in the end", () => {
     const cluster = Cluster.open(1, { followers: 1 });
-    const peer = cluster.scriptPeer(1);
+    const peer = cluster.replaceWithScriptedPeer(1);
     const seen = watch(cluster, 0);
     cluster.commit(0);
     peer.connect(0);
@@ -118,7 +118,7 @@ describe("A flood", () => {
 
   it("The blocks that a peer asks for cost it their bytes", () => {
     const cluster = Cluster.open(1, { followers: 1 });
-    const peer = cluster.scriptPeer(1);
+    const peer = cluster.replaceWithScriptedPeer(1);
     const { workload } = cluster.simulation;
     workload.submit(cluster.node(0), [workload.makeSizedTransaction(cluster.node(0), 60_000)]);
     cluster.advance(100);
@@ -129,7 +129,7 @@ describe("A flood", () => {
 
   it("A link's own work pauses its lane, and a new link clears no debt", () => {
     const cluster = Cluster.open(1, { followers: 1 });
-    const peer = cluster.scriptPeer(1);
+    const peer = cluster.replaceWithScriptedPeer(1);
     const seen = watch(cluster, 0);
     for (let i = 0; i < 15; i++) {
       peer.connect(0);
@@ -141,7 +141,7 @@ describe("A flood", () => {
 
   it("A producer does not pay for what a follower makes it relay or answer", () => {
     const cluster = openBftCluster(4, { followers: 1 });
-    const peer = cluster.scriptPeer(4);
+    const peer = cluster.replaceWithScriptedPeer(4);
     peer.connect(1);
     const { keys, genesis } = cluster.simulation;
     const from = cluster.node(1).key;
@@ -161,7 +161,7 @@ describe("A flood", () => {
     const wired = (a: number, b: number): boolean => Math.min(a, b) >= 4 || Math.abs(a - b) === 4;
     const cluster = openBftCluster(4, { followers: 5, wired });
     const { keys, genesis } = cluster.simulation;
-    const peer = cluster.scriptPeer(8);
+    const peer = cluster.replaceWithScriptedPeer(8);
     const replays = [0, 1].map((source) => {
       const { key } = cluster.node(source);
       const summary = { kind: "summary", content: { view: 0, irreversibleHeight: 0 } } as const;
@@ -186,8 +186,8 @@ describe("A flood", () => {
   ])("A block %s costs its producer, and another member only if it is repeated or forged", (_, fields) => {
     const cluster = openBftCluster(4);
     cluster.commit(0);
-    const toolkit = createToolkit(cluster, 3);
-    cluster.simulation.oracles.distrust(toolkit.key);
+    const toolkit = createByzantineToolkit(cluster, 3);
+    cluster.simulation.oracles.markFaulty(toolkit.key);
     const isCharged = (sender: number, { signer = 0, copies = 1 } = {}): boolean => {
       const from = cluster.node(sender).key;
       const readMs = (): number => cluster.status(0).peerWork.find(({ payer }) => payer === from)?.ms ?? 0;
@@ -199,7 +199,7 @@ describe("A flood", () => {
       return readMs() > before + 10;
     };
     expect([isCharged(3), isCharged(1), isCharged(1, { copies: 2 })]).toEqual([true, false, true]);
-    cluster.simulation.oracles.distrust(cluster.node(1).key);
+    cluster.simulation.oracles.markFaulty(cluster.node(1).key);
     expect(isCharged(1, { signer: 1 })).toBe(true);
   });
 
@@ -210,9 +210,9 @@ describe("A flood", () => {
     const followers = [4, 5, 6];
     const cluster = openBftCluster(4, { followers: followers.length, private: true, changes: "proposed" });
     cluster.simulation.gates?.setAdmission(3, followers, true);
-    cluster.settle();
+    cluster.awaitConvergence();
     cluster.commit(0);
-    const toolkit = createToolkit(cluster, producer);
+    const toolkit = createByzantineToolkit(cluster, producer);
     const transactions = Array(3 * TENTH_CHECKS).fill(signTransactions(cluster, 1)[0]);
     const seen = watch(cluster, 0);
     for (const index of followers) {
@@ -227,14 +227,14 @@ describe("A flood", () => {
 
   it("A transaction that comes again and again is checked once", () => {
     const cluster = Cluster.open(1, { followers: 1 });
-    const peer = cluster.scriptPeer(1);
+    const peer = cluster.replaceWithScriptedPeer(1);
     peer.connect(0);
     const once = signTransactions(cluster, 1);
     for (let i = 0; i < 3; i++) {
       peer.unicast(0, "bulk", encodeForward([...once, ...once]));
       cluster.advance(10);
     }
-    expect(peer.takeCost().signatureChecks).toBe(1);
+    expect(peer.readAndResetCost().signatureChecks).toBe(1);
   });
 });
 
@@ -247,7 +247,7 @@ it("A busy member's transactions go through a relay in order, far faster than it
     signTransactions(cluster, 8 * TENTH_CHECKS, node.timeMs + 20_000),
   );
   cluster.advance(1_000);
-  const places = ids.flatMap((id) => cluster.findPosition(id) ?? []);
+  const places = ids.flatMap((id) => cluster.findTransactionPosition(id) ?? []);
   expect([places.length, cluster.height(3)]).toEqual([ids.length, cluster.height(0)]);
   expect(places).toEqual(places.toSorted((a, b) => a.height - b.height || a.index - b.index));
 });

@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { historyPageMessage } from "../../../../chain/history/historyPage.ts";
-import { decodePayload, encodeHistoryPiece } from "../../../../consensus/messages.ts";
+import { decodePayload, encodeHistoryChunk } from "../../../../consensus/messages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { PAGE_FORGERIES } from "../../../../tools/sim/byzantine/falseHistory.ts";
+import { PAGE_FORGERIES } from "../../../../tools/sim/byzantine/forgedHistoryPages.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const LIMITS = { farBehindBlocks: 8, rangeBlocks: 2, rangeBytes: 16 * 1024, pullRanges: 8 };
@@ -20,14 +20,14 @@ function join(producers: number, answer?, options = {}) {
   }
   const { oracles } = cluster.simulation;
   const asked = [];
-  oracles.distrust(cluster.node(0).key);
-  cluster.intercept(0, (lane, parts) => {
+  oracles.markFaulty(cluster.node(0).key);
+  cluster.interceptFrames(0, (lane, parts) => {
     const opened = lane === "bulk" ? decodeEnvelope(concatBytes(...parts)) : undefined;
     const piece = opened && decodePayload("", opened.payload).value?.piece;
     if (piece?.pageBytes === undefined) return [parts];
     asked.push(piece);
     const said = answer === undefined ? piece : answer(piece, asked.length);
-    return said === undefined ? [] : [encodeEnvelope(opened.envelope, encodeHistoryPiece(said))];
+    return said === undefined ? [] : [encodeEnvelope(opened.envelope, encodeHistoryChunk(said))];
   });
   cluster.start(producers);
   cluster.runUntil("it has joined", () => oracles.snapshots.joined === 1, 30_000);
@@ -52,7 +52,7 @@ test("A node gets all blocks and receipts, although it crashes after every page"
     cluster.start(3);
   }
   expect([node.disk.firstHeight, crashes > 3]).toEqual([1, true]);
-  cluster.settle();
+  cluster.awaitConvergence();
 });
 
 test.for(Object.keys(PAGE_FORGERIES))("A page with %s is refused, in any place", (name) => {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { encodeConfiguration } from "../../../../chain/producers/configuration.ts";
-import { decodePayload, encodeProofResponse, encodeSnapshotPiece } from "../../../../consensus/messages.ts";
+import { decodePayload, encodeProofResponse, encodeSnapshotResponse } from "../../../../consensus/messages.ts";
 import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import { PIECE_LOST_MS } from "../../../../consensus/sync/constants.ts";
 import { buildCatchUpProof } from "../../../../consensus/sync/catchUpProof.ts";
@@ -19,7 +19,7 @@ function opened(parts) {
 
 /** Replaces each message of a kind that a node sends by the payloads that `forge` gives. */
 function replace(cluster, index, kind, forge) {
-  cluster.intercept(index, (lane, parts) => {
+  cluster.interceptFrames(index, (lane, parts) => {
     const { envelope, message } = (lane === "bulk" && opened(parts)) || {};
     const payloads = message?.kind === kind ? forge(message) : undefined;
     return payloads?.map((payload) => encodeEnvelope(envelope, payload)) ?? [parts];
@@ -61,7 +61,7 @@ describe("a chain whose producers change from A to B, back to A, and to C", () =
     const jointHeader = Buffer.from(disk.readBlock(first.height + 1).headerBytes);
     const certificate = new Uint8Array(certificates.findLast((bytes) => bytes.includes(jointHeader)));
     const shows = (index, shown) => {
-      cluster.simulation.oracles.distrust(cluster.node(index).key);
+      cluster.simulation.oracles.markFaulty(cluster.node(index).key);
       replace(cluster, index, "proofResponse", () => [encodeProofResponse(shown)]);
     };
     return { cluster, steps, joint: { certificate, producers: encodeConfiguration(first.producers) }, shows };
@@ -83,7 +83,7 @@ describe("a chain whose producers change from A to B, back to A, and to C", () =
   });
 });
 
-const deleted = (piece) => [encodeSnapshotPiece({ ...piece, content: new Uint8Array() })];
+const deleted = (piece) => [encodeSnapshotResponse({ ...piece, content: new Uint8Array() })];
 
 it.each([
   ["sends nothing of it", PIECE_INDEX.hashes, () => [], 30_000],
@@ -100,7 +100,7 @@ it.each([
   cluster.commit(0);
   cluster.advance(5_000);
   replace(cluster, 0, "snapshotPiece", ({ piece }) => deleted(piece));
-  cluster.simulation.oracles.distrust(cluster.node(1).key);
+  cluster.simulation.oracles.markFaulty(cluster.node(1).key);
   replace(cluster, 1, "snapshotPiece", ({ piece }) => (piece.piece < from ? undefined : forge(piece)));
   cluster.start(2);
   catchesUp(cluster, 2, boundMs);

@@ -9,10 +9,10 @@ import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { CHAIN_PROOF_WAIT_MS, GAP_MIN_BLOCKS } from "../../../../consensus/replica/constants.ts";
 import { RANGE_TIMEOUT_MAX_MS } from "../../../../consensus/sync/constants.ts";
-import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { awaitQuiescence } from "../../../../tools/sim/run.ts";
 import { calmNetwork, Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
-import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 
 const LIMITS = { farBehindBlocks: 32, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
 const FOLLOWER = 3;
@@ -40,7 +40,7 @@ function farBehind(
       onStep: (node, input, effects) => {
         if (node.index !== FOLLOWER) return;
         if (input.kind === "received" && input.lane === "chain") {
-          const message = readWire("chain", [input.frame]);
+          const message = decodeWireFrame("chain", [input.frame]);
           if (message.kind === "block") watched.streamed++;
         }
         for (const effect of effects)
@@ -88,7 +88,7 @@ describe("a follower that is far behind", () => {
     cluster.simulation.network.clog(FOLLOWER);
     cluster.isolate(FOLLOWER);
     cluster.advance(12_000);
-    cluster.simulation.network.clearAll();
+    cluster.simulation.network.clearAllLinkFaults();
     cluster.advance(8_000);
     expect(watched.pulls).toBeGreaterThan(pulls);
     expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
@@ -126,7 +126,7 @@ describe("a follower that is far behind", () => {
       cluster.runUntil("the block commits", () => cluster.height(0) > height, 5_000);
     }
     let requests = 0;
-    cluster.intercept(1, (lane, parts) => (lane === "bulk" && ++requests === lost ? [] : [parts]));
+    cluster.interceptFrames(1, (lane, parts) => (lane === "bulk" && ++requests === lost ? [] : [parts]));
     network.profile = { ...NO_FAULTS, bytesPerMs, lanesShareLine: true };
     cluster.start(1);
     const transferMs = (large * blockBytes) / bytesPerMs;
@@ -143,7 +143,7 @@ describe("a follower that is far behind", () => {
       isGarbled = true;
       return [[new Uint8Array(1)]];
     };
-    cluster.simulation.oracles.distrust(cluster.node(1).key);
+    cluster.simulation.oracles.markFaulty(cluster.node(1).key);
     cluster.node(1).hostile = { index: 1, garbles: true, rewriteFrame: garbleOnce, onHeal: () => undefined };
     cluster.start(1);
     cluster.runUntil("it has caught up", () => cluster.height(1) >= 140, RANGE_TIMEOUT_MAX_MS);
@@ -170,7 +170,7 @@ describe("a follower that is far behind", () => {
     cluster.runUntil("the Byzantine node has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
     cluster.start(FOLLOWER);
     caughtUp(cluster);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("It calls itself synced only when it has the blocks of a lone peer that has no certificate", () => {
@@ -208,7 +208,7 @@ describe("a follower that is far behind", () => {
     cluster.simulation.beginWorkload();
     const gapEnd = cluster.height(0) + 4 * GAP_MIN_BLOCKS;
     const instead = (lane: Lane, parts: readonly Uint8Array[], to: number) =>
-      to === late && cluster.height(0) < gapEnd && readWire(lane, parts)?.kind === "block" ? [] : [parts];
+      to === late && cluster.height(0) < gapEnd && decodeWireFrame(lane, parts)?.kind === "block" ? [] : [parts];
     for (const index of cluster.listOtherNodes(late))
       cluster.node(index).hostile = { index, garbles: true, rewriteFrame: instead, onHeal: () => undefined };
     cluster.runUntil("the gap is there", () => cluster.height(0) >= gapEnd, 30_000);
@@ -276,7 +276,7 @@ it("A BFT follower that pulls old blocks reminds nobody of its transactions, whi
     return decoded.ok ? decoded.value.kind : undefined;
   };
   let [forwards, isSlow] = [0, true];
-  cluster.intercept(FOLLOWER, (lane, parts) => {
+  cluster.interceptFrames(FOLLOWER, (lane, parts) => {
     const kind = lane === "bulk" ? kindOf(parts) : undefined;
     if (kind === "transactionForward") forwards++;
     return isSlow && kind === "rangeRequest" ? [] : [parts];
@@ -287,5 +287,5 @@ it("A BFT follower that pulls old blocks reminds nobody of its transactions, whi
   cluster.advance(4 * FORWARD_RETRY_MS);
   expect(forwards).toBeLessThanOrEqual(5);
   isSlow = false;
-  cluster.settle(30_000);
+  cluster.awaitConvergence(30_000);
 });

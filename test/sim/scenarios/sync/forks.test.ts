@@ -14,7 +14,7 @@ class Watched {
   readonly cluster = Cluster.closed(3, { followers: 1 });
   readonly forge = this.cluster.blockMaker;
   readonly genesis = this.forge.genesis;
-  readonly #producers: readonly ScriptedPeer[] = [0, 1, 2].map((index) => this.cluster.scriptPeer(index));
+  readonly #producers: readonly ScriptedPeer[] = [0, 1, 2].map((index) => this.cluster.replaceWithScriptedPeer(index));
 
   constructor() {
     this.cluster.startAll();
@@ -91,7 +91,7 @@ describe("the best branch", () => {
 
   it("A block that would be better changes nothing after another one was committed", () => {
     const cluster = Cluster.open(3, { followers: 2 });
-    const stranger = cluster.scriptPeer(4);
+    const stranger = cluster.replaceWithScriptedPeer(4);
     cluster.commit(cluster.leader, 3);
     const committed = cluster.height(3);
     const { id } = cluster.head(3);
@@ -136,7 +136,7 @@ describe("the best branch", () => {
 
   it("No node crashes or halts when a producer makes two blocks under Raft, and the next view ends the difference", () => {
     const cluster = Cluster.closed(5);
-    const byzantine = cluster.scriptPeer(4);
+    const byzantine = cluster.replaceWithScriptedPeer(4);
     cluster.startAll();
     cluster.awaitLeader();
     cluster.commit(0);
@@ -151,7 +151,7 @@ describe("the best branch", () => {
     cluster.advance(100);
     cluster.awaitLeader();
     cluster.commit(0);
-    cluster.settle();
+    cluster.awaitConvergence();
     for (const index of [0, 1, 2, 3]) expect(cluster.status(index).halted).toBeUndefined();
   });
 });
@@ -160,7 +160,7 @@ describe("producing blocks", () => {
   it("A leader that switches to a better branch gives up its unfinished block, and makes it again on that branch", () => {
     const cluster = Cluster.open(4);
     const { leader } = cluster;
-    const usurper = cluster.scriptPeer(cluster.listOtherNodes(leader)[0] as number);
+    const usurper = cluster.replaceWithScriptedPeer(cluster.listOtherNodes(leader)[0] as number);
     usurper.connect(leader);
     cluster.advance(200);
     const parent = cluster.simulation.oracles.getBlock(cluster.head(leader).id);
@@ -171,8 +171,8 @@ describe("producing blocks", () => {
     cluster.runUntil("it has switched", () => cluster.head(leader).id === better.id, 500);
     expect(cluster.node(leader).replica.ledger.isProducing).toBe(false);
     cluster.awaitLeader();
-    cluster.settle();
-    for (const id of ids) expect(cluster.findPosition(id)).toBeDefined();
+    cluster.awaitConvergence();
+    for (const id of ids) expect(cluster.findTransactionPosition(id)).toBeDefined();
     expect(cluster.simulation.oracles.finality.getBlockId(better.header.height)).toBe(better.id);
   });
 
@@ -183,7 +183,7 @@ describe("producing blocks", () => {
     const lost = cluster.submit(old, 40);
     cluster.commit(cluster.awaitLeader(old, 6_000), 10);
     cluster.heal();
-    cluster.settle();
-    for (const id of lost) expect(cluster.findPosition(id)).toBeDefined();
+    cluster.awaitConvergence();
+    for (const id of lost) expect(cluster.findTransactionPosition(id)).toBeDefined();
   });
 });

@@ -1,12 +1,12 @@
 /** BFT leaders that make invalid blocks. */
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../../chain/block/block.ts";
-import { encodeHandoffEntry } from "../../../../consensus/bft/certificates.ts";
-import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
+import { encodeHandoffJustification } from "../../../../consensus/bft/certificates.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import type { Effect } from "../../../../consensus/replica/types.ts";
 import { UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, createToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 
 const LEADER = 1;
@@ -22,7 +22,7 @@ function clusterOf(honest: readonly number[]): { readonly cluster: Cluster; read
   const cluster = Cluster.closed(4, { engine: "bft", seed: 4, byzantine: 1, settings });
   expect(cluster.simulation.honest.map(({ index }) => index)).toEqual(HONEST);
   for (const each of honest) cluster.start(each);
-  const byzantine = cluster.scriptPeer(LEADER);
+  const byzantine = cluster.replaceWithScriptedPeer(LEADER);
   for (const each of honest) byzantine.connect(each);
   cluster.advance(500);
   return { cluster, byzantine };
@@ -32,8 +32,8 @@ function clusterOf(honest: readonly number[]): { readonly cluster: Cluster; read
 function invalidBlock(cluster: Cluster, seenBy: number): Block {
   const zero = cluster.head(seenBy);
   const fields = { time: zero.block.header.time + 1, stateHash: "f".repeat(64) };
-  return createToolkit(cluster, LEADER).makeEmptyChild(zero, 1, fields, {
-    entry: encodeHandoffEntry(new Uint8Array(0)),
+  return createByzantineToolkit(cluster, LEADER).makeEmptyChild(zero, 1, fields, {
+    entry: encodeHandoffJustification(new Uint8Array(0)),
   });
 }
 
@@ -59,7 +59,7 @@ it("A node that cannot replace the leader alone takes a bounded number of descen
     cluster.advance(20);
     const node = ledger.get(block.id);
     if (node === undefined) break;
-    block = createToolkit(cluster, LEADER).makeEmptyChild(node, 1);
+    block = createByzantineToolkit(cluster, LEADER).makeEmptyChild(node, 1);
   }
   expect(block.header.height).toBe(UNCERTIFIED_BLOCKS_MAX + 1);
   expect([...ledger.listNodes()]).toHaveLength(UNCERTIFIED_BLOCKS_MAX + 1);
@@ -87,18 +87,18 @@ function certified(order: "block first" | "votes first"): {
     },
   });
   cluster.start(honest);
-  const scriptedPeers = cluster.listOtherNodes(honest).map((index) => cluster.scriptPeer(index));
+  const scriptedPeers = cluster.listOtherNodes(honest).map((index) => cluster.replaceWithScriptedPeer(index));
   for (const scripted of scriptedPeers) {
     scripted.connect(honest);
-    scripted.answerStartupRequest(honest);
+    scripted.answerVoteRecoveryRequest(honest);
   }
   const zero = cluster.head(honest);
   const fields = { time: zero.block.header.time + 1, stateHash: "f".repeat(64) };
-  const entry = encodeHandoffEntry(new Uint8Array(0));
-  const block = createToolkit(cluster, LEADER).makeEmptyChild(zero, 1, fields, { entry });
+  const entry = encodeHandoffJustification(new Uint8Array(0));
+  const block = createByzantineToolkit(cluster, LEADER).makeEmptyChild(zero, 1, fields, { entry });
   const vote = (): void => {
     for (const scripted of scriptedPeers) {
-      const toolkit = createToolkit(cluster, scripted.index);
+      const toolkit = createByzantineToolkit(cluster, scripted.index);
       const prepare = toolkit.signVote(false, { view: 1, height: 1, id: block.id });
       scripted.unicast(honest, "urgent", toolkit.encodeVotes([prepare]));
     }

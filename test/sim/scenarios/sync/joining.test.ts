@@ -4,15 +4,15 @@
  */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { decodePayload, encodeSnapshotPiece } from "../../../../consensus/messages.ts";
+import { decodePayload, encodeSnapshotResponse } from "../../../../consensus/messages.ts";
 import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { START_TIME_MS } from "../../../../tools/sim/world/clocks.ts";
 import { SeededRandom } from "../../../../tools/sim/world/seededRandom.ts";
-import { forgeSnapshotOffer, forgeSnapshotPiece } from "../../../../tools/sim/byzantine/hostile.ts";
-import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { forgeSnapshotOffer, forgeSnapshotPartResponse } from "../../../../tools/sim/byzantine/hostileNodes.ts";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const LIMITS = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
@@ -44,8 +44,8 @@ function longChain(options = {}) {
 /** Replaces each piece of a snapshot that node 4 sends by the result of `forge`, or drops it. */
 function misbehave(cluster, forge) {
   const node = cluster.node(4);
-  cluster.simulation.oracles.distrust(node.key);
-  cluster.intercept(node.index, (lane, parts) => {
+  cluster.simulation.oracles.markFaulty(node.key);
+  cluster.interceptFrames(node.index, (lane, parts) => {
     const opened = lane === "bulk" ? decodeEnvelope(concatBytes(...parts)) : undefined;
     const decoded = opened && decodePayload("", opened.payload);
     if (decoded?.ok !== true || decoded.value.kind !== "snapshotPiece") return [parts];
@@ -62,7 +62,7 @@ describe("a node that is far behind", () => {
     expect(cluster.node(NEWCOMER).disk.firstHeight).toBeGreaterThan(40);
     caughtUp();
     grow(5);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it.each([1, 3])("It joins as fast as %i links of 0.5 Mbit/s carry the parts", (producers) => {
@@ -100,15 +100,15 @@ describe("a node that is far behind", () => {
       30_000,
     );
     expect(joined()).toBe(0);
-    cluster.node(NEWCOMER).enableSnapshotsIfAdvised();
-    cluster.settle();
+    cluster.node(NEWCOMER).restartWithSnapshotsIfNeeded();
+    cluster.awaitConvergence();
     expect(joined()).toBe(1);
   });
 
   it("A transaction that it accepts while it joins gets into the chain", () => {
     const { cluster, joined } = longChain();
     // The leader does not get the transaction before the node begins with the snapshot.
-    cluster.intercept(NEWCOMER, (_lane, parts) => {
+    cluster.interceptFrames(NEWCOMER, (_lane, parts) => {
       const opened = decodeEnvelope(concatBytes(...parts));
       const decoded = opened && decodePayload("", opened.payload);
       return joined() === 0 && decoded?.ok === true && decoded.value.kind === "transactionForward" ? [] : [parts];
@@ -129,7 +129,7 @@ describe("a node that is far behind", () => {
     cluster.advance(1_000);
     const late = [];
     for (const index of cluster.listOtherNodes(NEWCOMER))
-      cluster.intercept(index, (lane, parts, to) => {
+      cluster.interceptFrames(index, (lane, parts, to) => {
         if (to !== NEWCOMER || lane !== "urgent" || !cluster.node(NEWCOMER).isUp || late.isOver) return [parts];
         late.push(() => cluster.node(index).sendFrame(to, lane, parts));
         return [];
@@ -152,7 +152,7 @@ describe("a node that is far behind", () => {
     for (const send of late) send();
     cluster.runUntil("its own block commits", () => cluster.height(NEWCOMER) === held, 500);
     cluster.heal();
-    cluster.settle(15_000);
+    cluster.awaitConvergence(15_000);
   });
 
   it("It replays the chain when no node has a snapshot", () => {
@@ -172,7 +172,7 @@ describe("a node that is far behind", () => {
     cluster.start(NEWCOMER);
     caughtUp(90_000);
     expect(joined()).toBe(1);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("It reports its progress, and resumes with what it has when it is killed meanwhile", () => {
@@ -190,17 +190,17 @@ describe("a node that is far behind", () => {
     caughtUp();
     expect(joined()).toBe(1);
     expect(seen.length).toBeGreaterThan(2);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("It accepts no false piece of a snapshot, and gets the pieces from other nodes", () => {
     const { cluster, joined, caughtUp } = longChain({ followers: 2 });
     const dice = new SeededRandom(1);
-    misbehave(cluster, (piece) => forgeSnapshotPiece(piece, dice));
+    misbehave(cluster, (piece) => forgeSnapshotPartResponse(piece, dice));
     cluster.start(NEWCOMER);
     caughtUp(60_000);
     expect(joined()).toBe(1);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("It notices a false list of the blocks that it needs with the snapshot, and asks other nodes", () => {
@@ -208,7 +208,7 @@ describe("a node that is far behind", () => {
     const dice = new SeededRandom(1);
     const isOffer = ({ piece, content }) => piece === PIECE_INDEX.offer && content.length > 0;
     misbehave(cluster, (piece) =>
-      encodeSnapshotPiece(isOffer(piece) ? { ...piece, content: forgeSnapshotOffer(piece.content, dice) } : piece),
+      encodeSnapshotResponse(isOffer(piece) ? { ...piece, content: forgeSnapshotOffer(piece.content, dice) } : piece),
     );
     cluster.part([NEWCOMER], [0, 1, 2]);
     cluster.start(NEWCOMER);
@@ -216,7 +216,7 @@ describe("a node that is far behind", () => {
     cluster.heal();
     caughtUp(60_000);
     expect(joined()).toBe(1);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it.each(["replays", "joins"])("A node that %s only accepts a chain that has the trusted block", (how) => {
@@ -247,7 +247,7 @@ describe("a node that is far behind", () => {
     cluster.runUntil("it has joined, and takes part again", takesPart, 30_000);
     cluster.start(NEWCOMER);
     grow(3);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("It accepts a snapshot of a later producer set than the one that it knows", () => {
@@ -261,7 +261,7 @@ describe("a node that is far behind", () => {
     cluster.start(NEWCOMER);
     caughtUp();
     expect(joined()).toBe(1);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 

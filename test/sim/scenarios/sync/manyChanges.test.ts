@@ -39,7 +39,7 @@ describe.each(ENGINE_NAMES)("under %s", (engine) => {
         expect(cluster.node(index).disk.firstHeight).toBeGreaterThan(2 * changes);
       catchUp(5_000);
       expect(snapshots.joined).toBe(1);
-      cluster.settle();
+      cluster.awaitConvergence();
     },
   );
 
@@ -49,7 +49,7 @@ describe.each(ENGINE_NAMES)("under %s", (engine) => {
     const { cluster, finality, catchUp } = changedOften(PROOF_STEPS_MAX + 4, { engine, getTrustedBlock });
     trusted.set(NEWCOMER, { height: finality.height - 5, id: finality.getBlockId(finality.height - 5) });
     catchUp(10_000);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 

@@ -47,7 +47,7 @@ it.each(ENGINE_NAMES)(
       }
     };
     cluster.commit(0);
-    cluster.settle();
+    cluster.awaitConvergence();
     staysReady(12);
     const { leader } = cluster;
     cluster.crash(leader);
@@ -60,7 +60,7 @@ it.each(ENGINE_NAMES)(
     cluster.commit(producers[0] as number);
     cluster.growChain(producers[0] as number, 30);
     for (const index of producers)
-      cluster.intercept(index, (lane, parts, to) => (to === MIDDLE && lane === "bulk" ? [] : [parts]));
+      cluster.interceptFrames(index, (lane, parts, to) => (to === MIDDLE && lane === "bulk" ? [] : [parts]));
     cluster.start(MIDDLE);
     cluster.runUntil(
       "the follower itself sees nothing wrong",

@@ -5,13 +5,13 @@
 import { describe, expect, it } from "vitest";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { decodePayload, encodeCertificatePayload } from "../../../../consensus/messages.ts";
-import type { TrustedRef } from "../../../../consensus/replica/start.ts";
+import type { TrustedRef } from "../../../../consensus/replica/replicaOptions.ts";
 import type { Input } from "../../../../consensus/replica/types.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
+import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, createToolkit, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
-import { OtherChain } from "../../../../tools/sim/scenarios/otherChain.ts";
+import { Cluster, createByzantineToolkit, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
+import { ConflictingChainAttack } from "../../../../tools/sim/scenarios/conflictingChainAttack.ts";
 
 const LIMITS = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
 const FORMER = 0;
@@ -51,7 +51,7 @@ function twoChains({ bothChange = false, trustsAt, ...more }: TwoChainsOptions =
     cluster.growChain(1, 15);
     cluster.advance(2_500);
   }
-  cluster.settle();
+  cluster.awaitConvergence();
   const home = Cluster.closed(1, options);
   home.start(FORMER);
   home.awaitLeader();
@@ -72,7 +72,7 @@ function twoChains({ bothChange = false, trustsAt, ...more }: TwoChainsOptions =
   const { oracles } = cluster.simulation;
   expect(home.simulation.oracles.finality.height).toBeGreaterThan(oracles.finality.height + LIMITS.farBehindBlocks);
   if (trustsAt !== undefined) trusted = { height: trustsAt, id: oracles.finality.getBlockId(trustsAt) as string };
-  const other = new OtherChain(cluster, home, FORMER, NEWCOMER);
+  const other = new ConflictingChainAttack(cluster, home, FORMER, NEWCOMER);
   const caughtUp = () => cluster.height(NEWCOMER) >= oracles.finality.height;
   return { cluster, other, caughtUp, joined: () => oracles.snapshots.joined };
 }
@@ -113,7 +113,7 @@ describe("a new node that is shown two chains", () => {
     home.awaitLeader();
     home.growChain(FORMER, 60);
     home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
-    const other = new OtherChain(cluster, home, FORMER, NEWCOMER);
+    const other = new ConflictingChainAttack(cluster, home, FORMER, NEWCOMER);
     const { finality } = cluster.simulation.oracles;
     const caughtUp = () => cluster.height(NEWCOMER) >= finality.height;
     cluster.start(NEWCOMER);
@@ -165,7 +165,7 @@ it.each([
   cluster.growChain(0, 5);
   cluster.changeProducers(0, [2, 4, 5, 6], 60_000);
   cluster.growChain(4, 30);
-  cluster.settle();
+  cluster.awaitConvergence();
   const home = Cluster.closed(4, options);
   for (const index of [0, 1, 3]) home.start(index);
   home.submit(0);
@@ -179,9 +179,10 @@ it.each([
   // irreversible.
   const { views } = cluster.simulation.oracles;
   Object.assign(views, {
-    onBlockSeen: (_node: number, block: Parameters<typeof views.addUnchecked>[0]) => views.addUnchecked(block),
+    onBlockSeen: (_node: number, block: Parameters<typeof views.addUncheckedBlock>[0]) =>
+      views.addUncheckedBlock(block),
   });
-  const other = new OtherChain(cluster, home, 0, RETURNS);
+  const other = new ConflictingChainAttack(cluster, home, 0, RETURNS);
   const { finality } = cluster.simulation.oracles;
   const caughtUp = (): boolean => cluster.height(RETURNS) >= finality.height;
   cluster.start(RETURNS);
@@ -201,17 +202,17 @@ it("A new node accepts no block of former producers while it fetches the chosen 
   const { oracles } = cluster.simulation;
   cluster.crash(NEWCOMER);
   cluster.growChain(0, 60);
-  cluster.settle();
+  cluster.awaitConvergence();
   const fork = cluster.head(0);
-  const toolkit = createToolkit(cluster, 0);
+  const toolkit = createByzantineToolkit(cluster, 0);
   const forgery = toolkit.makeEmptyChild(fork, fork.view, { time: fork.block.header.time + 1 });
   const { signature } = toolkit.signVote(true, { view: fork.view, height: fork.height + 1, id: forgery.id });
   const certificate = encodeQuorumCertificate(true, forgery.headerBytes, [{ signer: 0, signature }]);
   cluster.changeProducers(0, [0, 1, 2, 3], 60_000);
   cluster.growChain(1, 60);
-  cluster.settle();
+  cluster.awaitConvergence();
 
-  const byzantine = cluster.scriptPeer(0);
+  const byzantine = cluster.replaceWithScriptedPeer(0);
   cluster.start(NEWCOMER);
   byzantine.connect(NEWCOMER);
   cluster.runUntil("it fetches blocks", () => cluster.height(NEWCOMER) > 0, 20_000);
@@ -262,7 +263,7 @@ it.each([
   home.awaitLeader();
   home.growChain(FORMER, blocks);
   home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
-  const other = new OtherChain(cluster, home, FORMER, NEWCOMER);
+  const other = new ConflictingChainAttack(cluster, home, FORMER, NEWCOMER);
   cluster.part([NEWCOMER], [1, 2, 3]);
   cluster.start(NEWCOMER);
   other.advance(10_000);
@@ -295,7 +296,7 @@ it("A node blames nobody for a proof that it read before a change of the produce
   cluster.growChain(1, 60);
   cluster.changeProducers(1, [1, 2, 3, 4], 60_000);
   cluster.growChain(1, 60);
-  cluster.settle();
+  cluster.awaitConvergence();
 
   const node = cluster.node(LATE_NODE);
   const batches = new Set<number>();
@@ -329,5 +330,5 @@ it("A node blames nobody for a proof that it read before a change of the produce
   for (const input of held) node.step(input);
   cluster.advance(2_000);
   expect(cluster.status(LATE_NODE).halted).toBeUndefined();
-  cluster.settle();
+  cluster.awaitConvergence();
 });

@@ -49,7 +49,7 @@ describe("nodes that delete old blocks", () => {
     const others = cluster.listOtherNodes(away, ARCHIVE);
     cluster.part([away, ARCHIVE], others);
     cluster.start(away);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.status(away).engine.status).toBe("recovering");
     // It must not delete the block of its last vote.
     expect(cluster.node(away).replica.lowestAsked).toBeLessThanOrEqual(voted);
@@ -78,7 +78,7 @@ describe("nodes that delete old blocks", () => {
     const follower = 3;
     age(cluster);
     age(cluster);
-    cluster.settle();
+    cluster.awaitConvergence();
     cluster.crash(follower);
     const { height } = cluster.head(0);
     for (let times = 0; times < 6; times++) {
@@ -89,19 +89,19 @@ describe("nodes that delete old blocks", () => {
     // Blocks are streamed to peers that are up to 8 blocks behind, as far as is known.
     expect(cluster.node(0).replica.lowestAsked).toBeLessThanOrEqual(cluster.height(0) - 2 * 8);
     cluster.start(follower);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A node that lacks blocks that all others have deleted starts from a snapshot, even if it is not far behind", () => {
     const cluster = Cluster.open(3, { ...OPTIONS, prunes: () => 1, followers: 1 });
     const follower = 3;
     cluster.growChain(0, 30);
-    cluster.settle();
+    cluster.awaitConvergence();
     cluster.crash(follower);
     for (let times = 0; times < 4; times++) age(cluster);
     for (const other of [0, 1, 2]) expect(cluster.node(other).disk.firstHeight).toBeGreaterThan(50);
     cluster.start(follower);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.simulation.oracles.snapshots.joined).toBe(1);
   });
 
@@ -111,12 +111,12 @@ describe("nodes that delete old blocks", () => {
       const away = 2;
       const cluster = Cluster.open(3, { ...OPTIONS, prunes: (index) => (index === away ? keepBlocks : 1) });
       cluster.growChain(0, 30);
-      cluster.settle();
+      cluster.awaitConvergence();
       cluster.crash(away);
       const to = cluster.node(away).disk.irreversibleHeight;
       for (let times = 0; times < 4; times++) age(cluster);
       cluster.start(away);
-      cluster.settle();
+      cluster.awaitConvergence();
       cluster.crash(1);
       age(cluster);
       expect(cluster.node(away).disk.archived).toEqual([{ from: 1, to }]);
@@ -133,7 +133,7 @@ describe("nodes that delete old blocks", () => {
     for (const pruned of [1, 2]) expect(cluster.node(pruned).disk.firstHeight).toBeGreaterThan(50);
     expect(cluster.node(ARCHIVE).disk.firstHeight).toBe(1);
     cluster.start(follower);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });
 
@@ -163,7 +163,7 @@ function goesOnWith(cluster: Cluster, away: number): void {
   cluster.advance(60_000);
   cluster.submit(away);
   cluster.runUntil("a majority commits", () => finality.height > height, 30_000);
-  cluster.settle();
+  cluster.awaitConvergence();
 }
 
 describe.each(ENGINES)("a majority goes on under %s although no node has all blocks", (engine) => {

@@ -11,20 +11,20 @@ describe.each(["raft", "vsr"] as const)("a rejected block under %s", (engine) =>
     cluster.advance(500);
     cluster.isolate(other);
     const [id] = cluster.submit(first) as [string];
-    cluster.runUntil("the first two have committed it", () => cluster.findPosition(id) !== undefined, 2_000);
+    cluster.runUntil("the first two have committed it", () => cluster.findTransactionPosition(id) !== undefined, 2_000);
     // The voter has acknowledged the block, and does not know that it is committed.
     cluster.isolate(voter);
-    cluster.node(voter).rejectHead();
-    expect(cluster.head(voter).height).toBe((cluster.findPosition(id) as { height: number }).height - 1);
+    cluster.node(voter).rejectHeadBlock();
+    expect(cluster.head(voter).height).toBe((cluster.findTransactionPosition(id) as { height: number }).height - 1);
     cluster.crash(first);
     cluster.join([voter], [other]);
     cluster.advance(10_000);
     expect(cluster.simulation.findLeader()).toBeUndefined();
-    cluster.node(voter).clearRejections();
+    cluster.node(voter).clearBlockRejections();
     cluster.crash(voter);
     cluster.heal();
     cluster.startAll();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A leader that made it gives up its view, and makes no second block at its height", () => {
@@ -35,12 +35,12 @@ describe.each(["raft", "vsr"] as const)("a rejected block under %s", (engine) =>
     cluster.submit(first);
     cluster.advance(50);
     const { height, view } = cluster.head(first);
-    cluster.node(first).rejectHead();
+    cluster.node(first).rejectHeadBlock();
     expect(cluster.status(first).engine.status).not.toBe("leader");
     cluster.submit(first);
     cluster.advance(2_000);
     expect(cluster.head(first)).toMatchObject({ height: height - 1, view });
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });

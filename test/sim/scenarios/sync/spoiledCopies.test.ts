@@ -6,11 +6,11 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { type Block, decodeBlock } from "../../../../chain/block/block.ts";
 import { getElement } from "../../../../chain/block/byteList.ts";
-import { hasInvalidSignature } from "../../../../chain/validity.ts";
+import { hasInvalidSignature } from "../../../../chain/blockValidity.ts";
 import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
 import { PROGRESS_INTERVAL_BLOCKS } from "../../../../consensus/replica/catchUp/signatureRepair.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { withInvalidSignature } from "../../../../tools/sim/byzantine/hostile.ts";
+import { withInvalidSignature } from "../../../../tools/sim/byzantine/hostileNodes.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const LIMITS = { farBehindBlocks: 32, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
@@ -29,7 +29,7 @@ function chainOf(blocks: number, down: readonly number[] = [], options: ClusterO
 
 /** Lets a node serve spoiled copies in its ranges, as a Byzantine node does, or an honest node of release 0.3.0. */
 function servesSpoiled(cluster: Cluster, index: number, heights: Heights): void {
-  cluster.intercept(index, (lane, parts) => {
+  cluster.interceptFrames(index, (lane, parts) => {
     const opened = lane === "bulk" ? decodeEnvelope(concatBytes(...parts)) : undefined;
     const decoded = opened && decodePayload("", opened.payload);
     if (opened === undefined || decoded?.ok !== true || decoded.value.kind !== "rangeResponse") return [parts];
@@ -114,7 +114,7 @@ describe("a node whose disk holds spoiled copies", () => {
     restartSpoiled(cluster, heights);
     expect(spoiledOn(cluster)).toContain(5);
     cluster.runUntil("all copies are good", () => spoiledOn(cluster).length === 0, 20_000);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A block of which no peer has a good copy holds up no other, and is asked for again", () => {

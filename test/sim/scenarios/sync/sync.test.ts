@@ -7,7 +7,7 @@ import { encodeTransaction, computeTransactionId } from "../../../../chain/block
 import { RULES_VERSION, ENGINE_RULES } from "../../../../chain/versions.ts";
 import { encodeHello } from "../../../../consensus/messages.ts";
 import { encodeProposalPayload } from "../../../../tools/sim/world/application.ts";
-import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -21,7 +21,7 @@ function twoFollowers(
 } {
   const latency = { lowMs: 20, highMs: 20, jitter: 0, tailChance: 0, tailMs: 0 };
   const cluster = Cluster.closed(3, { rules, followers: 2, faults: { ...NO_FAULTS, latency, ...faults } });
-  const producers = [0, 1, 2].map((index) => cluster.scriptPeer(index));
+  const producers = [0, 1, 2].map((index) => cluster.replaceWithScriptedPeer(index));
   cluster.block(3, 4);
   cluster.startAll();
   for (const producer of producers) for (const to of [3, 4]) producer.connect(to);
@@ -131,7 +131,7 @@ describe("streams of blocks", () => {
       cluster.crash(3);
     }
     cluster.start(3);
-    cluster.settle();
+    cluster.awaitConvergence();
     expect(cluster.height(3)).toBe(target);
   });
 
@@ -141,7 +141,7 @@ describe("streams of blocks", () => {
     while (cluster.simulation.oracles.finality.height < 300) cluster.commit(cluster.leader);
     cluster.start(3);
     cluster.runUntil("it has caught up", () => cluster.height(3) >= 300, 20_000);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A node that starts from nothing catches up with a chain that grows meanwhile", () => {
@@ -171,12 +171,12 @@ describe("streams of blocks", () => {
     expect(cluster.height(2)).toBeLessThan(cluster.height(0));
     cluster.start(1);
     cluster.runUntil("the far end has it again", () => cluster.height(2) === cluster.height(0), 5_000);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A peer that sends a damaged block loses its link; its good blocks stay, and others send the rest", () => {
     const cluster = Cluster.open(3, { followers: 2 });
-    const garbler = cluster.scriptPeer(4);
+    const garbler = cluster.replaceWithScriptedPeer(4);
     cluster.crash(3);
     for (let i = 0; i < 40; i++) cluster.commit(cluster.leader);
     cluster.advance(500);
@@ -201,12 +201,12 @@ describe("streams of blocks", () => {
     expect(garbler.closed).toMatchObject([{ by: 3, reason: "undecodable" }]);
     expect(cluster.head(3).height).toBe(19);
     cluster.heal();
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 
   it("A peer that claims a long chain and never sends it does not delay the node", () => {
     const cluster = Cluster.open(3, { followers: 2 });
-    const staller = cluster.scriptPeer(4);
+    const staller = cluster.replaceWithScriptedPeer(4);
     staller.connect(3);
     const claimed = { view: 90, height: 5_000, id: "ab".repeat(32) };
     const genesis = { height: 0, id: cluster.blockMaker.genesis.id };
@@ -227,6 +227,6 @@ describe("streams of blocks", () => {
     expect(cluster.height(3)).toBe(cluster.height(cluster.leader));
     // The peer was asked for the block that it claims only now and then.
     expect(staller.heard.length).toBeLessThan(60);
-    cluster.settle();
+    cluster.awaitConvergence();
   });
 });

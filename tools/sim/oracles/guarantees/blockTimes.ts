@@ -16,10 +16,10 @@ const RULE = `the time of a committed block is within ${BLOCK_TIME_SKEW_MAX_MS} 
  * Checks a block's timestamp against the honest clocks at the moment of its commit, in a synchronous network.
  * @returns the greatest difference between the timestamp and a clock, ms
  */
-export function assertTimeAtCommit(block: Block, clocks: readonly number[], node: number): number {
+export function assertBlockTimeAtCommit(block: Block, clocks: readonly number[], node: number): number {
   const behindMs = Math.max(...clocks) - block.header.time;
   const aheadMs = block.header.time - Math.min(...clocks);
-  assertNear(block, behindMs, aheadMs, node);
+  assertBlockTimeWithinSkew(block, behindMs, aheadMs, node);
   return Math.max(behindMs, aheadMs);
 }
 
@@ -54,11 +54,11 @@ export class BlockTimeOracle {
     const aheadMs = parent.header.time > fastest ? 0 : block.header.time - fastest;
     // The guaranteed bound assumes the default clock tolerance, and grows with a larger one.
     const extraMs = Math.max(0, this.#findLimits(block).clockToleranceMs - GENESIS_DEFAULTS.clockToleranceMs);
-    assertNear(block, takenAt - block.header.time - extraMs, aheadMs - extraMs, node);
+    assertBlockTimeWithinSkew(block, takenAt - block.header.time - extraMs, aheadMs - extraMs, node);
   }
 }
 
-function assertNear({ header }: Block, behindMs: number, aheadMs: number, node: number): void {
+function assertBlockTimeWithinSkew({ header }: Block, behindMs: number, aheadMs: number, node: number): void {
   if (Math.max(behindMs, aheadMs) <= BLOCK_TIME_SKEW_MAX_MS) return;
   const off = behindMs > aheadMs ? `${behindMs} ms behind` : `${aheadMs} ms ahead`;
   const detail = `block ${header.view}/${header.height} of ${header.producer.slice(0, 8)} is ${off}`;

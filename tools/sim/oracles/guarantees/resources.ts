@@ -74,7 +74,7 @@ export function assertAccusedIsProducer(node: number, accused: string, producers
  * Checks the total of a node's uncertified blocks in a synchronous network with one Byzantine node. The limit is twice
  * the per-view quota, for the Byzantine node and an honest leader, because blocks of earlier views are dropped.
  */
-export function assertAllTurnsBounded(node: number, where: string, { blocks, bytes }: BlockUsage): void {
+export function assertUncertifiedTotalBounded(node: number, where: string, { blocks, bytes }: BlockUsage): void {
   if (!exceedsQuota({ blocks: blocks / 2, bytes: bytes / 2 })) return;
   const detail = `${blocks} blocks with ${bytes} bytes ${where}`;
   throw new RuleBroken("bounds", "blocks without a certificate do not pile up from turn to turn", detail, [node]);

@@ -4,14 +4,14 @@
  */
 import { RATE_SHARE_MIN } from "../../../../consensus/bft/guarantees.ts";
 import { RuleBroken } from "../../violation.ts";
-import { readWire } from "../wire.ts";
+import { decodeWireFrame } from "../wireDecoders.ts";
 
 /**
  * Checks that clients retain at least RATE_SHARE_MIN of their throughput when Byzantine nodes attack. Rates are in
  * transactions per second.
  * @returns the fraction of the throughput that remains
  */
-export function assertRate(without: number, withByzantine: number, nodes: readonly number[]): number {
+export function assertThroughputUnderAttack(without: number, withByzantine: number, nodes: readonly number[]): number {
   const share = withByzantine / without;
   if (share >= RATE_SHARE_MIN) return share;
   const detail = `${withByzantine.toFixed(1)} transactions a second instead of ${without.toFixed(1)}`;
@@ -23,7 +23,7 @@ export function assertRate(without: number, withByzantine: number, nodes: readon
  * is synchronous.
  */
 export function assertNoViewChange(node: number, parts: readonly Uint8Array[]): void {
-  const message = readWire("urgent", parts);
+  const message = decodeWireFrame("urgent", parts);
   if (message.kind !== "viewChange") return;
   const detail = `${message.signer.slice(0, 8)} asks for view ${message.view}`;
   throw new RuleBroken("liveness", "a follower cannot cause a view change", detail, [node]);

@@ -1,5 +1,0 @@
-/** Removes and returns the first entries of a list, up to the first one for which `passes` is false. */
-export function takeWhile<T>(list: T[], passes: (entry: T) => boolean): T[] {
-  const end = list.findIndex((entry) => !passes(entry));
-  return list.splice(0, end === -1 ? list.length : end);
-}

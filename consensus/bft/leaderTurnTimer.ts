@@ -1,0 +1,171 @@
+/**
+ * Tracks a BFT leader's turn, the time for which it may lead one view (docs/design/protocol.md, section 7, "Turns").
+ * The leader ends its view after working for one view timeout, however many blocks it made. Voters measure the turn by
+ * their own clocks, and no block extends it [B12].
+ */
+import type { Block } from "../../chain/block/block.ts";
+import type { ConsensusSettings } from "../constants.ts";
+import { EMPTY_BLOCKS_MAX } from "./guarantees.ts";
+
+/**
+ * How much of each idle period counts against the leader's time limit, as a fraction of the view timeout. So a leader
+ * gains nothing by withholding a transaction, which voters receive within {@link REBROADCAST_DELAY_SHARE}. The leader
+ * counts the sum of both fractions, so it never measures less time than the voters.
+ */
+const VOTER_PAUSE_SHARE = 0.15;
+export const REBROADCAST_DELAY_SHARE = 0.1;
+const LEADER_PAUSE_SHARE = VOTER_PAUSE_SHARE + REBROADCAST_DELAY_SHARE;
+/**
+ * Pause length from which the chain counts as idle, as a fraction of the view timeout. The leader's threshold is
+ * higher, because it may receive a transaction only when the transaction is resent.
+ */
+const VOTER_IDLE_SHARE = 0.17;
+const LEADER_IDLE_SHARE = 0.29;
+/**
+ * Time that a long idle pause counts against the leader's time limit, as a fraction of the view timeout. A Byzantine
+ * leader can delay each write by two resends at this cost, so a lower value would let it cut a client's throughput by
+ * more than half.
+ */
+const IDLE_CHARGE_SHARE = 0.075;
+
+/**
+ * Factor by which voters allow a leader more time than it allows itself, because the view's last block needs time to
+ * reach them.
+ */
+export const VOTER_GRACE_FACTOR = 1.5;
+/**
+ * Factor by which voters extend the leader's time limit once the view's last block is certified, so that the block can
+ * commit. An honest next leader opens its view with that certificate, so a Byzantine leader gains this time only if the
+ * next leader fails, too.
+ */
+export const CLOSING_GRACE_FACTOR = 1.25;
+
+export type TurnSettings = Pick<ConsensusSettings, "tenureBlocks" | "tenureMs" | "viewTimeoutMs">;
+
+export class LeaderTurnTimer {
+  readonly #settings: TurnSettings;
+  readonly #isIdleFree: () => boolean;
+  #view = -1;
+  #isOwn = false;
+  /** Time counted so far against the current leader's time limit, ms. */
+  #usedMs = 0;
+  #blocks = 0;
+  #emptyBlocks = 0;
+  /** Time up to which elapsed time has been added to `#usedMs`, ms. */
+  #countedAt = 0;
+  /** Length of the current pause, ms; undefined while there is work. */
+  #pausedMs: number | undefined;
+  /**
+   * A voter's counters from before work became pending. They are restored if the pending work disappears without a
+   * block.
+   */
+  #savedCounters: { readonly usedMs: number; readonly pausedMs: number } | undefined;
+
+  /**
+   * @param isIdleFree whether a long idle pause counts only as `IDLE_CHARGE_SHARE` of the view timeout against the
+   * leader's time limit
+   */
+  constructor(settings: TurnSettings, isIdleFree = (): boolean => false) {
+    this.#isIdleFree = isIdleFree;
+    this.#settings = settings;
+  }
+
+  get usedMs(): number {
+    return this.#usedMs;
+  }
+
+  /** Counts the time since the last call against the leader's time limit. A new view resets the count. */
+  addElapsed(view: number, isOwn: boolean, now: number): void {
+    const passedMs = Math.max(0, now - this.#countedAt);
+    this.#countedAt += passedMs;
+    this.#isOwn = isOwn;
+    if (view !== this.#view) {
+      this.#view = view;
+      this.#usedMs = this.#blocks = this.#emptyBlocks = 0;
+      this.#savedCounters = undefined;
+    } else if (this.#pausedMs === undefined) this.#usedMs += passedMs;
+    else {
+      const countedMs = this.#computeChargedPauseMs(this.#pausedMs);
+      this.#pausedMs += passedMs;
+      this.#usedMs = Math.max(0, this.#usedMs + this.#computeChargedPauseMs(this.#pausedMs) - countedMs);
+    }
+  }
+
+  /** Returns how much of an idle pause counts against the leader's time limit, ms. */
+  #computeChargedPauseMs(pausedMs: number): number {
+    if (this.#isIdle(pausedMs)) return IDLE_CHARGE_SHARE * this.#settings.viewTimeoutMs;
+    return Math.min(pausedMs, this.#countedPauseMs);
+  }
+
+  #isIdle(pausedMs: number): boolean {
+    return (
+      pausedMs >= (this.#isOwn ? LEADER_IDLE_SHARE : VOTER_IDLE_SHARE) * this.#settings.viewTimeoutMs &&
+      this.#isIdleFree()
+    );
+  }
+
+  /**
+   * Sets whether work is pending, which decides whether the following time counts fully against the leader's time
+   * limit.
+   */
+  setHasWork(hasWork: boolean): void {
+    const before = this.#savedCounters;
+    if (hasWork) {
+      if (this.#pausedMs !== undefined && !this.#isOwn)
+        this.#savedCounters = { usedMs: this.#usedMs, pausedMs: this.#pausedMs };
+      this.#pausedMs = undefined;
+    } else if (before === undefined) this.#pausedMs ??= 0;
+    else {
+      // The pending work disappeared without a block. Restore the counters, because the leader may never have received
+      // that work.
+      [this.#usedMs, this.#pausedMs, this.#savedCounters] = [before.usedMs, before.pausedMs, undefined];
+    }
+  }
+
+  onBlockArrived({ header, transactions }: Pick<Block, "header" | "transactions">): void {
+    if (header.view !== this.#view) return;
+    if (this.#savedCounters !== undefined && this.#isIdle(this.#savedCounters.pausedMs))
+      this.#usedMs = Math.max(
+        this.#savedCounters.usedMs,
+        this.#usedMs - REBROADCAST_DELAY_SHARE * this.#settings.viewTimeoutMs,
+      );
+    this.#pausedMs = this.#savedCounters = undefined;
+    this.#blocks++;
+    if (transactions.count === 0) this.#emptyBlocks++;
+  }
+
+  /**
+   * Whether the current idle pause is so long that further idle time does not count against the leader's time limit.
+   */
+  get isResting(): boolean {
+    return (this.#pausedMs ?? 0) >= this.#countedPauseMs;
+  }
+
+  /**
+   * Whether the leader's time is up. The leader then ends its view, and a voter wants a view change.
+   * @param turnMs time for which a leader may lead on this network
+   */
+  isOver(turnMs: number): boolean {
+    const isFull = this.#blocks > this.#settings.tenureBlocks || 2 * this.#emptyBlocks >= EMPTY_BLOCKS_MAX;
+    return (this.#isOwn && isFull) || this.#usedMs >= this.#computeLimitMs(turnMs);
+  }
+
+  /** Returns the time at which the leader's time is up, ms; Infinity during an idle pause, or if it is up already. */
+  computeEndTime(turnMs: number): number {
+    const leftMs = this.#computeLimitMs(turnMs) - this.#usedMs;
+    return this.#pausedMs === undefined && leftMs > 0
+      ? this.#countedAt + Math.max(1, leftMs)
+      : Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Returns the leader's time limit, ms. Settings can shorten the limit for this node as leader, but cannot extend it.
+   */
+  #computeLimitMs(turnMs: number): number {
+    return this.#isOwn ? Math.min(this.#settings.tenureMs, turnMs) : VOTER_GRACE_FACTOR * turnMs;
+  }
+
+  get #countedPauseMs(): number {
+    return (this.#isOwn ? LEADER_PAUSE_SHARE : VOTER_PAUSE_SHARE) * this.#settings.viewTimeoutMs;
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * Handles requests from producers that may vote only in a later view, as after a lost vote record [B11]. The other
+ * producers then advance to that view, even with nothing to commit. Against Byzantine abuse, a request may skip only a
+ * few views, and each producer's waiting time doubles with every request.
+ */
+import { PRODUCERS_MAX } from "../../chain/constants.ts";
+
+/**
+ * Request id that marks a status message (summary) as a request to advance to the view in it. Earlier releases answer
+ * it like a recovery request.
+ */
+export const VIEW_REQUEST_ID = 0;
+
+/** Minimum time between a producer's first granted request and its second, ms. */
+const INITIAL_BACKOFF_MS = 10_000;
+
+export class ViewSkipRequests {
+  /** Highest view that was requested and granted. */
+  #highestGranted = 0;
+  readonly #granted = new Map<string, { readonly at: number; readonly pauseMs: number }>();
+
+  /** Whether a producer waits for a view above this one. */
+  hasRequestAbove(view: number): boolean {
+    return this.#highestGranted > view;
+  }
+
+  /**
+   * Grants a view request, unless it is stale, too frequent, or more than 2(f + 2) views ahead, which no honest
+   * producer needs [S13].
+   * @param view the view of this producer
+   * @returns whether the request was granted
+   */
+  tryGrant(producer: string, wanted: number, view: number, faults: number, now: number): boolean {
+    if (wanted <= Math.max(view, this.#highestGranted) || wanted > view + 2 * (faults + 2)) return false;
+    const last = this.#granted.get(producer);
+    if (last !== undefined && now < last.at + last.pauseMs) return false;
+    this.#granted.delete(producer);
+    this.#granted.set(producer, { at: now, pauseMs: last === undefined ? INITIAL_BACKOFF_MS : 2 * last.pauseMs });
+    if (this.#granted.size > 2 * PRODUCERS_MAX) this.#granted.delete(this.#granted.keys().next().value as string);
+    this.#highestGranted = wanted;
+    return true;
+  }
+}

@@ -1,0 +1,321 @@
+/** Implements the host interfaces of the engine, sync and transport, which know nothing of the replica. */
+import type { PeerKey } from "../../base/key.ts";
+import { createSeededRandom } from "../../base/random.ts";
+import { encodeBlockParts } from "../../chain/block/block.ts";
+import type { BlockNode } from "../../chain/forkDatabase.ts";
+import { hasInvalidSignature } from "../../chain/blockValidity.ts";
+import { listBlockAndChildVoters } from "../../chain/producers/producerSets.ts";
+import { computeSigningDigest } from "../../chain/block/signing.ts";
+import { QUIET_RULES } from "../../chain/versions.ts";
+import { RoutedTransport } from "../../net/transport/routedTransport.ts";
+import type { Transport } from "../../net/transport/types.ts";
+import type { BftServices } from "../bft/host.ts";
+import { type SignedVote, hashVote, type Votes } from "../bft/messages.ts";
+import type { Engine, EngineHost, EngineStatus, SignedOptions } from "../engine.ts";
+import {
+  BLOCK_PREFIX,
+  BLOCK_RESPONSE_PREFIX,
+  hashSignedContent,
+  encodeBlockAnnouncement,
+  encodeBlockRequest,
+  encodeCertificatePayload,
+  encodeHello,
+  encodeSigned,
+  encodeVotes,
+  type SignedContent,
+  withClockReading,
+} from "../messages.ts";
+import { getLivenessNoticeKind } from "../livenessNotice.ts";
+import type { RawBlock } from "../sync/bestChain.ts";
+import { BlockSync } from "../sync/blockSync.ts";
+import type { BlockAdmission } from "./blocks/blockAdmission.ts";
+import type { CertificateBroadcast } from "./blocks/certificateBroadcast.ts";
+import type { Core } from "./replicaContext.ts";
+import { getHighestStoredHeight } from "./replicaOptions.ts";
+import type { EvidenceStore } from "./peers/evidenceStore.ts";
+import { needsRotationKeySignature } from "./keyRotation.ts";
+import type { SecondKey } from "./replicaOptions.ts";
+import type { LinearizableReads } from "./requests/linearizableReads.ts";
+import type { PeerScore } from "./peers/peerScore.ts";
+import type { TransactionIntake } from "./requests/transactionIntake.ts";
+import { isCallOverdue } from "./blocks/scheduledCallTiming.ts";
+import { computeIdleBlockDelayMs } from "./blocks/idleBlocks.ts";
+
+export function makeTransport(
+  { start, now, getEngineAdapter: kit, ledger, effects }: Core,
+  later: { readonly getEngine: () => Engine; readonly getSync: () => BlockSync },
+): Transport {
+  const { self, genesis, sign, floods = false } = start;
+  return new RoutedTransport(
+    {
+      self,
+      now,
+      send: (to, lane, frame, { durable }) => effects.send(to, lane, frame, durable),
+      isRoutedDestination: (key) => ledger.isProducer(key),
+      isVoter: (key) => ledger.isVoter(key),
+      signSeqno: (seqno) => sign(computeSigningDigest("seqno", genesis.chainId, seqno)),
+      // Under BFT the leader rotates constantly, so changes of the broadcast tree are not treated as urgent.
+      onLinkStateChanged: (peer) => later.getSync().onLinkChanged(peer, kit().trustsProducers),
+      // Only the leader's broadcasts may shape the broadcast tree. So exclude liveness announcements, which every
+      // producer sends, and all broadcasts under BFT, where every producer also sends evidence.
+      isLeaderBroadcast: ([kind]) =>
+        kit().trustsProducers && (kind === undefined || getLivenessNoticeKind(kind) === undefined),
+      needsRedundantRoutes: (source) => !kit().trustsProducers && ledger.isVoter(source),
+      // Report a lost route to the engine like a broken connection, because both suggest that the producer has crashed.
+      onRouteLost: (lostProducer) => later.getEngine().onLinkDown(lostProducer),
+    },
+    !floods,
+  );
+}
+
+/** Components that are constructed after the engine, and that it uses only while the replica runs. */
+interface EngineDependencies {
+  readonly getSync: () => BlockSync;
+  readonly getReads: () => LinearizableReads;
+  readonly getSubmissions: () => TransactionIntake;
+  readonly getEvidenceStore: () => EvidenceStore;
+  readonly getRotationKey: () => SecondKey | undefined;
+}
+
+export function makeEngine(
+  core: Core,
+  peerScore: PeerScore,
+  transport: Transport,
+  admission: BlockAdmission,
+  certificates: CertificateBroadcast,
+  later: EngineDependencies,
+  record: Uint8Array | undefined,
+): Engine {
+  const { start, commonTime, getEngineAdapter: kit, ledger, finality, effects } = core;
+  const { self, genesis, settings, sign, verify } = start;
+  const { chainId } = genesis;
+  const random = createSeededRandom(start.seed);
+  const signed = (content: SignedContent, attachment?: Uint8Array, by = { key: self, sign }): Uint8Array =>
+    encodeSigned(
+      chainId,
+      by.key,
+      withClockReading(content, () => commonTime.reading),
+      by.sign,
+      attachment,
+    );
+  /** Sends a message again, signed with the second key of a key rotation [K1]. */
+  const repeat = (to: readonly string[], content: SignedContent, options: SignedOptions): void => {
+    const twin = later.getRotationKey();
+    if (twin !== undefined && needsRotationKeySignature(content))
+      transport.multicastFromKey(twin.key, to, signed(content, options.attachment, twin), options);
+  };
+  const voters = (): readonly string[] => listBlockAndChildVoters(ledger.head);
+  const isSigned = (key: string, content: SignedContent, signature: Uint8Array): boolean =>
+    verify({ key, digest: hashSignedContent(chainId, content), signature });
+  const hasSigned: EngineHost["verifyDeferredSignature"] = (key, content, signature) => {
+    const isValid = isSigned(key, content, signature);
+    if (!isValid) peerScore.reportFault(key, "badSignature", `its ${content.kind} is not signed by it`);
+    return isValid;
+  };
+  const adopt = ({ height, id, view, block }: BlockNode, bytes: Uint8Array): void => {
+    const { historyRoot, configuration } = block.header;
+    admission.haltOnError(finality.addCertificate({ height, id, view, historyRoot, configuration, bytes }));
+  };
+  const host: EngineHost = {
+    self,
+    settings,
+    ledger,
+    now: core.now,
+    random: () => random.next(),
+    getDiskLatencyMs: () => effects.diskMs,
+    getRotationKey: () => {
+      const twin = later.getRotationKey();
+      return twin && { key: twin.key, sign: (content) => twin.sign(hashSignedContent(chainId, content)) };
+    },
+    isSelf: (key) => key === self || key === later.getRotationKey()?.key,
+    unicast: (to, content, options) => {
+      repeat([to], content, options);
+      transport.unicast(to, "urgent", signed(content, options.attachment), options);
+    },
+    multicast: (content, options) => {
+      repeat(voters(), content, options);
+      transport.multicast(voters(), "urgent", signed(content, options.attachment), options);
+    },
+    returnMessageToSigner: (message) => {
+      // Skip an invalid signature without reporting a fault, because stored messages are sent back to their signer on
+      // every new connection [S14].
+      if (!isSigned(message.signer, message, message.signature)) return;
+      const payload = encodeSigned(chainId, message.signer, message, () => message.signature);
+      transport.sendToNeighbour(message.signer, "urgent", payload);
+    },
+    sign: (content) => sign(hashSignedContent(chainId, content)),
+    requestBlock: (id) => later.getSync().requestBlock(id),
+    // Withhold the certificate until the state tree is built, so that no block can complete the producer change before
+    // then.
+    getFinalityProof: () => (ledger.isTreeAwaited ? undefined : finality.newestHere),
+    canReach: (to) => transport.canReach(to),
+    abandonBlock: (node) => {
+      ledger.abandonBlock(node);
+      later.getSubmissions().onResultDispute("refused", node);
+    },
+    onReadIndex: (answered, height) => later.getReads().onEngineReadIndex(answered, height),
+    persistRecord: () => effects.persistRecord(),
+    whenDurable: (action) => effects.whenDurable({ kind: "action", action }),
+    commitAcknowledged: (node, certify) => {
+      admission.haltOnError(finality.commit(node));
+      certificates.broadcast(node, () => {
+        // Skip the certificate if the block is no longer in memory, which happens when a later leader has extended the
+        // chain.
+        const certificate = node.height < ledger.oldest.height ? undefined : certify(node);
+        if (certificate === undefined) return undefined;
+        adopt(node, certificate);
+        effects.persistCertificate({ height: node.height, id: node.id, certificate });
+        return encodeCertificatePayload(certificate);
+      });
+    },
+    verifyDeferredSignature: hasSigned,
+    commit: (node, bytes, tell) => {
+      adopt(node, bytes);
+      const payload = encodeCertificatePayload(bytes);
+      if (tell) certificates.broadcast(node, () => payload);
+      // Send the certificate to non-voting neighbours directly, because producers that counted the votes themselves do
+      // not relay it.
+      const members = voters();
+      for (const peer of later.getSync().getConnections().keys())
+        if (!members.includes(peer)) transport.sendToNeighbour(peer, "urgent", payload);
+    },
+    log: (level, message, fields) => effects.log(level, "consensus", message, fields),
+  };
+  return kit().makeEngine(host, record, () => createBftServices(core, transport, later));
+}
+
+function createBftServices(core: Core, transport: Transport, later: EngineDependencies): BftServices {
+  const { start, commonTime, ledger, finality, mempool, effects } = core;
+  const { self, genesis, sign } = start;
+  const { chainId } = genesis;
+  const twinVotes = (votes: readonly SignedVote[]): Votes | undefined => {
+    const twin = later.getRotationKey();
+    if (twin === undefined) return undefined;
+    const again = votes.map((each) => ({ ...each, signature: twin.sign(hashVote(chainId, each.commit, each.vote)) }));
+    return { signer: twin.key, votes: again };
+  };
+  return {
+    signWithRotationKey: twinVotes,
+    signVote: (commit, block) => {
+      const digest = hashVote(chainId, commit, block);
+      const signature = sign(digest);
+      // Cache this node's own signature as verified, because it comes back in other producers' certificates.
+      core.verified.add({ key: self, digest, signature });
+      return signature;
+    },
+    verifyVoteSignature: (key, { commit, vote, signature }) => {
+      const claim = { key, digest: hashVote(chainId, commit, vote), signature };
+      if (core.verified.has(claim)) return true;
+      const isValid = start.verify(claim);
+      if (isValid) core.verified.add(claim);
+      return isValid;
+    },
+    sendVotes: (votes, options) => {
+      const payload = encodeVotes({ signer: self, votes });
+      if (options.to === undefined)
+        transport.multicast(listBlockAndChildVoters(ledger.head), "urgent", payload, options);
+      else transport.unicast(options.to, "urgent", payload, options);
+      const again = twinVotes(votes);
+      if (again === undefined) return;
+      const to = options.to === undefined ? listBlockAndChildVoters(ledger.head) : [options.to];
+      transport.multicastFromKey(again.signer, to, encodeVotes(again), options);
+    },
+    sendCertificate: (to) => {
+      const bytes = finality.newestHere?.bytes;
+      if (bytes !== undefined && later.getSync().getConnections().has(to))
+        transport.sendToNeighbour(to, "urgent", encodeCertificatePayload(bytes));
+    },
+    returnVotesToSigner: (votes) => transport.sendToNeighbour(votes.signer, "urgent", encodeVotes(votes)),
+    getIrreversibleId: (height) => start.blockLog.getIdAt(height),
+    computeBlockTimeAheadMs: ({ block }) => commonTime.computeBlockTimeAheadMs(block.header.time),
+    computeBlockTimeBehindMs: ({ block }) =>
+      Math.max(0, commonTime.now - block.header.time - core.ledger.nextLimits.clockToleranceMs),
+    hasPendingTransactions: () => mempool.hasWork(ledger.head.block.header.time) || isCallOverdue(core),
+    isApplicationMetered: () => core.start.application.usedSteps !== undefined,
+    isIdleBlockDue: () => computeIdleBlockDelayMs(core) <= 0,
+    hasEvidenceAgainst: (producer) => later.getEvidenceStore().hasEvidenceAgainst(producer),
+    reportEvidence: (evidence) => later.getEvidenceStore().onLocalEvidence(evidence),
+    halt: (reason, contradicting) => effects.halt(reason, contradicting),
+  };
+}
+
+const VOTING_STATUSES: ReadonlySet<EngineStatus> = new Set(["leader", "follower"] as const);
+
+export function makeSync(
+  core: Core,
+  peerScore: PeerScore,
+  transport: Transport,
+  admission: BlockAdmission,
+  engine: () => Engine,
+  wantsNoStream: () => boolean,
+): BlockSync {
+  const { start, getEngineAdapter: kit, ledger, finality, chain, effects } = core;
+  const { links } = transport;
+  const sendBlock = createBlockSender(core);
+  const sync: BlockSync = new BlockSync({
+    chain,
+    links: {
+      // A BFT leader streams to all voters directly, because it leads only briefly and a Byzantine neighbour could
+      // distort the broadcast tree.
+      isActive: (peer) =>
+        links.isActive(peer) ||
+        (ledger.head.block.header.producer === start.self && !kit().trustsProducers && ledger.isVoter(peer)),
+      onBlockArrived: (id, from) => links.onBlockArrived(id, from),
+      preferLink: (id, from) => links.preferLink(id, from),
+      graft: (peer) => links.graft(peer),
+    },
+    now: core.now,
+    sendHello: (to, hello) => effects.send(to, "chain", [encodeHello(hello)], false),
+    sendBlock: (to, block, requested) => {
+      const sentBytes = sendBlock(to, block, requested);
+      if (sentBytes !== undefined) engine().bft?.onBlockSent(to, block.id);
+      return sentBytes;
+    },
+    sendBlockRequest: (to, id) => effects.send(to, "chain", [encodeBlockRequest(id)], false),
+    sendBlockAnnouncement: (to, block) => effects.send(to, "chain", [encodeBlockAnnouncement(block)], false),
+    applyCertificate: (certificate, from) => {
+      if (!admission.applyCertificate(certificate) || !certificate.isFinal) return;
+      // Relay a certificate that arrived in a hello message, because the other neighbours would not receive it
+      // otherwise.
+      const payload = encodeCertificatePayload(certificate.bytes);
+      for (const [peer] of sync.getConnections()) if (peer !== from) transport.sendToNeighbour(peer, "urgent", payload);
+    },
+    acceptBlock: (from, block) => admission.accept(from, block),
+    isBlockKnown: (id) => admission.isKnown(id),
+    areBothBftProducers: (peer) => !kit().trustsProducers && ledger.isVoter(peer) && ledger.isVoter(start.self),
+    votesServeAsAnnouncements: () =>
+      ledger.nextVersions.rules >= QUIET_RULES && VOTING_STATUSES.has(engine().state.status),
+    wouldDropStreamedBlocks: wantsNoStream,
+    findMissingAncestor: (id) => ledger.findMissingAncestor(id),
+    getNewestCertificate: () => engine().bft?.highestPrepared?.bytes ?? finality.shown,
+    reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
+    onFinalityConflict: (peer, detail) => effects.disconnect(peer, "finalityConflict", detail),
+  });
+  return sync;
+}
+
+/**
+ * Sends a block.
+ * @returns bytes sent; undefined if the signature of the block is not valid
+ */
+type SendBlock = (to: PeerKey, block: RawBlock, requested: boolean) => number | undefined;
+
+function createBlockSender({ start, effects }: Core): SendBlock {
+  const top = getHighestStoredHeight(start);
+  // Cache of the last encoded block, because a new block is sent to all peers in turn.
+  let encoded: { readonly id: string; readonly parts: readonly Uint8Array[] } | undefined;
+  return (to, block, requested) => {
+    const prefix = requested ? BLOCK_RESPONSE_PREFIX : BLOCK_PREFIX;
+    if (encoded?.id !== block.id) {
+      // Do not send a stored block whose wrong signature is not repaired yet, because the peer would penalize this
+      // node.
+      if (block.height <= top && hasInvalidSignature(start.genesis.chainId, block, start.verify)) return undefined;
+      encoded = { id: block.id, parts: encodeBlockParts(block) };
+    }
+    const frame = [prefix, ...encoded.parts];
+    effects.send(to, "chain", frame, false);
+    // Return the exact size, which the connection later reports as sent. An estimate would make the stream's flow
+    // control drift.
+    return frame.reduce((sum, part) => sum + part.length, 0);
+  };
+}

@@ -1,0 +1,61 @@
+/** All components of a replica except the inbox, which delivers messages to them. */
+import type { Transport } from "../../net/transport/types.ts";
+import type { Engine } from "../engine.ts";
+import type { BlockSync } from "../sync/blockSync.ts";
+import type { BlockAdmission } from "./blocks/blockAdmission.ts";
+import type { BlockProducer } from "./blocks/blockProducer.ts";
+import type { Backfill } from "./catchUp/backfill.ts";
+import type { CatchUp } from "./catchUp/catchUp.ts";
+import type { CertificateBroadcast } from "./blocks/certificateBroadcast.ts";
+import type { Core } from "./replicaContext.ts";
+import type { Discovery } from "./peers/discovery.ts";
+import type { EvidenceStore } from "./peers/evidenceStore.ts";
+import type { GracefulShutdown } from "./blocks/gracefulShutdown.ts";
+import type { DeferredCertificateChecks } from "./blocks/deferredCertificateChecks.ts";
+import type { LinearizableReads } from "./requests/linearizableReads.ts";
+import type { PeerWorkLimiter } from "./peers/peerWorkLimiter.ts";
+import type { PeerScore } from "./peers/peerScore.ts";
+import type { ProducerMonitor } from "./peers/producerMonitor.ts";
+import type { StaleVoteRecordDetector } from "./peers/staleVoteRecordDetector.ts";
+import type { SnapshotRootSignatures } from "./catchUp/snapshotRootSignatures.ts";
+import type { StateFlusher } from "./blocks/stateFlusher.ts";
+import type { KeyRotation } from "./keyRotation.ts";
+import type { JoinConfirmer } from "./requests/joinConfirmer.ts";
+import type { TransactionRebroadcast } from "./requests/transactionRebroadcast.ts";
+import type { TransactionIntake } from "./requests/transactionIntake.ts";
+import type { Gossip } from "./gossip/gossip.ts";
+import type { DocumentProtocol } from "./documents/documentProtocol.ts";
+
+export interface ReplicaParts extends Core {
+  readonly lateAttachments: DeferredCertificateChecks;
+  readonly peerScore: PeerScore;
+  readonly accounts: PeerWorkLimiter;
+  readonly transport: Transport;
+  readonly returned: StaleVoteRecordDetector;
+  readonly admission: BlockAdmission;
+  readonly certificates: CertificateBroadcast;
+  /** The current consensus engine. */
+  readonly engine: Engine;
+  /**
+   * Replaces the consensus engine, and its rules and decoders, with those that apply after the committed block.
+   * @param record the vote record on disk
+   */
+  readonly changeEngine: (record: Uint8Array | undefined) => void;
+  readonly sync: BlockSync;
+  readonly catchUp: CatchUp;
+  readonly backfill: Backfill;
+  readonly submissions: TransactionIntake;
+  readonly reminders: TransactionRebroadcast;
+  readonly newcomer: JoinConfirmer;
+  readonly rotation: KeyRotation;
+  readonly reads: LinearizableReads;
+  readonly watch: ProducerMonitor;
+  readonly discovery: Discovery;
+  readonly evidence: EvidenceStore;
+  readonly snapshotRoots: SnapshotRootSignatures;
+  readonly flusher: StateFlusher;
+  readonly handOver: GracefulShutdown;
+  readonly blockProducer: BlockProducer;
+  readonly gossip: Gossip;
+  readonly documents: DocumentProtocol;
+}

@@ -1,0 +1,14 @@
+/** Combines a stored history version with its converted value, for applications and clients. */
+import type { Conversion } from "./versionConversion.ts";
+import type { Version } from "./entryVersions.ts";
+
+export function applyConversion(stored: Version, { converted, unconverted }: Conversion): Version {
+  if (converted === undefined && unconverted === undefined) return stored;
+  const { value, ...facts } = stored;
+  const original = { applicationVersion: stored.applicationVersion ?? 1, value };
+  return { ...facts, ...(converted ?? { unconverted: unconverted as string }), original };
+}
+
+export function describeUnconvertedValue(collection: string, { original, unconverted }: Version): string {
+  return `this value of ${collection} has the form of version ${original?.applicationVersion}: ${unconverted}`;
+}

@@ -1,0 +1,295 @@
+/** `cairn status`, `peers`, `routes` and `blocks`: show a node's state, ban peers and reject blocks. */
+import type { NodeStatus, Usage } from "../../api/node.ts";
+import {
+  acceptBlockRoute,
+  rejectBlockRoute,
+  rejectedBlocksRoute,
+  banPeerRoute,
+  unbanPeerRoute,
+} from "../../api/operator.ts";
+import { formatPercentage, formatSteps } from "../../../chain/execution/costText.ts";
+import type { Peers, Routes } from "../../client/responseGuards.ts";
+import type { CairnClient } from "../../client/index.ts";
+import { callRoute } from "../../client/callRoute.ts";
+import { describeRefusedLink } from "../../node/health/refusedLinkAdvice.ts";
+import { normalizeHex, toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
+import { type ClientFlags, createCliClient } from "../client.ts";
+import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { parseFullId } from "../input.ts";
+import { formatProposalSummary } from "../producers/formatProposals.ts";
+import { formatSeconds, formatFields, printError, printResult, formatTable } from "../terminal.ts";
+import { printClusterStatus } from "./clusterStatus.ts";
+import { formatRanges } from "../../../chain/history/heightRanges.ts";
+import type { Flags } from "./commands.ts";
+
+export async function statusCommand(flags: Flags["status"]): Promise<ExitStatus> {
+  if (flags.all) return printClusterStatus(flags);
+  return printResult(flags, await createCliClient(flags).status(), formatStatus);
+}
+
+function formatStatus(status: NodeStatus): string {
+  const { chainId, name, node, consensus, head, irreversible, sync, peers, mempool } = status;
+  const { firstHeight, firstReceiptHeight, snapshot, machine, health, problems } = status;
+  const { producers, faulty } = consensus;
+  const findProducerName = (key: string): string | undefined =>
+    producers.find((producer) => producer.key === key)?.name;
+  const leader = consensus.leader === null ? "none known" : (findProducerName(consensus.leader) ?? consensus.leader);
+  const { from: engineFrom = 0 } = consensus.engines.at(-1) ?? {};
+  const since = engineFrom === 0 ? "" : ` since block ${engineFrom}`;
+  const lines: [string, string][] = [
+    ["health", toPrintable(health.text)],
+    ["chain", `${toPrintable(name)} (${shortenId(chainId)})`],
+    ["node", `${toPrintable(node.name)} (${shortenId(node.key)}), ${node.role}, version ${node.version}`],
+    [
+      "consensus",
+      `${consensus.engine}${since}, view ${consensus.view}, ${formatConsensusStatus(consensus)}; leader ${toPrintable(leader)}`,
+    ],
+  ];
+  if (consensus.notVotingBecause !== undefined) lines.push(["votes", `no: ${toPrintable(consensus.notVotingBecause)}`]);
+  if (faulty.length > 0)
+    lines.push(["faulty", faulty.map((key) => toPrintable(findProducerName(key) ?? shortenId(key))).join(", ")]);
+  lines.push(["head", `${head.height}  ${head.id}  ${formatUtcTime(head.time)}`]);
+  lines.push(["irreversible", `${irreversible.height}  ${irreversible.id}  ${formatUtcTime(irreversible.time)}`]);
+  if (status.archived !== undefined) lines.push(["archived", `blocks ${formatRanges(status.archived)}`]);
+  if (firstReceiptHeight > 0) lines.push(["kept", formatRetainedHistory(firstHeight, firstReceiptHeight)]);
+  if (status.backfill !== undefined) {
+    const { height, stalled } = status.backfill;
+    lines.push(["backfill", `${stalled ? "stalled" : "copies older blocks, and is"} at block ${height}`]);
+  }
+  if (status.documents !== undefined) lines.push(["documents", formatDocumentStorage(status.documents)]);
+  lines.push(["sync", formatSyncStatus(sync)]);
+  if (snapshot !== undefined) {
+    const age = formatSeconds(Math.max(0, Date.now() - snapshot.time) / 1000); // by the clock of this machine
+    const megabytes = snapshot.bytes / 1e6;
+    const size = megabytes < 10 ? Number(megabytes.toFixed(1)) : Math.round(megabytes);
+    lines.push(["snapshot", `${snapshot.height}  ${age} old, ${size} MB`]);
+  }
+  lines.push(["peers", String(peers)], ["mempool", `${mempool.count} transactions, ${mempool.bytes} bytes`]);
+  if (status.scheduled !== undefined) {
+    const { waiting, failed, jobs } = status.scheduled;
+    lines.push(["scheduled", `${waiting} waiting, ${failed} failed`]);
+    for (const job of jobs)
+      lines.push(["  job", toPrintable(`${job.name} ${job.id}: ${job.status}, ${job.entries} entries done`)]);
+  }
+  if (machine.clockAheadMs !== undefined) lines.push(["clock", formatClockSkew(machine.clockAheadMs)]);
+  if (machine.disk !== undefined) lines.push(["disk", formatDiskSpace(machine.disk)]);
+  if (status.usage !== undefined) lines.push(...listStepUsageFields(status.usage));
+  for (const proposal of status.proposals ?? []) lines.push(["proposal", formatProposalSummary(proposal)]);
+  for (const { severity, message, action } of problems)
+    lines.push([severity, toPrintable(message)], ["", toPrintable(action)]);
+  return formatFields(lines);
+}
+
+/** Maximum number of members, authors or operations listed in one line of the resource usage report. */
+const MEMBERS_SHOWN = 10;
+
+function listStepUsageFields({ windowMs, steps: total, members, authors, operations }: Usage): [string, string][] {
+  const join = (users: Usage["authors"], format = (steps: number) => formatPercentage(steps, total)): string =>
+    users
+      .filter(({ steps }) => steps > 0)
+      .toSorted((a, b) => b.steps - a.steps)
+      .slice(0, MEMBERS_SHOWN)
+      .map(
+        ({ key, name, steps }) =>
+          `${toPrintable(name ?? (key === undefined ? "unsigned" : shortenId(key)))} ${format(steps)}`,
+      )
+      .join(", ");
+  const outside = members.map(({ name, outsideSteps }) => ({ name, steps: outsideSteps }));
+  const lines: [string, string][] = [
+    ["use", `${formatSteps(total)} steps in the blocks of the last ${windowMs / 1000} s`],
+    ["  members", join(members)],
+    ["  authors", join(authors)],
+    ["  operations", join(operations)],
+    ["  outside", join(outside, (steps) => `${formatSteps(steps)} steps`)],
+  ];
+  return lines.filter(([, text]) => text !== "");
+}
+
+/**
+ * Renames the consensus status for display (Raft's "follower" becomes "non-leader"), because "follower" means a node
+ * that is not a producer.
+ */
+export function formatConsensusStatus({ status }: Pick<NodeStatus["consensus"], "status">): string {
+  if (status === "follower") return "non-leader";
+  return status === "observer" ? "following" : status;
+}
+
+function formatRetainedHistory(firstHeight: number, firstReceiptHeight: number): string {
+  const blocks = firstHeight === 0 ? "all blocks" : `blocks from ${firstHeight} on`;
+  const receipts = firstReceiptHeight > firstHeight ? `, receipts from block ${firstReceiptHeight} on` : "";
+  return `${blocks}${receipts}; for older blocks, ask a node that has all blocks`;
+}
+
+function formatDiskSpace({
+  freeBytes,
+  totalBytes,
+}: {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+}): string {
+  return `${(freeBytes / 1e9).toFixed(1)} of ${(totalBytes / 1e9).toFixed(1)} GB free`;
+}
+
+function formatClockSkew(aheadMs: number): string {
+  const seconds = Math.abs(aheadMs) / 1000;
+  if (seconds < 1) return `ok: ${seconds} s from the other producers'`;
+  return `wrong: ${seconds} s ${aheadMs < 0 ? "behind" : "ahead of"} the other producers'`;
+}
+
+function formatSyncStatus({
+  state,
+  target,
+  rate,
+  timeLeftSeconds,
+  stalledBecause,
+  joining,
+}: NodeStatus["sync"]): string {
+  const left = timeLeftSeconds === undefined ? "" : `, ${formatSeconds(timeLeftSeconds)} left`;
+  const stalled = stalledBecause === undefined ? "" : `; stalled: ${toPrintable(stalledBecause)}`;
+  if (joining !== undefined) {
+    const { height, parts, held, peers } = joining;
+    if (held === parts)
+      return `has downloaded the snapshot of height ${height}, and is writing its databases${stalled}`;
+    return `downloading the snapshot of height ${height}: ${held} of ${parts} MiB, from ${peers} peers${left}${stalled}`;
+  }
+  const progress = state === "syncing" ? ` to ${target}, ${rate.toFixed(1)} blocks/s${left}` : "";
+  return `${state}${progress}${stalled}`;
+}
+
+/** Codes of the problems that prevent the chain from committing. */
+const STALLING_PROBLEMS: ReadonlySet<string> = new Set([
+  "QUORUM_UNREACHABLE",
+  "QUORUM_NOT_VOTING",
+  "NO_LEADER",
+  "UNDECIDED",
+  "MIGRATION_STOPS_WRITES",
+]);
+
+/**
+ * Asks a node why the chain cannot commit. Returns undefined if the node reports no such problem, or does not answer.
+ */
+export async function fetchStallReason(client: CairnClient): Promise<string | undefined> {
+  try {
+    const { problems } = await client.status();
+    return problems.find(({ code }) => STALLING_PROBLEMS.has(code))?.message;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Time that a command waits for a commit before it prints why the chain is stalled. */
+const STALL_NOTICE_DELAY_MS = 2_000;
+
+/** Awaits `work`. If that takes long, prints why the chain does not commit. */
+export async function withStallWarning<T>(client: CairnClient, work: Promise<T>): Promise<T> {
+  let isDone = false;
+  const explain = async (): Promise<void> => {
+    const why = await fetchStallReason(client);
+    if (why !== undefined && !isDone) printError(`waiting: ${why}`);
+  };
+  const timer = setTimeout(() => void explain(), STALL_NOTICE_DELAY_MS);
+  return work.finally(() => {
+    isDone = true;
+    clearTimeout(timer);
+  });
+}
+
+export async function peersCommand(flags: ClientFlags): Promise<ExitStatus> {
+  return printResult(flags, await createCliClient(flags).peers(), formatPeerTable);
+}
+
+function formatPeerTable({ peers, off, refused = [] }: Peers): string {
+  const head = ["NAME", "KEY", "ROLE", "ADDRESS", "DIRECTION", "FROM", "RTT MS", "STATE", "SCORE", "HEIGHT"];
+  const rows = peers.map((peer) => [
+    toPrintable(peer.name),
+    shortenId(peer.key),
+    peer.role,
+    peer.address,
+    peer.direction,
+    peer.addressFrom ?? "-",
+    peer.rttMs === undefined ? "-" : peer.rttMs.toFixed(1),
+    peer.faulty ? "faulty" : peer.state === "slowed" ? "slowed" : peer.phase,
+    String(peer.score),
+    String(peer.height ?? "-"),
+  ]);
+  for (const { key, name = "-" } of off)
+    rows.push([toPrintable(name), shortenId(key), "-", "-", "-", "-", "-", "banned", "-", "-"]);
+  const reasons = refused.flatMap((each) => [
+    `${describeRefusedLink(each)}${each.key ? `; key ${shortenId(each.key)}` : ""}`,
+    `  ${each.action}`,
+  ]);
+  return [formatTable(head, rows), ...(reasons.length > 0 ? ["", ...reasons.map(toPrintable)] : [])].join("\n");
+}
+
+export async function peersBanOrUnbanCommand(
+  text: string,
+  flags: ClientFlags,
+  word: "off" | "on",
+): Promise<ExitStatus> {
+  const key = await expandPeerKeyPrefix(text, flags);
+  const route = word === "off" ? banPeerRoute : unbanPeerRoute;
+  return printResult(flags, await callRoute(createCliClient(flags), route, { params: { peer: key } }), () =>
+    word === "off"
+      ? `${key} is banned: this node does not connect to it until cairn peers on lifts the ban`
+      : `${key} is not banned; if only the peer dials, it can take half a minute to reconnect`,
+  );
+}
+
+/** Expands a key prefix to the full key of one of the node's peers. */
+async function expandPeerKeyPrefix(text: string, flags: ClientFlags): Promise<string> {
+  const key = normalizeHex(text);
+  if (/^[0-9a-f]{64}$/.test(key)) return key;
+  if (!/^[0-9a-f]{8,63}$/.test(key))
+    throw new CliError(EXIT.usage, `${key}: a peer's key is 64 hex digits, or at least its first 8`);
+  const { peers, off } = await createCliClient(flags).peers();
+  const [found, other] = [...peers, ...off].filter((peer) => peer.key.startsWith(key));
+  if (found !== undefined && other === undefined) return found.key;
+  const why =
+    found === undefined ? "the node has no such peer; give the whole key" : "several peers match; give more digits";
+  throw new CliError(EXIT.no, `${key}: ${why}`);
+}
+
+export async function routesCommand(flags: ClientFlags): Promise<ExitStatus> {
+  return printResult(flags, await createCliClient(flags).routes(), formatRouteTable);
+}
+
+function formatRouteTable({ routes }: Routes): string {
+  const rows = routes.map(({ name, producer, via, metric, candidates }) => [
+    toPrintable(name),
+    shortenId(producer),
+    via === null ? "none" : via === producer ? "direct" : shortenId(via),
+    String(metric ?? "-"),
+    String(candidates.length),
+    String(candidates.filter(({ feasible }) => feasible).length),
+  ]);
+  return formatTable(["PRODUCER", "KEY", "NEXT HOP", "METRIC MS", "ROUTES", "FEASIBLE"], rows);
+}
+
+export async function blocksAcceptOrRejectCommand(
+  text: string,
+  flags: ClientFlags,
+  verb: "reject" | "accept",
+): Promise<ExitStatus> {
+  const id = parseFullId(text, "block");
+  const route = verb === "reject" ? rejectBlockRoute : acceptBlockRoute;
+  return printResult(flags, await callRoute(createCliClient(flags), route, { params: { id } }), () =>
+    verb === "reject"
+      ? `rejected ${id}: this node accepts neither the block nor its descendants`
+      : `${id} is not rejected any more; a node that has the block accepts it after its next restart`,
+  );
+}
+
+export async function blocksRejectedCommand(flags: ClientFlags): Promise<ExitStatus> {
+  const answer = await callRoute(createCliClient(flags), rejectedBlocksRoute, {});
+  if (answer.rejected.length === 0 && !flags.json) return EXIT.ok;
+  return printResult(flags, answer, ({ rejected }) => rejected.join("\n"));
+}
+
+function formatDocumentStorage(documents: NonNullable<NodeStatus["documents"]>): string {
+  const { organisations, current, held, bytes, fetching, missing, overQuota } = documents;
+  const files = `${held} files, ${bytes} bytes`;
+  if (organisations.length === 0) return `${files}, for no organisation`;
+  const lacking = `${fetching} fetching, ${missing} missing, ${overQuota} over quota`;
+  const rest = fetching + missing + overQuota > 0 ? lacking : current ? "holds all" : "catching up";
+  return `${files}, for ${toPrintable(organisations.join(", "))}; ${rest}`;
+}

@@ -1,0 +1,54 @@
+/** Shows the followers, open proposals and approval requests that a proposal would invalidate. */
+import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
+import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
+import {
+  type Dependents,
+  findProposalImpact,
+  type AffectedFollower,
+  type DependentSources,
+} from "../../governance/proposalImpact.ts";
+import { shortenId } from "../../system/displayText.ts";
+import { type ConfirmFlags, printBeforeConfirm } from "../confirm.ts";
+import { formatIndentedFields } from "./formatProposals.ts";
+
+const REQUESTS_SHOWN = 20;
+const SUBJECTS = { followers: "followers", proposals: "open proposals", requests: "approval requests" } as const;
+
+/**
+ * Prints the followers, open proposals and approval requests that the proposal would invalidate.
+ * @returns the same as a field of the `--json` output; empty if the proposal's changes are unknown
+ */
+export async function printProposalImpact(
+  proposal: ProducerProposal,
+  difference: ProducerDifference | undefined,
+  sources: DependentSources,
+  flags: ConfirmFlags,
+): Promise<{ readonly dependents?: Dependents }> {
+  if (difference === undefined) return {};
+  const dependents = await findProposalImpact(proposal, difference, sources);
+  const { followers, proposals, requests, incomplete } = dependents;
+  const more = requests.length - REQUESTS_SHOWN;
+  const lines = [
+    ...followers.map((each) => ["loses access", describeAffectedFollower(each)] as const),
+    ...proposals.map(({ id, summary }) => ["becomes void", `proposal ${shortenId(id)}: ${summary}`] as const),
+    ...requests
+      .slice(0, REQUESTS_SHOWN)
+      .map(
+        ({ id, operation, requester }) =>
+          ["may end", `approval request ${shortenId(id)}: ${operation}, by ${requester}`] as const,
+      ),
+    ...(more > 0 ? [["may end", `approval requests that are not listed: ${more}`] as const] : []),
+    ...incomplete.map((each) => ["unknown", `further ${SUBJECTS[each]} may end, too`] as const),
+  ];
+  const remedy = followers.some(({ producer }) => producer !== undefined)
+    ? "A producer keeps such followers with: cairn followers keep DIR [PRODUCER]\n"
+    : "";
+  if (lines.length > 0) printBeforeConfirm(`When it takes effect:\n${formatIndentedFields(lines)}\n${remedy}`, flags);
+  return { dependents };
+}
+
+function describeAffectedFollower({ key, name, producer, hasNewKey }: AffectedFollower): string {
+  const follower = `follower ${name === "" ? key : `${name} (${shortenId(key)})`}`;
+  if (producer === undefined) return `${follower}, which is barred`;
+  return `${follower} of ${producer}${hasNewKey ? ", unless the new key's followers.json admits it" : ""}`;
+}

@@ -1,0 +1,92 @@
+/** Finds the transactions that opened and ended an approval request. */
+import type { SearchAnswer } from "../api/transactions.ts";
+import { readApproversAndDecliners, type RequestStep, requestStepsOf } from "../application/approvalRequestSteps.ts";
+import { isNonNegativeInteger, isObject, isText } from "./jsonGuards.ts";
+
+/**
+ * The history of an approval request, as reported by a node. It is unverified: check the transactions' proofs before
+ * relying on it.
+ */
+export interface RequestHistory {
+  readonly request: string;
+  /**
+   * `unknown` means that the chain has no record of the request (version 1 of accounts stores none), and that no
+   * transaction executed it.
+   */
+  readonly status: RequestStep["status"] | "unknown";
+  /** Ids of the transactions that opened and ended the request; each is absent if the search did not find it. */
+  readonly requestedIn?: string;
+  readonly endedIn?: string;
+  /** The operation with its input, such as `{ transfer: { lot: "a" } }`; absent without `requestedIn`. */
+  readonly operation?: Readonly<Record<string, unknown>>;
+  /**
+   * Accounts that approved and declined. Once the request ends, they are retained only with the accounts option
+   * `inbox`.
+   */
+  readonly approvedBy?: readonly string[];
+  readonly declinedBy?: readonly string[];
+}
+
+/** Maximum number of searches for one approval request. Each scans up to 2,000 blocks. */
+const SEARCHES_MAX = 25;
+
+/**
+ * Fetches the status of an approval request, and searches for the transactions that opened and ended it.
+ * @param get fetches a path from a node as JSON
+ * @param hasNoRecords whether an error from `get` means that the application lacks the query `requestStatus`
+ */
+export async function fetchRequestHistory(
+  request: string,
+  get: (path: string) => Promise<unknown>,
+  hasNoRecords: (error: unknown) => boolean,
+): Promise<RequestHistory> {
+  const asked = get(`/v1/query/requestStatus?input=${encodeURIComponent(JSON.stringify({ request }))}`);
+  const answer = await asked.catch((error: unknown) =>
+    hasNoRecords(error) ? undefined : Promise.reject(error as Error),
+  );
+  const record = isObject(answer) && isObject(answer["result"]) ? answer["result"] : {};
+  const { status, height, endHeight } = record;
+  let history: RequestHistory = {
+    request,
+    status: isText(status) ? (status as RequestStep["status"]) : "unknown",
+    ...readApproversAndDecliners(record),
+  };
+
+  /** Searches one page of transactions, and returns the next cursor, or null at the end. */
+  const search = async (before: string): Promise<string | null> => {
+    const page = (await get(
+      `/v1/transactions?request=${request}&limit=100${before && `&before=${before}`}`,
+    )) as SearchAnswer;
+    for (const { id, receipt, transaction, height: foundAt } of page.transactions) {
+      const steps = requestStepsOf(receipt).filter((each) => each.request === request);
+      const end = steps.find((each) => each.status !== "waiting");
+      if (end !== undefined) history = { ...history, status: end.status, endedIn: id };
+      // Skip transactions above the height at which the request was opened: they can only have joined the existing
+      // request.
+      if (isNonNegativeInteger(height) && foundAt > height) continue;
+      const mayBeSingle = height === endHeight && end?.status === "executed" && end.declinedBy !== undefined;
+      const step = steps.find((each) => each.status === "waiting") ?? (mayBeSingle ? end : undefined);
+      if (step === undefined) continue;
+      const operations = transaction.operations ?? [];
+      // Skip transactions that approve the request. The opening transaction may mention the request's id, but never
+      // approves it.
+      if (!mayBeSingle && operations.some((each) => approvesRequest(request, each))) continue;
+      const named = operations.filter((each) => isObject(each) && step.operation in each);
+      if (named.length === 0 && !mayBeSingle) continue;
+      const isOnly = named.length === 1;
+      const { operation: _, ...known } = history;
+      history = { ...known, requestedIn: id, ...(isOnly && { operation: named[0] as Record<string, unknown> }) };
+    }
+    return page.next;
+  };
+
+  if (isNonNegativeInteger(endHeight)) await search(String(endHeight + 1));
+  let next: string | null = isNonNegativeInteger(height) ? String(height + 1) : "";
+  for (let left = SEARCHES_MAX; left > 0 && next !== null && history.requestedIn === undefined; left--)
+    next = await search(next);
+  return history;
+}
+
+function approvesRequest(request: string, operation: unknown): boolean {
+  return isObject(operation) && isObject(operation["approve"]) && operation["approve"]["request"] === request;
+}

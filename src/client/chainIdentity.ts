@@ -1,0 +1,84 @@
+/**
+ * The id and application of the chain that the nodes run. A client needs them before it signs, since signatures are
+ * bound to a chain.
+ */
+import { ClientError } from "./errors.ts";
+import type { HttpCaller } from "./request/httpRequest.ts";
+import { type WithDeadline, type ReadOptions, TIMEOUT_MS } from "./request/failoverReads.ts";
+import { TimeLimit } from "./request/timeLimit.ts";
+
+export interface ChainIdentity {
+  readonly chainId: string;
+  readonly application: string;
+  /** True if the chain was recovered from an earlier chain, which it continues. */
+  readonly isRecovered: boolean;
+}
+
+/** A request for the chain's identity that several calls share. It is cancelled when no call waits for it. */
+interface IdentityRequest {
+  readonly answer: Promise<ChainIdentity>;
+  readonly cancel: AbortController;
+  waiting: number;
+}
+
+export class ChainIdentityCache {
+  readonly #caller: HttpCaller;
+  readonly #ask: (signal: AbortSignal, timeoutMs: number) => Promise<ChainIdentity>;
+  #known: ChainIdentity | undefined;
+  #question: IdentityRequest | undefined;
+
+  constructor(caller: HttpCaller, ask: (signal: AbortSignal, timeoutMs: number) => Promise<ChainIdentity>) {
+    this.#caller = caller;
+    this.#ask = ask;
+  }
+
+  set(identity: ChainIdentity): void {
+    this.#known = identity;
+  }
+
+  /**
+   * Returns the cached identity, or fetches it if there is none or the nodes have changed chains. Throws ClientError.
+   */
+  async read({ timeoutMs = TIMEOUT_MS, deadline, signal }: ReadOptions & WithDeadline = {}): Promise<ChainIdentity> {
+    const { platform, nodes } = this.#caller;
+    const until = deadline ?? platform.now() + timeoutMs;
+    for (;;) {
+      const { chainId } = this.#caller;
+      if (this.#known !== undefined && (chainId ?? this.#known.chainId) === this.#known.chainId) return this.#known;
+      const left = Math.max(0, until - platform.now());
+      const question = (this.#question ??= this.#startRequest(left));
+      question.waiting++;
+      const limit = new TimeLimit(left, signal, platform);
+      try {
+        return (this.#known = await limit.race(question.answer));
+      } catch (error) {
+        if (signal?.aborted) throw new ClientError("ABORTED", "aborted before a node told its chain; nothing was sent");
+        // Retry if the shared request timed out only because another call had an earlier deadline.
+        const isEarly = error instanceof ClientError && error.code === "TIMEOUT" && platform.now() < until;
+        if (!limit.isOver && !isEarly) throw error;
+        const asked = nodes.all.map(({ url }) => url).join(", ");
+        if (!isEarly) throw new ClientError("TIMEOUT", `${asked}: no answer within ${timeoutMs} ms; nothing was sent`);
+      } finally {
+        limit.end();
+        this.#releaseRequest(question);
+      }
+    }
+  }
+
+  #startRequest(timeoutMs: number): IdentityRequest {
+    const cancel = new AbortController();
+    const question = { answer: this.#ask(cancel.signal, timeoutMs), cancel, waiting: 0 };
+    question.answer.catch(() => this.#clearRequest(question));
+    return question;
+  }
+
+  #releaseRequest(question: IdentityRequest): void {
+    if (--question.waiting > 0) return;
+    question.cancel.abort();
+    this.#clearRequest(question);
+  }
+
+  #clearRequest(question: IdentityRequest): void {
+    if (this.#question === question) this.#question = undefined;
+  }
+}

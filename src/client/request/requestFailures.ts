@@ -1,0 +1,58 @@
+/** Classifies failed requests by whether the node may have handled them and whether a retry can succeed. */
+import type { NodeResponse, NoResponse } from "./httpRequest.ts";
+import type { PooledNode, NodePool } from "./nodePool.ts";
+import { parseRefusal, type Refusal } from "../submit/outcome.ts";
+import { isObject, parseJson } from "../jsonGuards.ts";
+
+export type RequestFailure = { readonly systemCode?: string | undefined } &
+  /** A "lost" failure leaves it unknown whether the node handled the request. */
+  (
+    | { readonly kind: "lost"; readonly message: string; readonly isGarbage: boolean }
+    /** The node did not handle the request, which can be retried later. */
+    | { readonly kind: "later"; readonly message: string }
+    /** The node refused the request permanently. */
+    | {
+        readonly kind: "refused";
+        readonly message: string;
+        readonly httpStatus: number;
+        readonly refusal: Refusal;
+        readonly details: unknown;
+      }
+  );
+
+/** Error codes that a node returns before it handles any part of a request, so a retry is safe. */
+const EARLY_REFUSAL_CODES = new Set(["BUSY", "CLIENT_LIMIT", "MEMPOOL_FULL"]);
+
+/** Classifies a failed request, and updates the node's circuit breaker and the pool's preferred node. */
+export function classifyFailure(node: PooledNode, answer: NodeResponse | NoResponse, nodes: NodePool): RequestFailure {
+  if (answer.kind === "lost") {
+    if (answer.why === "aborted") node.breaker.onCancel();
+    else nodes.onFailure(node);
+    const { message, systemCode } = answer;
+    if (answer.wasNotSent) return { kind: "later", message, systemCode };
+    return { kind: "lost", message, systemCode, isGarbage: answer.why === "invalid" };
+  }
+  const { status, text, retryAfterMs } = answer;
+  const body = parseJson(text);
+  const error = isObject(body) ? body["error"] : undefined;
+  const refusal = parseRefusal(error);
+  const message = `${node.url}: ${status} ${refusal === undefined ? "" : `${refusal.code}: ${refusal.message}`}`.trim();
+  if (refusal === undefined || status < 400) {
+    nodes.onFailure(node);
+    return { kind: "lost", message: `${node.url} does not answer as a Cairn node (${status})`, isGarbage: true };
+  }
+  if (status === 429 || status === 503) {
+    nodes.onBusy(node, retryAfterMs);
+    return EARLY_REFUSAL_CODES.has(refusal.code)
+      ? { kind: "later", message }
+      : { kind: "lost", message, isGarbage: false };
+  }
+  // Status 501 means that a healthy node lacks the feature, so it does not count as a failure.
+  if ((status >= 500 && status !== 501) || status === 408) {
+    nodes.onFailure(node);
+    return { kind: "lost", message, isGarbage: false };
+  }
+  nodes.onSuccess(node);
+  nodes.preferNextNode(node);
+  return { kind: "refused", message, httpStatus: status, refusal, details: (error as { details?: unknown }).details };
+}

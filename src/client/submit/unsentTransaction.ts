@@ -1,0 +1,84 @@
+/**
+ * A draft is a transaction that has not been sent. Its payload is fixed at the call, and its expiry and signature are
+ * added just before sending.
+ */
+import { decodeTransaction, encodeTransaction, readAuthor } from "../../../chain/block/transaction.ts";
+import type { JsonForm } from "../../../chain/execution/application.ts";
+import { PLAIN_FORM } from "../../application/json.ts";
+import { KV_FORM } from "../../kv/kvJson.ts";
+import { ClientError } from "../errors.ts";
+import type { ChainIdentity } from "../chainIdentity.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import type { WithDeadline, ReadOptions } from "../request/failoverReads.ts";
+import type { Signer } from "./signer.ts";
+import {
+  encodeTransactionInput,
+  EXPIRES_IN_MS,
+  type PreparedTransaction,
+  readPreparedTransaction,
+  attachTransactionId,
+} from "./transactionEncoding.ts";
+
+/** Options for encoding and signing the operations of an application. */
+export interface DraftOptions {
+  readonly form: JsonForm;
+  readonly signer: Signer | undefined;
+  /**
+   * Fetches the identity of the chain to sign for. Default: the chain of the client's nodes, with no application check.
+   */
+  readonly fetchChainIdentity?: (options: ReadOptions & WithDeadline) => Promise<ChainIdentity>;
+}
+
+export function chooseTransactionJsonFormat(application: string): JsonForm {
+  return application === "kv" ? KV_FORM : PLAIN_FORM;
+}
+
+export interface Draft {
+  /** The transaction as encoded when submit was called, before the client signs it. */
+  readonly transaction: PreparedTransaction;
+  readonly author: string;
+  /** True if the transaction got a fresh nonce for this submission, so it cannot have been sent before. */
+  readonly isNew: boolean;
+  /** True if the caller set no expiry, so the client may change it, which also changes the id. */
+  readonly isRenewable: boolean;
+}
+
+/** @throws ClientError INVALID_ARGUMENT */
+export function createUnsentTransaction(
+  input: unknown,
+  { expiresInMs, drafting }: { readonly expiresInMs?: number; readonly drafting?: DraftOptions },
+  caller: HttpCaller,
+): Draft {
+  const transaction = drafting === undefined ? tryReadPreparedTransaction(input) : undefined;
+  if (transaction !== undefined)
+    return { transaction, author: readAuthor(transaction.bytes), isNew: false, isRenewable: false };
+  const { bytes, isNew = false } = encodeTransactionInput(input, drafting?.form ?? KV_FORM, expiresInMs, caller);
+  const isRenewable = (input as { readonly expiresAt?: unknown } | undefined)?.expiresAt === undefined;
+  return { transaction: attachTransactionId(bytes), author: drafting?.signer?.publicKey ?? "", isNew, isRenewable };
+}
+
+function tryReadPreparedTransaction(input: unknown): PreparedTransaction | undefined {
+  if (typeof input !== "object" || input === null)
+    throw new ClientError("INVALID_ARGUMENT", "a transaction is an object, a list of operations or encoded bytes");
+  if ("bytes" in input && "id" in input) return readPreparedTransaction(input);
+  return input instanceof Uint8Array ? attachTransactionId(new Uint8Array(input)) : undefined;
+}
+
+/**
+ * Computes the expiry of a transaction that is about to be sent, by the nodes' clocks. An explicit `expiresInMs` counts
+ * from `calledAt`.
+ */
+export function computeExpiry(
+  calledAt: number,
+  expiresInMs: number | undefined,
+  { platform, aheadMs }: HttpCaller,
+): number {
+  return aheadMs + (expiresInMs === undefined ? platform.now() + EXPIRES_IN_MS : calledAt + expiresInMs);
+}
+
+export function withExpiry(unsigned: PreparedTransaction, expiresAt: number): PreparedTransaction {
+  if (expiresAt === unsigned.expiresAt) return unsigned;
+  const decoded = decodeTransaction(unsigned.bytes);
+  if (!decoded.ok) throw new Error("the transaction is invalid");
+  return attachTransactionId(encodeTransaction({ ...decoded.value, expiresAt }));
+}

@@ -1,0 +1,49 @@
+/**
+ * Reports the activity of a node that is used to develop an application: its transactions, and the errors that it logs.
+ */
+import { closeSync, openSync, readFileSync } from "node:fs";
+import type { BlockAnswer } from "../client/responseGuards.ts";
+import { CairnClient } from "../client/index.ts";
+
+export type Activity =
+  /** An error that the application threw, or a report that executing a transaction twice gave different results. */
+  | { readonly kind: "error"; readonly text: string }
+  | {
+      readonly kind: "transaction";
+      readonly operations: unknown;
+      readonly receipt: NonNullable<BlockAnswer["receipts"]>[number] | undefined;
+      readonly author: string | undefined;
+      /** The author's name in the application, if it has one. */
+      readonly authorName: string | undefined;
+    };
+
+/** Yields each transaction as it becomes irreversible, after the errors logged so far. Ends when the node stops. */
+export async function* watchNodeActivity(url: string, logFile: string, signal: AbortSignal, skipsLogged: boolean): AsyncGenerator<Activity> {
+  const client = new CairnClient(url);
+  const names = new Map<string, string | undefined>();
+  /** Looks up an author's name, cached so that the node is asked only once per author and block. */
+  const fetchAuthorName = async (author: string, id: string): Promise<string | undefined> => {
+    if (!names.has(author)) {
+      const state = await client.transaction(id, { signal }).catch(() => undefined);
+      names.set(author, state !== undefined && "authorName" in state ? state.authorName : undefined);
+    }
+    return names.get(author);
+  };
+  const log = openSync(logFile, "r");
+  try {
+    if (skipsLogged) readFileSync(log, "utf8");
+    for await (const { transactions = [], receipts } of client.stream({ signal })) {
+      names.clear();
+      const written = readFileSync(log, "utf8"); // what was added since the last time
+      for (const [, text = ""] of written.matchAll(/ error \[application\] (.*)/g)) yield { kind: "error", text };
+      for (const [i, { id, operations, author }] of transactions.entries()) {
+        const authorName = author === undefined ? undefined : await fetchAuthorName(author, id);
+        yield { kind: "transaction", operations, receipt: receipts?.[i], author, authorName };
+      }
+    }
+  } catch {
+    // the node stops
+  } finally {
+    closeSync(log);
+  }
+}

@@ -1,0 +1,55 @@
+/**
+ * Handles the file that holds a chain's initial state, used if the state is large or inherited from an earlier chain.
+ */
+import { constants, copyFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { StateFile } from "../../chain/genesis.ts";
+import { StoredSnapshot } from "../storage/storedSnapshot.ts";
+import { withStorageErrors } from "../storage/errors.ts";
+import { StorageError } from "../storage/types.ts";
+import { getErrorMessage } from "../system/systemError.ts";
+
+export const FIRST_STATE_FILE = "genesis.state";
+
+/** Returns the path of the initial state file that lies beside a genesis file. */
+export function getGenesisStatePath(genesisFile: string): string {
+  return join(dirname(genesisFile), FIRST_STATE_FILE);
+}
+
+/**
+ * Copies the initial state file into a node's directory.
+ * @throws StorageError if the file is damaged or does not match the genesis
+ */
+export function copyGenesisState(from: string, dir: string, state: StateFile): void {
+  const to = join(dir, FIRST_STATE_FILE);
+  withStorageErrors(to, "derived", () => copyFileSync(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE));
+  checkGenesisState(to, state);
+}
+
+/** @throws StorageError if the file is damaged or does not match the genesis */
+export function checkGenesisState(file: string, state: StateFile): void {
+  let why = "it is not the state that genesis.json names";
+  try {
+    const snapshot = StoredSnapshot.open(file);
+    try {
+      const { parts, root } = snapshot.root;
+      for (const _ of snapshot.readParts()); // each is checked
+      if (parts === state.parts && root === state.root) return;
+    } finally {
+      snapshot.close();
+    }
+  } catch (error) {
+    why = `it is damaged: ${getErrorMessage(error)}`;
+  }
+  throw new StorageError("DAMAGED", file, `${file}: ${why}; copy it from where genesis.json came from`);
+}
+
+/**
+ * Maximum size of an initial state embedded in the genesis, as compact JSON. Every proof verifier needs the whole
+ * genesis.
+ */
+export const IN_GENESIS_MAX_BYTES = 1024 * 1024;
+
+export function fitsInlineInGenesis(value: unknown): boolean {
+  return Buffer.byteLength(JSON.stringify(value) ?? "") <= IN_GENESIS_MAX_BYTES;
+}

@@ -1,0 +1,26 @@
+/** Fetches an application's collections and entries from the node. */
+import { toHistoryName } from "../../application/history/entryVersions.ts";
+import { buildRequestPath } from "../pageRoutes.ts";
+import { fetchJson } from "../nodeApi.ts";
+import { createElement } from "../dom.ts";
+
+/** Fetches the list of collections. `shown` leaves out the internal history collections. */
+export async function fetchCollections() {
+  const answer = await fetchJson("/v1/collections");
+  const histories = new Set(answer.versioned?.map(toHistoryName));
+  return { ...answer, shown: answer.collections.filter((name) => !histories.has(name)) };
+}
+
+export function buildEntryRequest(collection: string, key: unknown, proof?: "true") {
+  return buildRequestPath(`/v1/collections/${encodeURIComponent(collection)}`, { key: JSON.stringify(key), proof });
+}
+
+export function renderOutdatedFormatWarning(): HTMLElement {
+  const text = "The following has the form of the application's previous version: a migration has yet to rewrite it.";
+  return createElement("p", "past", text, " Operations and queries already see the new form.");
+}
+
+/** The value of an entry; undefined if there is none. */
+export async function fetchEntryValue(collection: string, key: unknown): Promise<unknown> {
+  return (await fetchJson(buildEntryRequest(collection, key))).entries[0]?.value;
+}

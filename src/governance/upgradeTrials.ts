@@ -1,0 +1,72 @@
+/** Test-runs a proposed application version on the nodes of the approving producers. */
+import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
+import { PIECE_RULES, SANDBOX_RULES } from "../../chain/versions.ts";
+import type { ClientParams } from "../api/route.ts";
+import { tryUpgradeRoute } from "../api/upgrade.ts";
+import { callRoute } from "../client/callRoute.ts";
+import { type CairnClient, ClientError } from "../client/index.ts";
+import { toPrintable } from "../system/displayText.ts";
+import type { Concern, NodeTrialResult } from "./safetyConcern.ts";
+
+/** Timeout of a request to test-run an upgrade, slightly above the longest test run. */
+const TRIAL_TIMEOUT_MS = 250_000;
+/** A migration step that takes longer than this causes a warning. It is half of the default election timeout. */
+const SLOW_STEP_MS = 300;
+
+type TrialQuery = ClientParams<typeof tryUpgradeRoute, "query">;
+
+/** A node's client, with the name to show until the node reports its own. */
+export interface NamedClient {
+  readonly name: string;
+  readonly client: CairnClient;
+}
+
+/** Asks each node to test-run the application under the proposed versions, and yields the problems found. */
+export async function* findUpgradeTrialConcerns(
+  { applicationVersion, code, rulesVersion = 1 }: ProducerProposal,
+  nodes: readonly NamedClient[],
+): AsyncGenerator<Concern> {
+  let trials: readonly NodeTrialResult[] = [];
+  // Send the parameter `rules` only for rules version `PIECE_RULES` or later, because older nodes do not recognize it.
+  const rules = rulesVersion >= PIECE_RULES && { rules: rulesVersion };
+  if (code !== undefined) trials = await runUpgradeTrials(nodes, { code, ...rules });
+  else if (applicationVersion !== undefined)
+    trials = await runUpgradeTrials(nodes, { application: applicationVersion, ...rules });
+  else if (rulesVersion >= SANDBOX_RULES)
+    trials = (await runUpgradeTrials(nodes, { only: "rules" })).filter(({ trial }) => trial?.unfit);
+  for (const { node, untried } of trials) if (untried !== undefined) yield { code: "NOT_TRIED", node, why: untried };
+  if (trials.some(({ trial }) => trial?.works === false)) yield { code: "TRIAL_FAILED", trials };
+  for (const { node, trial } of trials) {
+    const stepMs = trial?.longestStepMs ?? 0;
+    if (stepMs > SLOW_STEP_MS) yield { code: "MIGRATION_BLOCKS", node, stepMs };
+  }
+  const [waiting, failed] = (["waitingCalls", "failedCalls"] as const).map((kind) =>
+    trials.map(({ trial }) => trial?.[kind]).find((calls) => calls !== undefined && calls.refused > 0),
+  );
+  if (failed !== undefined) yield { code: "RETRIES_REFUSED", calls: failed };
+  if (waiting !== undefined) yield { code: "CALLS_REFUSED", calls: waiting, trials };
+  if (trials.length > 0) yield { code: "TRIED", trials };
+}
+
+async function runUpgradeTrials(nodes: readonly NamedClient[], query: TrialQuery): Promise<NodeTrialResult[]> {
+  const asked = await Promise.all(nodes.map((node) => runTrialAtNode(node, query)));
+  // Deduplicate by node key, because the same node may be given both by URL and by directory.
+  return [...new Map(asked.map((each) => [each.key, each.tried])).values()];
+}
+
+async function runTrialAtNode(
+  { name, client }: NamedClient,
+  query: TrialQuery,
+): Promise<{ readonly key: string; readonly tried: NodeTrialResult }> {
+  let [key, node] = [name, name];
+  try {
+    const status = await client.status();
+    key = status.node.key;
+    node = toPrintable(status.node.name);
+    const trial = await callRoute(client, tryUpgradeRoute, { query, timeoutMs: TRIAL_TIMEOUT_MS });
+    return { key, tried: { node, trial } };
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    return { key, tried: { node, untried: error.message } };
+  }
+}

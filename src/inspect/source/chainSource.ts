@@ -1,0 +1,418 @@
+/**
+ * Reads a chain from a node's directory, or from a running node over HTTP. Both give the JSON of the HTTP interface. Their
+ * methods reject with a SourceError, a StorageError or a ClientError.
+ */
+import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
+import { ok } from "../../../base/result.ts";
+import type { EngineHistoryEntry } from "../../../chain/producers/engineHistory.ts";
+import { type BlockAnswer, blockRoute, blocksRoute } from "../../api/blocks.ts";
+import { collectionsRoute } from "../../api/collections.ts";
+import { evidenceRoute } from "../../api/evidence.ts";
+import {
+  type LostBlockAnswer,
+  lostBlockRoute,
+  type ProducerHistoryAnswer,
+  producerHistoryRoute,
+} from "../../api/history.ts";
+import { blockProofRoute, stateProofRoute } from "../../api/proofs.ts";
+import type { RouteAnswer } from "../../api/route.ts";
+import {
+  type SearchAnswer,
+  type SearchQuery,
+  searchTransactionsRoute,
+  type TransactionAnswer,
+  transactionRoute,
+} from "../../api/transactions.ts";
+import { codeRoute } from "../../api/upgrade.ts";
+import { decodePackedFile, type Packed } from "../../application/loading/packedFile.ts";
+import { findCode } from "../../directory/codeFiles.ts";
+import { callRoute } from "../../client/callRoute.ts";
+import { type CairnClient, ClientError } from "../../client/index.ts";
+import type { ProducerEvidence } from "../../../consensus/proofs/producerEvidence.ts";
+import { serializeBlock } from "../../http/json/blockJson.ts";
+import { forksRoute, type ForkView, type LostBlock, lostBlocksRoute } from "../../api/chain.ts";
+import type { KeyRange } from "../../client/light/verifiedStateReads.ts";
+import { LIST_BYTES } from "../../directory/httpLimits.ts";
+import { toLostBlockJson } from "../../http/history/lostBlockJson.ts";
+import { ProducerHistory } from "../../http/history/producerHistory.ts";
+import { runTransactionSearch } from "../../http/routes/searchRoutes.ts";
+import { toTransactionStateJson } from "../../http/routes/transactionRoutes.ts";
+import { TransactionSearch } from "../../http/routes/transactionSearch.ts";
+import { type KeptLostBlock, readDiscardedBlocks } from "../../node/reads/discardedBlockLog.ts";
+import { parseBlockJson, type LoadedBlock, type ExportedBlock } from "../exportChain.ts";
+import type { ChainDirectory, VoteRecord } from "../chainDirectory.ts";
+import type { BlockView, ProofAnswer } from "../../node/api.ts";
+import { getTransactionJsonFormat } from "../../application/loading/applicationByName.ts";
+import type { ProducersProof } from "../../client/light/index.ts";
+import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
+import { withAuthorName } from "./authorNames.ts";
+import { SourceError } from "./error.ts";
+import { fetchProducerChangeProofs } from "./producerChangeProofs.ts";
+import { type VoteRecordJson, toVoteRecordJson } from "./voteRecordJson.ts";
+import { describeGap, findGap, type HeightRange, listGaps } from "../../../chain/history/heightRanges.ts";
+import { explainPendingHistoryImport } from "../openChain.ts";
+
+export interface ChainSummary {
+  readonly chainId: string;
+  readonly name: string;
+  /** Engine that commits the next block. */
+  readonly engine: string;
+  /** All engines of the chain, each with the first block that it committed. */
+  readonly engines?: readonly EngineHistoryEntry[];
+  readonly application: string;
+  readonly producers: readonly { readonly name: string; readonly key: string }[];
+  readonly head: { readonly height: number; readonly id: string; readonly view: number; readonly time: number };
+  readonly irreversible: { readonly height: number; readonly id: string; readonly time: number };
+  /**
+   * Irreversible producer changes. `activeFrom` is the first block that the new set commits alone, or null if there is
+   * none yet.
+   */
+  readonly changes?: readonly {
+    readonly height: number;
+    readonly activeFrom: number | null;
+    readonly difference?: ProducerDifference;
+  }[];
+  /** Number of fork branches above the last irreversible block. */
+  readonly branches: number;
+  readonly firstHeight: number;
+  /** Height of the first block with receipts. */
+  readonly firstReceiptHeight?: number | undefined;
+  /** Older blocks in the archive; absent if there are none. */
+  readonly archived?: readonly HeightRange[] | undefined;
+  /** The node's vote record; null for a node over HTTP. */
+  readonly record: VoteRecordJson | null;
+  readonly stateHeight?: number | null;
+  readonly indexHeight?: number | null;
+  readonly files?: readonly { readonly name: string; readonly bytes: number }[];
+}
+
+/** The subject of a proof: a transaction or block by its full id, or a range that covers one state key. */
+export type ProofSubject =
+  { readonly kind: "tx" | "block"; readonly id: string } | { readonly kind: "key"; readonly range: KeyRange };
+
+export interface ChainSource {
+  /** The node's directory; absent for a node over HTTP. */
+  readonly directory?: Pick<ChainDirectory, "dir" | "application">;
+  getSummary(): Promise<ChainSummary>;
+  getHeadHeight(): Promise<number>;
+  /** Returns the height from which all blocks are retained; 0 if the history is complete. */
+  getFirstHeight(): Promise<number>;
+  /** The ranges of older blocks that the node lacks. */
+  listMissingRanges(): Promise<readonly HeightRange[]>;
+  /** Explains that older blocks and receipts are still being copied; undefined if no backfill is pending. */
+  describePendingBackfill(): Promise<string | undefined>;
+  /** Lists blocks without their transactions. */
+  listBlocks(from: number, limit: number): AsyncIterable<BlockAnswer>;
+  findBlock(ref: string): Promise<BlockAnswer | "ambiguous" | undefined>;
+  getForks(): Promise<ForkView>;
+  /** Finds a transaction by its whole id. */
+  findTransaction(id: string): Promise<TransactionAnswer | undefined>;
+  /** One page of a search, as `GET /v1/transactions` gives it. */
+  searchTransactions(query: SearchQuery): Promise<SearchAnswer>;
+  getProducerHistory(): Promise<ProducerHistoryAnswer>;
+  /** Lists the blocks of abandoned forks, newest first. */
+  listLostBlocks(): Promise<readonly LostBlock[]>;
+  /**
+   * Looks up what became of each transaction of a block from an abandoned fork, and returns the block with these
+   * outcomes.
+   */
+  addLostBlockOutcomes(block: LostBlock): Promise<LostBlockAnswer>;
+  /** Names of the application's collections. */
+  listCollections(): Promise<readonly string[]>;
+  /** Returns an unverified proof, without the proofs of producer changes. Throws SourceError if none is available. */
+  getProof(subject: ProofSubject): Promise<unknown>;
+  /** Finds the first commit certificate at or above a height. */
+  findCertificate(height: number): Promise<Uint8Array | undefined>;
+  /** Blocks of the best chain with transactions, receipts and certificates. */
+  exportBlocks(from: number, to: number): AsyncIterable<ExportedBlock>;
+  /** The value of genesis.json. */
+  getGenesisJson(): Promise<unknown>;
+  /** Fetches a packed application and verifies its hash; undefined if the node does not have it. */
+  findPackedCode(hash: string): Promise<Packed | undefined>;
+  /** Lists the stored evidence of producer equivocation, without verifying it. */
+  listEvidence(): Promise<readonly ProducerEvidence[]>;
+  /** Returns all available proofs of producer changes, unverified. */
+  listProducerChangeProofs(): Promise<readonly ProducersProof[]>;
+  /** Whether a key is or was a producer. Without this method only the producers of the genesis are known. */
+  wasProducer?(key: string): boolean;
+  /** Reads the node's vote record; undefined for a node over HTTP. */
+  readVoteRecord(): VoteRecord | undefined;
+  close(): void;
+}
+
+export function createDirectorySource(chain: ChainDirectory): ChainSource {
+  const form = getTransactionJsonFormat(chain.genesis.application.name);
+  const json = (view: BlockView, transactions: boolean) => [...serializeBlock(view, { form, transactions })].join("");
+  const shown = (view: BlockView, transactions = true) => JSON.parse(json(view, transactions)) as BlockAnswer;
+
+  /** Throws SourceError for blocks that were deleted. */
+  function assertNotPruned(height: number): void {
+    const gap = findGap(chain, height);
+    if (gap === undefined) return;
+    const later = explainPendingHistoryImport(chain.dir);
+    throw new SourceError(
+      "notKept",
+      later ? `block ${height} is ${later}` : `${describeGap(height, gap)}. Ask another node`,
+    );
+  }
+
+  /** Yields consecutive blocks. Throws SourceError at a gap in the history. */
+  function* readBlocks(from: number, limit: number): Generator<BlockView, void, undefined> {
+    assertNotPruned(from);
+    let count = 0;
+    for (const view of chain.listBlocks(from, limit)) {
+      count++;
+      yield view;
+    }
+    if (count < limit) assertNotPruned(from + count);
+  }
+
+  let lost: readonly KeptLostBlock[] | undefined;
+  function loadLostBlocks(): readonly KeptLostBlock[] {
+    const read = lost === undefined ? readDiscardedBlocks(chain.dir, chain.genesis.chainId) : ok(lost);
+    if (read.ok) return (lost = read.value);
+    throw new SourceError("wrongData", `${read.error}; it only lists lost blocks, and may be deleted`);
+  }
+
+  async function buildProof(subject: ProofSubject): Promise<ProofAnswer<unknown>> {
+    if (subject.kind === "key")
+      return chain.proveState(subject.range.start, subject.range.end, { entries: 1, bytes: LIST_BYTES });
+    const view = subject.kind === "block" ? chain.block(subject.id) : undefined;
+    if (typeof view === "object") return chain.proveBlock(view);
+    const [state] = subject.kind === "tx" ? chain.findTransactions([subject.id]) : [];
+    if (state !== undefined && "blockId" in state) return chain.proveTransaction(state.place);
+    return { refused: "it is not in the chain any more", lasting: true };
+  }
+
+  const search = new TransactionSearch(chain);
+  const history = new ProducerHistory(chain);
+  return {
+    directory: chain,
+    getSummary: async () => summarizeDirectory(chain),
+    getHeadHeight: async () => chain.readForkTree().head.block.height,
+    getFirstHeight: async () => chain.firstHeight(),
+    listMissingRanges: async () => listGaps(chain.firstHeight(), chain.archived()),
+    describePendingBackfill: async () => explainPendingHistoryImport(chain.dir),
+    async *listBlocks(from, limit) {
+      for (const view of readBlocks(from, limit)) yield shown(view, false);
+    },
+    async findBlock(ref) {
+      const view = chain.block(ref);
+      if (view === undefined && /^\d{1,15}$/.test(ref)) assertNotPruned(Number(ref));
+      return view === undefined || view === "ambiguous" ? view : shown(chain.withReceipts(view));
+    },
+    getForks: async () => chain.getForkTreeJson(),
+    async findTransaction(id) {
+      const [state] = chain.findTransactions([id]);
+      if (state === undefined || state.status === "unknown") return undefined;
+      return withAuthorName(chain, toTransactionStateJson(id, state, form) as TransactionAnswer);
+    },
+    async searchTransactions(query) {
+      const page = await runTransactionSearch(search, query, form);
+      return { ...page, transactions: await Promise.all(page.transactions.map((each) => withAuthorName(chain, each))) };
+    },
+    getProducerHistory: () => history.getHistory(),
+    listLostBlocks: async () => loadLostBlocks().map(({ block }) => block),
+    async addLostBlockOutcomes(block) {
+      const kept = loadLostBlocks().find((each) => each.block.id === block.id) ?? { block, transactions: [] };
+      const ids = kept.transactions.map(({ id }) => id);
+      // Searches only from the competing block's height, since a valid block cannot repeat a transaction of its
+      // ancestors.
+      const lowest = block.detail === undefined ? block.winner?.height : 0;
+      const expiresAt = Math.max(...kept.transactions.map((each) => each.expiresAt));
+      return toLostBlockJson(kept, chain.findTransactions(ids, lowest, expiresAt), form);
+    },
+    listCollections: async () => chain.application.describe?.().collections ?? [],
+    async getProof(subject) {
+      const answer = await buildProof(subject);
+      if ("proof" in answer) return answer.proof;
+      const remedy = answer.everywhere
+        ? ""
+        : answer.lasting
+          ? "; ask another node"
+          : "; try again when the node has run with its peers";
+      throw new SourceError("noProof", `there is no proof here: ${answer.refused}${remedy}`);
+    },
+    async findCertificate(height) {
+      assertNotPruned(height);
+      return chain.readCertificate(height);
+    },
+    async *exportBlocks(from, to) {
+      for (const view of readBlocks(from, to - from + 1)) {
+        const { block, certificate, status } = view;
+        yield {
+          read: () => ({ block, certificate }),
+          toJsonLine: () => json(chain.withReceipts(view), true),
+          isIrreversible: status === "irreversible",
+          lacksReceipts: () => chain.withReceipts(view).receipts === undefined,
+        };
+      }
+    },
+    getGenesisJson: async () => chain.genesis.value,
+    findPackedCode: async (hash) => findCode(chain.dir, hash),
+    listEvidence: async () => chain.listEvidence(),
+    listProducerChangeProofs: () => chain.proveProducerChanges(),
+    wasProducer: (key) => chain.wasProducer(key),
+    readVoteRecord: () => chain.readVoteRecord(),
+    close: () => chain.close(),
+  };
+}
+
+function summarizeDirectory(chain: ChainDirectory): ChainSummary {
+  const { chainId, name, application } = chain.genesis;
+  const engines = chain.listEngineHistory();
+  const { root, head } = chain.readForkTree();
+  return {
+    chainId,
+    name,
+    engine: engines.at(-1)?.engine ?? chain.genesis.engine,
+    engines,
+    application: application.name,
+    producers: chain.listProducers(),
+    head: { height: head.block.height, id: head.block.id, view: head.block.view, time: head.block.time },
+    irreversible: { height: root.block.height, id: root.block.id, time: root.block.time },
+    branches: countForkBranches(root),
+    firstHeight: chain.firstHeight(),
+    ...(chain.archived().length > 0 && { archived: chain.archived() }),
+    firstReceiptHeight: chain.getFirstReceiptHeight(),
+    record: toVoteRecordJson(chain.readVoteRecord()),
+    stateHeight: chain.getLastAppliedBlock()?.height ?? null,
+    indexHeight: chain.getIndexedHeight() ?? null,
+    files: chain.listDatabaseFiles(),
+  };
+}
+
+/** Number of blocks in a request. */
+const PAGE_SIZE = 100;
+
+export function createHttpSource(client: CairnClient): ChainSource {
+  const status = () => client.status({ current: true });
+  const genesis = () => client.genesis();
+  const forks = () => callRoute(client, forksRoute, {});
+
+  async function* fetchBlockPages(from: number, limit: number, transactions: boolean): AsyncGenerator<BlockAnswer> {
+    let next: number | null = from;
+    for (let left = limit; left > 0 && next !== null;) {
+      const page: RouteAnswer<typeof blocksRoute> = await callRoute(client, blocksRoute, {
+        query: { from: next, limit: Math.min(PAGE_SIZE, left), transactions },
+      });
+      if (page.blocks.length === 0) return; // a wrong `next` must not make this loop endless
+      yield* page.blocks;
+      left -= page.blocks.length;
+      next = page.next;
+    }
+  }
+
+  async function fetchBlock(ref: string): Promise<BlockAnswer | "ambiguous" | undefined> {
+    try {
+      return await callRoute(client, blockRoute, { params: { ref } });
+    } catch (error) {
+      const code = error instanceof ClientError ? error.details.nodeCode : undefined;
+      if (code === "BLOCK_NOT_FOUND") return undefined;
+      if (code === "AMBIGUOUS_ID") return "ambiguous";
+      throw error;
+    }
+  }
+
+  return {
+    async getSummary() {
+      const { chainId, name, consensus, head, irreversible, firstHeight, firstReceiptHeight, archived } =
+        await status();
+      const { engine, engines, producers } = consensus;
+      const application = (await client.genesis({ initialState: false })).application.name;
+      const branches = countForkBranches(await forks());
+      const known = { chainId, name, engine, engines, application, producers };
+      return { ...known, head, irreversible, branches, firstHeight, firstReceiptHeight, archived, record: null };
+    },
+    getHeadHeight: async () => (await status()).head.height,
+    getFirstHeight: async () => (await status()).firstHeight,
+    async listMissingRanges() {
+      const { firstHeight, archived = [] } = await status();
+      return listGaps(firstHeight, archived);
+    },
+    describePendingBackfill: async () =>
+      (await status()).backfill &&
+      "not here yet: this node is copying its history; try again later, or ask another node",
+    listBlocks: (from, limit) => fetchBlockPages(from, limit, false),
+    findBlock: fetchBlock,
+    getForks: forks,
+    findTransaction: (id) => ignoreNotFound(callRoute(client, transactionRoute, { params: { id } })),
+    searchTransactions: (query) => callRoute(client, searchTransactionsRoute, { query }),
+    getProducerHistory: () => callRoute(client, producerHistoryRoute, {}),
+    listLostBlocks: async () => (await callRoute(client, lostBlocksRoute, {})).blocks,
+    addLostBlockOutcomes: async (lost) =>
+      (await ignoreNotFound(callRoute(client, lostBlockRoute, { params: { id: lost.id } }))) ?? {
+        ...lost,
+        outcomes: [],
+      },
+    listCollections: async () => (await callRoute(client, collectionsRoute, {})).collections,
+    async getProof(subject) {
+      if (subject.kind === "key") {
+        const { start, end } = subject.range;
+        return callRoute(client, stateProofRoute, {
+          query: { start: toBase64Url(start), end: toBase64Url(end), limit: 1 },
+        });
+      }
+      if (subject.kind === "block") return callRoute(client, blockProofRoute, { params: { ref: subject.id } });
+      return (await callRoute(client, transactionRoute, { params: { id: subject.id }, query: { proof: true } })).proof;
+    },
+    async findCertificate(height) {
+      const found = await fetchBlock(String(height));
+      return typeof found === "object" && found.certificate !== null ? fromBase64Url(found.certificate) : undefined;
+    },
+    async *exportBlocks(from, to) {
+      for await (const each of fetchBlockPages(from, to - from + 1, true)) {
+        yield {
+          read: () => parseBlockResponse(each),
+          toJsonLine: () => JSON.stringify(each),
+          isIrreversible: each.status === "irreversible",
+          lacksReceipts: () => each.receipts === null && each.transactionCount > 0,
+        };
+      }
+    },
+    getGenesisJson: genesis,
+    async findPackedCode(hash) {
+      const answer = await callRoute(client, codeRoute, { params: { hash } }).catch((error: unknown) => {
+        if (!(error instanceof ClientError && error.details.nodeCode === "NO_CODE")) throw error;
+      });
+      const packed = answer && decodePackedFile(Buffer.from(answer.text));
+      return packed?.ok === true && packed.value.code === hash ? packed.value : undefined;
+    },
+    listEvidence: async () => (await callRoute(client, evidenceRoute, {})).evidence,
+    listProducerChangeProofs: () => fetchProducerChangeProofs(client),
+    readVoteRecord: () => undefined,
+    close() {},
+  };
+}
+
+/** Parses a block from a node's response. Throws SourceError if its hashes are wrong. */
+function parseBlockResponse(shown: BlockAnswer): LoadedBlock {
+  const read = parseBlockJson(shown);
+  if (read.ok) return read.value;
+  throw new SourceError("wrongData", `the node's block ${shown.height} is wrong: ${read.error}`);
+}
+
+/** Resolves with the response, or with undefined if the node answers 404 or BLOCKS_GONE. */
+async function ignoreNotFound<T>(answer: Promise<T>): Promise<T | undefined> {
+  try {
+    return await answer;
+  } catch (error) {
+    const { httpStatus, nodeCode } = error instanceof ClientError ? error.details : {};
+    if (httpStatus === 404 || nodeCode === "BLOCKS_GONE") return undefined;
+    throw error;
+  }
+}
+
+interface TreeShape {
+  readonly children: readonly TreeShape[];
+}
+
+function countForkBranches(root: TreeShape): number {
+  let count = 0;
+  const waiting = [root];
+  for (let node = waiting.pop(); node !== undefined; node = waiting.pop()) {
+    if (node.children.length === 0) count++;
+    else waiting.push(...node.children);
+  }
+  return count;
+}

@@ -1,0 +1,336 @@
+/**
+ * Manages a running node's application code: selects the code to run, stores code files, and resumes after a halt for
+ * missing code.
+ */
+import type { Application } from "../../../chain/execution/application.ts";
+import { resolveApplication, getCodeHash } from "../../../chain/execution/codeSelection.ts";
+import type { Genesis } from "../../../chain/genesis.ts";
+import { type ProducerSets, type SetsFrom } from "../../../chain/producers/producerSets.ts";
+import { decodePackedFile, type Packed } from "../../application/loading/packedFile.ts";
+import {
+  listCodeHashesByAge,
+  findCode,
+  formatInstallAdvice,
+  readCodeHashList,
+  moveCode,
+  removeCode,
+  formatManualInstallAdvice,
+  writeCode,
+  writeCodeHashList,
+} from "../../directory/codeFiles.ts";
+import type { InstalledCode } from "../../directory/installedCode.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
+import type { StartOptions } from "../startTypes.ts";
+import type { HaltReason } from "../../../consensus/reasonCodes.ts";
+import type { CodeFacts, MissingCode } from "./codeProblems.ts";
+import { CodePreloader } from "./codePreloader.ts";
+import { ReferencedCodeHashes } from "./referencedCodeHashes.ts";
+import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
+
+/** Maximum number of installed code hashes that a health report lists. */
+export const REPORTED_CODES_MAX = 8;
+
+/** Time after which a node reports that no peer has sent a code file, ms. One unresponsive peer uses up half of it. */
+const FETCH_WARNING_MS = 30_000;
+
+export interface CodeHost {
+  /** Monotonic time, ms. */
+  now(): number;
+  isSynced(): boolean;
+  /** Returns the code hash of an approved change that is in progress or is waiting for its new producers. */
+  getApprovedCodeHash(): string | undefined;
+  /** Lists the code hashes that open and approved proposals reference. */
+  listProposedCodeHashes(): readonly string[];
+  /** Hashes of the proposed code that is likely to come into force. */
+  listNearlyApprovedCodeHashes(): readonly string[];
+  /** Producer sets that vote on the next block. */
+  getProducerSets(): ProducerSets;
+  /** Producer sets of the irreversible chain. */
+  getProducerSetHistory(): readonly SetsFrom[];
+  /** Lists the code hashes that enough producers report running for at least one reporter to be honest. */
+  listCodeHashesRunByPeers(): readonly string[];
+  /** Restarts the node within the process. */
+  restart(): void;
+}
+
+/** The running code, as health reports and the status show it. */
+export interface RunningCode {
+  /** Newest application version that the code implements. */
+  readonly version: number;
+  readonly code: string;
+  /** Hashes of the packed files that were installed last. */
+  readonly installed: readonly string[];
+}
+
+export class ApplicationCodeManager implements CodeStore {
+  readonly #options: StartOptions;
+  readonly #genesis: Genesis;
+  readonly #installed: InstalledCode | undefined;
+  readonly #host: CodeHost;
+  readonly #named: ReferencedCodeHashes;
+  readonly #preloader = new CodePreloader();
+  /** Hash of the missing code because of which the node has halted. */
+  #awaitedCode: string | undefined;
+  /**
+   * True while the node restarts in-process. The node serves its last status during the restart, so `#awaitedCode`
+   * stays set.
+   */
+  #isResuming = false;
+  /** True if the node has halted because no code file, not even a substitute, could execute the next block. */
+  #awaitsAnyFile = false;
+  /** The last logged state of the awaited code. */
+  #lastLoggedState: MissingCode["state"] | undefined;
+  #logHalt: () => void = () => undefined;
+  /** The file that the chain needs next, and since when this node has lacked it. */
+  #neededCode: { readonly code: string; readonly since: number } | undefined;
+  /** The kind of each code file received from peers, by hash. */
+  readonly #received = new Map<string, "isolated" | "trusted" | "unusable">();
+
+  /** @param installed undefined for a built-in application */
+  constructor(options: StartOptions, genesis: Genesis, installed: InstalledCode | undefined, host: CodeHost) {
+    this.#options = options;
+    this.#genesis = genesis;
+    this.#installed = installed;
+    this.#host = host;
+    this.#named = new ReferencedCodeHashes(genesis, () => host.getProducerSetHistory());
+    this.#scanReceivedFiles();
+  }
+
+  /**
+   * Starts selecting the installed code to run from the current producer sets. Call it once the host has producer sets.
+   */
+  start(): void {
+    const installed = this.#installed;
+    if (installed === undefined) return;
+    installed.current = () => resolveApplication(installed.application, this.#host.getProducerSets(), this.#genesis);
+    this.refresh();
+  }
+
+  stop(): Promise<void> {
+    return this.#preloader.stop();
+  }
+
+  /** Hash of the code that the chain specifies for the next block. */
+  get inForce(): string | undefined {
+    return getCodeHash(this.#host.getProducerSets(), this.#genesis);
+  }
+
+  /**
+   * The missing code that has halted the node (`awaited`), or else required code that this node cannot run (`lacking`).
+   */
+  get wanted(): Pick<CodeFacts, "awaited" | "lacking"> {
+    const lacking = [this.#host.getApprovedCodeHash(), this.inForce].find(
+      (code) => code !== undefined && !this.canRun(code),
+    );
+    if (this.#awaitedCode !== undefined)
+      return { awaited: this.#describeMissing(this.#awaitedCode), lacking: undefined };
+    return { awaited: undefined, lacking: lacking === undefined ? undefined : this.#describeMissing(lacking) };
+  }
+
+  #describeMissing(code: string): MissingCode {
+    if (this.has(code)) return { code, state: this.canRun(code) ? "fetching" : "notInstalled" };
+    const now = this.#host.now();
+    if (this.#neededCode?.code !== code) this.#neededCode = { code, since: now };
+    return { code, state: now < this.#neededCode.since + FETCH_WARNING_MS ? "fetching" : "notGiven" };
+  }
+
+  /** The running code; undefined for a built-in application, and for one that an embedding program supplies. */
+  get running(): RunningCode | undefined {
+    const { code, version } = (this.#installed?.application ?? {}) as Partial<Application>;
+    if (code === undefined || version === undefined) return undefined;
+    const newest = this.#installed?.codes.slice(-REPORTED_CODES_MAX) ?? [];
+    return { version, code, installed: newest.filter((each) => this.isInstalled(each)) };
+  }
+
+  isInstalled(code: string): boolean {
+    return this.#installed?.has(code) === true;
+  }
+
+  /** Whether the code file is stored locally and may run, because it is installed or sandboxed. */
+  canRun(code: string): boolean {
+    return this.#installed?.canRun(code) === true;
+  }
+
+  /** Finds a locally stored code file, whether it is installed or not. */
+  findFile(code: string): Packed | undefined {
+    return this.#installed?.findFile(code) ?? findCode(this.#options.dir, code);
+  }
+
+  /** Rescans the code folders, and installs or uninstalls files according to the chain and the proposals. */
+  refresh(): void {
+    try {
+      this.#scanReceivedFiles();
+      this.#installReferencedCode();
+      this.#uninstallAbandonedCode();
+      this.#installed?.refresh();
+      if (this.#saveReferencedCodeHashes()) this.#installed?.refresh();
+    } catch (error) {
+      this.#options.log.write("warn", "application", `the installed code cannot be read: ${getErrorMessage(error)}`);
+    }
+  }
+
+  /** Records the kind of each new file in the "received" folder. Uninstalled files are moved there too. */
+  #scanReceivedFiles(): void {
+    for (const code of listCodeHashesByAge(this.#options.dir, "received")) {
+      const file = this.#received.has(code) ? undefined : this.findFile(code);
+      if (file !== undefined) this.#received.set(code, getCodeKind(file));
+    }
+  }
+
+  /** Installs received isolated (sandboxed) code files once the irreversible chain references their hash. */
+  #installReferencedCode(): void {
+    for (const [code, kind] of this.#received) {
+      if (kind !== "isolated" || !this.isReferenced(code)) continue;
+      moveCode(this.#options.dir, "installed", code);
+      this.#received.delete(code);
+    }
+  }
+
+  /**
+   * Uninstalls code whose last proposal ended without taking effect. Waits until the node is synced, since it cannot
+   * know the outcome before.
+   */
+  #uninstallAbandonedCode(): void {
+    const { dir, log } = this.#options;
+    const [before, proposed] = [readCodeHashList(dir, "proposed") ?? [], this.#host.listProposedCodeHashes()];
+    if (before.length + proposed.length === 0) return;
+    const after = listCodeHashesByAge(dir, "installed").filter((code) => {
+      if (this.isReferenced(code)) return false;
+      if (proposed.includes(code)) return true;
+      if (!before.includes(code)) return false;
+      if (code === this.inForce || code === this.#host.getApprovedCodeHash() || !this.#host.isSynced()) return true;
+      moveCode(dir, "received", code);
+      log.write("info", "application", "has uninstalled code whose proposal has ended", { code });
+      return false;
+    });
+    if (after.join() !== before.join()) writeCodeHashList(dir, "proposed", after);
+  }
+
+  /**
+   * Saves the hashes of the installed files that the chain references or enough producers run. Only these files may run
+   * in place of a missing code file.
+   * @returns whether the list changed
+   */
+  #saveReferencedCodeHashes(): boolean {
+    const codes = this.#installed?.codes ?? [];
+    if (codes.length === 0) return false;
+    const { dir } = this.#options;
+    const [known, reported] = [readCodeHashList(dir, "named"), this.#host.listCodeHashesRunByPeers()];
+    const named = codes.filter((code) => this.isReferenced(code) || reported.includes(code));
+    const noted = new Set(known);
+    const added = named.filter((code) => !noted.has(code));
+    if (added.length === 0 && (known !== undefined || !this.#beganUnpacked)) return false;
+    writeCodeHashList(dir, "named", [...(known ?? []), ...added]);
+    return true;
+  }
+
+  /** Whether this node executes the chain's first blocks with unpacked code instead of an installed file. */
+  get #beganUnpacked(): boolean {
+    const { terms, versions } = this.#genesis;
+    const first = this.#installed?.loadByHash(terms?.code, versions.application);
+    return first?.ok === true && !this.isInstalled(first.value.code ?? "");
+  }
+
+  /**
+   * Refreshes and preloads code, and restarts a halted node whose code has arrived. The node calls this every second.
+   */
+  tick(): void {
+    if (this.#installed === undefined) return;
+    this.refresh();
+    this.#installed.verifyNextFile();
+    this.#preloader.update(this.#host.listNearlyApprovedCodeHashes(), (code) =>
+      this.has(code) ? this.findFile(code) : undefined,
+    );
+    if (this.#awaitedCode === undefined || this.#isResuming) return;
+    if (!this.canRun(this.#awaitedCode) && !(this.#awaitsAnyFile && this.#installed.current().ok))
+      return this.#logWaitReason(this.#awaitedCode);
+    this.#options.log.write("info", "application", "continues with the installed code", { code: this.#awaitedCode });
+    this.#isResuming = true;
+    this.#host.restart();
+  }
+
+  /**
+   * Handles a halt of the replica.
+   * @param logHalt is called once the operator has to act
+   * @returns whether the node only waits for code
+   */
+  onHalt(reason: HaltReason, logHalt: () => void): boolean {
+    const code = this.inForce;
+    // EXECUTION_DIFFERS can mean missing code too: a newer file used in its place may execute an old block differently.
+    const isAwaited = reason.code === "CODE_MISSING" ? reason.hash === code : reason.code === "EXECUTION_DIFFERS";
+    // Checks whether the code lookup failed, not whether the file exists, because the file may have arrived since.
+    if (!isAwaited || code === undefined || this.#installed?.wasNeededWhileMissing(code) !== true) return false;
+    this.#awaitedCode = code;
+    this.#logHalt = logHalt;
+    this.#awaitsAnyFile = !this.#installed.current().ok;
+    this.#logWaitReason(code);
+    return true;
+  }
+
+  /** Logs why the node waits for code, if the reason has changed. */
+  #logWaitReason(code: string): void {
+    const { dir, log } = this.#options;
+    const { state } = this.#describeMissing(code);
+    if (state === this.#lastLoggedState) return;
+    this.#lastLoggedState = state;
+    if (state === "fetching")
+      return log.write("info", "application", "fetches the code that the chain names from its peers", { code });
+    this.#logHalt();
+    const until = "HALTED until the application code that the chain names is installed";
+    const advice =
+      state === "notInstalled"
+        ? formatInstallAdvice(dir, code)
+        : `No peer has sent it. ${formatManualInstallAdvice(dir, code)}`;
+    log.write("error", "node", `${until}. ${advice}. The node then continues automatically`, { code });
+  }
+
+  has(code: string): boolean {
+    return this.isInstalled(code) || this.#received.has(code);
+  }
+
+  read(code: string): Uint8Array | undefined {
+    return this.findFile(code)?.bytes;
+  }
+
+  isReferenced(code: string): boolean {
+    return this.#named.has(code);
+  }
+
+  /**
+   * Lists earlier code that this node lacks because it started from a snapshot or with newer code. Backups and new
+   * nodes need that code.
+   */
+  listEarlierCodeHashes(): string[] {
+    const held = new Set(this.#installed?.codes);
+    return this.#named.listFetchable().filter((code) => !held.has(code));
+  }
+
+  /**
+   * Stores a received code file, and deletes the oldest received files that neither the chain nor `named` references.
+   */
+  storeReceivedFile(code: string, bytes: Uint8Array, named: readonly string[]): void {
+    const { dir, log } = this.#options;
+    const packed = decodePackedFile(bytes);
+    const isNeeded = (each: string): boolean => named.includes(each) || this.isReferenced(each);
+    try {
+      const unnamed = listCodeHashesByAge(dir, "received").filter((each) => !isNeeded(each));
+      for (const old of unnamed.slice(0, -CODE_FILES_MAX)) removeCode(dir, "received", old);
+      const held = listCodeHashesByAge(dir, "received");
+      for (const each of this.#received.keys())
+        if (!held.includes(each) && !isNeeded(each)) this.#received.delete(each);
+      if (packed.ok) writeCode(dir, "received", packed.value);
+      const kind = packed.ok ? getCodeKind(packed.value) : "unusable";
+      this.#received.set(code, kind);
+      this.#installed?.refresh();
+      if (!packed.ok) log.write("warn", "application", `the file of code ${code} is unusable: ${packed.error}`);
+      else if (kind === "isolated") log.write("info", "application", "has received isolated code", { code });
+      else log.write("info", "application", "has received code, which does not run unless it is installed", { code });
+    } catch (error) {
+      log.write("warn", "application", `received code cannot be stored: ${getErrorMessage(error)}`, { code });
+    }
+  }
+}
+
+function getCodeKind({ isIsolated }: Packed): "isolated" | "trusted" {
+  return isIsolated ? "isolated" : "trusted";
+}

@@ -1,0 +1,90 @@
+/** Runs a query or a dry run. Calls, settings and outcomes are plain data, so every thread uses this same code. */
+import { err, ok, type Result } from "../../../base/result.ts";
+import type { Application, ApplicationRefusal, QueryContext, StateView } from "../../../chain/execution/application.ts";
+import { dryRun, type DryRunRequest, type DryRunSetting } from "../reads/dryRun.ts";
+import { withQueryReadLimits } from "../reads/queryReadLimits.ts";
+import { type ReadSetData, ReadSet } from "../reads/readSet.ts";
+
+export interface QueryCall {
+  readonly name: string;
+  readonly input: unknown;
+  /** Whether the outcome includes the query's read set. */
+  readonly listsReads?: boolean;
+}
+
+export type ReaderCall = QueryCall | DryRunRequest;
+
+/** A query or dry run together with the context of the block whose state it reads. */
+export type CallWithContext =
+  | { readonly query: QueryCall; readonly context: QueryContext }
+  | { readonly request: DryRunRequest; readonly setting: Omit<DryRunSetting, "application" | "state"> };
+
+export interface QueryRefusal extends ApplicationRefusal {
+  /** The code that the query gave to `fail`. */
+  readonly applicationCode?: string;
+}
+
+export interface ReaderOutcome {
+  /** The result as JSON text; undefined if the query returns undefined. */
+  readonly json: Result<string | undefined, QueryRefusal>;
+  /** The present time, if the query has read it. */
+  readonly now?: number | undefined;
+  readonly reads?: ReadSetData | undefined;
+}
+
+export function runReadOnlyCall(application: Application, state: StateView, call: CallWithContext): ReaderOutcome {
+  if ("request" in call) return { json: toJson(dryRun({ ...call.setting, application, state }, call.request)) };
+  let now: number | undefined;
+  const reads = call.query.listsReads === true ? new ReadSet() : undefined;
+  const json = toJson(runQuery(application, state, call, (read) => (now = read), reads));
+  return { json, now, reads: reads?.toData() };
+}
+
+export function toJson(result: Result<unknown, QueryRefusal>): ReaderOutcome["json"] {
+  return result.ok ? ok(JSON.stringify(result.value)) : result;
+}
+
+/**
+ * Runs a query within the read limits.
+ * @param onNow receives the present time if the query reads it
+ * @param reads collects the other inputs that the query reads
+ */
+export function runQuery(
+  application: Application,
+  state: StateView,
+  { query: { name, input }, context }: Extract<CallWithContext, { query: unknown }>,
+  onNow?: (now: number) => void,
+  reads?: ReadSet,
+): Result<unknown, QueryRefusal> {
+  if (application.ask === undefined)
+    return err({ code: "UNKNOWN_QUERY", message: `the application ${application.name} has no queries` });
+  const readBlock = (value: number): number => {
+    if (reads !== undefined) reads.hasReadBlock = true;
+    return value;
+  };
+  const watched = {
+    get height(): number {
+      return readBlock(context.height);
+    },
+    get time(): number {
+      return readBlock(context.time);
+    },
+    get now(): number {
+      onNow?.(context.now);
+      return context.now;
+    },
+    version: context.version,
+    rules: context.rules,
+  };
+  try {
+    return application.ask(name, input, withQueryReadLimits(reads?.trackReads(state) ?? state), watched);
+  } catch (error) {
+    // An exception fails only this query.
+    const { name: kind, message, code } = Object(error) as Readonly<Record<string, unknown>>;
+    return err({
+      code: typeof code === "string" && /^[A-Z_]+$/.test(code) ? code : "QUERY_FAILED",
+      message: `${name}: ${typeof message === "string" ? message : "it failed"}`,
+      ...(kind === "TransactionFailed" && typeof code === "string" && { applicationCode: code }),
+    });
+  }
+}

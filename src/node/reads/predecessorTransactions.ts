@@ -1,0 +1,308 @@
+/**
+ * Outcomes of the last transactions of a chain that another one continues (`cairn recover`). They are in the file of
+ * the first state, under a key that no application has. So the genesis vouches for them, and nodes of earlier releases
+ * skip them.
+ *
+ * The value has the length of its head, the head, a record for each transaction in the order of the ids, and the
+ * receipts. A record:
+ *
+ *     id (16 bytes: nobody finds two with the same) | height (6) | index (4) | chain (2) | place of its receipt (4)
+ */
+import { closeSync, openSync } from "node:fs";
+import { join } from "node:path";
+import type { ContinuedChain, Genesis } from "../../../chain/genesis.ts";
+import { SNAPSHOT_PART_BYTES } from "../../../chain/snapshot.ts";
+import { concatBytes, utf8 } from "../../../base/bytes.ts";
+import { type Decoded, hash, message, repeated, uint } from "../../../base/codec.ts";
+import type { TransactionPlace } from "../../../consensus/replica/types.ts";
+import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
+import { readAt, StoredSnapshot } from "../../storage/storedSnapshot.ts";
+
+/**
+ * Prefix that marks the value as a table of earlier transactions. A value without it is the chain's producer record,
+ * which uses the same key.
+ */
+const VALUE_PREFIX = utf8("\0cairn/earlier/1");
+const LENGTH_BYTES = 4;
+const ID_BYTES = 16;
+const RECORD_BYTES = 32;
+/** Size limit of the encoded outcomes, bytes. They form one snapshot entry, which may have at most 64 MiB. */
+const VALUE_MAX_BYTES = 60 * 1024 * 1024;
+/** Size limit of a receipt that is kept. Receipts of failed transactions are never longer. */
+const RECEIPT_MAX_BYTES = 300;
+const CHAINS_MAX = 1_000;
+
+export const earlierTransactionsMessage = message("EarlierTransactions", {
+  /** Block time from which all transactions are recorded, ms; 0 if no transaction is omitted. */
+  since: uint(1),
+  records: uint(2),
+  /** Ids of the predecessor chains, newest first. */
+  chains: repeated(hash(3), CHAINS_MAX),
+});
+type Head = Decoded<typeof earlierTransactionsMessage>;
+
+/** A transaction of a chain before this one. */
+export interface EarlierTransaction {
+  readonly chainId: string;
+  readonly place: TransactionPlace;
+  /** The receipt; undefined if it was not retained. */
+  readonly receipt: Uint8Array | undefined;
+}
+
+/** Collects transaction outcomes, newest block first, until the size limit is reached. */
+export class PredecessorOutcomeCollector {
+  readonly #chains: string[];
+  readonly #records: Uint8Array[] = [];
+  readonly #receipts: Uint8Array[] = [];
+  /** Offsets of the receipts so far, for deduplication: most receipts of a chain are equal. */
+  readonly #receiptOffsets = new Map<string, number>();
+  #receiptBytes = 0;
+  #count = 0;
+
+  constructor(chainId: string) {
+    this.#chains = [chainId];
+  }
+
+  /**
+   * Adds the transactions of a block.
+   * @param ids 32 bytes each
+   * @param receipts undefined if unavailable
+   * @returns whether all fit
+   */
+  add(height: number, ids: Uint8Array, receipts: readonly Uint8Array[] | undefined): boolean {
+    const count = ids.length / 32;
+    if (!this.#hasCapacity(count, receipts?.reduce((sum, { length }) => sum + length, 0) ?? 0)) return false;
+    const records = Buffer.alloc(count * RECORD_BYTES);
+    for (let index = 0; index < count; index++) {
+      const record = records.subarray(index * RECORD_BYTES, (index + 1) * RECORD_BYTES);
+      record.set(ids.subarray(32 * index, 32 * index + ID_BYTES));
+      writeRecord(record, { height, index }, 0, this.#internReceipt(receipts?.[index]));
+    }
+    this.#records.push(records);
+    this.#count += count;
+    return true;
+  }
+
+  /** Adds the outcomes that the ending chain inherited from its own predecessors. @returns whether they fit */
+  addInheritedOutcomes(earlier: PredecessorTransactions): boolean {
+    const { chains, count } = earlier;
+    if (!this.#hasCapacity(count, earlier.receiptBytes) || this.#chains.length + chains.length > CHAINS_MAX)
+      return false;
+    const first = this.#chains.length;
+    this.#chains.push(...chains);
+    const records: Buffer[] = [];
+    for (const { id, transaction } of earlier.listAll()) {
+      const record = Buffer.alloc(RECORD_BYTES);
+      record.set(id);
+      const chain = first + chains.indexOf(transaction.chainId);
+      writeRecord(record, transaction.place, chain, this.#internReceipt(transaction.receipt));
+      records.push(record);
+    }
+    this.#records.push(Buffer.concat(records));
+    this.#count += count;
+    return true;
+  }
+
+  /** Encodes the collected outcomes. @param since see {@link earlierTransactionsMessage} */
+  encode(since: number): Uint8Array {
+    const head = earlierTransactionsMessage.encode({ since, records: this.#count, chains: this.#chains });
+    const length = Buffer.alloc(LENGTH_BYTES);
+    length.writeUInt32BE(head.length);
+    return concatBytes(VALUE_PREFIX, length, head, sortRecords(Buffer.concat(this.#records)), ...this.#receipts);
+  }
+
+  #hasCapacity(records: number, receiptBytes: number): boolean {
+    const headBytes = 40 * CHAINS_MAX;
+    const bytes = headBytes + (this.#count + records) * RECORD_BYTES + this.#receiptBytes;
+    return bytes + receiptBytes + records * LENGTH_BYTES <= VALUE_MAX_BYTES;
+  }
+
+  /** Adds a receipt unless an equal one exists. @returns its offset plus 1, or 0 if the receipt is not kept */
+  #internReceipt(receipt: Uint8Array | undefined): number {
+    if (receipt === undefined || receipt.length > RECEIPT_MAX_BYTES) return 0;
+    const text = Buffer.from(receipt).toString("latin1");
+    const known = this.#receiptOffsets.get(text);
+    if (known !== undefined) return known;
+    const length = Buffer.alloc(LENGTH_BYTES);
+    length.writeUInt32BE(receipt.length);
+    this.#receipts.push(length, receipt);
+    const place = this.#receiptBytes + 1;
+    this.#receiptOffsets.set(text, place);
+    this.#receiptBytes += LENGTH_BYTES + receipt.length;
+    return place;
+  }
+}
+
+function writeRecord(record: Buffer, { height, index }: TransactionPlace, chain: number, receipt: number): void {
+  record.writeUIntBE(height, 16, 6);
+  record.writeUInt32BE(index, 22);
+  record.writeUInt16BE(chain, 26);
+  record.writeUInt32BE(receipt, 28);
+}
+
+function sortRecords(records: Buffer): Uint8Array {
+  const count = records.length / RECORD_BYTES;
+  const begins = Float64Array.from({ length: count }, (_, i) => records.readUIntBE(i * RECORD_BYTES, 6));
+  const idAt = (i: number): Buffer => records.subarray(i * RECORD_BYTES, i * RECORD_BYTES + ID_BYTES);
+  const order = Uint32Array.from({ length: count }, (_, i) => i).sort(
+    (a, b) => (begins[a] as number) - (begins[b] as number) || idAt(a).compare(idAt(b)),
+  );
+  const sorted = Buffer.alloc(records.length);
+  order.forEach((from, to) => {
+    records.copy(sorted, to * RECORD_BYTES, from * RECORD_BYTES, (from + 1) * RECORD_BYTES);
+  });
+  return sorted;
+}
+
+/**
+ * Looks up a predecessor chain's transaction outcomes. They are read from disk on demand, because there may be many and
+ * lookups are rare.
+ */
+export class PredecessorTransactions {
+  readonly #file: string;
+  readonly #head: Head;
+  readonly #recordsAt: number;
+  readonly #receiptsAt: number;
+  readonly receiptBytes: number;
+
+  private constructor(file: string, head: Head, recordsAt: number, end: number) {
+    this.#file = file;
+    this.#head = head;
+    this.#recordsAt = recordsAt;
+    this.#receiptsAt = recordsAt + head.records * RECORD_BYTES;
+    this.receiptBytes = end - this.#receiptsAt;
+  }
+
+  /**
+   * Opens the outcomes; undefined if an older release created the chain and stored none. Throws if the file is missing,
+   * is damaged or does not match the genesis.
+   */
+  static open(dir: string, { state }: ContinuedChain): PredecessorTransactions | undefined {
+    const path = join(dir, FIRST_STATE_FILE);
+    const file = StoredSnapshot.open(path);
+    try {
+      if (file.root.root !== state.root) throw new Error("it is not the state that genesis.json names");
+      // The first chunk holds a length-prefixed header (the anchor), then the lengths of the first key and of its
+      // value, then that key, which is empty.
+      const part = Buffer.from(file.readPart(0) ?? []);
+      const lengthsAt = LENGTH_BYTES + part.readUInt32BE(0);
+      const [keyLength, valueLength] = [part.readUInt32BE(lengthsAt), part.readUInt32BE(lengthsAt + LENGTH_BYTES)];
+      const valueAt = lengthsAt + 2 * LENGTH_BYTES;
+      const headAt = valueAt + VALUE_PREFIX.length + LENGTH_BYTES;
+      if (keyLength > 0 || !part.subarray(valueAt, headAt - LENGTH_BYTES).equals(VALUE_PREFIX)) return undefined;
+      const recordsAt = headAt + part.readUInt32BE(headAt - LENGTH_BYTES);
+      const head = earlierTransactionsMessage.decode(part.subarray(headAt, recordsAt));
+      if (!head.ok) throw new Error(head.error.detail);
+      const end = valueAt + valueLength;
+      for (let index = 1; index * SNAPSHOT_PART_BYTES < end; index++)
+        if (file.readPart(index) === undefined) throw new Error(`part ${index} is damaged`);
+      return new PredecessorTransactions(path, head.value, recordsAt, end);
+    } finally {
+      file.close();
+    }
+  }
+
+  get since(): number {
+    return this.#head.since;
+  }
+
+  get chains(): readonly string[] {
+    return this.#head.chains;
+  }
+
+  get count(): number {
+    return this.#head.records;
+  }
+
+  /** Finds a transaction by binary search in the file. Throws a system error. */
+  find(id: Uint8Array): EarlierTransaction | undefined {
+    const wanted = Buffer.from(id.subarray(0, ID_BYTES));
+    return this.#read((at) => {
+      let [low, end] = [0, this.count];
+      while (low < end) {
+        const middle = (low + end) >>> 1;
+        const record = at(this.#recordsAt + middle * RECORD_BYTES, RECORD_BYTES);
+        const order = record.subarray(0, ID_BYTES).compare(wanted);
+        if (order === 0) return this.#decodeRecord(record, at);
+        if (order < 0) low = middle + 1;
+        else end = middle;
+      }
+      return undefined;
+    });
+  }
+
+  listAll(): { readonly id: Uint8Array; readonly transaction: EarlierTransaction }[] {
+    return this.#read((at) => {
+      const records = at(this.#recordsAt, this.count * RECORD_BYTES);
+      return Array.from({ length: this.count }, (_, i) => {
+        const record = records.subarray(i * RECORD_BYTES, (i + 1) * RECORD_BYTES);
+        return { id: record.subarray(0, ID_BYTES), transaction: this.#decodeRecord(record, at) };
+      });
+    });
+  }
+
+  #decodeRecord(record: Buffer, at: ReadBytes): EarlierTransaction {
+    const place = { height: record.readUIntBE(16, 6), index: record.readUInt32BE(22) };
+    const receiptAt = this.#receiptsAt + record.readUInt32BE(28) - 1;
+    const receipt =
+      receiptAt < this.#receiptsAt
+        ? undefined
+        : at(receiptAt + LENGTH_BYTES, at(receiptAt, LENGTH_BYTES).readUInt32BE(0));
+    return { chainId: this.chains[record.readUInt16BE(26)] as string, place, receipt };
+  }
+
+  #read<T>(work: (at: ReadBytes) => T): T {
+    const descriptor = openSync(this.#file, "r");
+    try {
+      return work((position, length) => Buffer.from(readAt(descriptor, position, length)));
+    } finally {
+      closeSync(descriptor);
+    }
+  }
+}
+
+/**
+ * Looks up transactions in the predecessors of this chain. If their records are unavailable, a transaction that they
+ * might contain is never reported as absent.
+ */
+export class PredecessorChains {
+  readonly #transactions: PredecessorTransactions | undefined;
+  /**
+   * If a lookup finds nothing and the transaction expires at or after this time (ms), no predecessor chain contains it.
+   * 0 covers every expiry time.
+   */
+  readonly absentFrom: number;
+
+  private constructor(transactions: PredecessorTransactions | undefined, absentFrom: number) {
+    this.#transactions = transactions;
+    this.absentFrom = absentFrom;
+  }
+
+  /**
+   * Opens the earlier chains; undefined if this chain continues none.
+   * @param failed called with the reason why transactions cannot be looked up
+   */
+  static open(dir: string, genesis: Genesis, failed: (why: string) => void): PredecessorChains | undefined {
+    const { continues, limits, time } = genesis;
+    if (continues === undefined) return undefined;
+    // Fallback for `absentFrom`: every transaction of the predecessor chains had expired by the genesis time.
+    const unknown = time + 1;
+    try {
+      const transactions = PredecessorTransactions.open(dir, continues);
+      if (transactions === undefined) return new PredecessorChains(undefined, unknown);
+      const { since } = transactions;
+      return new PredecessorChains(transactions, since === 0 ? 0 : Math.min(since + limits.expiryAheadMs, unknown));
+    } catch (error) {
+      failed(getErrorMessage(error));
+      return new PredecessorChains(undefined, unknown);
+    }
+  }
+
+  /** Finds a transaction in the earlier chains. Throws a system error. */
+  find(id: Uint8Array): EarlierTransaction | undefined {
+    return this.#transactions?.find(id);
+  }
+}
+
+type ReadBytes = (position: number, length: number) => Buffer;

@@ -1,0 +1,95 @@
+/**
+ * Replaces a producer's vote record after its operator has confirmed the loss. The new record prevents voting in any
+ * view in which the producer may have voted (`consensus/record/lostVoteRecord.ts`). Only this module writes such a record.
+ */
+import { mapOk, ok, type Result } from "../../base/result.ts";
+import { toBlockRef } from "../../chain/block/header.ts";
+import type { EngineName } from "../../chain/genesis.ts";
+import { type LossRefusal, buildRecordAfterLoss } from "../../consensus/record/lostVoteRecord.ts";
+import { appendOperatorDecision } from "../directory/nodeDirectory.ts";
+import { toGenesis } from "../directory/genesisFile.ts";
+import { ChainDirectory } from "../inspect/chainDirectory.ts";
+import { finishDatabaseSwap } from "../snapshot/swapDatabases.ts";
+import { ChainStore } from "../storage/chain/chainStore.ts";
+import { replayJournal } from "../storage/chain/journalReplay.ts";
+import { acquireLock } from "../storage/lock.ts";
+
+export interface VoteRecordLoss {
+  readonly verdict: "missing" | "damaged" | "undecodable" | "old";
+  readonly engine: EngineName;
+  /** Highest view in which the producer may have voted. */
+  readonly unknownUpTo: number;
+}
+
+/**
+ * Replaces a lost vote record.
+ * @param isConfirmed false for a dry run that only checks whether replacing is possible
+ * @param isAlone whether the operator says that there is no other producer
+ * @throws StorageError: LOCKED while a node runs in the directory; DAMAGED if chain.db lacks the needed data
+ */
+export async function replaceLostVoteRecord(
+  dir: string,
+  isConfirmed: boolean,
+  nowMs: number,
+  isAlone = false,
+): Promise<Result<VoteRecordLoss, LossRefusal>> {
+  const lock = acquireLock(dir);
+  try {
+    finishDatabaseSwap(dir);
+    replayJournal(dir); // it may hold the last promise
+    const made = buildReplacementVoteRecord(dir, isAlone);
+    if (!made.ok) return made;
+    const { loss, chainId, record } = made.value;
+    if (isConfirmed) {
+      appendOperatorDecision(dir, "lostRecords", { time: new Date(nowMs).toISOString(), ...loss });
+      await writeVoteRecord(dir, chainId, record);
+    }
+    return ok(loss);
+  } finally {
+    lock.release();
+  }
+}
+
+function buildReplacementVoteRecord(
+  dir: string,
+  isAlone: boolean,
+): Result<{ readonly loss: VoteRecordLoss; readonly chainId: string; readonly record: Uint8Array }, LossRefusal> {
+  const directory = ChainDirectory.open(dir);
+  try {
+    const { engine: firstEngine, chainId } = toGenesis(directory.genesis);
+    const vote = directory.readVoteRecord();
+    const { head, byId } = directory.readForkTree();
+    const left = {
+      firstEngine,
+      sets: directory.getNextProducerSets(),
+      view: Math.max(...Array.from(byId.values(), ({ block }) => block.view)),
+      head: toBlockRef(head.block),
+      genesis: directory.genesisRef,
+      old: vote.verdict === "ok" ? vote.record.content : undefined,
+    };
+    const verdict = vote.verdict === "ok" ? "old" : vote.verdict;
+    return mapOk(buildRecordAfterLoss(left, isAlone), ({ record, ...loss }) => ({
+      loss: { verdict, ...loss },
+      chainId,
+      record,
+    }));
+  } finally {
+    directory.close();
+  }
+}
+
+/** Resolves when the record is on disk. */
+async function writeVoteRecord(dir: string, chainId: string, record: Uint8Array): Promise<void> {
+  const written = Promise.withResolvers<void>();
+  const store = await ChainStore.open(
+    dir,
+    { onPersisted: () => written.resolve(), onError: written.reject },
+    { chainId },
+  );
+  try {
+    store.persist({ token: 0, blocks: [], record });
+    await written.promise;
+  } finally {
+    await store.close();
+  }
+}

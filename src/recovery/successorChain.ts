@@ -1,0 +1,236 @@
+/**
+ * Creates a new chain that continues an old one whose producers cannot commit any more. The new genesis references the
+ * old chain and its last block, and the initial state is the state after that block.
+ */
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { compareBytes, concatBytes, fromBinaryString } from "../../base/bytes.ts";
+import type { Application } from "../../chain/execution/application.ts";
+import { BLOCK_MAX_BYTES } from "../../chain/block/block.ts";
+import { decodeList, listElements } from "../../chain/block/byteList.ts";
+import { HARD_LIMITS } from "../../chain/constants.ts";
+import type { ContinuedChain } from "../../chain/genesis.ts";
+import { FIRST_APPLICATION_KEY, type ProducerEntry } from "../../chain/producers/producerChange.ts";
+import { getTermsInForce } from "../../chain/producers/chainTerms.ts";
+import { type SnapshotEntry, encodeSnapshotParts, type SnapshotRoot } from "../../chain/snapshot.ts";
+import type { StateChange } from "../../chain/state/state.ts";
+import { appendOperatorDecision, NODE_FILES, type NodeDirectory } from "../directory/nodeDirectory.ts";
+import { type GenesisFile, formatGenesisFile, parseGenesis } from "../directory/genesisFile.ts";
+import { PredecessorOutcomeCollector, PredecessorTransactions } from "../node/reads/predecessorTransactions.ts";
+import { FIRST_STATE_FILE } from "../directory/genesisStateFile.ts";
+import { decodeStoredBlock } from "../storage/chain/storedBlocks.ts";
+import { writeStoredSnapshot } from "../storage/storedSnapshot.ts";
+import { StateReader } from "../storage/derived/stateDatabase.ts";
+import { writeAtomically } from "../system/atomicFile.ts";
+import { findCode } from "../directory/codeFiles.ts";
+import { type LastBlock, type LastState, withStateAfterLastBlock } from "./lastBlock.ts";
+import { chownNewFiles, makeDirectory } from "../system/ownership.ts";
+import {
+  CLAUSE,
+  getClausesInForce,
+  getDedupExtensionMs,
+  getLimitsInForce,
+  listClausesByPrefix,
+} from "../../chain/producers/clauses.ts";
+
+export interface NewProducer extends ProducerEntry {
+  readonly governanceKey?: string | undefined;
+}
+
+export interface Recovery {
+  readonly node: NodeDirectory;
+  readonly application: Application;
+  readonly last: LastBlock;
+  /** Keys of the producers that are lost. */
+  readonly lost: readonly string[];
+  /** Producers of the new chain, with names, addresses and governance keys. */
+  readonly producers: readonly NewProducer[];
+  /** Directory for genesis.json and the state; new or empty. */
+  readonly out: string;
+  readonly nowMs: number;
+}
+
+/** The genesis of the new chain. Throws an Error for producers that a genesis cannot have. */
+export function buildRecoveryGenesis(
+  { node: { genesis }, last, producers, nowMs }: Omit<Recovery, "out" | "application" | "lost">,
+  state: ContinuedChain["state"],
+): GenesisFile {
+  const { name, chainId, continues } = genesis;
+  const { engine = genesis.engine } = last.sets.current;
+  const { current } = last.sets;
+  const named = (genesis.value as { readonly limits?: unknown }).limits;
+  const limits = current.clauses === undefined ? named : getLimitsInForce(current, genesis);
+  const clauses = getClausesInForce(current, genesis);
+  const barred = listClausesByPrefix(clauses, CLAUSE.barred).map(([key]) => key);
+  const { rules, application: version } = last.versions;
+  const terms = getTermsInForce(last.sets.current, genesis.terms);
+  const made = parseGenesis({
+    name,
+    // Start after all of the old chain's transactions have expired, so that none executes twice and no old block is
+    // needed.
+    time: Math.max(nowMs, last.time + genesis.limits.expiryAheadMs + getDedupExtensionMs(current)),
+    engine,
+    producers: producers.map(({ name, key, address, governanceKey }) => ({
+      name,
+      key,
+      address,
+      ...(governanceKey !== undefined && { governanceKey }),
+    })),
+    application: { name: genesis.application.name, version, ...(terms.code !== undefined && { code: terms.code }) },
+    ...(terms.private && { private: true }),
+    ...(barred.length > 0 && { barred }),
+    ...(limits === undefined ? {} : { limits }),
+    continues: {
+      chainId,
+      height: last.height,
+      id: last.id,
+      applicationHeight: (continues?.applicationHeight ?? 0) + last.height,
+      ...(rules > 1 && { rules }),
+      state,
+    },
+  });
+  if (!made.ok) throw new Error(made.error.message);
+  return made.value;
+}
+
+/**
+ * Writes genesis.json, the state, and the packed application if the chain references one. The caller holds the lock of
+ * the directory. Throws StorageError or a system error.
+ */
+export async function writeSuccessorChainFiles(recovery: Recovery): Promise<GenesisFile> {
+  const { node, application, last, lost, producers, out, nowMs } = recovery;
+  makeDirectory(out, getTermsInForce(last.sets.current, node.genesis.terms).private);
+  const stateFile = join(out, FIRST_STATE_FILE);
+  const genesisFile = join(out, NODE_FILES.genesis);
+  try {
+    const state = await withStateAfterLastBlock(node, application, (found) =>
+      writeInitialStateFile(node, found, stateFile),
+    );
+    const genesis = buildRecoveryGenesis(recovery, state);
+    appendOperatorDecision(node.dir, "recoveries", {
+      time: new Date(nowMs).toISOString(),
+      chainId: node.genesis.chainId,
+      height: last.height,
+      id: last.id,
+      lost,
+      producers: producers.map(({ key }) => key),
+      newChainId: genesis.chainId,
+    });
+    const packed = genesis.terms.code === undefined ? undefined : findCode(node.dir, genesis.terms.code);
+    if (packed !== undefined) writeAtomically(join(out, "application.cairn"), packed.bytes);
+    writeAtomically(genesisFile, formatGenesisFile(genesis));
+    chownNewFiles(out);
+    return genesis;
+  } catch (error) {
+    rmSync(stateFile, { force: true });
+    throw error;
+  }
+}
+
+function writeInitialStateFile(
+  { dir, genesis }: NodeDirectory,
+  found: LastState,
+  file: string,
+): ContinuedChain["state"] {
+  const { last, changes } = found;
+  const { height, id } = last;
+  const state = StateReader.open(dir, genesis.chainId);
+  try {
+    state.beginRead();
+    const firstHeight = height + 1;
+    const place = { height, id, firstHeight, time: last.block.header.time };
+    // The snapshot's metadata (anchor) omits the old chain's blocks and producer sets, because the new chain needs
+    // neither.
+    const deleted = { frontier: last.frontier, genesisPath: [] };
+    const anchor = { header: last.block.headerBytes, deleted, firstHeight, producerSets: [] };
+    const earlier = { key: new Uint8Array(0), value: encodeOldChainOutcomes(dir, genesis, found, state) };
+    const made = writeStoredSnapshot(
+      file,
+      place,
+      encodeSnapshotParts(anchor, mergeStateEntries(earlier, state, changes)),
+      () => true,
+    );
+    const { parts, root } = made as SnapshotRoot;
+    return { parts, root };
+  } finally {
+    state.endRead();
+    state.close();
+  }
+}
+
+/** Number of entries that are read together. It is small, because values may be large. */
+const ENTRY_BATCH_SIZE = 64;
+
+/** Merges the entries in state.db and the changes since, in the order of their keys. */
+function* mergeStateEntries(
+  first: SnapshotEntry,
+  state: StateReader,
+  changes: readonly StateChange[],
+): Generator<SnapshotEntry, void, undefined> {
+  yield first;
+  const changed = changes
+    .filter(({ key }) => key >= FIRST_APPLICATION_KEY)
+    .map(({ key, value }) => ({ key: fromBinaryString(key), value }));
+  let at = 0;
+  function* emitChangesBefore(key: Uint8Array | undefined): Generator<SnapshotEntry, void, undefined> {
+    for (; at < changed.length; at++) {
+      const { key: next, value } = changed[at] as (typeof changed)[number];
+      if (key !== undefined && compareBytes(next, key) >= 0) return;
+      if (value !== null) yield { key: next, value };
+    }
+  }
+  for (let start = fromBinaryString(FIRST_APPLICATION_KEY); ;) {
+    const entries = state.range(start, undefined, ENTRY_BATCH_SIZE);
+    for (const entry of entries) {
+      yield* emitChangesBefore(entry.key);
+      const next = changed[at];
+      if (next === undefined || compareBytes(next.key, entry.key) !== 0) yield entry;
+    }
+    const last = entries.at(-1);
+    if (last === undefined) break;
+    start = concatBytes(last.key, Uint8Array.of(0));
+  }
+  yield* emitChangesBefore(undefined);
+}
+
+/**
+ * Maximum number of blocks whose transaction outcomes are collected. Recent blocks whose transactions may not have
+ * expired are collected even beyond this limit.
+ */
+const SEARCHED_BLOCKS_MAX = 100_000;
+
+/** Encodes the outcomes of the newest transactions, up to the size limit. */
+function encodeOldChainOutcomes(
+  dir: string,
+  { chainId, continues, limits }: GenesisFile,
+  { last, uncommitted, chain }: LastState,
+  state: StateReader,
+): Uint8Array {
+  const collector = new PredecessorOutcomeCollector(chainId);
+  const receiptsIn = (list: Uint8Array | undefined): readonly Uint8Array[] | undefined => {
+    const bounds = { maxCount: HARD_LIMITS.blockTransactions, maxElementBytes: BLOCK_MAX_BYTES };
+    const decoded = list && decodeList(list, bounds);
+    return decoded?.ok ? listElements(decoded.value) : undefined;
+  };
+  const horizon = last.block.header.time - limits.expiryAheadMs - getDedupExtensionMs(last.setsAfter.current);
+  let since = last.block.header.time + 1;
+  for (let { height } = last; height > 0; height--) {
+    const node = uncommitted[uncommitted.length - 1 - (last.height - height)];
+    const stored = node === undefined ? chain.readBlockAt(height) : undefined;
+    const block = node?.block ?? (stored && decodeStoredBlock(chain.file, stored));
+    if (block === undefined) return collector.encode(since); // it was deleted
+    const { time } = block.header;
+    if (last.height - height >= SEARCHED_BLOCKS_MAX && time < horizon) return collector.encode(since);
+    const receipts = node?.execution ? listElements(node.execution.receipts) : receiptsIn(state.readReceipts(height));
+    if (!collector.add(height, block.transactionIds, receipts)) return collector.encode(since);
+    since = time;
+  }
+  if (continues === undefined) return collector.encode(0);
+  let earlier: PredecessorTransactions | undefined;
+  try {
+    earlier = PredecessorTransactions.open(dir, continues);
+  } catch {
+    // If the outcomes of an earlier chain cannot be read, the new chain goes without them.
+  }
+  return collector.encode(earlier !== undefined && collector.addInheritedOutcomes(earlier) ? earlier.since : since);
+}

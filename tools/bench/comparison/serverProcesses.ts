@@ -1,0 +1,129 @@
+/** Process helpers for comparisons: port checks, waiting for startup, other systems' servers, and CPU load. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { createServer } from "node:net";
+import { killOnExit, poll, runProgram } from "../../network/processes.ts";
+
+/** Version of a program on the PATH, or undefined if there is no such program. */
+export async function readProgramVersion(program: string, word = "--version"): Promise<string | undefined> {
+  try {
+    return /\d{1,9}\.\d{1,9}\.\d{1,9}/.exec((await runProgram(program, [word])).slice(0, 200))?.[0] ?? "unknown";
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
+/** Throws if a program listens on the port: the benchmark would write to that program instead of its own server. */
+export async function assertPortFree(port: number): Promise<void> {
+  const probe = createServer().listen(port, "127.0.0.1");
+  try {
+    await once(probe, "listening");
+  } catch {
+    throw new Error(`port ${port} is in use; choose other ports with --base-port`);
+  }
+  await once(probe.close(), "close");
+}
+
+/**
+ * Polls `ask` until it returns a value. Errors are expected while servers start, so only the last error is reported.
+ * @param onError runs before the next attempt, and ends the wait if it rejects
+ */
+export async function pollUntilDefined<T>(
+  what: string,
+  timeoutMs: number,
+  ask: () => Promise<T | undefined>,
+  onError?: () => Promise<void>,
+): Promise<T> {
+  let last = "";
+  const note = async (error: Error): Promise<undefined> => {
+    last = ` (${error.message})`;
+    await onError?.();
+  };
+  return poll(what, timeoutMs, () => ask().catch(note)).catch((error: Error) => {
+    throw new Error(error.message + last);
+  });
+}
+
+/** A server's process, which can be killed and started again. */
+export class ServerProcess {
+  readonly #program: string;
+  readonly #args: readonly string[];
+  readonly #env: NodeJS.ProcessEnv;
+  #child: ChildProcess | undefined;
+  #stderr = "";
+
+  /** @param env environment variables to add to those of this process */
+  constructor(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
+    this.#program = program;
+    this.#args = args;
+    this.#env = env;
+  }
+
+  get pid(): number | undefined {
+    return this.#child?.pid;
+  }
+
+  async start(): Promise<void> {
+    // Drop variables such as ETCD_DATA_DIR, which configure the user's own etcd servers.
+    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ETCD_")));
+    const child = spawn(this.#program, this.#args, {
+      stdio: ["ignore", "ignore", "pipe"],
+      env: { ...env, ...this.#env },
+    });
+    this.#child = child;
+    killOnExit(child, () => child.kill("SIGKILL"));
+    child.stderr.on("data", (chunk: Buffer) => (this.#stderr = (this.#stderr + chunk.toString()).slice(-1_000)));
+    await once(child, "spawn");
+  }
+
+  async kill(signal?: NodeJS.Signals): Promise<void> {
+    if (this.#child !== undefined) await kill(this.#child, signal);
+  }
+
+  /** Throws if the process has ended, with its last output. */
+  requireRunning(): void {
+    if (this.#child === undefined || hasEnded(this.#child))
+      throw new Error(`${this.#program} has ended: ${this.#stderr.trim()}`);
+  }
+}
+
+function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
+  return exitCode !== null || signalCode !== null;
+}
+
+async function kill(child: ChildProcess, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
+  if (hasEnded(child)) return;
+  const exited = once(child, "exit");
+  child.kill(signal);
+  await exited;
+}
+
+/**
+ * Busy loop that waits for a line of input, so that it does not slow the start of other processes. Exits with its
+ * parent.
+ */
+const BUSY_PROGRAM = `
+process.stdin.once("data", () => {
+  while (process.ppid === ${process.pid}) for (let i = 0; i < 1e7; i++);
+  process.exit();
+});
+console.log("ready");
+`;
+
+/** Runs `work` while `count` busy-looping processes compete for the CPU. */
+export async function withBusyProcesses<T>(count: number, work: () => Promise<T>): Promise<T> {
+  const children = Array.from({ length: count }, () => {
+    const child = spawn(process.execPath, ["-e", BUSY_PROGRAM], { stdio: ["pipe", "pipe", "inherit"] });
+    killOnExit(child, () => child.kill("SIGKILL"));
+    return child;
+  });
+  try {
+    const signal = AbortSignal.timeout(60_000);
+    await Promise.all(children.map(({ stdout }) => once(stdout, "data", { signal })));
+    for (const { stdin } of children) stdin.end("\n");
+    return await work();
+  } finally {
+    await Promise.all(children.map((child) => kill(child)));
+  }
+}

@@ -1,0 +1,212 @@
+/**
+ * Simulates the organisations in a run with private documents. They attach, share and erase documents, change the nodes
+ * that store them, and are removed. Any node may request documents that it is not entitled to. Byzantine nodes also
+ * forge and replay requests, and serve wrong file chunks or none.
+ */
+import { utf8 } from "../../../base/bytes.ts";
+import { sha256, sha256Hex } from "../../../base/hash.ts";
+import { type DocumentRecord, NODES_MAX, PART_BYTES } from "../../../chain/documents/records.ts";
+import {
+  DOCUMENT_HOPS_MAX,
+  type DocumentMessage,
+  type DocumentQuery,
+  hashDocumentRequest,
+} from "../../../consensus/replica/documents/messages.ts";
+import { encodeGossip } from "../../../consensus/replica/gossip/messages.ts";
+import type { Coroutine, Simulation } from "../simulation.ts";
+import { SeededRandom } from "../world/seededRandom.ts";
+import type { SimulatedNode } from "../world/simulatedNode.ts";
+import { getFilePartOrHashList, DocumentFiles, toFileKey } from "./files.ts";
+import { DocumentOracle, readDocumentFrame } from "./oracle.ts";
+import { DocumentEdit } from "./state.ts";
+
+const ORGANISATIONS = ["north", "south", "east", "west"];
+/** Mean interval between the transactions that edit documents, ms. */
+const EDIT_EVERY_MS = 400;
+/** Time limit for idle nodes to fetch and erase all files, ms. An unresponsive source node delays each file by 10 s. */
+const SETTLE_MS = 300_000;
+/**
+ * Interval between simulated client requests while the nodes finish fetching files, ms. Each request triggers an
+ * immediate retry of postponed fetches.
+ */
+const REQUEST_EVERY_MS = 3_000;
+
+export class DocumentWorkload {
+  readonly oracle: DocumentOracle;
+  readonly #simulation: Simulation;
+  readonly #dice: SeededRandom;
+  #searches = 0;
+  #lastRequest: DocumentMessage | undefined;
+
+  /**
+   * Gives each node a simulated document folder and one organisation to store documents for. Must run before any node
+   * starts.
+   */
+  constructor(simulation: Simulation) {
+    this.#simulation = simulation;
+    this.#dice = SeededRandom.createNamedStream(simulation.seed, "documents");
+    this.oracle = new DocumentOracle(simulation);
+    simulation.listeners.push(this.oracle);
+    for (const node of simulation.nodes)
+      node.documentFiles = new DocumentFiles(this.#dice.split(), [
+        ORGANISATIONS[node.index % ORGANISATIONS.length] as string,
+      ]);
+  }
+
+  /** Randomizes each node's organisations, storage quota and disk failure rate. Must run before any node starts. */
+  drawSettings(): void {
+    const dice = this.#dice;
+    for (const files of this.#listDocumentStores()) {
+      if (dice.chance(0.4)) files.organisations = [...new Set([...files.organisations, dice.pick(ORGANISATIONS)])];
+      if (dice.chance(0.3)) files.quotaBytes = dice.integer(10_000, 100_000);
+      if (dice.chance(0.3)) files.failingShare = 0.1;
+    }
+  }
+
+  /** Starts random transactions and requests, which continue until fault injection ends. */
+  begin(): void {
+    this.#simulation.listeners.push({
+      onSend: (node, _to, lane, [frame]) => {
+        const message = readDocumentFrame(lane, frame);
+        if (message?.kind === "documentRequest" && node.hostile === undefined) this.#lastRequest = message;
+      },
+    });
+    this.#scheduleAction();
+  }
+
+  /** Adds to `edit`, for each organisation, the list of nodes that store its documents: the nodes configured for it. */
+  assignDocumentNodes(edit: DocumentEdit): void {
+    for (const name of ORGANISATIONS) {
+      const agreeing = this.#simulation.nodes.filter((node) => node.documentFiles?.organisations.includes(name));
+      edit.setDocumentNodes(name, agreeing.map(({ key }) => key).slice(0, NODES_MAX));
+    }
+  }
+
+  /**
+   * Adds a new document with generated files to `edit`.
+   * @param at the node that receives the upload; undefined if the upload is never delivered
+   * @returns the document's id
+   */
+  attach(edit: DocumentEdit, at: SimulatedNode | undefined, by: string, to: readonly string[], size: number): string {
+    const hash = sha256Hex(utf8(`document ${this.oracle.ids.length}`));
+    const id = `${by}-${hash}`;
+    this.oracle.ids.push(id);
+    const files = [this.#upload(at, id, by, size), this.#upload(at, id, by)];
+    const recipients = [...new Set([by, ...to])].map((organisation) => ({ organisation, file: 1 }));
+    edit.setRecord(id, { by, about: "", hash, size, files, recipients });
+    return id;
+  }
+
+  /** Adds `to` as a recipient of a document, or renews the document's keys if `to` is already a recipient. */
+  share(edit: DocumentEdit, at: SimulatedNode | undefined, id: string, by: string, to: string): void {
+    const record = edit.state.findRecord(id);
+    const isRecipient = (name: string): boolean =>
+      record?.recipients.some((each) => each.organisation === name) === true;
+    if (record === undefined || record.erased === true || !isRecipient(by)) return;
+    const added = isRecipient(to) ? [] : [{ organisation: to, file: record.files.length }];
+    const files = [...record.files, this.#upload(at, id, by)];
+    edit.setRecord(id, { ...record, files, recipients: [...record.recipients, ...added] });
+  }
+
+  /** Sends a document request from a node, bypassing its replica. The node signs it even if `asker` is another node. */
+  request(
+    node: SimulatedNode,
+    to: number,
+    given: Partial<DocumentQuery> & Pick<DocumentQuery, "id" | "organisation">,
+  ): void {
+    const { keys, genesis } = this.#simulation;
+    const { key: holder } = this.#simulation.node(to);
+    const route = { asker: node.key, holder, via: holder, path: 0, time: Math.floor(node.timeMs) };
+    const query = { ...route, file: 0, piece: 1, isProbe: false, nonce: this.#dice.nextSeed(), ...given };
+    const signature = keys.sign(node.key, hashDocumentRequest(genesis.chainId, query));
+    send(node, to, { kind: "documentRequest", query, signature, ttl: DOCUMENT_HOPS_MAX });
+  }
+
+  /**
+   * Waits until `nodes` have fetched all required files and deleted all erased documents. Throws RuleBroken on timeout.
+   */
+  *awaitFetchesAndErasures(nodes: readonly SimulatedNode[]): Coroutine<void> {
+    const bound = this.#simulation.nowMs + SETTLE_MS;
+    for (
+      let open = this.oracle.findPendingFetchOrErasure(nodes);
+      open !== undefined;
+      open = this.oracle.findPendingFetchOrErasure(nodes)
+    ) {
+      if (this.#simulation.nowMs >= bound) throw open;
+      for (const files of this.#listDocumentStores()) files.markAllFetchesDue();
+      yield* this.#simulation.sleep(REQUEST_EVERY_MS);
+    }
+  }
+
+  #listDocumentStores(): DocumentFiles[] {
+    return this.#simulation.nodes.flatMap(({ documentFiles }) => documentFiles ?? []);
+  }
+
+  #upload(at: SimulatedNode | undefined, id: string, by: string, bytes = 40): DocumentRecord["files"][number] {
+    const content = new Uint8Array(bytes);
+    for (let offset = 0; offset < bytes; offset += PART_BYTES)
+      content.set(sha256(utf8(`${this.#dice.nextSeed()}`)).subarray(0, bytes - offset), offset);
+    const root = sha256Hex(getFilePartOrHashList(content, 0));
+    this.oracle.contents.set(toFileKey({ id, root }), content);
+    at?.documentFiles?.uploads.set(toFileKey({ id, root }), content);
+    return { root, bytes, by };
+  }
+
+  #scheduleAction(): void {
+    const { queue, faults, nodes, byzantineNodes } = this.#simulation;
+    queue.schedule(queue.now + 1_000 * this.#dice.drawInterval(EDIT_EVERY_MS), () => {
+      if (faults.isOver) {
+        for (const files of this.#listDocumentStores()) files.failingShare = 0;
+        return;
+      }
+      const isAwake = (node: SimulatedNode): boolean => node.isUp && node.pausedUntil <= queue.now;
+      const taking = nodes.filter(
+        (node) => isAwake(node) && node.replica.isTimeKnown && !byzantineNodes.includes(node),
+      );
+      if (taking.length > 0) this.#submitRandomDocumentEdit(this.#dice.pick(taking));
+      for (const node of nodes) if (isAwake(node) && this.oracle.ids.length > 0) this.#sendRandomRequest(node);
+      this.#scheduleAction();
+    });
+  }
+
+  #submitRandomDocumentEdit(node: SimulatedNode): void {
+    const { nodes, workload, profile } = this.#simulation;
+    const dice = this.#dice;
+    const edit = new DocumentEdit(node.replica.ledger);
+    const present = edit.state.listOrganisations();
+    const named = dice.shuffled(nodes.map(({ key }) => key)).slice(0, dice.integer(1, 4));
+    if (present.length === 0) this.assignDocumentNodes(edit);
+    else if (dice.chance(0.1)) edit.setDocumentNodes(dice.pick(present), named);
+    else if (present.length > 2 && dice.chance(0.04)) edit.removeOrganisation(dice.pick(present));
+    const by = dice.pick(node.documentFiles?.organisations ?? ORGANISATIONS);
+    const at = dice.chance(0.9) ? node : undefined;
+    const live = this.oracle.ids.filter((id) => (edit.state.findRecord(id)?.files.length ?? 0) > 0);
+    const [erased, shared] = dice.shuffled(dice.chance(0.5) ? live : live.slice(-2));
+    if (erased !== undefined && dice.chance(0.35)) edit.erase(erased);
+    if (shared !== undefined) this.share(edit, at, shared, by, dice.pick(ORGANISATIONS));
+    // Use large files only with unlimited bandwidth, because the time limits for commits do not allow for them on a
+    // slow link.
+    const isLarge = profile.bytesPerMs === Number.POSITIVE_INFINITY && dice.chance(0.06);
+    const size = isLarge ? PART_BYTES * dice.integer(1, 2) + dice.integer(0, 1) : dice.integer(32, 200);
+    this.attach(edit, at, by, dice.shuffled(ORGANISATIONS).slice(0, dice.integer(1, 2)), size);
+    workload.submitProposal(node, edit.encode());
+  }
+
+  #sendRandomRequest(node: SimulatedNode): void {
+    const { nodes, byzantineNodes } = this.#simulation;
+    const dice = this.#dice;
+    const to = dice.pick(nodes).index;
+    const subject = { id: dice.pick(this.oracle.ids), organisation: dice.pick(ORGANISATIONS) };
+    this.request(node, to, { ...subject, isProbe: dice.chance(0.3) });
+    if (byzantineNodes.includes(node) && node.documentFiles !== undefined) {
+      node.documentFiles.misconduct = dice.pick(["wrongPieces", "wrongPieces", "silence", undefined] as const);
+      if (dice.chance(0.2)) this.request(node, to, { ...subject, asker: dice.pick(nodes).key });
+      if (this.#lastRequest !== undefined) send(node, to, this.#lastRequest);
+    } else if (dice.chance(0.3)) node.step({ kind: "findDocumentCopies", request: ++this.#searches, id: subject.id });
+  }
+}
+
+function send(node: SimulatedNode, to: number, message: DocumentMessage): void {
+  const { lane, frame } = encodeGossip(message);
+  node.sendFrame(to, lane, [frame]);
+}
