@@ -30,7 +30,7 @@ export async function inspectCertificates(source: ChainSource, flags: RangeFlags
     const shown = decodeCertificateContent(bytes, history);
     if (shown === undefined || shown.height < from)
       throw new CliError(EXIT.no, `the certificate for height ${from} is damaged`);
-    // The next certificate may be Byzantine beyond a range of blocks that the node lacks. Resume at that range, so that it is
+    // The next certificate may be beyond a range of blocks that the node lacks. Resume at that range, so that it is
     // not silently skipped.
     const skipped = gaps.find((gap) => from < gap.from && gap.from < shown.height);
     if (skipped === undefined && shown.height <= to) certificates.push(shown);
