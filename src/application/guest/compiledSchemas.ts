@@ -64,7 +64,9 @@ function isDeclarativeSchema(schema: ZodSchema, outer: readonly ZodSchema[], bud
   const { def } = schema._zod;
   if (def.checks?.length && !TYPES_WITH_CHECKS.test(def.type)) return false;
   const checks = [def, ...(def.checks ?? []).map((check) => check._zod.def)];
-  if (checks.some((check) => hasCustomValidator(check, def.type))) return false;
+  if (checks.some((check) => hasCustomValidator(check, def.type) || isMiscompiledCheck(check))) return false;
+  // Zod also freezes the input of a variant that it rejects, and compiled code does not.
+  if (def.type === "readonly" && outer.some((each) => each._zod.def.type === "union")) return false;
   const path = [...outer, schema];
   return listInnerSchemas(def)?.every((inner) => isDeclarativeSchema(inner, path, budget)) === true;
 }
@@ -80,6 +82,17 @@ function hasCustomValidator(definition: object, type: string): boolean {
   return check === "custom" || check === "property" || check === "properties";
 }
 
+/** Whether Zod's compiler replaces a check of strings by one that behaves differently. */
+function isMiscompiledCheck(definition: object): boolean {
+  const { fn, format, position } = definition as Readonly<Record<string, unknown>>;
+  // The compiler chooses a format's code by its name, so an application's own "iban" would become Zod's.
+  if (fn !== undefined) return !FORMATS_WITH_FUNCTION.test(format as string);
+  // The pattern for `endsWith` takes quadratic time, and that for `includes` with a position stops at a line break.
+  return format === "ends_with" || position !== undefined;
+}
+
+/** The built-in formats whose function the compiled code calls. The last alternative matches those of `hash`. */
+const FORMATS_WITH_FUNCTION = /^(?:hex|hostname|currency_code|(?:md5|sha\d+)_\w+)$/;
 /** The schema types whose checks may be compiled, because a compiled check assumes the type of its value. */
 const TYPES_WITH_CHECKS = /^(?:string|number|array)$/;
 const LEAF_TYPES = /^(?:string|number|boolean|null|undefined|void|never|any|unknown|literal|enum|template_literal)$/;

@@ -98,9 +98,17 @@ it.each<[string, () => z.ZodType, unknown]>([
   ["has an intersection as a variant", () => z.union([hasA.and(hasB), hasA.strip()]), { a: 1, b: 2 }],
   ["has a tuple with a rest as a variant", () => z.union([z.tuple([z.any()], z.any()), z.any()]), []],
   ["is made at its first use", (made = 0) => z.lazy(() => z.int().default(++made)), undefined],
+  ["has its own format with the name of one of Zod's", () => z.stringFormat("iban", /^DE/), "GB82WEST12345698765432"],
+  ["searches from a position", () => z.union([z.string().includes("b", { position: 1 }), z.string().trim()]), "\nb"],
 ])("Compiling does not change the result of a schema that %s", (_, make, given) => {
   const [schema, input] = [compile(make()), structuredClone(given)];
   expect(tryValidate(schema, input) ?? validate(schema, input)).toEqual(validate(make(), given));
+});
+
+it("Compiling does not change which values a rejected variant freezes", () => {
+  const schema = compile(z.union([z.string().readonly(), z.unknown()]));
+  const results = [tryValidate(schema, {}) ?? validate(schema, {}), validate(schema, {})];
+  expect(results.map((read) => "value" in read && Object.isFrozen(read.value))).toEqual([true, true]);
 });
 
 it("A schema stays as it is if it has its own validation, is recursive, or comes from another Zod", () => {

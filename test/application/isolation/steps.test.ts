@@ -134,6 +134,17 @@ it("An application with too many schemas to compile is still warmed up", async (
   expect(Math.max(...lines.map((line) => Number(line.split(" ").at(-1))))).toBeLessThan(30_000);
 });
 
+it("The steps for checking how a text ends grow only with its length", async () => {
+  const source = `import { application } from "cairn-ledger/application";
+    import { z } from "zod";
+    export default application("files", {}).operation("add", z.string().endsWith(".pdf"), () => {});`;
+  const lines: string[] = [];
+  start(await pack("files", 1, { "application.ts": source }), lines).submit("ann", {
+    add: `${"a".repeat(10_000)}\n.pdf`,
+  });
+  expect(Math.max(...lines.map((line) => Number(line.split(" ").at(-1))))).toBeLessThan(1_000_000);
+});
+
 it("Collections, operations and versions that a call does not use add no steps", async () => {
   const [few = [], many = []] = await Promise.all(
     [1, 30].map(async (count) => {
