@@ -115,7 +115,10 @@ function isStructuredOrLiteralJson(value: unknown, levels: number): boolean {
 
 export function tryStringify(value: unknown): string | undefined {
   if (isFinite(value) || value === true) return `${value as number}`;
-  return typeof value === "string" || isStructuredOrLiteralJson(value, FAST_DEPTH_MAX) ? stringify(value) : undefined;
+  if (typeof value === "string") return stringify(value);
+  // A method `toJSON` receives the value's key in the receipt, which only the general code passes.
+  if ((value as { readonly toJSON?: unknown } | undefined)?.toJSON) return undefined;
+  return isStructuredOrLiteralJson(value, FAST_DEPTH_MAX) ? stringify(value) : undefined;
 }
 
 export function isSurelyKept(input: unknown, output: unknown): boolean {

@@ -222,6 +222,11 @@ it("Odd keys, values, results and events give the same receipts and the same sta
   expect(receipts.filter((each) => each.startsWith('{"ok":true')).length).toBeGreaterThan(400);
 });
 
+it("The method toJSON of a result or an event gets the same key", async () => {
+  const list = "new (class extends Array { toJSON(key) { return key } })()";
+  await expectSame([`return ${list}`, `state.happened(${list})`, `state.rows.set("list", ${list})`]);
+});
+
 it("Odd payloads have the same checks and receipts, also behind a guard that runs its operation twice", async () => {
   const [inRuntime, inNode] = (
     await both(`const keep = (value) => Array.isArray(value) ? value.slice(0, 1).map(keep) : value?.a ? { a: keep(value.a) } : value;
