@@ -51,15 +51,15 @@ test("New queries never repeat an input, repeated ones do, and a wrong answer fa
   const members = makeMembers();
   const bank = new BankWorkload(members, 2);
   await bank.openAccounts();
-  const countInputs = async (kind: "queryNew" | "queryRepeated"): Promise<number> => {
+  const countInputs = async (kind: "queryUncachedBalance" | "queryCacheableBalance"): Promise<number> => {
     const query = vi.spyOn(members[0]!, "query").mockClear();
     for (let count = 0; count < 9; count++) await bank[kind](0);
     query.mockResolvedValueOnce(7);
     await expect(bank[kind](0)).rejects.toThrow("has 7 in account-");
     return new Set(query.mock.calls.map((call) => JSON.stringify(call))).size;
   };
-  expect(await countInputs("queryNew")).toBe(10);
-  expect(await countInputs("queryRepeated")).toBeLessThanOrEqual(2);
+  expect(await countInputs("queryUncachedBalance")).toBe(10);
+  expect(await countInputs("queryCacheableBalance")).toBeLessThanOrEqual(2);
 });
 
 test("A conflict is no success, and changes no balance in the books", async () => {

@@ -13,7 +13,7 @@ test("A list of very large transactions ends after a whole block, and says where
     const transactions = [2, 1, 0].map((index) => ({ height, index, receipt: {}, transaction: { payload } }));
     return { transactions, looked: { from: height, to: height }, next: String(height) };
   };
-  const source = { search, getFirstHeight: async () => 0 } as unknown as ChainSource;
+  const source = { searchTransactions: search, getFirstHeight: async () => 0 } as unknown as ChainSource;
   const { transactions, ...coverage } = await searchBlockRange(source, {}, { from: undefined, to: 100, limit: 100 });
   expect(transactions.length).toBe(21);
   expect(coverage).toEqual({ complete: false, more: true, searched: { from: 94, to: 100 } });

@@ -168,13 +168,14 @@ export class OfflineChainBuilder {
     more: (time: number, head: BlockNode) => readonly Uint8Array[] = () => [],
     at?: number,
   ): BlockNode {
-    const { blockIntervalMs = 1, makeTransaction: transaction, onBlockFull: onLeftOut } = this.#filling;
+    const { blockIntervalMs = 1, makeTransaction, onBlockFull } = this.#filling;
     const { head } = this.#ledger;
     const time = at ?? head.block.header.time + blockIntervalMs;
     const names = Array.from({ length: transactions }, (_, index) => `${head.height + 1}.${index}`);
     return this.buildBlock(time, (push) => {
-      const made = names.map((name) => (transaction as NonNullable<typeof transaction>)(name, time));
-      for (const bytes of [...made, ...more(time, head)]) if (!push(bytes, onLeftOut && ["BLOCK_FULL"])) onLeftOut?.();
+      const made = names.map((name) => (makeTransaction as NonNullable<typeof makeTransaction>)(name, time));
+      for (const bytes of [...made, ...more(time, head)])
+        if (!push(bytes, onBlockFull && ["BLOCK_FULL"])) onLeftOut?.();
     });
   }
 
