@@ -1,11 +1,9 @@
 /** Asks the recipients' nodes which of them have a document on their disks. Their answers are signed, and never stored. */
 import type { PeerKey } from "../../../base/key.ts";
-import { SIGNATURE_BYTES } from "../../../chain/constants.ts";
 import { RECIPIENTS_MAX } from "../../../chain/documents/records.ts";
 import type { Core } from "../replicaContext.ts";
 import type { DocumentExchange } from "./exchange.ts";
 import type { DocumentStorageManager } from "./documentStorageManager.ts";
-import { hashProbeResponse } from "./messages.ts";
 import type { DocumentCopy } from "./types.ts";
 
 /** Maximum number of concurrent searches for copies. A further search finds only this node's own copies. */
@@ -61,15 +59,11 @@ export class DocumentCopyFinder {
   }
 
   #probe(search: Search, subject: { holder: PeerKey; organisation: string; id: string }, isDetour: boolean): void {
-    const { verify, genesis } = this.#core.start;
     const { probes, marks } = search;
     const cancel = this.#exchange.sendRequest({
       query: { ...subject, file: 0, piece: 0, isProbe: true },
       isDetour,
-      isValid: ({ request, data, signature }) =>
-        data.length <= RECIPIENTS_MAX &&
-        signature.length === SIGNATURE_BYTES &&
-        verify({ key: subject.holder, digest: hashProbeResponse(genesis.chainId, request, data), signature }),
+      isValid: (answer) => answer.data.length <= RECIPIENTS_MAX && this.#exchange.isSignedBy(subject.holder, answer),
       onAnswer: (data) => {
         probes.delete(probe);
         if (data !== undefined) marks.set(subject.holder, new Uint8Array(data));

@@ -131,13 +131,15 @@ export class DocumentStorageManager implements DocumentsView {
   serve(query: DocumentQuery, request: string, reply: Reply): void {
     const { id, piece } = query;
     const record = this.#findRecordIfAuthorized(query);
-    if (record !== undefined && query.isProbe) {
-      const { sign, genesis } = this.#core.start;
-      const marks = this.buildHasCopyFlags(id, record);
-      return reply(marks, sign(hashProbeResponse(genesis.chainId, request, marks)));
-    }
+    const { sign, genesis } = this.#core.start;
+    const replySigned = (data: Uint8Array): void =>
+      reply(data, sign(hashProbeResponse(genesis.chainId, request, data)));
+    if (record !== undefined && query.isProbe) return replySigned(this.buildHasCopyFlags(id, record));
     const file = record?.files[query.file];
-    if (file === undefined || this.start.index.findFileState(id, file.root) !== "held") return reply(EMPTY_BYTES);
+    const state = file && this.start.index.findFileState(id, file.root);
+    // A file that the index does not list yet may be on the disk, so its absence is not signed.
+    if (file === undefined || state === undefined) return reply(EMPTY_BYTES);
+    if (state !== "held") return replySigned(EMPTY_BYTES);
     const parts = countFileParts(file.bytes);
     if (piece > parts || (piece === 0 && parts === 1) || this.#tasks.size >= READ_TASKS_MAX) return reply(EMPTY_BYTES);
     // The permission is checked again, because the document may be erased during the read.

@@ -7,6 +7,7 @@ import { EMPTY_BYTES, toHex } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { type Random, createSeededRandom } from "../../../base/random.ts";
 import { RecentMap } from "../../../base/recentMap.ts";
+import { SIGNATURE_BYTES } from "../../../chain/constants.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import type { Core } from "../replicaContext.ts";
 import { encodeGossip } from "../gossip/messages.ts";
@@ -19,6 +20,7 @@ import {
   type DocumentMessage,
   type DocumentQuery,
   type DocumentRequest,
+  hashProbeResponse,
   hashDocumentRequest,
 } from "./messages.ts";
 
@@ -62,7 +64,7 @@ export interface OutgoingRequest {
    * Receives the data, or undefined after a refusal, an invalid answer or a lost link. Never called from within
    * `sendRequest`.
    */
-  onAnswer(data: Uint8Array | undefined): void;
+  onAnswer(data: Uint8Array | undefined, answer: DocumentAnswer): void;
 }
 
 interface PendingRequest {
@@ -204,7 +206,13 @@ export class DocumentExchange {
     // Only the holder is penalized for a wrong answer, because a relay cannot verify it.
     else if (data.length > 0 && from === holder)
       this.#parts.peerScore.reportFault(from, "refusedMessage", "a wrong answer about a document");
-    question.onAnswer(isValid ? data : undefined);
+    question.onAnswer(isValid ? data : undefined, answer);
+  }
+
+  isSignedBy(holder: PeerKey, { request, data, signature }: DocumentAnswer): boolean {
+    const { verify, genesis } = this.#core.start;
+    if (signature.length !== SIGNATURE_BYTES) return false;
+    return verify({ key: holder, digest: hashProbeResponse(genesis.chainId, request, data), signature });
   }
 
   /**

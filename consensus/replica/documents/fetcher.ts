@@ -39,6 +39,10 @@ interface Transfer {
   /** The recipient organisation on whose behalf this node requests the file, and the file's index in the record. */
   readonly organisation: string;
   readonly index: number;
+  /** Such a transfer stores nothing, and only learns whether the file is absent. */
+  readonly isOverQuota: boolean;
+  /** The holders that have signed that they lack the file. */
+  readonly lacking: Set<PeerKey>;
   readonly pieces: Set<Piece>;
   nextPiece: number;
   list?: Uint8Array;
@@ -67,6 +71,8 @@ export class DocumentFetcher {
    */
   readonly #transfers = new Set<Transfer>();
   readonly #slowUntil = new RecentMap<PeerKey, number>(TRACKED_HOLDERS_MAX);
+  /** Payers whose slow nodes have held up a try in vain. Their new files are first sought at the own holders alone. */
+  readonly #stallingUntil = new RecentMap<string, number>(TRACKED_HOLDERS_MAX);
   #lastPayer = "";
   #pausedUntil = 0;
   /** State of the retry rate limiter: the time up to which the budget is spent, ms. */
@@ -142,10 +148,10 @@ export class DocumentFetcher {
     const { record, organisation = "" } = this.#holder.findAccessibleDocument(file.id) ?? {};
     const index = record?.files.findIndex(({ root }) => root === file.root) ?? -1;
     const nextPiece = file.bytes > PART_BYTES ? 0 : 1;
-    const transfer: Transfer = { file, tries, begunAt: this.#now(), organisation, index, pieces: new Set(), nextPiece };
+    const subject = { file, tries, organisation, index, isOverQuota: index >= 0 && !this.#hasSpace(file) };
+    const transfer: Transfer = { ...subject, begunAt: this.#now(), lacking: new Set(), pieces: new Set(), nextPiece };
     this.#transfers.add(transfer);
     if (index < 0) this.#deferTransfer(transfer);
-    else if (!this.#hasSpace(file)) this.#deferTransfer(transfer, "overQuota");
     else this.#requestChunks(transfer);
   }
 
@@ -155,7 +161,9 @@ export class DocumentFetcher {
    */
   #hasSpace(file: StoredFile): boolean {
     const { index, quotaBytes } = this.#holder.start;
-    const fetched = [...this.#transfers].filter(({ pieces, source }) => pieces.size > 0 || source !== undefined);
+    const fetched = [...this.#transfers].filter(
+      ({ isOverQuota, pieces, source }) => !isOverQuota && (pieces.size > 0 || source !== undefined),
+    );
     const files = [file, ...fetched.map((transfer) => transfer.file)];
     if (!index.hasSpace(countBytes(files))) return false;
     if (this.#holder.holdsFor.includes(file.payer)) return true;
@@ -184,7 +192,24 @@ export class DocumentFetcher {
     this.#requests.request(piece.key, piece);
   }
 
-  #listSources({ transfer: { file, index, organisation, source, tries, begunAt }, round }: Piece): PeerKey[] {
+  /** Lists the other nodes of those recipients for which this node holds. */
+  #listOwnHolders({ id }: StoredFile): PeerKey[] {
+    return (this.#holder.findAccessibleDocument(id)?.record.recipients ?? [])
+      .filter(({ organisation }) => this.#holder.holdsFor.includes(organisation))
+      .flatMap(({ organisation }) => this.#holder.readState().listNodes(organisation))
+      .filter((node) => node !== this.#self);
+  }
+
+  #isAbsent({ file, lacking }: Transfer): boolean {
+    return this.#listOwnHolders(file).every((node) => lacking.has(node));
+  }
+
+  #isSlow(node: PeerKey): boolean {
+    return (this.#slowUntil.get(node) ?? 0) > this.#now();
+  }
+
+  #listSources({ transfer, round }: Piece): PeerKey[] {
+    const { file, index, organisation, source, tries, begunAt, isOverQuota } = transfer;
     const record = this.#holder.findAccessibleDocument(file.id)?.record;
     if (record === undefined || !this.#exchange.hasPeers) return [];
     const state = this.#holder.readState();
@@ -194,19 +219,20 @@ export class DocumentFetcher {
       ...record.recipients.map((each) => each.organisation),
     ];
     const listed = [...new Set(names)].flatMap((name) => state.listNodes(name)).filter((node) => node !== this.#self);
-    const isSlow = (node: PeerKey): boolean => (this.#slowUntil.get(node) ?? 0) > this.#now();
-    const rank = (node: PeerKey): number => (isSlow(node) ? 2 : 0) + (node === source ? 0 : 1);
-    const nodes = [...new Set(listed)].sort((a, b) => rank(a) - rank(b));
+    const rank = (node: PeerKey): number => (this.#isSlow(node) ? 2 : 0) + (node === source ? 0 : 1);
+    const own = this.#listOwnHolders(file);
+    const nodes = [...new Set(tries > 0 ? [...own, ...listed] : listed)].sort((a, b) => rank(a) - rank(b));
     if (source !== undefined) return nodes;
-    // End a file's early attempts quickly: a node that refused may have the file by now, and a recipient can list many
-    // unresponsive nodes.
-    if (tries < SLOW_HOLDER_POLICY.skippedTries && this.#now() > begunAt + SLOW_HOLDER_POLICY.afterMs) return [];
+    // An early try gives up quickly on other organisations: a holder that refused may have the file by now, and a
+    // recipient can list many unresponsive nodes.
+    const isLate = tries < SLOW_HOLDER_POLICY.skippedTries && this.#now() > begunAt + SLOW_HOLDER_POLICY.afterMs;
+    const isStalling = tries === 0 && (this.#stallingUntil.get(file.payer) ?? 0) > this.#now();
     // Before the first chunk has arrived, repeated requests serve only to try other network paths, so they skip direct
     // neighbours.
-    return nodes.filter(
+    return (isLate || isStalling || isOverQuota ? own : nodes).filter(
       (node) =>
         (round === 0 || !this.#exchange.isNeighbour(node)) &&
-        (tries >= SLOW_HOLDER_POLICY.skippedTries || !isSlow(node)),
+        (tries >= SLOW_HOLDER_POLICY.skippedTries || !this.#isSlow(node)),
     );
   }
 
@@ -221,10 +247,13 @@ export class DocumentFetcher {
       query: { holder: source, organisation, id: file.id, file: index, piece: number, isProbe: false },
       isDetour: round % PIECE_ROUNDS.atFirst > 0,
       isValid: ({ data }) => isValidFileChunk(file, number, data, transfer.list),
-      onAnswer: (data) => {
+      onAnswer: (data, answer) => {
         if (this.#now() > askedAt + SLOW_HOLDER_POLICY.afterMs)
           this.#slowUntil.set(source, this.#now() + SLOW_HOLDER_POLICY.forMs);
+        if (answer.data.length === 0 && this.#exchange.isSignedBy(source, answer)) transfer.lacking.add(source);
         if (data === undefined) return this.#requests.onRefused(key, source);
+        transfer.lacking.delete(source);
+        if (transfer.isOverQuota) return this.#deferTransfer(transfer);
         this.#requests.end(key);
         transfer.source = source;
         this.#writeChunk(piece, data);
@@ -251,7 +280,7 @@ export class DocumentFetcher {
     const { file, pieces } = transfer;
     if (!this.#isWanted(transfer)) return this.#deferTransfer(transfer);
     if (number === 0) transfer.list = new Uint8Array(data);
-    this.#holder.runTask({ kind: "write", file, piece: number, data }, (ok) => {
+    this.#holder.runTask({ kind: "write", file, piece: number, data, isAbsent: this.#isAbsent(transfer) }, (ok) => {
       if (!pieces.delete(piece)) return;
       if (!ok || !this.#isWanted(transfer)) this.#deferTransfer(transfer);
       else if (transfer.nextPiece <= countFileParts(file.bytes)) this.#requestChunks(transfer);
@@ -259,17 +288,23 @@ export class DocumentFetcher {
     });
   }
 
-  #deferTransfer(transfer: Transfer, reason?: "overQuota"): void {
-    const { file, tries, pieces } = transfer;
+  #deferTransfer(transfer: Transfer): void {
+    const { file, tries, pieces, begunAt, isOverQuota } = transfer;
+    const hasSlowNode = this.#holder
+      .readState()
+      .listNodes(file.payer)
+      .some((node) => this.#isSlow(node));
+    if (hasSlowNode && this.#now() > begunAt + SLOW_HOLDER_POLICY.afterMs)
+      this.#stallingUntil.set(file.payer, this.#now() + SLOW_HOLDER_POLICY.forMs);
     for (const { key, cancel: withdraw } of pieces) {
       this.#requests.end(key);
       withdraw?.();
     }
     pieces.clear();
     transfer.nextPiece = Number.POSITIVE_INFINITY;
-    const state = reason ?? (tries + 1 < RETRY_POLICY.untilMissing ? "fetching" : "missing");
+    const state = isOverQuota ? "overQuota" : tries + 1 < RETRY_POLICY.untilMissing ? "fetching" : "missing";
     const dueAt = this.#now() + computeBackoffMs(RETRY_POLICY.firstMs, RETRY_POLICY.longestMs, tries);
-    this.#endTransfer(transfer, { kind: "defer", file, state, dueAt });
+    this.#endTransfer(transfer, { kind: "defer", file, state, dueAt, isAbsent: this.#isAbsent(transfer) });
   }
 
   #endTransfer(transfer: Transfer, task: DocumentTask): void {

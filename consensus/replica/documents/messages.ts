@@ -46,7 +46,7 @@ export function hashDocumentRequest(chainId: string, query: DocumentQuery): Uint
   return computeSigningDigest("documentRequest", chainId, documentQueryMessage.encode(query));
 }
 
-/** Computes the digest that a node signs when it reports whether it stores a copy of a document. */
+/** Computes the digest that a node signs when it reports whether it stores a copy of a document, or lacks a file. */
 export function hashProbeResponse(chainId: string, request: string, data: Uint8Array): Uint8Array {
   return computeSigningDigest("documentCopy", chainId, concatBytes(fromTrustedHex(request), data));
 }

@@ -22,6 +22,12 @@ export interface StoredFile extends FileReference {
 
 export type FileState = "held" | "fetching" | "missing" | "overQuota";
 
+/** A file that this node lacks. It is *absent* if every other holder of the node's organisations has signed that it does too. */
+interface LackingFile {
+  readonly file: StoredFile;
+  readonly isAbsent: boolean;
+}
+
 /** Synchronous reads of the file index. The results reflect every completed storage task. */
 export interface DocumentIndex {
   /** Reads the change feed cursor of every organisation for which this node has ever held documents. */
@@ -56,16 +62,11 @@ export type DocumentTask =
     }
   | { readonly kind: "read"; readonly id: string; readonly file: FileReference; readonly piece: number }
   /** Writes a verified piece to the partial file. Pieces come in any order. */
-  | { readonly kind: "write"; readonly file: StoredFile; readonly piece: number; readonly data: Uint8Array }
+  | (LackingFile & { readonly kind: "write"; readonly piece: number; readonly data: Uint8Array })
   /** Syncs the partial file, which is then held. */
   | { readonly kind: "finish"; readonly file: StoredFile }
   /** Drops the partial file and counts a try. A held or erased file stays as it is. `dueAt` is in ms since the epoch. */
-  | {
-      readonly kind: "defer";
-      readonly file: StoredFile;
-      readonly state: Exclude<FileState, "held">;
-      readonly dueAt: number;
-    };
+  | (LackingFile & { readonly kind: "defer"; readonly state: Exclude<FileState, "held">; readonly dueAt: number });
 
 /** A node that has a document's body and its organisation's key file on its disk. */
 export interface DocumentCopy {

@@ -286,10 +286,14 @@ export async function blocksRejectedCommand(flags: ClientFlags): Promise<ExitSta
 }
 
 function formatDocumentStorage(documents: NonNullable<NodeStatus["documents"]>): string {
-  const { organisations, current, held, bytes, fetching, missing, overQuota } = documents;
+  const { organisations, current, held, bytes, fetching, missing, overQuota, absent } = documents;
   const files = `${held} files, ${bytes} bytes`;
   if (organisations.length === 0) return `${files}, for no organisation`;
-  const lacking = `${fetching} fetching, ${missing} missing, ${overQuota} over quota`;
-  const rest = fetching + missing + overQuota > 0 ? lacking : current ? "holds all" : "catching up";
-  return `${files}, for ${toPrintable(organisations.join(", "))}; ${rest}`;
+  const names = toPrintable(organisations.join(", "));
+  const lacking = fetching + missing + overQuota;
+  const parts = [`${files}, for ${names}`];
+  if (lacking > 0) parts.push(`${fetching} fetching, ${missing} missing, ${overQuota} over quota`);
+  if (absent > 0) parts.push(`no holder of ${names} has ${absent} of these`);
+  if (lacking === absent) parts.push(!current ? "catching up" : absent > 0 ? "holds all others" : "holds all");
+  return parts.join("; ");
 }

@@ -123,6 +123,7 @@ export class DocumentSubsystem {
       fetching: sum("fetching"),
       missing: sum("missing"),
       overQuota: sum("overQuota"),
+      absent: totals.reduce((total, { absent }) => total + absent, 0),
     };
   }
 

@@ -16,10 +16,10 @@ import type { DocumentFile } from "./encryptedFileStore.ts";
 const CACHE_BYTES = 2 * 1024 * 1024;
 const CHECKPOINT_PAGES = 1_000;
 const PAGE_ENTRIES = 500;
-const ADD_TO_TOTALS = `INSERT INTO totals VALUES (new.payer, new.state, 1, new.bytes)
-  ON CONFLICT DO UPDATE SET files = files + 1, bytes = bytes + new.bytes;`;
-const SUBTRACT_FROM_TOTALS =
-  "UPDATE totals SET files = files - 1, bytes = bytes - old.bytes WHERE payer = old.payer AND state = old.state;";
+const ADD_TO_TOTALS = `INSERT INTO totals VALUES (new.payer, new.state, 1, new.bytes, new.isAbsent)
+  ON CONFLICT DO UPDATE SET files = files + 1, bytes = bytes + new.bytes, absent = absent + new.isAbsent;`;
+const SUBTRACT_FROM_TOTALS = `UPDATE totals SET files = files - 1, bytes = bytes - old.bytes,
+  absent = absent - old.isAbsent WHERE payer = old.payer AND state = old.state;`;
 /**
  * An erased document has one row with an empty root. Stored and erased rows get a serial number, which backups use as a
  * cursor.
@@ -28,12 +28,13 @@ const SCHEMA = `
   CREATE TABLE meta (chainId TEXT, epoch TEXT);
   CREATE TABLE cursors (organisation TEXT PRIMARY KEY, change INTEGER) WITHOUT ROWID;
   CREATE TABLE files (id TEXT, root TEXT, bytes INTEGER, payer TEXT, state TEXT, serial INTEGER,
-    tries INTEGER DEFAULT 0, dueAt INTEGER DEFAULT 0, PRIMARY KEY (id, root)) WITHOUT ROWID;
+    tries INTEGER DEFAULT 0, dueAt INTEGER DEFAULT 0, isAbsent INTEGER DEFAULT 0, PRIMARY KEY (id, root)) WITHOUT ROWID;
   CREATE INDEX due ON files (payer, dueAt) WHERE serial IS NULL;
   CREATE INDEX settled ON files (serial) WHERE serial IS NOT NULL;
-  CREATE TABLE totals (payer TEXT, state TEXT, files INTEGER, bytes INTEGER, PRIMARY KEY (payer, state)) WITHOUT ROWID;
+  CREATE TABLE totals (payer TEXT, state TEXT, files INTEGER, bytes INTEGER, absent INTEGER,
+    PRIMARY KEY (payer, state)) WITHOUT ROWID;
   CREATE TRIGGER added AFTER INSERT ON files BEGIN ${ADD_TO_TOTALS} END;
-  CREATE TRIGGER changed AFTER UPDATE OF state ON files BEGIN ${SUBTRACT_FROM_TOTALS} ${ADD_TO_TOTALS} END;
+  CREATE TRIGGER changed AFTER UPDATE OF state, isAbsent ON files BEGIN ${SUBTRACT_FROM_TOTALS} ${ADD_TO_TOTALS} END;
   CREATE TRIGGER removed AFTER DELETE ON files BEGIN ${SUBTRACT_FROM_TOTALS} END;`;
 
 interface Total {
@@ -41,6 +42,13 @@ interface Total {
   readonly state: FileState | "erased";
   readonly files: number;
   readonly bytes: number;
+  readonly absent: number;
+}
+
+interface IndexedFile {
+  readonly state: FileState;
+  readonly bytes: number;
+  readonly isAbsent: 0 | 1;
 }
 
 /** The files that were stored or erased after a cursor. `epoch` identifies the index for which the cursor is valid. */
@@ -71,7 +79,7 @@ export class DocumentFileIndex {
       this.#connection = this.#connect();
       if (this.#prepare("SELECT chainId FROM meta").pluck().get() !== chainId) this.#discard();
       else if (this.#isWriter)
-        this.#run("UPDATE files INDEXED BY due SET dueAt = 0 WHERE serial IS NULL AND dueAt > 0");
+        this.#run("UPDATE files INDEXED BY due SET dueAt = 0, tries = 0, isAbsent = 0 WHERE serial IS NULL");
     } catch {
       this.#discard();
     }
@@ -90,12 +98,8 @@ export class DocumentFileIndex {
     return new Map(organisations.map((name) => [name, cursors.get(name) ?? 0]));
   }
 
-  findFile(id: string, root: string): { readonly state: FileState; readonly bytes: number } | undefined {
-    return this.#select<{ state: FileState; bytes: number }>(
-      "SELECT state, bytes FROM files WHERE id = ? AND root = ?",
-      id,
-      root,
-    )[0];
+  findFile(id: string, root: string): IndexedFile | undefined {
+    return this.#select<IndexedFile>("SELECT state, bytes, isAbsent FROM files WHERE id = ? AND root = ?", id, root)[0];
   }
 
   isErased(id: string): boolean {
@@ -156,11 +160,11 @@ export class DocumentFileIndex {
   }
 
   /** Changes the state of a known file. A `dueAt` above 0 also increments its count of tries. */
-  setState({ id, root }: DocumentFile, state: FileState, dueAt = 0): void {
-    const sql = "UPDATE files SET state = ?, serial = ?, dueAt = ?, tries = tries + (? > 0) WHERE id = ? AND root = ?";
-    this.#write(() =>
-      this.#run(sql, state, state === "held" ? this.#allocateSequenceNumber() : null, dueAt, dueAt, id, root),
-    );
+  setState({ id, root }: DocumentFile, state: FileState, dueAt = 0, isAbsent = false): void {
+    const sql = `UPDATE files SET state = ?, serial = ?, dueAt = ?, tries = tries + (? > 0), isAbsent = ?
+      WHERE id = ? AND root = ?`;
+    const rest = [dueAt, dueAt, Number(isAbsent), id, root];
+    this.#write(() => this.#run(sql, state, state === "held" ? this.#allocateSequenceNumber() : null, ...rest));
   }
 
   /** Schedules an immediate retry for a document's files that are missing or over quota. */

@@ -235,7 +235,8 @@ export class DocumentStore implements DocumentIndex {
       case "write":
         this.#requireDiskSpace(task.data.length);
         // Sets the state back to "fetching" when data arrives, because clients stop waiting for a "missing" file.
-        if (state !== "fetching") this.index.setState(file, "fetching");
+        if (state !== "fetching" || this.index.findFile(file.id, file.root)?.isAbsent !== Number(task.isAbsent))
+          this.index.setState(file, "fetching", 0, task.isAbsent);
         return writeFileChunk(path, task.piece, task.data);
       case "finish":
         await checkLengthAndSync(file, path);
@@ -245,7 +246,7 @@ export class DocumentStore implements DocumentIndex {
         await removeWithHashList(path);
         // Check the disk first: after a power loss, a file may exist that the index does not list as stored.
         if (await this.#moveUploadToStore(file)) return this.index.setState(file, "held");
-        return this.index.setState(file, task.state, task.dueAt);
+        return this.index.setState(file, task.state, task.dueAt, task.isAbsent);
     }
   }
 

@@ -89,8 +89,15 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   {
     ...FETCHER,
     name: "the first try of a file waits for every silent node",
-    find: "this.#now() > begunAt + SLOW_HOLDER_POLICY.afterMs",
-    replace: "false",
+    find: "isLate || ",
+    replace: "",
+  },
+  { ...FETCHER, name: "every new file of a stalling payer waits for its nodes", find: "isStalling || ", replace: "" },
+  {
+    ...FETCHER,
+    name: "any refusal shows that a holder lacks a file",
+    find: " && this.#exchange.isSignedBy(source, answer)",
+    replace: "",
   },
   {
     ...SCENARIOS,

@@ -148,6 +148,21 @@ test.each<[string, (file: string) => void, string?]>([
   expect(findState(store, sample)).toBe("held");
 });
 
+test("A file counts as absent until a holder gives a piece, or the node restarts", async () => {
+  const [dir, sample] = [makeFolder(), makeSample()];
+  const { file } = sample;
+  const countAbsent = ({ index }: typeof store) => index.listTotals().reduce((sum, { absent }) => sum + absent, 0);
+  const store = openStore(dir);
+  await apply(store, [sample]);
+  await store.run({ kind: "defer", file, state: "fetching", dueAt: 1, isAbsent: true });
+  expect(countAbsent(store)).toBe(1);
+  await store.run({ kind: "write", file, piece: 0, data: sample.list, isAbsent: false });
+  expect(countAbsent(store)).toBe(0);
+  await store.run({ kind: "defer", file, state: "missing", dueAt: 1, isAbsent: true });
+  await store.close();
+  expect(countAbsent(openStore(dir))).toBe(0);
+});
+
 test("A fetched file stays held when the index loses its last writes", async () => {
   const [dir, sample] = [makeFolder(), makeSample()];
   const index = join(dir, "documents", "index.db");

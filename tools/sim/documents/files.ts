@@ -15,7 +15,12 @@ import {
 import type { SeededRandom } from "../world/seededRandom.ts";
 import { readKvDocuments } from "./state.ts";
 
-type Row = StoredFile & { readonly state: FileState; readonly tries: number; readonly dueAt: number };
+type Row = StoredFile & {
+  readonly state: FileState;
+  readonly tries: number;
+  readonly dueAt: number;
+  readonly isAbsent?: boolean;
+};
 
 /** Probability that the document index is synced to the simulated disk after a storage task. */
 const SYNCED_SHARE = 0.2;
@@ -59,7 +64,7 @@ export class DocumentFiles implements DocumentIndex {
   open(): DocumentsOptions {
     this.#tasks = [];
     this.#partial.clear();
-    this.#rows = new Map(this.#synced.rows);
+    this.#rows = new Map([...this.#synced.rows].map(([key, row]) => [key, { ...row, tries: 0, isAbsent: false }]));
     this.#cursors = new Map([...this.#cursors.keys()].map((name) => [name, this.#synced.cursors.get(name) ?? 0]));
     this.markAllFetchesDue();
     return { organisations: this.organisations, quotaBytes: this.quotaBytes, readState: readKvDocuments, index: this };
@@ -164,10 +169,12 @@ export class DocumentFiles implements DocumentIndex {
     if (task.kind === "write") {
       if (task.piece > 0) content.set(task.data, (task.piece - 1) * PART_BYTES);
       this.#partial.set(key, content);
+      if (row !== undefined) this.#rows.set(key, { ...row, isAbsent: task.isAbsent });
     } else if (task.kind === "finish") {
       this.held.set(key, content);
       this.#setRow({ ...task.file, state: "held", tries: 0, dueAt: 0 });
-    } else if (row !== undefined) this.#setRow({ ...row, state: task.state, tries: row.tries + 1, dueAt: task.dueAt });
+    } else if (row !== undefined)
+      this.#setRow({ ...row, state: task.state, tries: row.tries + 1, dueAt: task.dueAt, isAbsent: task.isAbsent });
     return EMPTY_BYTES;
   }
 

@@ -41,6 +41,12 @@ function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined)
     parties,
     commit,
     listStates,
+    /** Lists the states of a document's files, with "absent" for those that no holder of the node's organisation has. */
+    listVerdicts: (index: number, id: string): string[] => {
+      const { files } = cluster.node(0).replica.documents.readState().findRecord(id);
+      const rows = files.map(({ root }) => cluster.node(index).documentFiles.findRow(id, root));
+      return rows.map((row) => (row?.state !== "held" && row?.isAbsent ? "absent" : row?.state));
+    },
     attach: (to: string[], size = 100) => commit((edit) => parties.attach(edit, cluster.node(0), "north", to, size)),
     listHolders: (id: string) =>
       cluster.listOtherNodes().filter((index) => cluster.node(index).documentFiles?.hasAnyFileOfDocument(id)),
@@ -240,6 +246,45 @@ test("A relay cannot confirm a copy of a document that was never delivered, whic
   expect(listStates(2, id)).toEqual(["missing", "missing"]);
   tamper(cluster, 1, (sent) => [{ ...sent, data: sent.data?.map(() => 1) }]);
   expect(findCopies(id)).toEqual([]);
+});
+
+test("A new holder soon tells the files that its organisation has from those that a silent member never delivered", () => {
+  const { cluster, parties, commit, settle, listVerdicts } = open({ followers: 1 });
+  commit((edit) => edit.setNodes("north", [cluster.node(0).key]));
+  const announce = (at, count: number) =>
+    commit((edit) => Array.from({ length: count }, () => parties.attach(edit, at, "west", ["north"], 100)));
+  const [undelivered, delivered] = [announce(undefined, 30), announce(cluster.node(3), 3)];
+  settle();
+  const invented = Array.from({ length: NODES_MAX }, (_, at) => `${at + 1}`.repeat(64));
+  commit((edit) => edit.setNodes("west", invented));
+  tamper(cluster, 4, (sent) => (invented.includes(sent.query?.holder) ? [] : [sent]));
+  commit((edit) => edit.setNodes("north", [cluster.node(0).key, cluster.node(4).key]));
+  for (const ms of [30_000, 120_000]) {
+    cluster.advance(ms);
+    expect(new Set(undelivered.flatMap((id) => listVerdicts(4, id)))).toEqual(new Set(["absent"]));
+    expect(new Set(delivered.flatMap((id) => listVerdicts(4, id)))).toEqual(new Set(["held"]));
+  }
+});
+
+test("A file over quota is absent only if the other holder lacks it too", () => {
+  const { cluster, parties, commit, settle, listVerdicts } = open(
+    { followers: 1 },
+    (closed) => (closed.node(4).documentFiles.quotaBytes = 30_000),
+  );
+  const ids = commit((edit) =>
+    [cluster.node(3), undefined].map((at) => parties.attach(edit, at, "west", ["north"], 30_000)),
+  );
+  settle(8_000);
+  expect(ids.map((id) => listVerdicts(4, id)[0])).toEqual(["overQuota", "absent"]);
+});
+
+test.each(["is silent", "refuses", "has a forged signature"])("No file is absent while another holder %s", (fault) => {
+  const { cluster, attach, listVerdicts } = open({ followers: 1 });
+  const signature = new Uint8Array(fault === "refuses" ? 0 : 64);
+  tamper(cluster, 0, (sent) => (fault === "is silent" ? [] : [{ ...sent, data: new Uint8Array(), signature }]));
+  const id = attach([]);
+  cluster.advance(120_000);
+  expect(listVerdicts(4, id)).toEqual(["missing", "missing"]);
 });
 
 test("A member that floods a relay and announces documents without answering delays no other document", () => {
