@@ -70,6 +70,9 @@ export const QUIET_RULES = 7;
  */
 export const FORM_RULES = 7;
 
+/** First rules version in which `asOf` fails without a height or a time. */
+export const MOMENT_RULES = 7;
+
 /** First rules version with kinds of scheduled calls, failed calls in the state, and background jobs. */
 export const PIECE_RULES = 7;
 

@@ -60,6 +60,10 @@ describe("A versioned collection", () => {
     expect(() => query.asOf(["a", { time: "Tuesday" }])).toThrow("milliseconds");
   });
 
+  test.each([{}, { time: null }, { at: TIME }, TIME, null])("refuses asOf with %j, which names no moment", (moment) => {
+    expect(() => chainWith([5]).query.asOf(["a", moment])).toThrow("asOf takes { height } or { time }");
+  });
+
   test("pages through versions, the newest first", () => {
     const { query } = chainWith([1, 2, 3, 4, 5]);
     const ranges = [

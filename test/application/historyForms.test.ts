@@ -152,6 +152,12 @@ describe("A history that was written under version 6 of the rules", () => {
     expect(run({ read: ["open", 1] }, 8, 2, 7)).toBe('{"ok":true,"result":25000}');
   });
 
+  test("gives the present value without a moment only in old blocks", () => {
+    const { run } = migrate(converting);
+    expect(run({ read: ["open"] }, 7, 2, 6)).toBe('{"ok":true,"result":25000}');
+    expect(() => run({ read: ["open"] }, 8, 2, 7)).toThrow("asOf takes");
+  });
+
   test("is marked by the node if the chain's file cannot convert it", () => {
     const listMarks = (next: DefinedApplication<{}, {}, {}>, key: string) => {
       const versions = new EntryVersions(migrate(next).state, "debts", encodeKey(key));

@@ -119,7 +119,7 @@ const STATUS = {
   mempool: { count: 0 },
 };
 
-it.each([new Date(0), 5, { time: undefined }])(
+it.each([new Date(0), 5, { time: undefined }, { time: null }])(
   "asOf refuses %j, which names no moment, and asks no node",
   async (moment) => {
     const client = new ApplicationClient("assets", {} as never, {});

@@ -1,12 +1,19 @@
 /** Combines a stored history version with its converted value, for applications and clients. */
 import type { Conversion } from "./versionConversion.ts";
-import type { Version } from "./entryVersions.ts";
+import type { Moment, Version, VersionRange } from "./entryVersions.ts";
 
 export function applyConversion(stored: Version, { converted, unconverted }: Conversion): Version {
   if (converted === undefined && unconverted === undefined) return stored;
   const { value, ...facts } = stored;
   const original = { applicationVersion: stored.applicationVersion ?? 1, value };
   return { ...facts, ...(converted ?? { unconverted: unconverted as string }), original };
+}
+
+/** Describes why an argument names no moment; undefined if it has a height or a time. */
+export function findMomentFault(method: string, moment: Moment): string | undefined {
+  const { height, time } = Object(moment) as VersionRange;
+  if ((height ?? time ?? null) !== null) return undefined;
+  return `${method} takes { height } or { time }, such as { time: date.getTime() }`;
 }
 
 export function describeUnconvertedValue(collection: string, { original, unconverted }: Version): string {

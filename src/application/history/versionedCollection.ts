@@ -1,14 +1,14 @@
 /** A collection that keeps the versions of its entries. */
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { type StateAccess, type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
-import { FORM_RULES, RULES_VERSION } from "../../../chain/versions.ts";
+import { FORM_RULES, MOMENT_RULES, RULES_VERSION } from "../../../chain/versions.ts";
 import { StoredCollection } from "../collection.ts";
 import type { Kept } from "../indexes.ts";
 import { encodeKey, type Key, KEY_MAX_BYTES } from "../key.ts";
 import { type Conversion, convertVersion, type FormChange, toUnchangedMarkerKey } from "./versionConversion.ts";
 import { toDeferredVersionsKey, findPendingVersion, recordPendingVersion } from "./pendingVersions.ts";
 import type { HistoryRecorder } from "./historyRecorder.ts";
-import { applyConversion, describeUnconvertedValue } from "./convertedVersion.ts";
+import { applyConversion, describeUnconvertedValue, findMomentFault } from "./convertedVersion.ts";
 import {
   type History,
   type HistoryPrefixes,
@@ -40,6 +40,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
   readonly #recorder: HistoryRecorder | undefined;
   readonly #changes: readonly FormChange[] | undefined;
   readonly #deferralKey: string;
+  readonly #needsMoment: boolean;
   #isWritten = false;
 
   /**
@@ -59,6 +60,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     this.#prefixes = toHistoryPrefixes(name);
     this.#recorder = recorder;
     this.#changes = rules >= FORM_RULES ? changes : undefined;
+    this.#needsMoment = rules >= MOMENT_RULES;
     this.#deferralKey = toDeferredVersionsKey(name);
   }
 
@@ -100,6 +102,8 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
   }
 
   asOf(key: K, moment: Moment): V | undefined {
+    const fault = findMomentFault("asOf", moment);
+    if (fault !== undefined && this.#needsMoment) throw new TypeError(fault);
     const [version] = this.history(key, { ...moment, limit: 1 });
     if (version?.unconverted) throw new TransactionFailed("OLD_FORM", describeUnconvertedValue(this.#name, version));
     return version?.value;
