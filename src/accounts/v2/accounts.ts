@@ -33,6 +33,7 @@ import {
   recordOrganisationChange,
   removeOrganisation,
   requireEnoughAdmins,
+  requireKnownOrganisation,
   requireNewAccount,
   requireNewKey,
   requireNewOrganisation,
@@ -57,7 +58,7 @@ import {
 import {
   type Account,
   type AccountFailure,
-  type AccountParts,
+  type AccountFileParts,
   ADMIN,
   type Caller,
   FAILURES,
@@ -141,7 +142,7 @@ export type AddsAccounts<Role extends string, Inbox extends boolean = false> = <
 >(
   application: DefinedApplication<P, O, Q, Name, Code>,
 ) => DefinedApplication<
-  Merged<P, AccountParts<Role>>,
+  Merged<P, AccountFileParts<Role>>,
   [Inbox] extends [true] ? Merged<O, AccountOperations<Role> & InboxOperations> : Merged<O, AccountOperations<Role>>,
   Merged<Q, AccountQueries<Role>>,
   Name,
@@ -354,7 +355,9 @@ export function accounts<const Role extends string = never, const Inbox extends 
           organisation: optional(nameShape),
           after: optional(text(/^[a-z0-9/-]{0,81}$/, "the name of an account")),
         }),
-        ({ organisation, after }, { namedAccounts, organisations }) => {
+        ({ organisation, after }, state) => {
+          requireKnownOrganisation(state, organisation);
+          const { namedAccounts, organisations } = state;
           const range = { prefix: organisation === undefined ? "" : `${organisation}/`, after, limit: PAGE_SIZE };
           return Array.from(namedAccounts.entries(range), ([own, entry]) => ({
             name: own,

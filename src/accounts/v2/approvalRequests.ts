@@ -6,7 +6,7 @@
  * final, too.
  */
 import { sha256 } from "../../application/index.ts";
-import { getAccount, findOrganisationRemoval, listRetainedRoles } from "./members.ts";
+import { getAccount, findOrganisationRemoval, listRetainedRoles, requireKnownOrganisation } from "./members.ts";
 import { isPartyMember, countApprovals, indexParties, countPossibleApprovals } from "./approvalParties.ts";
 import { stringifySorted } from "./sealedFormat.ts";
 import {
@@ -418,6 +418,7 @@ export function listPendingRequests(
   now: Moment,
   findObstacle?: FindObstacle,
 ): PendingPage {
+  requireKnownOrganisation(state, organisation);
   const characters = hasInbox(state) ? INBOX_PAGE_CHARACTERS : PAGE_CHARACTERS;
   const caller = account === undefined ? undefined : { name: account, ...getAccount(state, account) };
   const party = organisation ?? caller?.organisation ?? ANY_PARTY;

@@ -3,6 +3,7 @@ import {
   type Account,
   ADMIN,
   type Caller,
+  hasInbox,
   type Moment,
   type Organisation,
   type OrganisationChange,
@@ -119,6 +120,11 @@ export function createOrganisation(
 export function findOrganisationRemoval({ organisationChanges }: View, name: string): Moment | undefined {
   const [removal] = organisationChanges.by("removed", name).values({ limit: 1 });
   return removal;
+}
+
+/** With the option `inbox`, fails a list for an organisation that has never existed, which would be empty. */
+export function requireKnownOrganisation(state: View, name: string | undefined): void {
+  if (name !== undefined && hasInbox(state) && findOrganisationRemoval(state, name) === undefined) getOrganisation(state, name);
 }
 
 export function getNextChangeNumber({ organisationChanges }: View): number {

@@ -28,6 +28,19 @@ function open(chain: Chain, count: number, describe: (at: number) => object = ()
 const listInbox = (chain: Pick<Chain, "query">, account = "north/bob") =>
   chain.query.pendingApprovals({ account }).requests.map(({ request }) => request);
 
+test("A list for a misspelt organisation or account names the cause, and one for a removed organisation does not fail", () => {
+  const chain = begin();
+  const { pendingApprovals, listAccounts } = chain.query;
+  for (const list of [pendingApprovals, listAccounts])
+    expect(() => list({ organisation: "nroth" })).toThrow("there is no organisation nroth");
+  expect(() => pendingApprovals({ account: "north/bop" })).toThrow("there is no account north/bop");
+  expect(() => pendingApprovals({ account: "nroth/bob" })).toThrow("there is no account nroth/bob");
+  const { request } = chain.as("north1").removeOrganisation({ name: "west" }).result;
+  chain.as("south1").approve({ request });
+  expect(listAccounts({ organisation: "west" })).toMatchObject([{ active: false }, { active: false }]);
+  expect(pendingApprovals({ organisation: "west" }).requests).toEqual([]);
+});
+
 test("One signature approves a hundred requests, and those that fail leave no entry, version, event or call", () => {
   const chain = begin();
   const requests = open(
