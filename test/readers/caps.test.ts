@@ -1,7 +1,7 @@
 /** The readers of blocks on a chain with caps, whose blocks have a bill. */
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { encodeCap } from "../../chain/producers/caps.ts";
+import { encodeCap } from "../../chain/producers/usageCaps.ts";
 import { CLAUSE, formatClauses } from "../../chain/producers/clauses.ts";
 import { readExport } from "../../src/inspect/exportChain.ts";
 import { makeChain, PRODUCER_KEYS, SMALL_CHAIN } from "../fixtures/makeChain.ts";

@@ -58,7 +58,7 @@ import {
 import {
   type Account,
   type AccountFailure,
-  type AccountFileParts,
+  type AccountParts,
   ADMIN,
   type Caller,
   FAILURES,
@@ -142,7 +142,7 @@ export type AddsAccounts<Role extends string, Inbox extends boolean = false> = <
 >(
   application: DefinedApplication<P, O, Q, Name, Code>,
 ) => DefinedApplication<
-  Merged<P, AccountFileParts<Role>>,
+  Merged<P, AccountParts<Role>>,
   [Inbox] extends [true] ? Merged<O, AccountOperations<Role> & InboxOperations> : Merged<O, AccountOperations<Role>>,
   Merged<Q, AccountQueries<Role>>,
   Name,

@@ -124,7 +124,8 @@ export function findOrganisationRemoval({ organisationChanges }: View, name: str
 
 /** With the option `inbox`, fails a list for an organisation that has never existed, which would be empty. */
 export function requireKnownOrganisation(state: View, name: string | undefined): void {
-  if (name !== undefined && hasInbox(state) && findOrganisationRemoval(state, name) === undefined) getOrganisation(state, name);
+  if (name !== undefined && hasInbox(state) && findOrganisationRemoval(state, name) === undefined)
+    getOrganisation(state, name);
 }
 
 export function getNextChangeNumber({ organisationChanges }: View): number {

@@ -153,11 +153,13 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
       .toContain("DOCUMENTS_NOT_HELD");
 
     // A member announces a body that it never delivers. Both holders lack it, so it does not hold up a move.
-    await submitApproved(recipient, {
+    await submitWithAdminApproval(recipient, {
       setDocumentNodes: { nodes: [recipient.node.key, (await restored.fetchStatus()).node.key] },
     });
     const sent = await connect(stranger).attachJson("never", { about: "never", to: ["node1"] });
-    await submitApproved(stranger, { attach: { document: { ...sent, body: { ...sent.body, root: "0".repeat(64) } } } });
+    await submitWithAdminApproval(stranger, {
+      attach: { document: { ...sent, body: { ...sent.body, root: "0".repeat(64) } } },
+    });
     await expect
       .poll(async () => (await cairn(`status --url ${restored.url}`)).stdout, { timeout: timeoutMs, interval: 1_000 })
       .toMatch(/documents +3 files.*; no holder of node1 has 1 of these; holds all others/);

@@ -151,7 +151,7 @@ test.each<[string, (file: string) => void, string?]>([
 test("A file counts as absent until a holder gives a piece, or the node restarts", async () => {
   const [dir, sample] = [makeFolder(), makeSample()];
   const { file } = sample;
-  const countAbsent = ({ index }: typeof store) => index.listTotals().reduce((sum, { absent }) => sum + absent, 0);
+  const countAbsent = ({ index }: typeof store) => index.listUsageTotals().reduce((sum, { absent }) => sum + absent, 0);
   const store = openStore(dir);
   await apply(store, [sample]);
   await store.run({ kind: "defer", file, state: "fetching", dueAt: 1, isAbsent: true });

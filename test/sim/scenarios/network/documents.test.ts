@@ -250,15 +250,15 @@ test("A relay cannot confirm a copy of a document that was never delivered, whic
 
 test("A new holder soon tells the files that its organisation has from those that a silent member never delivered", () => {
   const { cluster, parties, commit, settle, listVerdicts } = open({ followers: 1 });
-  commit((edit) => edit.setNodes("north", [cluster.node(0).key]));
+  commit((edit) => edit.setDocumentNodes("north", [cluster.node(0).key]));
   const announce = (at, count: number) =>
     commit((edit) => Array.from({ length: count }, () => parties.attach(edit, at, "west", ["north"], 100)));
   const [undelivered, delivered] = [announce(undefined, 30), announce(cluster.node(3), 3)];
   settle();
   const invented = Array.from({ length: NODES_MAX }, (_, at) => `${at + 1}`.repeat(64));
-  commit((edit) => edit.setNodes("west", invented));
+  commit((edit) => edit.setDocumentNodes("west", invented));
   tamper(cluster, 4, (sent) => (invented.includes(sent.query?.holder) ? [] : [sent]));
-  commit((edit) => edit.setNodes("north", [cluster.node(0).key, cluster.node(4).key]));
+  commit((edit) => edit.setDocumentNodes("north", [cluster.node(0).key, cluster.node(4).key]));
   for (const ms of [30_000, 120_000]) {
     cluster.advance(ms);
     expect(new Set(undelivered.flatMap((id) => listVerdicts(4, id)))).toEqual(new Set(["absent"]));
