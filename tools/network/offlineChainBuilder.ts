@@ -175,7 +175,7 @@ export class OfflineChainBuilder {
     return this.buildBlock(time, (push) => {
       const made = names.map((name) => (makeTransaction as NonNullable<typeof makeTransaction>)(name, time));
       for (const bytes of [...made, ...more(time, head)])
-        if (!push(bytes, onBlockFull && ["BLOCK_FULL"])) onLeftOut?.();
+        if (!push(bytes, onBlockFull && ["BLOCK_FULL"])) onBlockFull?.();
     });
   }
 
