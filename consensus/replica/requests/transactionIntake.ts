@@ -393,13 +393,11 @@ export class TransactionIntake {
     // Clear the request for a block unless this node leads. A former leader would otherwise start view changes for work
     // that no other node has.
     if (this.#engine().state.status !== "leader") this.#core.mempool.setBlockRequested(false);
-    for (const refused of this.#screening.recheckPending()) {
-      this.#workload.remove(refused);
+    if (this.#screening.recheckPending().length > 0)
       this.#forwardAgainAt = Math.min(this.#forwardAgainAt, this.#core.now() + FORWARD_RETRY_MS);
-    }
-    // Stop counting postponed transactions as backlog. After `expiryAheadMs` is lowered they can wait for hours, and
-    // would block new submissions.
-    for (const entry of this.#core.mempool.drainPostponed()) this.#workload.remove(entry);
+    // Stop counting postponed, refused and left-out transactions as backlog. They can wait until they expire, and would
+    // block new submissions.
+    for (const entry of this.#core.mempool.drainSetAside()) this.#workload.remove(entry);
     for (const entry of this.#caps.releaseHeldTransactions()) this.#unforwarded.set(entry.id, entry);
     this.#dropForwardedOverLimits();
     if (this.#wasRetainingForwarded && !this.#keepsForwarded) this.#core.mempool.dropForwarded();
