@@ -151,6 +151,7 @@ describe("a node whose disk holds spoiled copies", () => {
     restartSpoiled(cluster, (height) => height === 5);
     cluster.advance(10_000);
     expect(disk.signedUpTo).toBe(0);
+    expect(disk.copy().signedUpTo).toBe(0);
     cluster.heal();
     cluster.runUntil("it is recorded", () => disk.signedUpTo === disk.irreversibleHeight, 20_000);
     expect(spoiledOn(cluster)).toEqual([]);
