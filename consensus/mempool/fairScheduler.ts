@@ -153,6 +153,20 @@ export class FairScheduler<T extends Payable> {
     return this.#chooseAccount(ms) !== undefined;
   }
 
+  /**
+   * Counts the waiting transactions of members that are not throttled. A member with less than half of its burst left
+   * counts as throttled, because it gets only a few transactions before it waits again.
+   */
+  countUnthrottled(): number {
+    let count = 0;
+    for (const account of this.#accounts.values()) {
+      const { queue } = account;
+      if (queue.count === 0 || this.#hasUsedMostTime(account, BURST_MS / 2)) continue;
+      if (queue.hasQuick || this.#canRunSlowTransaction(account)) count += queue.count;
+    }
+    return count;
+  }
+
   /** Chooses the next transaction to execute; undefined if none is eligible. */
   selectNext(): ExecutionGrant<T> | undefined {
     const account = this.#chooseAccount(0);
