@@ -30,6 +30,22 @@ export const GUARANTEES: readonly MutationSpec[] = [
   },
   {
     tag: "B15",
+    name: "a leader owes only twice the time by which it overruns its turn",
+    file: "consensus/bft/leaderOverrunPenalties.ts",
+    find: "const PENALTY_FACTOR = 6;",
+    replace: "const PENALTY_FACTOR = 2;",
+    tests: ["test/sim/scenarios/guarantees/floods.test.ts"],
+  },
+  {
+    tag: "B15",
+    name: "a flood's backlog puts the others' transactions into one block",
+    file: "consensus/replica/blocks/blockProducer.ts",
+    find: "mempool.shares.countUnthrottled()",
+    replace: "mempool.pendingCount",
+    tests: ["test/sim/scenarios/guarantees/floods.test.ts"],
+  },
+  {
+    tag: "B15",
     name: "a slow step counts as time of the disk",
     file: "consensus/replica/stepEffects.ts",
     find: "write.begunAt += ms;",
