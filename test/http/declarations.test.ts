@@ -10,7 +10,7 @@ import { appOf, FakeNode } from "./fakeNode.ts";
 const API = join(import.meta.dirname, "..", "..", "src", "api");
 const files = readdirSync(API, { recursive: true, encoding: "utf8" }).filter((file) => file.endsWith(".ts"));
 const modules = await Promise.all(files.map((file) => import(join(API, file)) as Promise<object>));
-const ROUTES = modules.flatMap((each) => Object.values(each)).filter((each): each is Route => each?.isAnswer);
+const ROUTES = modules.flatMap((each) => Object.values(each)).filter((each): each is Route => each?.isValidResponse);
 
 test("The server has a handler for every route that src/api declares", async () => {
   const app = await appOf(new FakeNode());
