@@ -172,8 +172,9 @@ export function buildConsistencyProof(hashes: Uint8Array, firstSize: number): Ui
   const proof: Uint8Array[] = [];
   let start = 0;
   let end = count;
-  let first = firstSize; // leaves of the first tree in start..end
-  let known = true; // the first tree is start..end itself and its root is known to the verifier
+  let first = firstSize; // number of the first tree's leaves in start..end
+  // True while `start` is 0. If it stays true, the final range is the first tree, whose root the verifier knows.
+  let known = true;
   while (first < end - start) {
     const split = start + findPowerOfTwoBelow(end - start);
     if (first <= split - start) {

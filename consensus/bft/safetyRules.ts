@@ -191,7 +191,7 @@ export function findViewToJoin(views: readonly number[], view: number, faults: n
 export type ViewOpening =
   /** A timeout certificate for `view`, and the highest block that its view changes report. */
   | { readonly kind: "timeout"; readonly view: number; readonly highest: BlockRef }
-  /** A prepare certificate of `certified`; block 0 needs none. */
+  /** A prepare certificate for the block `certified`. Block 0 needs no certificate. */
   | { readonly kind: "handoff"; readonly certified: BlockRef };
 
 export type OpeningFault =

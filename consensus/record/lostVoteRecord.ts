@@ -32,7 +32,7 @@ export type LossRefusal =
   | { readonly code: "RECORD_IS_WHOLE" }
   /** The other producers cannot commit blocks without this one. */
   | { readonly code: "OTHERS_ARE_TOO_FEW"; readonly producers: number }
-  /** The disk shows no other producers. It may lack the blocks that added some. */
+  /** The stored chain lists no other producer, but it may lack the blocks that added producers. */
   | { readonly code: "SEEMS_ALONE"; readonly producers: number };
 
 export interface ConfirmedLoss {

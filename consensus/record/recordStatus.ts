@@ -7,9 +7,9 @@ import type { EngineName } from "../../chain/producers/engineName.ts";
 export type RecordStatus =
   /** The record contains every vote, ack and view change that may still count. */
   | "whole"
-  /** The record is missing, damaged, or from an old backup. The producer promises nothing. */
+  /** The record is missing, damaged, or from an old backup, so the producer sends no votes, acks or view changes. */
   | "lost"
-  /** An operator has confirmed the loss. The producer promises nothing until all others have answered [S13]. */
+  /** An operator has confirmed the loss. The producer abstains until all other producers have answered it [S13]. */
   | "confirmedLost";
 
 /** The stored fields that encode a vote record's status. Other releases read them, and `cairn inspect` shows them. */

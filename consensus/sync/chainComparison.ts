@@ -56,9 +56,9 @@ function isUnderOldOrJointSet(old: string, next: string, { configuration }: Head
 }
 
 export type Conflict =
-  /** One chain continues under a producer set that has already handed over in the other chain. */
+  /** One chain continues under a producer set that the other chain has already replaced. */
   | { readonly kind: "outlived"; readonly wrong: "first" | "second"; readonly end: ProducerSetEnd }
-  /** One producer set has signed two different ends. This does not show which chain is right. */
+  /** One producer set has signed two different final blocks. This does not show which chain is right. */
   | { readonly kind: "changes"; readonly first: ProducerSetEnd; readonly second: ProducerSetEnd };
 
 /** Compares two chains. @returns undefined if both may be the same chain */

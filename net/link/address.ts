@@ -52,7 +52,7 @@ export function isAddress(text: string): boolean {
     parseAddress(text);
     return true;
   } catch {
-    return false; // the caller says what an address is
+    return false; // The caller reports the expected address format.
   }
 }
 

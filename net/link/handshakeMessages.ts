@@ -111,7 +111,7 @@ function parseJson(payload: Uint8Array): unknown {
   try {
     return JSON.parse(text) as unknown;
   } catch {
-    return undefined; // not JSON; the schema reports it
+    return undefined; // The text is not JSON, which the schema check then reports.
   }
 }
 

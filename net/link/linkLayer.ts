@@ -174,7 +174,7 @@ export class LinkLayer {
   setDialTarget(address: string, peer?: PeerKey): void {
     const parsed = parseAddress(address);
     const expected = peer ?? parsed.peer;
-    toDialAddress(parsed.text, expected); // throws here and not at every dial
+    toDialAddress(parsed.text, expected); // Throws for a bad address once, instead of at every dial.
     this.#dialer.setConfiguredAddress(parsed.text, expected);
   }
 

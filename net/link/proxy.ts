@@ -41,7 +41,7 @@ export function parseProxyUrl(text: string): ProxyServer | undefined {
     const authorization = credentials === ":" ? undefined : `Basic ${Buffer.from(credentials).toString("base64")}`;
     return { host: hostname.replaceAll(/[[\]]/g, ""), port: Number(port || 80), authorization };
   } catch {
-    return undefined; // the error would quote the password
+    return undefined; // The error is dropped, because it would quote the password.
   }
 }
 

@@ -97,7 +97,7 @@ export class Routing {
     this.#send = send;
     this.#table = new RouteTable((key) => host.isVoter(key));
     this.onProducersChanged();
-    this.#changedRoutes.clear(); // there are no neighbours yet
+    this.#changedRoutes.clear(); // No peer is connected yet, so no route update is due.
     this.#tellAllAt = host.now() + ROUTE_UPDATE_INTERVAL_MS;
   }
 

@@ -46,7 +46,7 @@ const IGNORED_FILE_NAMES: ReadonlySet<string> = new Set([
   "lock-journal",
   "lost+found",
   MANIFEST_FILE + TEMPORARY_SUFFIX,
-  `${MANIFEST_FILE}.new`, // of releases up to 0.4.0
+  `${MANIFEST_FILE}.new`, // the temporary manifest of releases up to 0.4.0
 ]);
 
 /**
@@ -202,7 +202,7 @@ function writeEmptyManifest({ genesis: { chainId, terms } }: BackupSource, folde
   const code = terms.code === undefined ? [] : [terms.code];
   const manifest: Manifest = { format: BACKUP_FORMAT, chainId, completedAt: null, parts: [], evidence: [], code };
   writeManifest(folder, manifest);
-  rmSync(join(folder, BASE_FILE), { force: true }); // of a first run that has failed
+  rmSync(join(folder, BASE_FILE), { force: true }); // A failed first run may have left this file.
   return manifest;
 }
 

@@ -199,7 +199,7 @@ async function* readCommittedBlocks(
   for await (const read of typeof blocks === "function" ? blocks(from) : blocks) {
     const { block } = read;
     const { height, irreversibleHeight } = block.header;
-    if (height === 0 || (isFirst && height < from)) continue; // block 0 follows from the genesis
+    if (height === 0 || (isFirst && height < from)) continue; // Block 0 is derived from the genesis.
     if (isFirst && height > 1 && from === 1 && anchor === undefined) {
       const detail = "the blocks begin here, and a node is made from all blocks from height 1 on";
       throw new FaultFound("chain row", detail, { height });

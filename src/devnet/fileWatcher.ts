@@ -77,7 +77,7 @@ function readPackageJsonFingerprint(file: string | undefined): string {
   try {
     return JSON.stringify(readPackageJson(file ?? "")["cairn"]) ?? "";
   } catch {
-    return ""; // it is missing, or being written
+    return ""; // The file is missing, or is being written.
   }
 }
 

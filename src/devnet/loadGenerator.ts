@@ -86,7 +86,7 @@ export class LoadGenerator {
       this.#latenciesMs.push(performance.now() - started);
       if (this.#latenciesMs.length > LATENCY_SAMPLES_MAX) this.#latenciesMs.shift();
     } catch {
-      this.#recordFailures("UNREACHABLE", count); // the node is down; the table shows which
+      this.#recordFailures("UNREACHABLE", count); // The status table shows which node is down.
     } finally {
       this.#requests--;
     }

@@ -34,7 +34,7 @@ export async function* watchNodeActivity(url: string, logFile: string, signal: A
     if (skipsLogged) readFileSync(log, "utf8");
     for await (const { transactions = [], receipts } of client.stream({ signal })) {
       names.clear();
-      const written = readFileSync(log, "utf8"); // what was added since the last time
+      const written = readFileSync(log, "utf8"); // Reads only the text appended since the last read.
       for (const [, text = ""] of written.matchAll(/ error \[application\] (.*)/g)) yield { kind: "error", text };
       for (const [i, { id, operations, author }] of transactions.entries()) {
         const authorName = author === undefined ? undefined : await fetchAuthorName(author, id);

@@ -67,7 +67,7 @@ function readProcessName(pid: string): string {
   try {
     return readFileSync(`/proc/${pid}/comm`, "utf8").trim();
   } catch {
-    return ""; // it has ended
+    return ""; // The process has exited.
   }
 }
 

@@ -198,7 +198,8 @@ export function withSettings(text: string, chosen: Partial<Record<SettingName, S
       try {
         return JSON.stringify(flattenTable(parseToml(toml)).get(setting)) === JSON.stringify(value);
       } catch {
-        return false; // the value had several lines, or the section is written in another way
+        // An edit can break the TOML, if the old value had several lines or the section uses another syntax.
+        return false;
       }
     };
     if (has(result)) continue;

@@ -33,7 +33,7 @@ export function checkGenesisState(file: string, state: StateFile): void {
     const snapshot = StoredSnapshot.open(file);
     try {
       const { parts, root } = snapshot.root;
-      for (const _ of snapshot.readParts()); // each is checked
+      for (const _ of snapshot.readParts()); // Reading a chunk verifies it.
       if (parts === state.parts && root === state.root) return;
     } finally {
       snapshot.close();

@@ -78,7 +78,7 @@ export function writeNodeKey(file: string, key: NodeKey): Result<undefined, KeyE
     fsyncSync(descriptor);
     return ok(undefined);
   } catch (error) {
-    rmSync(file, { force: true }); // a part of a key is useless
+    rmSync(file, { force: true }); // A partly written key file is useless.
     return err({ code: "KEY_UNWRITABLE", file, message: describeWriteError(file, error) });
   } finally {
     closeSync(descriptor);

@@ -59,7 +59,7 @@ export function readUnusedKeyMarker(dir: string, { publicKey }: NodeKey): Unused
     const { member, keyFile } = unusedKeySchema.parse(readJsonValue(join(dir, UNUSED_KEY_FILE)));
     return member.key === publicKey ? { member, isOriginal: keyFile === readKeyFileInodeId(dir) } : undefined;
   } catch {
-    return undefined; // the operator is asked then
+    return undefined; // Without a valid marker, the operator is asked whether the key is unused.
   }
 }
 

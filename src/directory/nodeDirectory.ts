@@ -119,7 +119,7 @@ export function createNodeDirectory(
     if (!has(NODE_FILES.genesis)) write(NODE_FILES.genesis, formatGenesisFile(genesis), 0o644);
     const config = join(dir, NODE_FILES.config);
     if (has(NODE_FILES.config)) writeAtomically(config, withSettings(readText(config), settings));
-    else write(NODE_FILES.config, formatConfigTemplate(settings), 0o600); // it may hold the token
+    else write(NODE_FILES.config, formatConfigTemplate(settings), 0o600); // The file may contain a token.
     if (!isPrepared) write(NODE_FILES.key, encodeNodeKeyPem(key), 0o600);
     if (packed !== undefined) {
       if (!has(CODE_FOLDER)) made.push(join(dir, CODE_FOLDER));
@@ -274,7 +274,8 @@ export function createInitialVoteRecord(
   } catch (error) {
     if (getErrorMessage(error) === application.unfit)
       return err({ code: "APPLICATION_UNKNOWN", messages: [application.unfit] });
-    return err({ code: "INITIAL_STATE_INVALID", messages: [getErrorMessage(error)] }); // the application names the member
+    // The application's error message identifies the invalid field.
+    return err({ code: "INITIAL_STATE_INVALID", messages: [getErrorMessage(error)] });
   }
 }
 

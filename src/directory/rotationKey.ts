@@ -57,7 +57,7 @@ export function makeNextKey(dir: string, own: NodeKey): Result<NodeKey, string> 
   try {
     const { uid, gid } = statSync(dir).uid === 0 ? statSync(present) : statSync(dir);
     if (process.geteuid?.() === 0) chownSync(unfinished, uid, gid);
-    linkSync(unfinished, file); // unlike a rename, this never replaces a key that a proposal may name
+    linkSync(unfinished, file); // Unlike a rename, a link never overwrites a key that a proposal may refer to.
     syncDirectory(dir);
     return ok(key);
   } catch (error) {

@@ -326,7 +326,8 @@ function toTargetError(error: unknown): TargetError {
   const { code = "", severity, detail } = error as Partial<Record<"code" | "severity" | "detail", string>>;
   // Connecting to a host name with several addresses fails with an AggregateError. Show its first error.
   const message = error.message || (error instanceof AggregateError ? String(error.errors[0]?.message) : code);
-  if (severity === undefined) return new TargetError(message, true); // an error of the connection
+  // An error without a severity is a connection error, so a retry may help.
+  if (severity === undefined) return new TargetError(message, true);
   const hint = HINTS[code];
   const words = [detail === undefined ? message : `${message} (${detail})`, ...(hint === undefined ? [] : [hint])];
   return new TargetError(words.join("; "), TRANSIENT_SQLSTATES.test(code), code);

@@ -127,7 +127,7 @@ function getSystemUser(): string | undefined {
   try {
     return userInfo().username;
   } catch {
-    return undefined; // a container may run as a number without a name
+    return undefined; // A container may run under a user id that has no name.
   }
 }
 
@@ -171,7 +171,7 @@ function listTlsSettings(given: Parameters, env: Environment): readonly Encrypti
       return [unchecked];
     case "require":
       return [ca === undefined ? unchecked : anyName];
-    case "verify-ca": // without a file, authorities of the public count, and then the name is all that tells servers apart
+    case "verify-ca": // Without a CA file, public CAs are trusted, so only the host name check identifies the server.
       return [ca === undefined ? checked : anyName];
     case "verify-full":
       return [checked];

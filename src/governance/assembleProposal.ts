@@ -93,7 +93,7 @@ export function canOverwriteProposalFile(name: string, { status, now, listed, ti
   try {
     file = readProposal(name);
   } catch {
-    return false; // a file of something else
+    return false; // The file is not a readable proposal.
   }
   const { chainId, proposal, approvals } = file;
   if (chainId !== status.chainId) return false;

@@ -56,8 +56,8 @@ export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey
     rmSync(unfinished, { force: true });
     unwrapOrFail(writeNodeKey(unfinished, next));
     try {
-      if (other !== undefined) retireKey(dir, other); // a thief may have it, too
-      linkSync(file, formerFile); // both keys are there at every moment
+      if (other !== undefined) retireKey(dir, other); // The second key may have been stolen too.
+      linkSync(file, formerFile); // Linking before the rename keeps both keys on disk at all times.
       renameSync(unfinished, file);
       removeRestoredKeyMarker(dir);
     } catch (error) {

@@ -9,17 +9,17 @@ export type Migration = NonNullable<NodeStatus["migration"]>;
 
 export type Concern =
   | { readonly code: "ENGINE_NEEDS_RULES"; readonly rules: number }
-  /** The set and the engine from which the tolerated failures follow. */
+  /** Reports how many failures the proposed producers tolerate under this consensus engine. */
   | { readonly code: "TOLERANCE"; readonly engine: EngineName; readonly producers: readonly ProducerEntry[] }
   | { readonly code: "NO_FAILURE_TOLERATED"; readonly engine: EngineName }
   | { readonly code: "BYZANTINE_TRUSTED"; readonly engine: EngineName; readonly accused: readonly ProducerEntry[] }
   | { readonly code: "VERSIONS_LACKING"; readonly lacking: readonly LackingVersion[] }
   | { readonly code: "CODE_OUTDATED"; readonly version: number; readonly inForce: number }
   | { readonly code: "ISOLATION_NEEDS_RULES"; readonly rules: number }
-  /** Only the signer's own computer is known to have the file. */
+  /** The proposed application file is known to exist only on the signer's computer, and not on a node. */
   | { readonly code: "CODE_NOT_AT_NODE" }
   | { readonly code: "CODE_NOT_INSTALLED"; readonly producers: readonly ProducerEntry[] }
-  /** Even after the missing approvals, fewer producers than a quorum have the code. */
+  /** Fewer producers than a quorum would have the proposed code, even after the missing approvals. */
   | { readonly code: "CODE_LACKS_QUORUM"; readonly needed: number; readonly have: number }
   | { readonly code: "MIGRATION_UNFINISHED"; readonly migration: Migration }
   | { readonly code: "NOT_TRIED"; readonly node: string; readonly why: string }
@@ -35,7 +35,7 @@ export type Concern =
   /** New producers are running, but do not answer at their proposed addresses. */
   | { readonly code: "PRODUCERS_HIDDEN"; readonly producers: readonly ProducerEntry[] }
   | { readonly code: "PRODUCERS_UNFIT"; readonly faults: readonly string[] }
-  /** `outdated` are the nodes that lack the rules of private chains. */
+  /** `outdated` lists the nodes whose release does not support the protocol version that a private chain needs. */
   | { readonly code: "PRIVATE_NEEDS_RULES"; readonly rules: number; readonly outdated: Peers["peers"] }
   | { readonly code: "CUT_OFF"; readonly nodes: readonly UnadmittedNode[] };
 

@@ -36,7 +36,7 @@ export async function replaceLostVoteRecord(
   const lock = acquireLock(dir);
   try {
     finishDatabaseSwap(dir);
-    replayJournal(dir); // it may hold the last promise
+    replayJournal(dir); // The journal may contain the newest vote record.
     const made = buildReplacementVoteRecord(dir, isAlone);
     if (!made.ok) return made;
     const { loss, chainId, record } = made.value;

@@ -218,7 +218,7 @@ function encodeOldChainOutcomes(
     const node = uncommitted[uncommitted.length - 1 - (last.height - height)];
     const stored = node === undefined ? chain.readBlockAt(height) : undefined;
     const block = node?.block ?? (stored && decodeStoredBlock(chain.file, stored));
-    if (block === undefined) return collector.encode(since); // it was deleted
+    if (block === undefined) return collector.encode(since); // The block was pruned.
     const { time } = block.header;
     if (last.height - height >= SEARCHED_BLOCKS_MAX && time < horizon) return collector.encode(since);
     const receipts = node?.execution ? listElements(node.execution.receipts) : receiptsIn(state.readReceipts(height));

@@ -136,7 +136,7 @@ export class DatabaseBuilder {
         hashes,
       );
     } catch (error) {
-      ftruncateSync(file, bytes); // for the next try
+      ftruncateSync(file, bytes); // Removes the partly written footer, for the next attempt.
       throw error;
     } finally {
       closeSync(file);

@@ -73,7 +73,7 @@ export function finishDatabaseSwap(dir: string): void {
 }
 
 function moveDatabase(from: string, to: string): void {
-  if (!existsSync(from)) return; // it was taken before a crash
+  if (!existsSync(from)) return; // The file was already moved before a crash.
   // Remove the old write-ahead log first, or SQLite would apply it to the new database.
   removeWalFiles(to);
   moveFile(from, to);

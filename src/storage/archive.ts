@@ -121,7 +121,7 @@ class ArchiveSegment implements LocalHistorySource {
     try {
       if ((this.chain.readBlockAt(this.to)?.id ?? id) === id) return undefined;
     } catch (error) {
-      if (error instanceof StorageError) return undefined; // a damaged segment shows no fork
+      if (error instanceof StorageError) return undefined; // A damaged segment is not evidence of a fork.
       throw error;
     }
     this.isRemoved = true;
@@ -196,7 +196,7 @@ export class Archive {
     );
   }
 
-  /** Finds the candidate positions of a transaction in all segments, like `DerivedStore.lookup`. */
+  /** Finds the candidate positions of a transaction in all segments, like `DerivedStore.lookupTransaction`. */
   lookupTransaction(id: string): TransactionPlace[] {
     return this.#search(({ index }) => index?.lookup(id) ?? []);
   }

@@ -91,7 +91,7 @@ function openClosedDatabase(file: string, options: Database.Options): Connection
   try {
     connection = new Database(file, options);
     connection.pragma("query_only = 1");
-    connection.pragma("schema_version"); // reads the file, and so finds out whether that works
+    connection.pragma("schema_version"); // Forces a read, to detect whether the file can be opened.
     return connection;
   } catch (error) {
     connection?.close();

@@ -34,7 +34,7 @@ function tryRealPath(file: string): string {
   try {
     return realpathSync(file);
   } catch {
-    return file; // deleted meanwhile: nothing left to protect
+    return file; // The file was deleted meanwhile, so its path cannot be resolved.
   }
 }
 
@@ -48,9 +48,10 @@ export function getFileSize(file: string): number | undefined {
  * write-ahead log beside it. The file must exist.
  */
 export function checkDatabaseFile(file: string, kind: FileKind): void {
-  const path = realpathSync(file); // SQLite's own files are beside it, and not beside a link
-  if (openCounts.has(path)) return; // whoever opened it has checked it
-  if ((getFileSize(`${path}-journal`) ?? 0) > 0) return; // its making was interrupted: SQLite undoes it first
+  const path = realpathSync(file); // SQLite keeps its journal and log beside a symlink's target.
+  if (openCounts.has(path)) return; // The file is already open, and was checked then.
+  // A journal means that the file's creation was interrupted. SQLite rolls that back when it opens the file.
+  if ((getFileSize(`${path}-journal`) ?? 0) > 0) return;
   const header = readHeader(file);
   if (header.length < HEADER_BYTES) throw createTruncatedError(file, kind, header.length, HEADER_BYTES);
   if (header.toString("latin1", 0, MAGIC.length) !== MAGIC) {

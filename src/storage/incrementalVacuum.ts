@@ -85,7 +85,7 @@ export class IncrementalVacuum {
   #vacuumSlice(): void {
     const pages = Math.min(SLICE_BYTES / readPageBytes(this.#connection), this.#surplus);
     const left = this.#surplus - pages;
-    this.#surplus = 0; // if the disk is too full for this, the next try comes much later
+    this.#surplus = 0; // If the vacuum throws, as on a full disk, this delays the next attempt.
     this.#connection.pragma("synchronous = NORMAL");
     try {
       this.#connection.pragma(`incremental_vacuum(${pages})`);

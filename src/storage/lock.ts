@@ -112,7 +112,7 @@ function readPidNamespace(): string {
   try {
     return readlinkSync("/proc/self/ns/pid");
   } catch {
-    return ""; // not Linux: the whole machine has one
+    return ""; // Outside Linux, all processes share one PID namespace.
   }
 }
 

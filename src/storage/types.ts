@@ -137,7 +137,7 @@ export class StorageError extends Error {
 
 /** A cursor into either all entries of the state, or the changed entries. */
 export type ChangesPlace =
-  /** Selects the entries after the key `after`. The state was at height `since` when the first page was read. */
+  /** Selects the entries after the key `after`. `since` is the state's height when the first page was read. */
   | { readonly kind: "entries"; readonly after?: Uint8Array; readonly since?: number }
   /** Selects the entries changed above a height. `offset` is a position within the keys of the next flush. */
   | { readonly kind: "changes"; readonly above: number; readonly offset?: number };

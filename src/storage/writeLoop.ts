@@ -222,7 +222,7 @@ class WriteLoop<W> {
   #close(): void {
     if (this.#state === "waitingToRetry") {
       clearTimeout(this.#retryTimer);
-      this.#retry(); // once more, now with #closing set: a failure stops the loop and this runs again
+      this.#retry(); // A last attempt. With #closing set, a failure stops the loop and calls #close again.
       return;
     }
     const unwrittenBytes = this.#queue.reduce((sum, queued) => sum + queued.bytes, 0);
@@ -273,7 +273,7 @@ function readCpuWaitMs(): number {
 export type ToWriter =
   | { readonly kind: "writes"; readonly writes: readonly ArrayBuffer[] }
   | { readonly kind: "request"; readonly request: number; readonly body: unknown }
-  /** The thread writes what is queued, and ends. */
+  /** Asks the thread to finish the queued writes and exit. */
   | { readonly kind: "close" };
 
 export type FromWriter =
@@ -293,7 +293,7 @@ export type FromWriter =
   | { readonly kind: "failed"; readonly error: PlainStorageError; readonly retrying: boolean }
   /** Writing has succeeded again after a failure with `retrying`. */
   | { readonly kind: "recovered" }
-  /** The index is damaged and switched off. */
+  /** The transaction index is damaged, and has been disabled. */
   | { readonly kind: "partLost"; readonly error: PlainStorageError }
   | { readonly kind: "answer"; readonly request: number; readonly body: unknown }
   | { readonly kind: "requestFailed"; readonly request: number; readonly error: PlainStorageError }

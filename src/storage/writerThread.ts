@@ -144,7 +144,7 @@ export class WriterThread {
         this.#opened.resolve(message.info);
         return;
       case "cannotOpen":
-        this.#state = "closing"; // it ends by itself
+        this.#state = "closing"; // The thread exits by itself.
         this.#opened.reject(deserializeStorageError(message.error));
         return;
       case "committed": {

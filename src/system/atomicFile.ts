@@ -86,7 +86,7 @@ export function writeExclusive(file: string, content: string | Uint8Array, mode?
 function replaceFile(file: string, content: string | Uint8Array, before: Stats | undefined): void {
   const unfinished = file + TEMPORARY_SUFFIX;
   try {
-    rmSync(unfinished, { force: true }); // a crash may have left it
+    rmSync(unfinished, { force: true }); // A crash may have left the temporary file.
     const descriptor = openExclusive(unfinished);
     if (before !== undefined) copyOwnerAndMode(descriptor, before);
     writeAndClose(descriptor, content);

@@ -23,7 +23,7 @@ export function readCgroupLimitBytes(root = "/"): number {
     try {
       return readText(join(root, ...path));
     } catch {
-      return ""; // not Linux, or no such controller
+      return ""; // The system is not Linux, or has no cgroup memory controller.
     }
   };
   const names = /^0::(.*)$/m.exec(read("proc/self/cgroup"))?.[1]?.split("/") ?? [];

@@ -43,7 +43,7 @@ export function listenToSignals(end: (signal: string) => void, readAgain: () => 
     if (!isOnTerminal) return readAgain();
     timer ??= setTimeout(() => {
       timer = undefined;
-      if (isEnding) return; // to `end`, a late signal would be somebody who loses patience
+      if (isEnding) return; // `end` would treat a second call as a repeated request to stop.
       if (hasTerminal()) readAgain();
       else endBy("SIGHUP");
     }, HANGUP_CHECK_DELAY_MS);

@@ -126,7 +126,7 @@ async function writeAtFixedRate(
     const due = Math.min(writes * seconds, (writes * (performance.now() - began)) / 1_000);
     while (all.length < due) {
       const write = writer.submit.set({ id: Math.floor(Math.random() * rows), at: Date.now() });
-      write.catch(() => undefined); // its error is thrown below
+      write.catch(() => undefined); // `Promise.all` below throws the error.
       all.push(write);
     }
   }

@@ -50,8 +50,8 @@ export interface DocumentIndex {
 /** A storage task for document files. Tasks are idempotent, and the tasks of one document run in order. */
 export type DocumentTask =
   /**
-   * Deletes the documents in `erased`. Takes each new file from the uploads or the disk, or else marks it "fetching".
-   * Then advances the change feed cursor.
+   * Deletes the documents in `erased`. Stores each new file if it is among the uploads or on disk, and otherwise marks
+   * it "fetching". Then advances the change feed cursor.
    */
   | {
       readonly kind: "apply";
@@ -61,11 +61,14 @@ export type DocumentTask =
       readonly erased: readonly string[];
     }
   | { readonly kind: "read"; readonly id: string; readonly file: FileReference; readonly piece: number }
-  /** Writes a verified piece to the partial file. Pieces come in any order. */
+  /** Writes a verified chunk to the partly downloaded file. Chunks arrive in any order. */
   | (LackingFile & { readonly kind: "write"; readonly piece: number; readonly data: Uint8Array })
-  /** Syncs the partial file, which is then held. */
+  /** Syncs the downloaded file to disk, and marks it as stored ("held"). */
   | { readonly kind: "finish"; readonly file: StoredFile }
-  /** Drops the partial file and counts a try. A held or erased file stays as it is. `dueAt` is in ms since the epoch. */
+  /**
+   * Deletes the partly downloaded file, and counts a failed attempt. A stored or erased file is not changed. `dueAt` is
+   * the time of the next attempt, in ms since the epoch.
+   */
   | (LackingFile & { readonly kind: "defer"; readonly state: Exclude<FileState, "held">; readonly dueAt: number });
 
 /** A node that has a document's body and its organisation's key file on its disk. */
@@ -81,7 +84,7 @@ export type DocumentEffect =
 
 export type DocumentInput =
   | { readonly kind: "documentTaskDone"; readonly request: number; readonly ok: boolean; readonly data?: Uint8Array }
-  /** The replica answers by `documentCopies` within 3 s, unless it halts. */
+  /** Asks which nodes store a document. The replica answers with `documentCopies` within 3 s, unless it halts. */
   | { readonly kind: "findDocumentCopies"; readonly request: number; readonly id: string };
 
 /** The state of the document protocol, as the shell reads it. */

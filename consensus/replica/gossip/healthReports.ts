@@ -150,7 +150,7 @@ export class HealthReports {
     const frame = encodeGossip(message);
     const lag = Math.max(0, this.#host.getChainHeight() - report.height);
     const isTrue = lag === 0 || time() - report.at <= HEIGHT_FRESH_MS;
-    this.#held.delete(signer); // so that the order is that of arrival
+    this.#held.delete(signer); // Deleting first keeps the map in order of arrival.
     this.#held.set(signer, { report, frame, heardAt: now(), lag: isTrue ? lag : undefined });
     if (isProducer(signer)) this.#broadcast(frame, from, signer);
     this.#evictOldest();

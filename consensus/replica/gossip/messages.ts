@@ -15,10 +15,13 @@ import { integer, list, object, optional, readJson, type ShapeValue, text } from
 
 export type GossipMessage =
   | DocumentMessage
-  /** `content` is JSON in {@link reportShape}. It is read only if its signer's reports are of interest. */
+  /**
+   * A node's health report. `content` is JSON in {@link reportShape}, and is parsed only if this node accepts reports
+   * from `signer`.
+   */
   | { readonly kind: "report"; readonly signer: PeerKey; readonly content: Uint8Array; readonly signature: Uint8Array }
   | { readonly kind: "codeRequest"; readonly code: string }
-  /** `file` is empty if the neighbour does not serve that code. */
+  /** The application file whose hash is `code`. `file` is empty if the peer does not serve it. */
   | { readonly kind: "codeResponse"; readonly code: string; readonly file: Uint8Array }
   | { readonly kind: "position"; readonly position: string }
   | { readonly kind: "proposal"; readonly signed: SignedProposal };

@@ -52,7 +52,7 @@ const PART_IN_FLIGHT = 2;
 
 type PullState =
   | { readonly kind: "idle" }
-  /** `until`: time at which the best offer is chosen. */
+  /** Peers are being asked for snapshot offers. The best offer is chosen at the time `until`. */
   | {
       readonly kind: "asking";
       readonly until: number;

@@ -36,13 +36,13 @@ import { PeerKnownBlocks } from "./peerKnownBlocks.ts";
 export type SyncPhase =
   /** The two nodes have not yet exchanged a matched pair of Hello messages. */
   | "start"
-  /** The peer's chain is better. The peer streams, and this node waits. */
+  /** The peer's chain is better, so this node waits for the peer to stream its blocks. */
   | "initLow"
   /** This node's chain is better. The search for the common ancestor continues. */
   | "initHigh"
   /** This node streams the blocks that the peer lacks, or the peer pulls them. */
   | "syncing"
-  /** The peer lacks nothing, or gets it over other links. New blocks are pushed or announced. */
+  /** The peer has all blocks, or receives them from other nodes. New blocks are pushed or announced. */
   | "idle";
 
 /** The complete state of a connection, for tests. */

@@ -80,7 +80,8 @@ function getDefaultFileName(first: SnapshotRecord): string {
 
 /** Starts the download of a node's snapshot, and also returns the node's irreversible height. */
 async function fetchSnapshot(url: string, flags: SnapshotFlags) {
-  const { irreversible } = await createCliClient({ ...flags, url }).status(); // says why a node cannot be asked
+  // The status request fails with a clear error if the node is unavailable.
+  const { irreversible } = await createCliClient({ ...flags, url }).status();
   return { bytes: await fetchByteStream(url, "/v1/snapshot", flags), newest: irreversible.height };
 }
 

@@ -30,7 +30,7 @@ interface StateChunk {
 
 export type InitialState =
   | { readonly kind: "whole"; readonly name: string; readonly value: unknown }
-  /** The file is read anew for each iteration. */
+  /** A state that is read in chunks. Each iteration reads the file again. */
   | { readonly kind: "pieces"; readonly name: string; readonly readChunks: () => Iterable<StateChunk> };
 
 /**

@@ -59,7 +59,8 @@ function formatStatus(status: NodeStatus): string {
   if (status.documents !== undefined) lines.push(["documents", formatDocumentStorage(status.documents)]);
   lines.push(["sync", formatSyncStatus(sync)]);
   if (snapshot !== undefined) {
-    const age = formatSeconds(Math.max(0, Date.now() - snapshot.time) / 1000); // by the clock of this machine
+    // The age is measured by the local clock.
+    const age = formatSeconds(Math.max(0, Date.now() - snapshot.time) / 1000);
     const megabytes = snapshot.bytes / 1e6;
     const size = megabytes < 10 ? Number(megabytes.toFixed(1)) : Math.round(megabytes);
     lines.push(["snapshot", `${snapshot.height}  ${age} old, ${size} MB`]);

@@ -53,7 +53,7 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
   if (existsSync(dir)) assertNotRunning(dir);
   assertValidPorts(flags);
   ignoreOutputErrors();
-  process.env["CAIRN_APPLICATION_TWICE"] ??= "true"; // for the node that this process starts
+  process.env["CAIRN_APPLICATION_TWICE"] ??= "true"; // The child node inherits this, and executes transactions twice.
   const ending = Promise.withResolvers<"end">();
   const stopListening = listenToSignals(
     () => ending.resolve("end"),
@@ -211,7 +211,7 @@ class DevNode {
     try {
       return isDeepStrictEqual(env, buildCorsEnvironment()) ? child : undefined;
     } catch {
-      return undefined; // The next child says what is wrong with package.json.
+      return undefined; // The next child process reports the error in package.json.
     }
   }
 
@@ -322,7 +322,7 @@ function runSeedScript(url: string, { dir }: Flags["dev"], changes: FileWatcher,
     signal,
     killSignal: "SIGKILL",
   });
-  child.on("error", () => undefined); // it is stopped with the node
+  child.on("error", () => undefined); // Stopping the node aborts the child, which raises an error.
   child.on("exit", (status) => {
     if (status === 0) return;
     changes.add(file);

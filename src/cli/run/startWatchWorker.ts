@@ -38,7 +38,7 @@ const onRequest: RequestListener = ({ url = "" }, response) => {
 };
 
 async function serve({ host, port, tls }: StartupMonitorData): Promise<void> {
-  if (port === 0) return; // nobody knows the port yet
+  if (port === 0) return; // The system has not chosen the port yet, so no client knows it.
   const files = tls && { cert: readPem(tls.certificate), key: readPem(tls.key), handshakeTimeout: IDLE_MS };
   const server = files
     ? (await import("node:https")).createServer(files, onRequest)

@@ -36,7 +36,7 @@ export async function monitorStartup(
   const servesAfterMs = isLarge ? 0 : logEveryMs;
   const workerData: StartupMonitorData = { host, port, tls, log: { ...log, colours }, logEveryMs, servesAfterMs };
   const worker = new Worker(WORKER, { workerData, execArgv: [] });
-  worker.on("error", () => undefined); // the node starts all the same
+  worker.on("error", () => undefined); // The node starts even if the monitor thread fails.
   // As PID 1 in a container, the process would ignore signals without a handler, so the listeners stay installed.
   const listenAgain = process.pid !== 1 && isLarge ? await useDefaultSignalHandling() : () => undefined;
   return {
@@ -60,7 +60,7 @@ function hasLargeFile(dir: string, depth = 1): boolean {
       return stats !== undefined && stats.size >= SMALL_FILE_BYTES;
     });
   } catch {
-    return false; // a folder such as lost+found, which is not the node's
+    return false; // Ignore an unreadable folder, such as lost+found.
   }
 }
 
@@ -70,7 +70,7 @@ function hasLargeFile(dir: string, depth = 1): boolean {
  * @returns a function that restores the listeners
  */
 async function useDefaultSignalHandling(): Promise<() => void> {
-  await turn(); // for signals that have come already
+  await turn(); // Lets the listeners handle signals that have already arrived.
   const taken = (["SIGTERM", "SIGINT"] as const).flatMap((signal) =>
     process.listeners(signal).map((listener) => ({ signal, listener })),
   );

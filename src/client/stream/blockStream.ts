@@ -292,7 +292,7 @@ export class BlockStream {
     const end = this.#successor?.height ?? Number.POSITIVE_INFINITY;
     if (topic !== undefined && height !== undefined && height >= place.next && (data === undefined || height > end)) {
       place.next = Math.min(height, end) + 1;
-      place.lastId = undefined; // the stream skipped the block before the next one
+      place.lastId = undefined; // The stream skipped the next block's parent, so its id is unknown.
       return this.#position;
     }
     if (data === undefined) return undefined;

@@ -31,7 +31,7 @@ export function installLingeringClose(app: FastifyInstance): void {
 /** Half-closes the connection after the response, and keeps reading while the client sends. */
 function closeAfterDrain(request: IncomingMessage): void {
   const { socket } = request;
-  if (!(socket instanceof Socket)) return; // a request that `inject` has made
+  if (!(socket instanceof Socket)) return; // A request from Fastify's `inject` has no real socket.
   // Overrides the method with which Node.js closes a connection after its last response.
   socket.destroySoon = () => {
     if (request.complete) return Socket.prototype.destroySoon.call(socket);

@@ -51,7 +51,7 @@ export class BackfillWriter {
     if (first <= 1) return undefined;
     const { reader } = this.#chain;
     const stored = reader.readBlockAt(first - 1) ?? reader.readBlockAt(first);
-    if (stored === undefined) return undefined; // pruned meanwhile
+    if (stored === undefined) return undefined; // The block was pruned meanwhile.
     const { id, header } = decodeStoredBlock(reader.file, stored);
     return { height: first - 1, id: header.height === first ? header.parent : id, time: header.time };
   }
@@ -119,7 +119,8 @@ export function findFirstIndexedBlock(chain: ChainReader): IndexedFrom | undefin
   try {
     return { height, time: readBlockTime(chain, height) };
   } catch (error) {
-    if (error instanceof StorageError) return { height, time: undefined }; // reading the damaged block reports it
+    // The damage is reported later, when the block itself is read.
+    if (error instanceof StorageError) return { height, time: undefined };
     throw error;
   }
 }

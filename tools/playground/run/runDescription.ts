@@ -71,12 +71,15 @@ export interface TimedAction {
 /** A user action in a run. Nodes are identified by their index. */
 export type Action =
   | { readonly kind: "kill" | "restart" | "loseDisk" | "submit"; readonly node: number }
-  /** "cut" holds up all messages between two nodes until the link is mended. "part" does so between two groups. */
+  /**
+   * "cut" delays all messages between two nodes until "mend" restores the link. "part" partitions two groups of nodes
+   * in the same way.
+   */
   | { readonly kind: "cut" | "mend"; readonly a: number; readonly b: number }
   | { readonly kind: "part"; readonly these: readonly number[]; readonly those: readonly number[] }
-  /** "clog" holds up blocks and transactions to a node. Short messages, such as votes and heartbeats, still arrive. */
+  /** "clog" delays blocks and transactions to a node. Short messages, such as votes and heartbeats, still arrive. */
   | { readonly kind: "clog" | "unclog"; readonly node: number }
-  /** Mends and unclogs all links. */
+  /** Restores all links that are cut or clogged. */
   | { readonly kind: "heal" }
   /** Makes each step of a node take this time. 0 makes it as fast as the others again. */
   | { readonly kind: "slow"; readonly node: number; readonly stepMs: number }
@@ -84,7 +87,7 @@ export type Action =
   | { readonly kind: "clock"; readonly node: number; readonly ms: number }
   /** Proposes a producer set, by a transaction that is submitted at `node`. */
   | { readonly kind: "propose"; readonly node: number; readonly producers: readonly number[] }
-  /** Proposes a producer set that commits by another engine. */
+  /** Proposes a producer set together with a change of the consensus engine. */
   | {
       readonly kind: "proposeEngine";
       readonly node: number;
