@@ -20,7 +20,9 @@ const MAY_GROW = 1.25;
 /** A node keeps at least 512 blocks, and those of its snapshots. So a short run may prune none. */
 const PRUNED_HEIGHT = 3_000;
 const CATCH_UP_TIMEOUT_MS = 900_000;
-/** A run that is too short for an import, a job and an upgrade in each quarter has fewer of them. */
+/** Each round has an import, a job and an upgrade. Nodes cache several versions, which the first half has to fill. */
+const ROUNDS = 12;
+/** A run that is too short for all rounds has fewer of them. */
 const ROUND_MIN_SECONDS = 150;
 
 export async function runEverything(options: SoakOptions): Promise<SoakReport> {
@@ -86,16 +88,16 @@ async function keepBusy({ nodes }: Consortium, members: Members, options: SoakOp
     faults.push(fault);
     print(`FAULT ${fault}`);
   };
+  const roundSeconds = Math.max(seconds / ROUNDS, ROUND_MIN_SECONDS);
   const repeat = async (name: string, everySeconds: number, work: (turn: number) => Promise<void>): Promise<void> => {
     counts[name] = 0;
     for (let turn = 0; Math.max(readSeconds(), turn * everySeconds) < seconds; turn++) {
       await sleep(Math.max(0, 1_000 * (turn * everySeconds - readSeconds())));
       await work(turn);
       counts[name]++;
-      if (everySeconds >= seconds / 4) print(`${name}: ${counts[name]}; MB ${megabytes.at(-1)?.join(" ")}`);
+      if (everySeconds === roundSeconds) print(`${name}: ${counts[name]}; MB ${megabytes.at(-1)?.join(" ")}`);
     }
   };
-  const roundSeconds = Math.max(seconds / 4, ROUND_MIN_SECONDS);
   const works: [name: string, everySeconds: number, work: (turn: number) => Promise<void>][] = [
     ["imports", roundSeconds, (turn) => members.order(entries, turn)],
     ["jobs", roundSeconds, (turn) => members.runJob(turn)],
