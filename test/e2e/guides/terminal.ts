@@ -28,6 +28,9 @@ export interface TerminalOptions {
   readonly variables?: NodeJS.ProcessEnv;
 }
 
+/** Snapshots fall on multiples of their period. With the default, output would depend on the minute in which a test runs. */
+const RARE_SNAPSHOTS = { CAIRN_STORAGE_SNAPSHOT_SECONDS: "31536000" };
+
 interface Job {
   readonly line: string;
   readonly pid: number;
@@ -48,7 +51,13 @@ export class Terminal {
     this.dir = dir;
     this.#basePort = basePort;
     const PATH = [INSTALLED.bin, dirname(process.execPath), process.env["PATH"]].join(delimiter);
-    const env = { ...process.env, PATH, CAIRN_URL: `http://127.0.0.1:${basePort + 1}`, ...variables };
+    const env = {
+      ...process.env,
+      PATH,
+      CAIRN_URL: `http://127.0.0.1:${basePort + 1}`,
+      ...RARE_SNAPSHOTS,
+      ...variables,
+    };
     this.#shell = spawn("bash", ["-o", "pipefail"], {
       cwd: dir,
       env,
