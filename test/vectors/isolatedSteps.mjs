@@ -4,9 +4,9 @@ import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { State } from "../../dist/chain/state/state.js";
 import { loadIsolatedApplication } from "../../dist/src/application/isolation/isolatedApplication.js";
-import { decodePacked } from "../../dist/src/application/loading/packedFile.js";
+import { decodePackedFile } from "../../dist/src/application/loading/packedFile.js";
 
-const packed = decodePacked(gunzipSync(readFileSync(new URL("isolated.cairn.gz", import.meta.url)))).value;
+const packed = decodePackedFile(gunzipSync(readFileSync(new URL("isolated.cairn.gz", import.meta.url)))).value;
 const application = loadIsolatedApplication(packed);
 const state = new State({ get: () => undefined, range: () => [] }, -1);
 const producers = { producers: ["ab".repeat(32)], versions: { rules: 6 }, hash: "cd".repeat(32) };
