@@ -19,10 +19,7 @@ export const QUERIES_PER_BATCH = 100;
 export const BATCH_BODY_BYTES = 16 * MIB;
 /** Maximum body with a proposal, enough for 200 producers with all signatures. */
 export const PROPOSAL_BODY_BYTES = 256 * 1024;
-/**
- * Total size of all request bodies that have not reached the mempool yet. A request that would exceed this limit has to
- * be retried. Bodies of up to 256 KiB may exceed the limit by an eighth.
- */
+/** Total of the bodies not yet in the mempool. Above it, retry. Bodies up to 256 KiB may exceed it by an eighth. */
 export const BODIES_TOTAL_BYTES = Math.max(2 * BATCH_BODY_BYTES, scaleToMemoryLimit(64 * MIB));
 /**
  * Bodies up to this size do not count towards BODIES_TOTAL_BYTES, so that large requests cannot lock out small ones.
@@ -117,10 +114,7 @@ export const KV_LIMIT = 1_000;
 export const SEARCH_LIMIT = 100;
 /** Size at which a list ends before its `limit`. The response says where the next page begins. */
 export const LIST_BYTES = 8 * MIB;
-/**
- * Maximum number of threads for long queries and dry runs of sandboxed code. A node uses one thread fewer than it has
- * cores, and at least one.
- */
+/** Maximum threads for long queries and dry runs of isolated code: one fewer than the cores, and at least one. */
 export const READER_THREADS = scaleToMemoryLimit(8);
 /** Total memory of the cache of query answers, which saves running the same query again. */
 export const ANSWER_CACHE_BYTES = scaleToMemoryLimit(16 * MIB);
@@ -160,10 +154,7 @@ export const SAMPLE_MS = 5_000;
 export const STREAMS_MAX = 200;
 /** Additional streams and live queries reserved for clients that have a token. */
 export const STREAMS_RESERVED = 200;
-/**
- * Total size of the JSON that streams are sending, about 60 MiB of blocks. Above this limit the slowest streams are
- * disconnected.
- */
+/** Total JSON that streams are sending, about 60 MiB of blocks. Above it, the slowest streams are disconnected. */
 export const STREAM_TEXT_BYTES = scaleToMemoryLimit(256 * MIB);
 /**
  * Size of the cached JSON of recent blocks that no stream is sending. It covers a few seconds of most chains. @internal
