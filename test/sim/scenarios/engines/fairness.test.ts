@@ -149,26 +149,37 @@ describe("a Byzantine leader", () => {
   it("A Byzantine leader that ends a change of the producers with an uncertified block does not decide who leads next", () => {
     const cluster = openBftCluster(4, { ...WITH_BYZANTINE, followers: 1 });
     const byzantine = cluster.leader;
-    /** These blocks close the Byzantine producer's view. After the first of them it is silent. */
-    const late: { to: number; parts: readonly Uint8Array[] }[] = [];
+    const [second, uninformed] = [2, 3];
+    const isLastOfFirstView = (lane: string, parts: readonly Uint8Array[]): boolean => {
+      const sent = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
+      const header = sent?.ok === true && sent.value.kind === "block" ? sent.value.block.header : undefined;
+      return header?.closing === true && header.view === 1;
+    };
+    // Two producers execute the block that ends the change. The third never gets it, and the leader falls silent.
     let isSilent = false;
     cluster.node(byzantine).hostile = {
       index: byzantine,
       garbles: true,
       rewriteFrame: (lane, parts, to) => {
-        const sent = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
-        const isLast = sent?.ok === true && sent.value.kind === "block" && sent.value.block.header.closing;
-        isSilent ||= isLast;
-        if (isLast) late.push({ to, parts });
-        return isSilent ? [] : [parts];
+        if (!isLastOfFirstView(lane, parts)) return isSilent ? [] : [parts];
+        isSilent = true;
+        return to === uninformed ? [] : [parts];
       },
       onHeal: () => undefined,
     };
-    cluster.propose(0, [4, 3, 2, 0]);
-    const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
-    cluster.runUntil("the others ask for another view", () => [0, 2, 3].every(asks), 5_000);
-    for (const { to, parts } of late) cluster.node(byzantine).sendFrame(to, "chain", parts);
-    cluster.awaitProducerChangeDone([4, 3, 2, 0], 10_000, [byzantine]);
+    for (const index of cluster.listOtherNodes(byzantine))
+      cluster.interceptFrames(index, (lane, parts, to) =>
+        to === uninformed && isLastOfFirstView(lane, parts) ? [] : [parts],
+      );
+    // In the new set, another producer would lead the second view.
+    const producers = [4, uninformed, 0, second];
+    cluster.propose(0, producers);
+    cluster.awaitProducerChangeDone(producers, 10_000, [byzantine]);
+    const blocks = cluster.simulation.oracles.listCommittedBlocks(cluster.height(0));
+    expect(blocks.find(({ header }) => header.view > 1)?.header).toMatchObject({
+      view: 2,
+      producer: cluster.node(second).key,
+    });
   });
 });
 

@@ -75,20 +75,26 @@ describe("inclusion under BFT", () => {
     expect(cluster.head(next).view).toBe(top.view + 1);
   });
 
-  it("A transaction commits although its only way to the producers leads back through the follower that lost it", () => {
-    const [near, far] = [1, 2];
-    const cluster = openBftCluster(1, { followers: 2, wired: (a, b) => Math.abs(a - b) === 1 });
-    cluster.commit(far);
-    cluster.block(near, 0);
-    const id = cluster.write(near, "lost");
-    cluster.runUntil("the far follower has it", () => cluster.status(far).mempool.count === 1, INCLUSION_MAX_MS);
-    cluster.crash(near);
-    cluster.advance(3_000);
-    cluster.heal();
-    cluster.start(near);
-    expect(cluster.findTransactionPosition(id)).toBeUndefined();
-    cluster.runUntil("the write commits", () => cluster.findTransactionPosition(id) !== undefined, INCLUSION_MAX_MS);
-  });
+  it.each(["an open", "a private"])(
+    "On %s chain, a transaction commits although its only way to the producers leads back through the follower that lost it",
+    (kind) => {
+      const [near, far] = [1, 2];
+      const terms = kind === "a private" ? { private: true, changes: "proposed" } : {};
+      const cluster = openBftCluster(1, { ...terms, followers: 2, wired: (a, b) => Math.abs(a - b) === 1 });
+      cluster.simulation.gates?.setAdmission(0, [near, far], true);
+      cluster.runUntil("the followers link", () => cluster.simulation.network.isLinked(near, far), 20_000);
+      cluster.commit(far);
+      cluster.block(near, 0);
+      const id = cluster.write(near, "lost");
+      cluster.runUntil("the far follower has it", () => cluster.status(far).mempool.count === 1, INCLUSION_MAX_MS);
+      cluster.crash(near);
+      cluster.advance(3_000);
+      cluster.heal();
+      cluster.start(near);
+      expect(cluster.findTransactionPosition(id)).toBeUndefined();
+      cluster.runUntil("the write commits", () => cluster.findTransactionPosition(id) !== undefined, INCLUSION_MAX_MS);
+    },
+  );
 
   it.each([
     [200, 1_000, 250_000],
