@@ -31,3 +31,22 @@ it.each([
   }
   expect(sources.isFast("a")).toBe(isFast);
 });
+
+it.each([
+  { answerMs: 100, fill: 1, lostAfterMs: TIMEOUT_MS },
+  { answerMs: 100, fill: 0.1, lostAfterMs: 4_000 },
+  { answerMs: 5_000, fill: 1, lostAfterMs: LOST_MS },
+])(
+  "After an answer in $answerMs ms with $fill of the largest size, a request counts as dropped after $lostAfterMs ms",
+  ({ answerMs, fill, lostAfterMs }) => {
+    sources.recordRequest("a", "answered");
+    now += answerMs;
+    sources.onResponse("a", "answered");
+    sources.onDelivered("a", 1, fill);
+    sources.recordRequest("a", "dropped");
+    now += lostAfterMs - 1;
+    expect(sources.isPeerAvailable("a")).toBe(false);
+    now++;
+    expect(sources.isPeerAvailable("a")).toBe(true);
+  },
+);
