@@ -11,12 +11,14 @@ import { startNodesWithDocumentStorage } from "../../../tools/consortium/documen
 import { hashState, readStoppedNode } from "../../../tools/network/compareStoppedNodes.ts";
 import { readResidentMegabytes } from "../../../tools/network/resourceUsage.ts";
 import { readRows } from "../migration/finalState.ts";
-import { AS_IF_4_GIB } from "../migration/migration.ts";
+import { makeMemoryLimitFlag } from "../memoryLimit.ts";
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import { chooseFlags, Members } from "./members.ts";
 import { writeSource } from "./versions.ts";
 
 const MAY_GROW = 1.25;
+/** The state grows throughout. With this memory, the cache of its tree is full before the last quarter. */
+const MEMORY_GIB = 1;
 /** A node keeps at least 512 blocks, and those of its snapshots. So a short run may prune none. */
 const PRUNED_HEIGHT = 3_000;
 const CATCH_UP_TIMEOUT_MS = 900_000;
@@ -27,7 +29,7 @@ const ROUND_MIN_SECONDS = 150;
 
 export async function runEverything(options: SoakOptions): Promise<SoakReport> {
   const { NODE_OPTIONS = "" } = process.env;
-  process.env.NODE_OPTIONS = `${NODE_OPTIONS} ${AS_IF_4_GIB}`;
+  process.env.NODE_OPTIONS = `${NODE_OPTIONS} ${makeMemoryLimitFlag(MEMORY_GIB)}`;
   options.note("  founding the chain");
   const shape = { producers: 4, followers: 0, basePort: options.port, source: writeSource(0) };
   return withConsortium(shape, (consortium) => runAndCheck(consortium, options)).finally(() => {
@@ -99,7 +101,7 @@ async function keepBusy({ nodes }: Consortium, members: Members, options: SoakOp
     }
   };
   const works: [name: string, everySeconds: number, work: (turn: number) => Promise<void>][] = [
-    ["imports", roundSeconds, (turn) => members.order(entries, turn)],
+    ["imports", roundSeconds, (turn) => members.importOrders(entries, turn)],
     ["jobs", roundSeconds, (turn) => members.runJob(turn)],
     ["upgrades", roundSeconds, (turn) => members.upgrade(turn)],
     ["documents", 10, (turn) => members.sendDocument(turn)],
@@ -111,7 +113,7 @@ async function keepBusy({ nodes }: Consortium, members: Members, options: SoakOp
   let [writes, longestMs] = [0, 0];
   const write = (): void => {
     const at = performance.now();
-    const ordered = members.order(1, writes++).catch((error) => onFault("an order", error));
+    const ordered = members.order(writes++).catch((error) => onFault("an order", error));
     pending.add(ordered);
     void ordered.then(() => {
       pending.delete(ordered);

@@ -39,18 +39,18 @@ export class Members {
   constructor({ nodes }: Consortium, buyers: OrderWorkload) {
     this.#nodes = nodes;
     this.#buyers = buyers;
-    const urls = nodes.map(({ url }) => url);
-    this.#clients = urls.map((_, index) => new CairnClient([...urls.slice(index), ...urls.slice(0, index)]));
+    this.#clients = nodes.map((_, index) => this.#createClient(index));
   }
 
-  async order(count: number, turn: number): Promise<void> {
-    for (let left = count; left > 0; left -= BATCH_ORDERS) {
-      const orders = Array.from({ length: Math.min(left, BATCH_ORDERS) }, () => this.#buyers.signOrder());
-      const outcomes = await this.#clients[turn % this.#clients.length].submitMany(orders, { timeoutMs });
-      const placed = outcomes.filter((each) => each.status === "irreversible" && each.receipt?.ok);
-      this.acknowledged.push(...placed.map(({ id }) => id));
-      assert.equal(placed.length, orders.length, JSON.stringify(outcomes.find((each) => !placed.includes(each))));
-    }
+  order(turn: number): Promise<void> {
+    return this.#submitOrders(this.#clients[turn % this.#clients.length], 1);
+  }
+
+  /** An import has a client of its own, so that other orders do not wait behind it before they reach a node. */
+  async importOrders(count: number, turn: number): Promise<void> {
+    const client = this.#createClient(turn % this.#nodes.length);
+    for (let left = count; left > 0; left -= BATCH_ORDERS)
+      await this.#submitOrders(client, Math.min(left, BATCH_ORDERS));
   }
 
   async runJob(turn: number): Promise<void> {
@@ -123,6 +123,20 @@ export class Members {
     const { height, id } = (await this.#nodes[0].fetchStatus()).irreversible;
     await this.backUp();
     await this.#run("backup", "verify", "backup", "--trust", `${height}:${id}`);
+  }
+
+  /** Creates a client that prefers the node of this index, and fails over to the others. */
+  #createClient(index: number): CairnClient {
+    const urls = this.#nodes.map(({ url }) => url);
+    return new CairnClient([...urls.slice(index), ...urls.slice(0, index)]);
+  }
+
+  async #submitOrders(client: CairnClient, count: number): Promise<void> {
+    const orders = Array.from({ length: count }, () => this.#buyers.signOrder());
+    const outcomes = await client.submitMany(orders, { timeoutMs });
+    const placed = outcomes.filter((each) => each.status === "irreversible" && each.receipt?.ok);
+    this.acknowledged.push(...placed.map(({ id }) => id));
+    assert.equal(placed.length, orders.length, JSON.stringify(outcomes.find((each) => !placed.includes(each))));
   }
 
   #awaitOrders(): Promise<unknown> {

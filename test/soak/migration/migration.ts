@@ -16,14 +16,13 @@ import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import { checkFinalState } from "./finalState.ts";
 import { Issuers } from "./issuers.ts";
 import { provideRegistry, writeSecondVersion } from "./registry.ts";
+import { makeMemoryLimitFlag } from "../memoryLimit.ts";
 import { Timeline } from "./timeline.ts";
 
 const COMMAND_TIMEOUT_MS = 7_200_000;
 const CATCH_UP_TIMEOUT_MS = 900_000;
 /** A new node has to execute so many blocks of the producers. Each of them names the hash of the state. */
 const FOLLOWED_BLOCKS = 20;
-/** A node sizes its caches by its memory. On a large machine they would hold the whole state, and hide any other growth. */
-export const AS_IF_4_GIB = "--import=data:text/javascript,process.constrainedMemory=()=>2**32";
 const KILL_AFTER_MS = 3_000;
 const PACKED = "registry-2.cairn";
 const SWITCHED = ["converting", "after"];
@@ -36,7 +35,7 @@ export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport
   const consortium = copyChain(kept, dir);
   const operator = new Operator(consortium, options.port);
   const { NODE_OPTIONS = "" } = process.env;
-  process.env.NODE_OPTIONS = `${NODE_OPTIONS} ${AS_IF_4_GIB}`;
+  process.env.NODE_OPTIONS = `${NODE_OPTIONS} ${makeMemoryLimitFlag(4)}`;
   try {
     await Promise.all([operator.pack(), consortium.startAll()]);
     const issuers = new Issuers(consortium);
