@@ -27,8 +27,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
     await cairn("snapshot verify signed.snapshot --genesis genesis.json");
   });
 
-  test("A node from the backup that begins with a snapshot has the orders and the waiting call", async () => {
-    expect(JSON.parse(read("backup/backup.json"))).toMatchObject({ format: "cairn-backup/2" });
+  test("A node from the backup has the orders and the waiting call", async () => {
     await cairn(`backup restore backup auditor ${AS_AUDITOR}`);
     const auditor = nodeIn(dir, "auditor");
     try {
@@ -40,15 +39,17 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
     }
   });
 
-  test("That backup is converted by its next run, although a part is damaged, and keeps its first snapshot", async () => {
-    cpSync(join(dir, "backup"), join(dir, "continued"), { recursive: true });
-    cpSync(join(dir, "north"), join(dir, "source"), { recursive: true });
-    writeFileSync(join(dir, "continued/000001.blocks"), "");
-    expect(await cairn("backup create source continued")).toContain("000001.blocks was damaged");
-    expect(readdirSync(join(dir, "continued")).join()).not.toContain(".blocks");
-    expect(read("continued/base.snapshot")).toBe(read("backup/base.snapshot"));
-    await cairn("backup verify continued");
-  });
+  if (release === "0.4.0")
+    test("The backup of format 2 is converted by its next run, although a part is damaged, and keeps its first snapshot", async () => {
+      expect(JSON.parse(read("backup/backup.json"))).toMatchObject({ format: "cairn-backup/2" });
+      cpSync(join(dir, "backup"), join(dir, "continued"), { recursive: true });
+      cpSync(join(dir, "north"), join(dir, "source"), { recursive: true });
+      writeFileSync(join(dir, "continued/000001.blocks"), "");
+      expect(await cairn("backup create source continued")).toContain("000001.blocks was damaged");
+      expect(readdirSync(join(dir, "continued")).join()).not.toContain(".blocks");
+      expect(read("continued/base.snapshot")).toBe(read("backup/base.snapshot"));
+      await cairn("backup verify continued");
+    });
 
   test("The killed producers answer as before, continue requests, calls and governance, and verify", async () => {
     const nodes = PRODUCERS.map((name) => nodeIn(dir, name));

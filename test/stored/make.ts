@@ -16,8 +16,9 @@ import { NetworkProcesses, poll } from "../../tools/network/processes.ts";
 import { logProgress, runAsScript } from "../../tools/script.ts";
 import { makeAgreements } from "./makeAgreements.ts";
 import { makeApplication } from "./makeApplication.ts";
+import { makeDocuments } from "./makeDocuments.ts";
 
-const KINDS = ["raft", "vsr", "bft", "killed", "application", "agreements"] as const;
+const KINDS = ["raft", "vsr", "bft", "killed", "application", "agreements", "documents"] as const;
 type Kind = (typeof KINDS)[number];
 
 /** First port of each network. The directories contain their ports, so networks take turns: see `awaitPorts`. */
@@ -211,6 +212,7 @@ async function make(checkout: string, release: string, kind: Kind): Promise<void
   try {
     if (kind === "application") await makeApplication(checkout, dir);
     else if (kind === "agreements") await makeAgreements(checkout, dir);
+    else if (kind === "documents") await makeDocuments(checkout, dir);
     else await makeNetwork(checkout, kind, dir);
     const archive = archiveOf(release, kind);
     mkdirSync(dirname(archive), { recursive: true });

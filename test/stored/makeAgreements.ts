@@ -123,7 +123,7 @@ export async function makeAgreements(checkout: string, dir: string): Promise<voi
     );
     await cairn(`snapshot create ${north.url} --out signed.snapshot`);
 
-    // The auditor lacks the first blocks, so its backup has format 2. The second run adds blocks after the snapshot.
+    // An auditor of 0.4.0 lacks the first blocks, so its backup begins with a snapshot. The second run adds later blocks.
     await cairn(`snapshot restore signed.snapshot auditor ${AS_AUDITOR}`);
     await cairn(`followers admit north ${JSON.parse(await cairn("keys show auditor --json")).key} --name auditor`);
     await auditor.start([], command);

@@ -14,7 +14,7 @@ import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 
 await awaitPorts(BASE_PORT);
 
-test.each(storedArchives().filter(([, kind]) => !["application", "agreements", "consortium"].includes(kind)))(
+test.each(storedArchives().filter(([, kind]) => ["raft", "vsr", "bft", "killed"].includes(kind)))(
   "Release %s, %s: the nodes agree, answer as before, take a transaction, get the newest rules, change their engine, and verify",
   async (release, kind) => {
     const dir = scratchDirectory();

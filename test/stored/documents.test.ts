@@ -1,0 +1,63 @@
+// This release continues the consortium that each release left during a migration (`makeDocuments.ts`).
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
+import { CairnClient } from "../../src/client/index.ts";
+import { CAIRN, type NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
+import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
+import { storedArchives, unpack } from "./make.ts";
+import { ARTICLES, createDocumentClient, DOCUMENTS_PORT, LETTER, openConsortium } from "./makeDocuments.ts";
+
+const timeoutMs = 240_000;
+
+await awaitPorts(DOCUMENTS_PORT);
+
+describe.each(storedArchives().filter(([, kind]) => kind === "documents"))("Release %s", (release, kind) => {
+  const dir = scratchDirectory();
+  unpack(release, kind, dir);
+  const cairn = (line: string) =>
+    runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir, withinMs: timeoutMs });
+  const ids = JSON.parse(readFileSync(join(dir, "documents.json"), "utf8"));
+
+  test("The pending upgrade has format 3 of packed files", () => {
+    expect(readFileSync(join(dir, "second.cairn"), "utf8")).toMatch(/^\/{4} cairn packed 3 /);
+  });
+
+  test("The backup restores from its snapshot, with the document", async () => {
+    const said = await cairn("backup restore backup restored --genesis genesis.json");
+    expect(said).toContain("after a signed snapshot");
+    expect(said).toMatch(/documents +2 files/);
+  });
+
+  test("The killed producers finish the migration and the job, keep caps and documents, and continue the audit", async () => {
+    const consortium = openConsortium(dir);
+    const [sender, recipient] = consortium.nodes as [NodeProcess, NodeProcess];
+    const { query } = new CairnClient(sender.url, { onStale: () => undefined }).for("stock");
+    try {
+      // One producer alone commits nothing, so it shows the stored progress.
+      await sender.start();
+      expect((await sender.fetchStatus()).migration).toBeDefined();
+      expect(await query.countProgress({})).not.toBeNull();
+      await Promise.all(consortium.nodes.slice(1).map((node) => node.start()));
+      await poll("the end of the migration and the job", timeoutMs, async () => {
+        const { migration } = await sender.fetchStatus();
+        return (migration === undefined && (await query.countProgress({})) === null) || undefined;
+      });
+      const articles = Array.from({ length: ARTICLES }, (_, number) => ({ number, counts: 1, conversions: 1 }));
+      expect(await query.list({})).toEqual(articles);
+      const terms = await cairn(`producers --url ${sender.url}`);
+      expect(terms).toContain("node0: 500000000 steps a second");
+      expect(terms).toContain("node3: 200000000 bytes a day");
+
+      await consortium.awaitConvergence(timeoutMs);
+      const documents = createDocumentClient(recipient);
+      expect(await new Response((await documents.open(ids.kept, { timeoutMs })).stream).text()).toBe(LETTER);
+      expect(await documents.status(ids.erased)).toMatchObject({ state: "erased", heldFiles: [] });
+    } finally {
+      await consortium.stopAll("SIGKILL");
+    }
+    await cairn("backup create node0/node backup");
+    const { checks } = JSON.parse(await cairn("backup verify backup --genesis genesis.json --audit audit --json"));
+    expect(checks.map((check) => check.kind)).toEqual(expect.arrayContaining(["audited", "executed"]));
+  }, 600_000);
+});
