@@ -16,7 +16,7 @@ import { LeafCache } from "../../chain/state/tree/leafCache.ts";
 import { replayBlock, restoreState, RestoreError } from "../../consensus/replica/restoreState.ts";
 import { computeLeafCacheBytes } from "../node/disk/restoreFromDisk.ts";
 import { toCoreStateReader } from "../storage/derived/stateDatabase.ts";
-import { readTreeFile } from "../node/disk/legacyStateTreeFile.ts";
+import { readTreeFile } from "../node/legacy/stateTreeFile.ts";
 import type { StateReader } from "../storage/derived/stateDatabase.ts";
 
 /** Maximum number of transactions to re-execute in memory. state.db lags by more only while it is being rebuilt. */

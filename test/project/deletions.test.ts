@@ -53,7 +53,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
 const HARMLESS = `
   application/packing/packProcess cli/founding/found cli/setup/new client/light/light diagnosis/machineChecks directory/keys
   directory/memberDirectory directory/testnetDirectories directory/restoredNode inspect/scratchDirs node/disk/snapshotManager
-  node/disk/legacyStateTreeFile recovery/successorChain snapshot/buildDatabases snapshot/genesisStateBuilder snapshot/installSnapshot
+  node/legacy/stateTreeFile recovery/successorChain snapshot/buildDatabases snapshot/genesisStateBuilder snapshot/installSnapshot
   snapshot/snapshotDownloadStore storage/chain/chainSchema storage/derived/changedKeyLog storage/derived/indexSegments storage/errors
   storage/derived/treeTable storage/derived/treeLog storage/chain/historyRootCache inspect/replay/resumableAudit application/isolation/memoryImageCache
   storage/lock system/removeOnExit system/streamedFile system/atomicFile directory/findApplication

@@ -8,7 +8,7 @@ import type { ChainLimits } from "../../genesis.ts";
 import type { ApplicationRefusal, CallTerms, Scheduler, StateAccess } from "../application.ts";
 import { removeFailedCall } from "../failedCalls.ts";
 import { findCallByKey, CHAIN_PARTY, toRunningCall, isCallKind, type WaitingCall } from "../schedule.ts";
-import { admitCallUnderRules6 } from "./legacyCallAdmission.ts";
+import { admitCallUnderRules6 } from "../../legacy/callAdmission.ts";
 import { dequeueCall, enqueueCall, type ScheduleChangeContext } from "./roundRobinQueues.ts";
 import { ENVELOPE_BYTES, getMaxCallPayloadBytes, SCHEDULE_LIMITS } from "./limits.ts";
 import { admitScheduledCall } from "./callAdmission.ts";

@@ -18,7 +18,7 @@ import { NodeFault } from "../../../chain/nodeFault.ts";
 import { writeSlabs } from "../indexes.ts";
 import { decodeJson, PLAIN_SUCCESS, readOperations } from "../json.ts";
 import { findLossyJson } from "../parseJson.ts";
-import { guardLegacyPackedFile } from "../upgrading/legacyPackedFiles.ts";
+import { guardLegacyPackedFile } from "../legacy/packedFiles.ts";
 import { createHostFunctions, type CallCapabilities } from "./hostFunctions.ts";
 import type { RuntimeCallCache, Meter } from "./runtimeCallCache.ts";
 import { loadProgram } from "./largeStackLoading.ts";

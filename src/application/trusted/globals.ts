@@ -3,7 +3,7 @@ import { types } from "node:util";
 import { ALLOWED_GLOBALS, builtIns, REFUSED_GLOBALS } from "./allowList.ts";
 import { installClock, readCallTime } from "./clock.ts";
 import { LANGUAGE_ARGUMENT } from "./deterministic.ts";
-import { ClearedBuffer, GuardedPattern, local, needZone, SIZED, sized, TIME } from "./earlierGlobals.ts";
+import { ClearedBuffer, GuardedPattern, local, needZone, SIZED, sized, TIME } from "./legacy/globals.ts";
 import { has, hideUnlisted, intercept, type Method, readForApplication, runningEdition } from "./hiding.ts";
 import { asksForProperties, compile } from "./patterns.ts";
 import { enter, leave, listed, refuse, step, take, whole } from "./steps.ts";

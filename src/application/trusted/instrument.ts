@@ -13,7 +13,7 @@ import {
   tokTypes,
 } from "acorn";
 import { ALLOWED_GLOBALS, NEWER } from "./allowList.ts";
-import { HAS_EXACT_POWERS, LENGTHENING, mayEnd, THROUGH, whyRefused } from "./earlierInstrument.ts";
+import { HAS_EXACT_POWERS, LENGTHENING, mayEnd, THROUGH, whyRefused } from "./legacy/instrument.ts";
 import { GUARDED_GLOBALS, SANDBOX } from "./globals.ts";
 import { asksForProperties, isAllowedPattern } from "./patterns.ts";
 import { boundBy, childrenOf, globalReferences, isFunction, varNames } from "./scopes.ts";

@@ -23,8 +23,8 @@ import {
   recordLoadedFile,
 } from "../packing/sourceFiles.ts";
 import { byRules, withStepLimit } from "./sandbox.ts";
-import { installEarlierGlobals } from "./earlierGlobals.ts";
-import { instrumentEarlier } from "./earlierInstrument.ts";
+import { installEarlierGlobals } from "./legacy/globals.ts";
+import { instrumentEarlier } from "./legacy/instrument.ts";
 import { installGlobals } from "./globals.ts";
 import { inEdition, runningEdition, sandboxedModules } from "./hiding.ts";
 import { instrument, type NewerUse } from "./instrument.ts";

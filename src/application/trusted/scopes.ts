@@ -1,6 +1,6 @@
 /** Finds the identifiers of a program that refer to global names. */
 import type { AnyNode, Function as FunctionNode, Identifier } from "acorn";
-import { isNode } from "./earlierInstrument.ts";
+import { isNode } from "./legacy/instrument.ts";
 
 export function childrenOf(node: AnyNode): AnyNode[] {
   return (Object.values(node) as unknown[]).flat().filter(isNode);

@@ -63,7 +63,7 @@ export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
     name: "a file of release 0.4.0 reads half-converted entries",
-    file: "src/application/upgrading/legacyPackedFiles.ts",
+    file: "src/application/legacy/packedFiles.ts",
     find: "version > 1 &&",
     replace: "false &&",
     tests,

@@ -2,13 +2,13 @@
  * Assigns a new call its priority, due time and capacity under rules version 6. Must not change, because old blocks are
  * replayed with it.
  */
-import { err, ok, type Result } from "../../../base/result.ts";
-import { encodeScheduledNonce } from "../../block/scheduledCall.ts";
-import type { StateView } from "../application.ts";
-import type { WaitingCall } from "../schedule.ts";
-import { SCHEDULE_LIMITS } from "./limits.ts";
-import type { CallRequest } from "./callAdmission.ts";
-import { hasCapacity } from "./scheduleCapacity.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { encodeScheduledNonce } from "../block/scheduledCall.ts";
+import type { StateView } from "../execution/application.ts";
+import type { WaitingCall } from "../execution/schedule.ts";
+import { SCHEDULE_LIMITS } from "../execution/calls/limits.ts";
+import type { CallRequest } from "../execution/calls/callAdmission.ts";
+import { hasCapacity } from "../execution/calls/scheduleCapacity.ts";
 
 /**
  * Priority credit of a call that a submitted transaction schedules. Each descendant call gets less credit and has

@@ -2,8 +2,8 @@
  * The sandbox globals of trusted applications under rules before version 5. Old blocks contain the results of this
  * code, including wrong ones, so its behaviour must not change. globals.ts implements the current rules.
  */
-import { VERSION_DEPENDENT_CHARACTERS } from "./deterministic.ts";
-import { enter, leave, listed, refuse, step, take, whole } from "./steps.ts";
+import { VERSION_DEPENDENT_CHARACTERS } from "../deterministic.ts";
+import { enter, leave, listed, refuse, step, take, whole } from "../steps.ts";
 
 /** Global name under which applications find the functions of this file. */
 export const SANDBOX_NAME = "$cairnGuard";

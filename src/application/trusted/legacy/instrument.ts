@@ -3,8 +3,8 @@
  * including wrong ones, so its output must not change. instrument.ts implements the current rules.
  */
 import { type AnyNode, getLineInfo, parse } from "acorn";
-import { findUnsupportedReason } from "../packing/sourceErrors.ts";
-import { SANDBOXED_NAMES, SANDBOX_NAME } from "./earlierGlobals.ts";
+import { findUnsupportedReason } from "../../packing/sourceErrors.ts";
+import { SANDBOXED_NAMES, SANDBOX_NAME } from "./globals.ts";
 
 /** Aliases of the sandbox functions in rewritten code, prefixed to avoid clashes with application names. */
 const GIVEN = {

@@ -5,10 +5,10 @@
  * where it divides (after its length, 2 bytes), the depth (4), the number of entries (8), its digits and which of its parts
  * are branches (a bit each, 1 byte each), and the hashes of the parts.
  */
-import { type BinaryBuffer, readUint64 } from "../../../base/bytes.ts";
-import { HASH_BYTES } from "../../../base/hash.ts";
-import { Branch, DIGIT_MAX, createRootBranch } from "./stateBranch.ts";
-import type { LeafCache } from "./leafCache.ts";
+import { type BinaryBuffer, readUint64 } from "../../base/bytes.ts";
+import { HASH_BYTES } from "../../base/hash.ts";
+import { Branch, DIGIT_MAX, createRootBranch } from "../state/tree/stateBranch.ts";
+import type { LeafCache } from "../state/tree/leafCache.ts";
 
 /** Size of a branch without its key and its hashes. */
 const BRANCH_HEADER_BYTES = 16;

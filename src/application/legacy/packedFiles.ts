@@ -1,7 +1,7 @@
 /** Guards against code packed by release 0.4.0, whose bundled library would misread the state during a migration. */
 import type { Application, StateView } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
-import { MIGRATION_KEY, failIncompatibleCode } from "./migrationRecord.ts";
+import { MIGRATION_KEY, failIncompatibleCode } from "../upgrading/migrationRecord.ts";
 
 /**
  * Makes code packed by release 0.4.0 fail while a migration is unfinished, so that the dry run of a proposal to upgrade
