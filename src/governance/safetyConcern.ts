@@ -3,7 +3,7 @@ import type { EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { Versions } from "../../chain/versions.ts";
 import type { CheckedCalls, UpgradeTrial } from "../api/upgrade.ts";
-import type { NodeStatus, Peers } from "../client/responseGuards.ts";
+import type { NodeStatus } from "../client/responseGuards.ts";
 
 export type Migration = NonNullable<NodeStatus["migration"]>;
 
@@ -35,8 +35,7 @@ export type Concern =
   /** New producers are running, but do not answer at their proposed addresses. */
   | { readonly code: "PRODUCERS_HIDDEN"; readonly producers: readonly ProducerEntry[] }
   | { readonly code: "PRODUCERS_UNFIT"; readonly faults: readonly string[] }
-  /** `outdated` lists the nodes whose release does not support the protocol version that a private chain needs. */
-  | { readonly code: "PRIVATE_NEEDS_RULES"; readonly rules: number; readonly outdated: Peers["peers"] }
+  | { readonly code: "PRIVATE_NEEDS_RULES"; readonly rules: number }
   | { readonly code: "CUT_OFF"; readonly nodes: readonly UnadmittedNode[] };
 
 /** `fatal`: the change cannot work. `unsafe`: it can harm the chain, and needs `--force`. `notice`: informational. */

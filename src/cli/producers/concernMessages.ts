@@ -174,12 +174,7 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
       );
     case "PRIVATE_NEEDS_RULES": {
       const why = `the chain has version ${concern.rules} of the rules, and a private chain needs version ${TERMS_RULES}`;
-      const names = concern.outdated.map((each) => `${formatNameOrKey(each)} (${each.role})`);
-      const outdated =
-        names.length > 0
-          ? `These nodes run a release before 0.3.0, which cannot refuse outsiders: ${names.join(", ")}`
-          : "No peer of the asked node runs a release before 0.3.0; use --url to ask more nodes";
-      return { refusal: `--private: ${why}\n${outdated}\n${UPGRADE_FIRST_HINT}` };
+      return { refusal: `--private: ${why}\n${UPGRADE_FIRST_HINT}` };
     }
     case "CUT_OFF": {
       const warnings = [

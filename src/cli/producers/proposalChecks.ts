@@ -79,8 +79,7 @@ export function runUpgradeTrial(proposal: ProducerProposal, dir: string, flags: 
 
 /** Throws CliError (exit status 1) if the chain's rules version is too old to support private chains. */
 export async function requirePrivateChainSupport(now: Producers, flags: CheckFlags): Promise<void> {
-  const clients = createUrlClients(flags).map(({ client }) => client);
-  await reportSafetyConcerns(findPrivateChainConcerns(now, clients), now, flags);
+  await reportSafetyConcerns(findPrivateChainConcerns(now), now, flags);
 }
 
 /** Creates a client for each `--url`. */
@@ -95,7 +94,7 @@ function createLocalNodeClients(dir: string, flags: ClientFlags): NamedClient[] 
 }
 
 async function reportSafetyConcerns(
-  concerns: AsyncIterable<Concern>,
+  concerns: AsyncIterable<Concern> | Iterable<Concern>,
   proposal: ProposalSubject,
   { force = false, json = false }: CheckFlags,
 ): Promise<CheckResultJson> {

@@ -1,8 +1,7 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { TERMS_RULES } from "../../../chain/versions.ts";
 import { requirePrivateChainSupport } from "../../../src/cli/producers/proposalChecks.ts";
-import type { Peers, Producers } from "../../../src/client/responseGuards.ts";
-import { CairnClient } from "../../../src/client/index.ts";
+import type { Producers } from "../../../src/client/responseGuards.ts";
 import { listAccessProblems } from "../../../src/node/health/health.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
@@ -32,16 +31,7 @@ test("The doctor warns of closed HTTP on an open chain, and not on a chain of in
   expect(await run("init other --genesis open/genesis.json --private")).toMatchObject({ status: 2 });
 });
 
-test("Closing a chain with earlier rules names the nodes of earlier releases, also followers", async () => {
-  const peers = [
-    { key: "a".repeat(64), name: "archive", role: "follower", understands: { rules: 1, application: 1 } },
-    { key: "b".repeat(64), name: "bank", role: "producer", understands: { rules: TERMS_RULES - 1, application: 1 } },
-    { key: "c".repeat(64), name: "current", role: "producer", understands: { rules: TERMS_RULES, application: 1 } },
-  ];
-  const asked = vi.spyOn(CairnClient.prototype, "peers").mockResolvedValue({ peers } as unknown as Peers);
+test("Closing a chain with earlier rules is refused with the rules that it needs", async () => {
   const now = { versions: { rules: TERMS_RULES - 1, application: 1 } } as Producers;
-  await expect(requirePrivateChainSupport(now, {})).rejects.toThrow(
-    /outsiders: archive \(follower\), bank \(producer\)\n/,
-  );
-  asked.mockRestore();
+  await expect(requirePrivateChainSupport(now, {})).rejects.toThrow(/needs version 5\n.*--upgrade/s);
 });
