@@ -9,7 +9,7 @@ import { CONSENSUS_DEFAULTS, FORWARD_RETRY_MS, FORWARD_MAX_BYTES } from "../../.
 import { Mempool, type PoolEntry } from "../../../../consensus/mempool/mempool.ts";
 import { decodePayload, type Payload } from "../../../../consensus/messages.ts";
 import { BlockProducer } from "../../../../consensus/replica/blocks/blockProducer.ts";
-import { EXECUTION_SLICE_TRANSACTIONS } from "../../../../consensus/replica/constants.ts";
+import { EXECUTION_SLICE_TRANSACTIONS, STEP_BUDGET_MS } from "../../../../consensus/replica/constants.ts";
 import { FORWARD_BUDGET_BYTES, TransactionIntake } from "../../../../consensus/replica/requests/transactionIntake.ts";
 import { pushNextTransaction } from "../../../../consensus/replica/blocks/nextTransaction.ts";
 import { BATCH_STEPS_MAX } from "../../../../consensus/replica/requests/submissionThrottle.ts";
@@ -746,6 +746,18 @@ describe("Transactions of an isolated application", () => {
     submissions.forward();
     application.screen = screen;
     expect(accepted(submissions.submit(costing(1, 200, 200)))).toBe(200);
+  });
+
+  it("A step checks waiting transactions again only until its time is used", () => {
+    const { submissions, core, world, mempool } = meteredNode();
+    let usedMs = 0;
+    core.stepTime = new StepTimer(core.now, () => world.now + usedMs);
+    submissions.submit(costing(1, 200));
+    submissions.forward();
+    core.start.application.screen = () => (usedMs++, { ok: false, error: { code: "SOLD", message: "" } });
+    world.now += 100;
+    submissions.forward();
+    expect(200 - mempool.pendingCount).toBe(STEP_BUDGET_MS);
   });
 
   it("Neither the transactions of other nodes nor a full node keep a change of the producers out", () => {
