@@ -398,6 +398,14 @@ export const GUARANTEES: readonly MutationSpec[] = [
   },
   {
     tag: "fairness",
+    name: "after a large reminder, other transactions wait until they are overdue",
+    file: "consensus/replica/requests/transactionRebroadcast.ts",
+    find: 'mempool.get(id)?.state === "pending"',
+    replace: 'id !== ""',
+    tests: ["test/sim/scenarios/engines/fairness.test.ts"],
+  },
+  {
+    tag: "fairness",
     name: "each reminder of a follower is a whole batch",
     file: "consensus/replica/requests/transactionRebroadcast.ts",
     find: "isBatch ? FORWARD_MAX_BYTES : 0",

@@ -39,7 +39,8 @@ export class TransactionRebroadcast {
    */
   #stallRebroadcastAt = Number.POSITIVE_INFINITY;
   #overdueAt = Number.POSITIVE_INFINITY;
-  #wasLarge = false;
+  /** If the last rebroadcast was large, the first transaction of each of its batches. */
+  #largeIds: readonly string[] = [];
 
   constructor(core: Core, transport: Transport, sync: BlockSync, catchUp: CatchUp, engine: () => Engine) {
     this.#core = core;
@@ -62,13 +63,16 @@ export class TransactionRebroadcast {
     // requests.
     if (networkMs === undefined || this.#catchUp.pullsOldBlocks || !mempool.hasWork(head.block.header.time)) {
       this.#silentSince = undefined;
-      this.#wasLarge = false;
+      this.#largeIds = [];
       this.#stallRebroadcastAt = this.#overdueAt = Number.POSITIVE_INFINITY;
       return;
     }
     const now = this.#core.now();
     if (this.#silentSince === undefined || head.id !== this.#headId) {
       this.#headId = head.id;
+      // Once a large transaction is gone, the next one is sent without delay. An honest leader that lacks it would
+      // otherwise idle while this node counts that time against its turn [B12].
+      this.#largeIds = this.#largeIds.filter((id) => mempool.get(id)?.state === "pending");
       this.#silentSince = now;
       this.#stallRebroadcastAt = now + REBROADCAST_DELAY_SHARE * networkMs;
       this.#overdueAt = Math.min(this.#overdueAt, now + networkMs);
@@ -80,7 +84,7 @@ export class TransactionRebroadcast {
     // The interval doubles, until the periodic rebroadcast of overdue transactions takes over.
     const silentMs = now - this.#silentSince;
     if (isSilent) this.#stallRebroadcastAt = 2 * silentMs < networkMs ? now + silentMs : Number.POSITIVE_INFINITY;
-    if (isOverdue || !this.#wasLarge) this.#rebroadcast(isSilent ? now : now - networkMs, isOverdue);
+    if (isOverdue || this.#largeIds.length === 0) this.#rebroadcast(isSilent ? now : now - networkMs, isOverdue);
   }
 
   /** Sends transactions that had arrived by a certain time, ms. */
@@ -97,7 +101,8 @@ export class TransactionRebroadcast {
         isBatch ? FORWARD_MAX_BYTES : 0,
       );
     const [own, relayed] = [due(true), due(false)];
-    this.#wasLarge = (own?.payload.length ?? 0) + (relayed?.payload.length ?? 0) > LARGE_BATCH_BYTES;
+    const isLarge = (own?.payload.length ?? 0) + (relayed?.payload.length ?? 0) > LARGE_BATCH_BYTES;
+    this.#largeIds = isLarge ? [own, relayed].flatMap((batch) => batch?.firstId ?? []) : [];
     for (const batch of isProducer ? [own ?? relayed] : [own, relayed]) {
       if (batch === undefined) continue;
       const { payload, source = start.self } = batch;
@@ -115,6 +120,7 @@ export class TransactionRebroadcast {
 }
 
 interface Batch {
+  readonly firstId: string;
   readonly payload: Uint8Array;
   /**
    * The source that the batch is sent under, so that this node's member is not charged for other nodes' transactions;
@@ -144,5 +150,5 @@ function buildBatch(core: Core, entries: Iterable<PoolEntry>, arrivedBy: number,
       source === first.source && payer !== ANONYMOUS_PAYER && chooseRelaySource(core, source, payer) === source,
   );
   const source = first.source === undefined || isProven ? first.source : NO_SOURCE;
-  return { source, payload: encodeForwardedBatch(core, batch) };
+  return { firstId: first.id, source, payload: encodeForwardedBatch(core, batch) };
 }

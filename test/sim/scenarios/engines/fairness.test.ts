@@ -242,6 +242,24 @@ describe("a Byzantine follower", () => {
     expect(viewChanges()).toBe(0);
   });
 
+  it("It causes no view change by giving all but the leader several large transactions", () => {
+    const cluster = openBftCluster(4, { followers: 1 });
+    cluster.advance(2_000);
+    const viewChanges = countViewChanges(cluster);
+    const scripted = cluster.replaceWithScriptedPeer(4);
+    const payload = encodeKvPayload([{ kind: "put", key: utf8("large"), value: new Uint8Array(30_000) }]);
+    const transactions = Array.from({ length: 8 }, (_, n) => transaction(cluster, payload, n));
+    const batch = encodeTransactionForward(encodeList(transactions.map(({ bytes }) => bytes)));
+    for (const index of cluster.listOtherNodes(cluster.leader, 4)) {
+      scripted.connect(index);
+      scripted.unicast(index, "bulk", batch);
+    }
+    const areCommitted = (): boolean =>
+      transactions.every(({ id }) => cluster.findTransactionPosition(id) !== undefined);
+    cluster.runUntil("all are committed", areCommitted, INCLUSION_MAX_MS);
+    expect(viewChanges()).toBe(0);
+  });
+
   it("It cannot keep out the transactions of a follower whose routes lead through it", () => {
     const [byzantine, honest, origin] = [4, 5, 6];
     const wired = (a: number, b: number): boolean => Math.max(a, b) < origin || Math.min(a, b) >= byzantine;
