@@ -1,10 +1,11 @@
 /** BFT: votes, view changes, turns, early votes, and Byzantine producers. All oracles check these runs, too. */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
+import type { Block } from "../../../../chain/block/block.ts";
 import { createStaticProducerLookup } from "../../../../chain/producers/producerSets.ts";
 import { decodeQuorumCertificate, encodeHandoffJustification } from "../../../../consensus/bft/certificates.ts";
 import { CONSENSUS_DEFAULTS, EARLY_VOTE_TTL_MS } from "../../../../consensus/constants.ts";
-import { decodePayload, encodeBlockRequest, encodeVotes } from "../../../../consensus/messages.ts";
+import { decodePayload, decodeSyncMessage, encodeBlockRequest, encodeVotes } from "../../../../consensus/messages.ts";
 import type { Effect } from "../../../../consensus/replica/types.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { assertCommitConflictDetected } from "../../../../tools/sim/oracles/convergence.ts";
@@ -94,6 +95,44 @@ function without(
 }
 
 describe("view changes", () => {
+  it("A leader that opens its view below the highest prepared block gets no votes [B2]", () => {
+    const cluster = openBftCluster(4);
+    cluster.commit(cluster.leader);
+    cluster.advance(1_000);
+    const first = view(cluster, 0);
+    const byzantine = (cluster.leader + 1) % 4;
+    const honest = cluster.listOtherNodes(byzantine);
+    const toolkit = createByzantineToolkit(cluster, byzantine);
+    const committed = cluster.head(byzantine);
+    let forged: Block | undefined;
+    // The first view loses its commit votes and its closing block. The next leader sends a valid timeout certificate
+    // with a false parent.
+    for (const index of cluster.listOtherNodes())
+      cluster.interceptFrames(index, (lane, parts) => {
+        const sent = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
+        const block = sent?.ok === true && sent.value.kind === "block" ? sent.value.block : undefined;
+        if (index === byzantine && block?.header.view === first + 1) {
+          forged ??= toolkit.makeEmptyChild(committed, first + 1, {}, { entry: block.entry });
+          return [[encodeBlockFrame(forged)]];
+        }
+        if (block?.header.closing === true && block.header.view === first) return [];
+        const message = decodeWireFrame(lane, parts);
+        return message.kind === "votes" && message.votes.some((vote) => vote.commit && vote.view === first)
+          ? []
+          : [parts];
+      });
+    cluster.simulation.oracles.markFaulty(toolkit.key);
+    cluster.submit(cluster.leader);
+    cluster.advance(100);
+    const prepared = cluster.head(honest[0]);
+    expect(prepared.height).toBe(committed.height + 1);
+    cluster.runUntil("the next leader has opened its view", () => forged !== undefined, 3_000);
+    cluster.advance(100);
+    cluster.crash(byzantine);
+    cluster.runUntil("a block commits", () => cluster.height(honest[0]) >= prepared.height, 5_000);
+    expect(cluster.simulation.oracles.listCommittedBlocks(prepared.height).at(-1)?.id).toBe(prepared.id);
+  });
+
   it("A crash of the leader costs one view, and the next leader commits the transactions of the others", () => {
     const cluster = openBftCluster(4);
     const old = cluster.leader;

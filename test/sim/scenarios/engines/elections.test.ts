@@ -288,6 +288,33 @@ describe("candidates", () => {
     cluster.startAll();
     cluster.awaitConvergence();
   });
+
+  it("A candidate with a longer chain of an earlier view gets no vote [S1]", () => {
+    const cluster = Cluster.open(3);
+    const first = cluster.leader;
+    const others = cluster.listOtherNodes(first);
+    cluster.commit(first);
+    for (const index of others) cluster.block(first, index);
+    for (let i = 0; i < 5; i++) {
+      cluster.submit(first);
+      cluster.advance(20);
+    }
+    const { height } = cluster.head(first);
+    cluster.crash(first);
+    cluster.heal();
+    cluster.runUntil("a second leader", () => cluster.simulation.findLeader() !== undefined, 3_000);
+    const second = cluster.leader;
+    const [third] = cluster.listOtherNodes(first, second) as [number];
+    cluster.commit(second);
+    expect(cluster.head(third).height).toBeLessThan(height);
+    cluster.crash(second);
+    // The first leader gets votes, but no blocks.
+    cluster.simulation.network.clog(first);
+    cluster.start(first);
+    expect(cluster.head(first).height).toBe(height);
+    cluster.runUntil("a third leader", () => cluster.simulation.findLeader() !== undefined, 5_000);
+    expect(cluster.leader).toBe(third);
+  });
 });
 
 describe("leaders", () => {
