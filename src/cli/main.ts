@@ -1,5 +1,5 @@
 /** Entry point of the command `cairn`: parses the command line, and turns errors into an exit status. */
-import { type Command, CommanderError } from "@commander-js/extra-typings";
+import { type Command, CommanderError, InvalidArgumentError } from "@commander-js/extra-typings";
 import { redactSecrets } from "../system/displayText.ts";
 import { getErrorMessage } from "../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, toCliError } from "./error.ts";
@@ -69,7 +69,8 @@ function rejectCommandSynonym(group: string, word = ""): void {
 }
 
 function reportCommandError(error: unknown): number {
-  const expected = toCliError(error);
+  // commander prints this error only if a flag's parser throws it, and then throws another one.
+  const expected = error instanceof InvalidArgumentError ? new CliError(EXIT.usage, error.message) : toCliError(error);
   if (expected !== undefined) {
     for (const line of redactSecrets(expected.message).split("\n")) printError(`cairn: ${line}`);
     return expected.status;
