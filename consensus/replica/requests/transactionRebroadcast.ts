@@ -39,8 +39,9 @@ export class TransactionRebroadcast {
    */
   #stallRebroadcastAt = Number.POSITIVE_INFINITY;
   #overdueAt = Number.POSITIVE_INFINITY;
-  /** If the last rebroadcast was large, the first transaction of each of its batches. */
-  #largeIds: readonly string[] = [];
+  #wasLarge = false;
+  /** The transaction of the last rebroadcast, if this node is a producer and has it from another node. */
+  #relayedId: string | undefined;
 
   constructor(core: Core, transport: Transport, sync: BlockSync, catchUp: CatchUp, engine: () => Engine) {
     this.#core = core;
@@ -63,16 +64,13 @@ export class TransactionRebroadcast {
     // requests.
     if (networkMs === undefined || this.#catchUp.pullsOldBlocks || !mempool.hasWork(head.block.header.time)) {
       this.#silentSince = undefined;
-      this.#largeIds = [];
+      this.#wasLarge = false;
       this.#stallRebroadcastAt = this.#overdueAt = Number.POSITIVE_INFINITY;
       return;
     }
     const now = this.#core.now();
     if (this.#silentSince === undefined || head.id !== this.#headId) {
       this.#headId = head.id;
-      // Once a large transaction is gone, the next one is sent without delay. An honest leader that lacks it would
-      // otherwise idle while this node counts that time against its turn [B12].
-      this.#largeIds = this.#largeIds.filter((id) => mempool.get(id)?.state === "pending");
       this.#silentSince = now;
       this.#stallRebroadcastAt = now + REBROADCAST_DELAY_SHARE * networkMs;
       this.#overdueAt = Math.min(this.#overdueAt, now + networkMs);
@@ -84,7 +82,11 @@ export class TransactionRebroadcast {
     // The interval doubles, until the periodic rebroadcast of overdue transactions takes over.
     const silentMs = now - this.#silentSince;
     if (isSilent) this.#stallRebroadcastAt = 2 * silentMs < networkMs ? now + silentMs : Number.POSITIVE_INFINITY;
-    if (isOverdue || this.#largeIds.length === 0) this.#rebroadcast(isSilent ? now : now - networkMs, isOverdue);
+    // Once a relayed large transaction is gone, a producer sends the next one without delay. An honest leader that
+    // lacks it would otherwise idle while this node counts that time against its turn [B12]. A node's own ones are
+    // on their way to the leader already, and a copy of each would fill a slow connection.
+    if (this.#relayedId !== undefined && mempool.get(this.#relayedId)?.state !== "pending") this.#wasLarge = false;
+    if (isOverdue || !this.#wasLarge) this.#rebroadcast(isSilent ? now : now - networkMs, isOverdue);
   }
 
   /** Sends transactions that had arrived by a certain time, ms. */
@@ -101,8 +103,8 @@ export class TransactionRebroadcast {
         isBatch ? FORWARD_MAX_BYTES : 0,
       );
     const [own, relayed] = [due(true), due(false)];
-    const isLarge = (own?.payload.length ?? 0) + (relayed?.payload.length ?? 0) > LARGE_BATCH_BYTES;
-    this.#largeIds = isLarge ? [own, relayed].flatMap((batch) => batch?.firstId ?? []) : [];
+    this.#wasLarge = (own?.payload.length ?? 0) + (relayed?.payload.length ?? 0) > LARGE_BATCH_BYTES;
+    this.#relayedId = isProducer && own === undefined ? relayed?.firstId : undefined;
     for (const batch of isProducer ? [own ?? relayed] : [own, relayed]) {
       if (batch === undefined) continue;
       const { payload, source = start.self } = batch;

@@ -260,6 +260,27 @@ describe("a Byzantine follower", () => {
     expect(viewChanges()).toBe(0);
   });
 
+  it("It causes no view change by large transactions that expire, each in front of a valid one", () => {
+    // With this latency, an expiry is proven only after the leader's last empty block has arrived.
+    const latency = { lowMs: 60, highMs: 60, jitter: 0, tailChance: 0, tailMs: 0 };
+    const cluster = openBftCluster(4, { followers: 1, faults: { ...NO_FAULTS, latency } });
+    cluster.advance(2_000);
+    const viewChanges = countViewChanges(cluster);
+    const scripted = cluster.replaceWithScriptedPeer(4);
+    const put = (bytes: number): Uint8Array =>
+      encodeKvPayload([{ kind: "put", key: utf8("odd"), value: new Uint8Array(bytes) }]);
+    const transactions = [-1, 1_150].flatMap((expiresInMs, n) => [
+      transaction(cluster, put(30_000), n, expiresInMs).bytes,
+      transaction(cluster, put(50), n).bytes,
+    ]);
+    for (const index of cluster.listOtherNodes(cluster.leader, 4)) {
+      scripted.connect(index);
+      scripted.unicast(index, "bulk", encodeTransactionForward(encodeList(transactions)));
+    }
+    cluster.advance(3_000);
+    expect(viewChanges()).toBe(0);
+  });
+
   it("It cannot keep out the transactions of a follower whose routes lead through it", () => {
     const [byzantine, honest, origin] = [4, 5, 6];
     const wired = (a: number, b: number): boolean => Math.max(a, b) < origin || Math.min(a, b) >= byzantine;

@@ -5,8 +5,10 @@ import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import { type ParentBlock, forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
+import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { createByzantineToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 const BEAT_MS = 500;
@@ -120,6 +122,24 @@ describe("inclusion under BFT", () => {
       expect(sentBytes).toBeLessThan(most);
     },
   );
+
+  it.each(["follower", "producer"])("Reminders do not fill the slow links of a %s with many large writes", (kind) => {
+    const latency = { lowMs: 5, highMs: 5, jitter: 0, tailChance: 0, tailMs: 0 };
+    const faults = { ...NO_FAULTS, latency, bytesPerMs: 200, lanesShareLine: true };
+    const cluster = openBftCluster(4, { followers: 1, limits: HARD_LIMITS, faults });
+    const { workload } = cluster.simulation;
+    cluster.advance(2_000);
+    const viewChanges = countViewChanges(cluster);
+    const asked = cluster.node(kind === "follower" ? 4 : (cluster.leader + 2) % 4);
+    const count = 60;
+    // The writes take 60 % of a link.
+    for (let i = 0; i < count; i++) {
+      workload.submit(asked, [workload.makeSizedTransaction(asked, 30_000)]);
+      cluster.advance(250);
+    }
+    cluster.runUntil("all writes commit", () => workload.counts.irreversible === count, 1_500);
+    expect(viewChanges()).toBe(0);
+  });
 
   it.each([300_000, HARD_LIMITS.transactionBytes])(
     "A write of %i bytes commits after the leader of a quiet chain has died, and a small one after it",
