@@ -288,8 +288,8 @@ export const GUARANTEES: readonly MutationSpec[] = [
     tag: "fairness",
     name: "a follower's reminders take only its routes",
     file: "consensus/replica/requests/transactionRebroadcast.ts",
-    find: "[...producers, ...followers]",
-    replace: "producers",
+    find: "[...receivers, ...followers]",
+    replace: "receivers",
     tests: ["test/sim/scenarios/engines/fairness.test.ts"],
   },
   {
@@ -411,6 +411,14 @@ export const GUARANTEES: readonly MutationSpec[] = [
     find: "isProducer && own === undefined ? relayed?.firstId : undefined",
     replace: "(own ?? relayed)?.firstId",
     tests: ["test/sim/scenarios/guarantees/inclusion.test.ts"],
+  },
+  {
+    tag: "fairness",
+    name: "each large reminder goes to all producers",
+    file: "consensus/replica/requests/transactionRebroadcast.ts",
+    find: "producers.filter((key) => key === leader)",
+    replace: "producers",
+    tests: ["test/sim/scenarios/engines/fairness.test.ts"],
   },
   {
     tag: "fairness",

@@ -82,11 +82,11 @@ export class TransactionRebroadcast {
     // The interval doubles, until the periodic rebroadcast of overdue transactions takes over.
     const silentMs = now - this.#silentSince;
     if (isSilent) this.#stallRebroadcastAt = 2 * silentMs < networkMs ? now + silentMs : Number.POSITIVE_INFINITY;
-    // Once a relayed large transaction is gone, a producer sends the next one without delay. An honest leader that
-    // lacks it would otherwise idle while this node counts that time against its turn [B12]. A node's own ones are
-    // on their way to the leader already, and a copy of each would fill a slow connection.
-    if (this.#relayedId !== undefined && mempool.get(this.#relayedId)?.state !== "pending") this.#wasLarge = false;
-    if (isOverdue || !this.#wasLarge) this.#rebroadcast(isSilent ? now : now - networkMs, isOverdue);
+    // Once a relayed large transaction is gone, a producer sends the next one to the leader without delay. An honest
+    // leader that lacks it would otherwise idle while this node counts that time against its turn [B12]. A node's own
+    // ones are on their way to the leader already, and a copy of each would fill a slow connection.
+    const isRelayedGone = this.#relayedId !== undefined && mempool.get(this.#relayedId)?.state !== "pending";
+    if (isOverdue || !this.#wasLarge || isRelayedGone) this.#rebroadcast(isSilent ? now : now - networkMs, isOverdue);
   }
 
   /** Sends transactions that had arrived by a certain time, ms. */
@@ -103,6 +103,8 @@ export class TransactionRebroadcast {
         isBatch ? FORWARD_MAX_BYTES : 0,
       );
     const [own, relayed] = [due(true), due(false)];
+    const leader = this.#engine().bft?.nextProducer;
+    const receivers = this.#wasLarge && !isOverdue ? producers.filter((key) => key === leader) : producers;
     this.#wasLarge = (own?.payload.length ?? 0) + (relayed?.payload.length ?? 0) > LARGE_BATCH_BYTES;
     this.#relayedId = isProducer && own === undefined ? relayed?.firstId : undefined;
     for (const batch of isProducer ? [own ?? relayed] : [own, relayed]) {
@@ -111,7 +113,7 @@ export class TransactionRebroadcast {
       const followers = isBatch
         ? [...this.#sync.getConnections().keys()].filter((key) => !producers.includes(key))
         : [];
-      const all = [...producers, ...followers];
+      const all = [...receivers, ...followers];
       this.#transport.forward({ source, payload, onward: all.filter((key) => key !== source), ttl: HOPS_MAX }, "bulk");
       // Send the original source a copy without a source: it may have lost the transactions in a crash, and it drops
       // frames that carry its own key as source.

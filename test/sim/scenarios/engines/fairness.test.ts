@@ -254,6 +254,14 @@ describe("a Byzantine follower", () => {
       scripted.connect(index);
       scripted.unicast(index, "bulk", batch);
     }
+    const [sender, receiver] = cluster.listOtherNodes(cluster.leader, 4) as [number, number];
+    let sentBytes = 0;
+    cluster.interceptFrames(sender, (lane, parts, to) => {
+      if (lane === "bulk" && to === receiver) sentBytes += concatBytes(...parts).length;
+      return [parts];
+    });
+    cluster.advance(500);
+    expect(sentBytes, "only the first one goes to other voters").toBeLessThan(2 * payload.length);
     const areCommitted = (): boolean =>
       transactions.every(({ id }) => cluster.findTransactionPosition(id) !== undefined);
     cluster.runUntil("all are committed", areCommitted, INCLUSION_MAX_MS);
