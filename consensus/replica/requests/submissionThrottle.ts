@@ -81,7 +81,8 @@ export class SubmissionThrottle {
 
   /** Estimates the time until a transaction would be accepted, ms; 0 if it can be accepted at once. */
   estimateRetryAfterMs({ author = "", payload, expiresAt }: Transaction, fee: number): number {
-    if (this.#waitingCost < BACKLOG_MIN_STEPS) return 0;
+    // One transaction is no backlog, however large it is.
+    if (this.#waiting.size < 2 || this.#waitingCost < BACKLOG_MIN_STEPS) return 0;
     const rate = this.#rate;
     const room = Math.max(
       BACKLOG_MIN_STEPS,

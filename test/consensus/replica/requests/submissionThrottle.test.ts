@@ -44,6 +44,13 @@ it.each([30, 300, 3_000])("At %i transactions a second, an overloaded node keeps
   }
 });
 
+it("A node with one transaction of any cost accepts another one", () => {
+  const { workload, submit } = open();
+  const payload = new Uint8Array(40);
+  workload.add({ bytes: payload }, { author: "loop", payload }, 1e9);
+  expect([submit(), submit() > 0]).toEqual([0, true]);
+});
+
 it("A node whose checks show that it is ten times slower accepts much less before the first block", () => {
   const slow = open();
   slow.workload.onAdmissionCheckTimed(4_000_000, 500);
