@@ -132,10 +132,12 @@ export class LeaderTurnLimiter {
 
   /**
    * Whether to leave the leader's remaining blocks unexecuted because its time is up. Applies only to leaders that have
-   * made slow blocks.
+   * made slow blocks. A penalty defers them only until the other voters can have agreed with it. If they have not, they
+   * execute the blocks, and this node would otherwise do so after them.
    */
   shouldDeferExecution(view: number): boolean {
-    return view === this.#view && this.#isSpent && this.#slowSteps.has(this.#leader);
+    if (view !== this.#view || this.#isOwn || !this.#slowSteps.has(this.#leader)) return false;
+    return this.#isTimeUp || (this.isOwed && this.#turn.usedMs < this.#scale * START_ALLOWANCE_MS);
   }
 
   /** Whether any recent block of a producer was slow to execute. */
@@ -162,12 +164,14 @@ export class LeaderTurnLimiter {
 
   /**
    * Whether this leader has had a slow execution, and a further slow execution would end after the voters consider its
-   * time up.
+   * time up. The voters have yet to repeat this leader's slow execution, and end its time early by as much again if
+   * further blocks follow (see {@link onSlowStep}).
    */
   get isOutOfTime(): boolean {
-    if (this.#slowSteps.findLongestMs(this.#view) < PROPAGATION_ALLOWANCE_MS) return false;
+    const ownMs = this.#slowSteps.findLongestMs(this.#view);
+    if (ownMs < PROPAGATION_ALLOWANCE_MS) return false;
     const limitMs = Math.max(this.#slowMs + this.#scale * START_ALLOWANCE_MS, this.#pacemaker.usualTurnMs);
-    return this.#turn.usedMs + this.#slowSteps.longestMs > limitMs;
+    return this.#turn.usedMs + Math.max(this.#slowSteps.longestMs, 2 * ownMs) > limitMs;
   }
 
   get #isOwn(): boolean {
@@ -175,7 +179,11 @@ export class LeaderTurnLimiter {
   }
 
   get #isSpent(): boolean {
-    return !this.#isOwn && (this.isOwed || this.#isEndedEarly || this.#turn.isOver(this.#turnMs));
+    return !this.#isOwn && (this.isOwed || this.#isTimeUp);
+  }
+
+  get #isTimeUp(): boolean {
+    return this.#isEndedEarly || this.#turn.isOver(this.#turnMs);
   }
 
   /**

@@ -46,6 +46,22 @@ export const GUARANTEES: readonly MutationSpec[] = [
   },
   {
     tag: "B15",
+    name: "a voter that alone skips a leader executes its blocks after the others",
+    file: "consensus/bft/leaderTurnLimiter.ts",
+    find: "this.isOwed && this.#turn.usedMs < this.#scale * START_ALLOWANCE_MS",
+    replace: "this.isOwed",
+    tests: ["test/sim/scenarios/guarantees/floods.test.ts"],
+  },
+  {
+    tag: "B15",
+    name: "a leader goes on after slow work for which the voters end its turn",
+    file: "consensus/bft/leaderTurnLimiter.ts",
+    find: "2 * ownMs",
+    replace: "ownMs",
+    tests: SLOW_BLOCKS,
+  },
+  {
+    tag: "B15",
     name: "a slow step counts as time of the disk",
     file: "consensus/replica/stepEffects.ts",
     find: "write.begunAt += ms;",

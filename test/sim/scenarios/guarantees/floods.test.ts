@@ -17,3 +17,12 @@ it.each([
   expect(violation).toBeUndefined();
   expect(flood.rate / flood.calmRate).toBeGreaterThanOrEqual(RATE_SHARE_MIN + MARGIN);
 });
+
+it.each([
+  { seed: 12, situation: "one voter alone finds that a leader with slow blocks owes its turn" },
+  { seed: 115, situation: "each honest leader has a call of half a second in its turn" },
+])("A transaction waits for less than 4 s when $situation", ({ seed }) => {
+  const { violation, flood } = runFlood(drawFloodPlan(seed));
+  expect(violation).toBeUndefined();
+  expect(flood.longestMs).toBeLessThan(4_000);
+});

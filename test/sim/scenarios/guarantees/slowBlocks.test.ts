@@ -98,6 +98,13 @@ it("Beside other traffic, a transaction at the step limit commits in its own mem
   expect(viewChanges()).toBe(0);
 });
 
+it("Beside other traffic, a transaction at half of the step limit causes no view change", () => {
+  const { cluster, commit, viewChanges } = openChain([1, 2, 3]);
+  cluster.advance(300);
+  commit({ check: 0, execute: CALL_STEPS_MAX / 2 }, 2, 30_000);
+  expect(viewChanges()).toBe(0);
+});
+
 it("A lone member's long transaction never runs in the turn before its own", () => {
   const { cluster, simulation, commit } = openChain([]);
   const leaders = Array.from({ length: 8 }, () => {
