@@ -52,7 +52,7 @@ export default application("stock", { articles: collection() })
   .operation("startCount", any, allow(), (_, { count }) => count.start("all", {}))
   .query("countProgress", any, (_, { count }) => count.get("all") ?? null)
   .query("list", any, (_, { articles }) => [...articles.values()])`;
-/** Its deep nesting of calls needs format 3 of packed files. */
+/** The second version nests so many calls while it loads that it needs format 3 of packed files. */
 const SECOND_VERSION = `const nest = (depth) => (depth > 0 ? nest(depth - 1) + 1 : 0);
 if (nest(2000) !== 2000) throw new Error("unreachable");
 ${FIRST_VERSION}
