@@ -50,7 +50,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     file: "consensus/bft/leaderTurnLimiter.ts",
     find: "this.isOwed && this.#turn.usedMs < this.#scale * START_ALLOWANCE_MS",
     replace: "this.isOwed",
-    tests: ["test/sim/scenarios/guarantees/floods.test.ts"],
+    tests: ["test/consensus/bft/leaderTurnLimiter.test.ts"],
   },
   {
     tag: "B15",

@@ -19,7 +19,7 @@ it.each([
 });
 
 it.each([
-  { seed: 12, situation: "one voter alone finds that a leader with slow blocks owes its turn" },
+  { seed: 12, situation: "a member floods with the longest transactions, and leads with the slowest blocks" },
   { seed: 115, situation: "each honest leader has a call of half a second in its turn" },
 ])("A transaction waits for less than 4 s when $situation", ({ seed }) => {
   const { violation, flood } = runFlood(drawFloodPlan(seed));
