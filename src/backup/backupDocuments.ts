@@ -5,6 +5,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { getDocumentsDir } from "../storage/documents/folder.ts";
 import {
@@ -22,6 +23,8 @@ import type { BackupRun } from "./backupRun.ts";
 const CURSOR_FILE = "cursor.json";
 /** Number of failed files after which a run stops copying, and only applies erasures. */
 const FAILURES_MAX = 20;
+/** A node deletes a file before its index has the erasure. So after a failure, a run looks for an erasure this often. */
+const ERASURE_POLLING = { tries: 25, ms: 200 };
 const cursorSchema = z.object({ epoch: z.string(), cursor: z.int().min(0) });
 
 /**
@@ -89,10 +92,10 @@ async function copyDocumentChanges(
   };
   const failures = new Map<string, string>();
   let hasSkipped = false;
+  let polls = 0;
   for (let after = from, epoch: string | undefined, isDone = false; !isDone;) {
     const page = await source.list(after);
     if (page.epoch !== (epoch ??= page.epoch)) throw new Error("its index has changed; run this command again");
-    const failedBefore = failures.size;
     for (const entry of page.entries) {
       if ("erased" in entry) {
         await inventory.erase(entry.id);
@@ -108,8 +111,9 @@ async function copyDocumentChanges(
     after = page.cursor;
     if (failures.size === 0 && !hasSkipped)
       writeAtomically(join(files.folder, CURSOR_FILE), formatJsonFile({ epoch, cursor: after }));
-    // After a new failure, fetch another page: the file may just have been erased, which that page would report.
-    isDone = page.isLast && failures.size <= failedBefore;
+    if (!page.isLast) continue;
+    isDone = failures.size === 0 || ++polls > ERASURE_POLLING.tries;
+    if (!isDone) await sleep(ERASURE_POLLING.ms);
   }
   if (failures.size > 0 || hasSkipped) throw new Error([...failures.values(), "Run this command again"].join("\n"));
 }

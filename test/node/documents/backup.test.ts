@@ -57,6 +57,18 @@ test("A document that is erased while it is copied does not fail the run", async
   expect(await backUp(dir, makeFolder(), { ...source, read })).toMatchObject({ files: 0, problems: "" });
 });
 
+test("A document whose file is deleted some time before the index has its erasure does not fail the run", async () => {
+  const { dir, store, sample } = await makeBackup();
+  const source = openDocumentSource(dir, "chain", EMPTY_STATE, false);
+  rmSync(join(dir, sample.path));
+  let lists = 0;
+  const list = async (after: number) => {
+    if (++lists === 6) await apply(store, [], [sample]);
+    return source.list(after);
+  };
+  expect(await backUp(dir, makeFolder(), { ...source, list })).toMatchObject({ files: 0, problems: "" });
+});
+
 test("A directory whose state cannot show that all erasures are applied is no source of documents", async () => {
   const { dir, folder } = await makeBackup();
   expect((await backUp(dir, folder, openDocumentSource(dir, "chain", undefined, false))).problems).toContain(
