@@ -4,9 +4,10 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { CairnClient } from "../../src/client/index.ts";
 import { CAIRN, type NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
+import { createDocumentClient } from "../soak/everything/documentClient.ts";
 import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 import { storedArchives, unpack } from "./make.ts";
-import { ARTICLES, createDocumentClient, DOCUMENTS_PORT, LETTER, openConsortium } from "./makeDocuments.ts";
+import { ARTICLES, DOCUMENTS_PORT, LETTER, openConsortium } from "./makeDocuments.ts";
 
 const timeoutMs = 240_000;
 

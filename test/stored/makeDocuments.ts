@@ -3,19 +3,14 @@
  * documents, caps and an unfinished job. Beside it are a backup and the state of its audit.
  */
 import assert from "node:assert/strict";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { DocumentClient } from "../../src/client/documents/index.ts";
-import { CairnClient } from "../../src/client/index.ts";
 import { computeNodePorts } from "../../src/directory/testnetDirectories.ts";
-import { Consortium, readAdminKey, readKey } from "../../tools/consortium/consortium.ts";
-import {
-  getKeyPath,
-  startNodesWithDocumentStorage,
-  submitWithAdminApproval,
-} from "../../tools/consortium/documents.ts";
+import { Consortium, readKey } from "../../tools/consortium/consortium.ts";
+import { startNodesWithDocumentStorage, submitWithAdminApproval } from "../../tools/consortium/documents.ts";
 import { NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
+import { createDocumentClient } from "../soak/everything/documentClient.ts";
 
 /** The first port of these chains. */
 export const DOCUMENTS_PORT = 32_000;
@@ -58,7 +53,7 @@ if (nest(2000) !== 2000) throw new Error("unreachable");
 ${FIRST_VERSION}
   .nextVersion({ articles: collection() }, { articles: (article) => increment(article, "conversions") })`;
 
-/** What the test has to know about the chain. */
+/** The ids of the stored chain's two documents. */
 export interface DocumentIds {
   readonly kept: string;
   readonly erased: string;
@@ -74,11 +69,6 @@ export function openConsortium(dir: string): Consortium {
     return new NodeProcess({ name, role: "producer", dir: home, key, address, url });
   });
   return new Consortium(nodes);
-}
-
-export function createDocumentClient(member: NodeProcess): DocumentClient {
-  const identities = readFileSync(getKeyPath(member, "secret.agekey"), "utf8").trim();
-  return new DocumentClient(new CairnClient(member.url), { signer: readAdminKey(member.node.dir), identities });
 }
 
 /** Writes the chain into `dir`. Its nodes run the build of this checkout, so that must be the release. */

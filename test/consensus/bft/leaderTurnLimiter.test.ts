@@ -1,4 +1,4 @@
-/** What a voter does with the blocks of a leader that has overrun an earlier turn [B15]. */
+/** A voter briefly defers the blocks of a leader that has overrun an earlier turn [B15]. */
 import { expect, it } from "vitest";
 import { LeaderTurnLimiter } from "../../../consensus/bft/leaderTurnLimiter.ts";
 import { LeaderTurnTimer } from "../../../consensus/bft/leaderTurnTimer.ts";

@@ -1,15 +1,14 @@
 /** The concurrent activities of the members of a consortium. Each one rejects if it goes wrong. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { DocumentClient } from "../../../src/client/documents/index.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import type { OrderWorkload } from "../../../tools/consortium/orderWorkload.ts";
 import { type Consortium, readAdminKey } from "../../../tools/consortium/consortium.ts";
 import { getKeyPath, submitWithAdminApproval } from "../../../tools/consortium/documents.ts";
 import { CAIRN, type NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
+import { createDocumentClient } from "./documentClient.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { writeSource } from "./versions.ts";
 
@@ -89,9 +88,12 @@ export class Members {
   async sendDocument(turn: number): Promise<void> {
     const [sender, recipient] = [this.#nodes[0], this.#nodes[1 + (turn % 3)]];
     const content = randomBytes(DOCUMENT_BYTES);
-    const document = await connect(sender).attach(content, { about: `letter ${turn}`, to: [recipient.node.name] });
+    const document = await createDocumentClient(sender).attach(content, {
+      about: `letter ${turn}`,
+      to: [recipient.node.name],
+    });
     await submitWithAdminApproval(sender, { attach: { document } });
-    await connect(sender).waitForCopy(document, { timeoutMs });
+    await createDocumentClient(sender).waitForCopy(document, { timeoutMs });
     await expectContent(recipient, document.id, content);
     const isErased = turn % 2 === 0;
     if (isErased) await submitWithAdminApproval(sender, { erase: { id: document.id } });
@@ -115,7 +117,11 @@ export class Members {
     for (const { id, content, recipient } of this.#documents)
       for (const member of [this.#nodes[0], recipient])
         if (content !== undefined) await expectContent(member, id, content);
-        else assert.partialDeepStrictEqual(await connect(member).status(id), { state: "erased", heldFiles: [] });
+        else
+          assert.partialDeepStrictEqual(await createDocumentClient(member).status(id), {
+            state: "erased",
+            heldFiles: [],
+          });
   }
 
   /** Completes the backup, and executes all its blocks again. */
@@ -153,16 +159,11 @@ export function chooseFlags(index: number): readonly string[] {
   return index === 0 ? SNAPSHOTS : PRUNING;
 }
 
-function connect(member: NodeProcess): DocumentClient {
-  const identities = readFileSync(getKeyPath(member, "secret.agekey"), "utf8").trim();
-  return new DocumentClient(new CairnClient(member.url), { signer: readAdminKey(member.node.dir), identities });
-}
-
 /** Tries again while the member's node is down or behind. */
 function expectContent(member: NodeProcess, id: string, content: Buffer): Promise<unknown> {
   return waitUntil(`the document ${id} at ${member.node.name}`, async () => {
     try {
-      const { stream } = await connect(member).open(id, { timeoutMs });
+      const { stream } = await createDocumentClient(member).open(id, { timeoutMs });
       assert.ok(content.equals(await new Response(stream).bytes()), `${id} has another content`);
       return true;
     } catch (error) {
