@@ -52,11 +52,11 @@ export function diffClauses(
     const to = getGovernanceKey(is, producer.key) ?? null;
     return from === to ? [] : { producer, from, to };
   });
-  const getLimit = ({ limits = {} }: ComparedClauses, clauses: Clauses, name: string): string | null =>
+  const getEffectiveLimit = ({ limits = {} }: ComparedClauses, clauses: Clauses, name: string): string | null =>
     clauses.get(CLAUSE.limit + name) ?? (Object.hasOwn(limits, name) ? String(Reflect.get(limits, name)) : null);
   const names = new Set([was, is].flatMap((each) => listClausesByPrefix(each, CLAUSE.limit).map(([name]) => name)));
   const limits = [...names]
-    .map((name) => ({ name, from: getLimit(before, was, name), to: getLimit(after, is, name) }))
+    .map((name) => ({ name, from: getEffectiveLimit(before, was, name), to: getEffectiveLimit(after, is, name) }))
     .filter(({ from, to }) => from !== to);
   const barredOnlyIn = (one: Clauses, other: Clauses): string[] =>
     listClausesByPrefix(one, CLAUSE.barred).flatMap(([key]) => (other.has(CLAUSE.barred + key) ? [] : key));

@@ -51,7 +51,7 @@ export async function findProposalImpact(
     // tell which, so list them all.
     difference.application === undefined
       ? { list: [], isAll: true }
-      : client && ignoreClientError(fetchPendingRequests(client)),
+      : client && ignoreClientError(fetchPendingApprovalRequests(client)),
   ]);
   const incomplete = [
     ...(followers === undefined ? (["followers"] as const) : []),
@@ -115,7 +115,9 @@ const pageSchema = z.union([
 ]);
 
 /** Fetches the waiting approval requests. An application without accounts has none. */
-async function fetchPendingRequests(client: CairnClient): Promise<{ list: Dependents["requests"]; isAll: boolean }> {
+async function fetchPendingApprovalRequests(
+  client: CairnClient,
+): Promise<{ list: Dependents["requests"]; isAll: boolean }> {
   const list: Dependents["requests"][number][] = [];
   let after: string | undefined;
   for (let pages = 0; pages < PAGES_MAX; pages++) {

@@ -85,8 +85,8 @@ export const directions: Codec<readonly (readonly [number, number])[]> = {
   read: (text, nodes) => {
     if (text === "") return [];
     const list = text.split("+").map((each) => each.split("-").map((end) => node.read(end, nodes) as number));
-    const isPair = ([from, to, ...more]: readonly number[]): boolean =>
+    const isDistinctNodePair = ([from, to, ...more]: readonly number[]): boolean =>
       from !== undefined && to !== undefined && from !== to && more.length === 0;
-    return list.every(isPair) ? (list as unknown as [number, number][]) : undefined;
+    return list.every(isDistinctNodePair) ? (list as unknown as [number, number][]) : undefined;
   },
 };

@@ -34,13 +34,13 @@ export type BlockTimeLookup = (height: number) => number | undefined;
 
 /** Finds the newest block up to `high` that has left the duplicate window at `time`; `low` if there is none. */
 export function findLastBlockOutsideDedupWindow(
-  timeAt: BlockTimeLookup,
+  getBlockTime: BlockTimeLookup,
   longerMs: (height: number) => number,
   time: number,
   low: number,
   high: number,
 ): number {
-  return findLastMatchingHeight(low, high, (height) => (timeAt(height) ?? time) + longerMs(height) < time);
+  return findLastMatchingHeight(low, high, (height) => (getBlockTime(height) ?? time) + longerMs(height) < time);
 }
 
 /** Binary-searches for the last height up to `high` that satisfies `isOld`; `low` if no later height does. */
@@ -56,7 +56,7 @@ function findLastMatchingHeight(low: number, high: number, isOld: (height: numbe
 
 export interface PruningHost extends Retention {
   readonly expiryAheadMs: number;
-  readonly timeAt: BlockTimeLookup;
+  readonly getBlockTime: BlockTimeLookup;
   /** Reads the stored history of producer sets, whose limits determine how long each block is needed. */
   readonly readProducerSets: () => Parameters<typeof findDedupExtensionAt>[0];
   /** Returns the height of the oldest stored block. */
@@ -88,24 +88,24 @@ export class Pruning {
   updatePruneHeight(applied: number): void {
     const {
       expiryAheadMs,
-      timeAt,
+      getBlockTime,
       getFirstHeight: firstHeight,
       getLowestRequestedHeight: lowestAsked,
       getLowestProvenHeight: lowestProven,
     } = this.#host;
-    const newest = timeAt(applied);
+    const newest = getBlockTime(applied);
     if (newest === undefined) return;
     this.#first = firstHeight();
     const sets = this.#host.readProducerSets();
     const expired = findLastBlockOutsideDedupWindow(
-      timeAt,
+      getBlockTime,
       (height) => findDedupExtensionAt(sets, height),
       newest - expiryAheadMs,
       this.#first,
       applied,
     );
     this.#newest = { height: applied, time: newest };
-    const isOld = (height: number): boolean => !this.shouldRetain({ height, time: timeAt(height) ?? newest });
+    const isOld = (height: number): boolean => !this.shouldRetain({ height, time: getBlockTime(height) ?? newest });
     // With `keepDays`, also retain the last block before the retention period. From its timestamp the backfill can tell
     // that no wanted block is missing.
     const wanted =

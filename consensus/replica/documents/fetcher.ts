@@ -219,9 +219,9 @@ export class DocumentFetcher {
       ...record.recipients.map((each) => each.organisation),
     ];
     const listed = [...new Set(names)].flatMap((name) => state.listNodes(name)).filter((node) => node !== this.#self);
-    const rank = (node: PeerKey): number => (this.#isSlow(node) ? 2 : 0) + (node === source ? 0 : 1);
+    const rankHolder = (node: PeerKey): number => (this.#isSlow(node) ? 2 : 0) + (node === source ? 0 : 1);
     const own = this.#listOwnHolders(file);
-    const nodes = [...new Set(tries > 0 ? [...own, ...listed] : listed)].sort((a, b) => rank(a) - rank(b));
+    const nodes = [...new Set(tries > 0 ? [...own, ...listed] : listed)].sort((a, b) => rankHolder(a) - rankHolder(b));
     if (source !== undefined) return nodes;
     // An early try gives up quickly on other organisations: a holder that refused may have the file by now, and a
     // recipient can list many unresponsive nodes.

@@ -22,7 +22,7 @@ export const sloppyModePlugin: Plugin = {
       if (wrapper === null || id.endsWith(".json") || hasUseStrictDirective(this.getModuleInfo(id)?.code ?? ""))
         continue;
       const [start, end] = [wrapper.index + wrapper[0].length, text.lastIndexOf(");")];
-      const sloppy = generateSloppyWrapper(text.slice(start, end), (generated ??= listGeneratedNames(code)));
+      const sloppy = generateSloppyWrapper(text.slice(start, end), (generated ??= listBundlerIdentifiers(code)));
       changed = changed.replace(text.slice(wrapper.index, end), () => wrapper[0] + sloppy);
     }
     return changed === code ? null : changed;
@@ -37,7 +37,7 @@ function hasUseStrictDirective(source: string): boolean {
   return false;
 }
 
-function listGeneratedNames(chunk: string): string[] {
+function listBundlerIdentifiers(chunk: string): string[] {
   const declarations = chunk.match(/^(?:(?:var|function) [\w$]+|import \{[^}\n]*\})/gm) ?? [];
   return [...new Set(declarations.join(" ").match(/[\w$]+/g))].filter((name) => GENERATED_NAMES.test(name));
 }

@@ -102,7 +102,7 @@ function addTransactionCommands(program: Command, runs: ActionFactory) {
         `cairn call remind '{"id": "a"}' --dry-run --scheduled --time 2040-01-31`,
       ),
     );
-  call.action(runs(() => import("./kv.ts"), "callCommand"));
+  call.action(runs(() => import("./kv.ts"), "callOperationCommand"));
   const query = withReadFlags(program.command("query"))
     .description("run a query of the chain's application")
     .argument("<question>", "name of the query")

@@ -36,16 +36,16 @@ export async function loadChainCode(
   );
   const fetch = async (hash: string | undefined): Promise<Packed | undefined> =>
     hash === undefined ? undefined : installed.fetch(hash, () => source.findPackedCode(hash));
-  const follow: ChainCode["fetchCodeForBlock"] = async ({ nextConfiguration }) =>
+  const fetchCodeForBlock: ChainCode["fetchCodeForBlock"] = async ({ nextConfiguration }) =>
     void (await fetch(nextConfiguration?.code));
   const { code } = genesis.terms;
   if (given !== undefined) {
     if (given.withCode !== undefined || (code !== undefined && code !== given.code)) return undefined;
-    return { application: installed.withFallback(given), fetchCodeForBlock: follow };
+    return { application: installed.withFallback(given), fetchCodeForBlock };
   }
   if ((await fetch(findFetchableGenesisCode(genesis))) === undefined) return undefined;
   installed.current = () => installed.loadByHash(code, genesis.application.version);
-  return { application: installed.application, fetchCodeForBlock: follow };
+  return { application: installed.application, fetchCodeForBlock };
 }
 
 /**

@@ -182,13 +182,13 @@ const PRUNE_BATCH_BLOCKS = 200;
 
 export function makePruning(
   chain: Pick<ChainReader, "readFirstHeight" | "readBlockAt" | "file" | "readProducerSets">,
-  host: Omit<PruningHost, "timeAt" | "getFirstHeight" | "readProducerSets">,
+  host: Omit<PruningHost, "getBlockTime" | "getFirstHeight" | "readProducerSets">,
 ): Pruning {
-  const timeAt = (height: number): number | undefined => readBlockTime(chain, height);
+  const getBlockTime = (height: number): number | undefined => readBlockTime(chain, height);
   return new Pruning(
     {
       ...host,
-      timeAt,
+      getBlockTime,
       readProducerSets: () => chain.readProducerSets(),
       getFirstHeight: () => chain.readFirstHeight() ?? 1,
     },

@@ -87,7 +87,7 @@ export function runRandomAdmissionDecisions(seed: number, engine: EngineName): s
     removeAndAdd: () => replace(true),
   };
   const steps: string[] = [];
-  const check = (nodes: readonly number[], isSettled: boolean): void => {
+  const assertNewestDecisionWins = (nodes: readonly number[], isSettled: boolean): void => {
     for (const [follower, decision] of newest) {
       if (decision.admitted && !(isSettled && gates.getSavedDecisions(member).includes(decision))) continue;
       const wrong = nodes.filter(
@@ -100,14 +100,15 @@ export function runRandomAdmissionDecisions(seed: number, engine: EngineName): s
   };
   // Check after every step as well: a revoked follower must not be admitted even briefly.
   cluster.simulation.listeners.push({
-    onStep: ({ index }) => void (steps.at(-1) !== "revoke" && OTHER_PRODUCERS.includes(index) && check([index], false)),
+    onStep: ({ index }) =>
+      void (steps.at(-1) !== "revoke" && OTHER_PRODUCERS.includes(index) && assertNewestDecisionWins([index], false)),
   });
   while (steps.length < STEPS) {
     const [name, step] = dice.pick(Object.entries(spares.length > 0 && dice.chance(0.25) ? ofKeys : ofFiles));
     steps.push(name);
     step();
     cluster.advance(PROPAGATION_MS);
-    check([...OTHER_PRODUCERS, member], true);
+    assertNewestDecisionWins([...OTHER_PRODUCERS, member], true);
   }
   return steps;
 }
