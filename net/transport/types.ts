@@ -49,7 +49,7 @@ export interface RouteView {
 }
 
 export interface Transport {
-  /** State of each link: whether complete broadcasts and blocks are sent over it. */
+  /** Plumtree state of each link: eager links carry whole messages and blocks, and lazy links only announcements. */
   readonly links: PlumtreeLinks;
   /** Time at which `tick` must next be called, ms; Infinity if no call is needed. */
   readonly deadline: number;

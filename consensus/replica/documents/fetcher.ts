@@ -71,7 +71,10 @@ export class DocumentFetcher {
    */
   readonly #transfers = new Set<Transfer>();
   readonly #slowUntil = new RecentMap<PeerKey, number>(TRACKED_HOLDERS_MAX);
-  /** Payers whose slow nodes have held up a try in vain. Their new files are first sought at the own holders alone. */
+  /**
+   * End of the backoff for each paying organisation whose slow nodes have delayed a failed fetch, ms. Until then, the
+   * first attempt for one of its files asks only the holders of this node's organisation.
+   */
   readonly #stallingUntil = new RecentMap<string, number>(TRACKED_HOLDERS_MAX);
   #lastPayer = "";
   #pausedUntil = 0;

@@ -32,8 +32,8 @@ import { listActiveApprovals, isLive, decodeProposedChange } from "./signedPropo
 /** Delay between successive nodes' attempts to submit an approved proposal, ms. A chain usually commits much sooner. */
 export const SUBMIT_STAGGER_MS = 3_000;
 /**
- * Number of time slots, after those of the producers, in which followers submit an approved proposal. A follower's key
- * selects its slot.
+ * Nodes stagger their submissions of an approved proposal, the producers first. Followers are spread by their keys over
+ * this many further delays.
  */
 const FOLLOWER_SUBMIT_SLOTS = 16;
 /**
