@@ -48,13 +48,16 @@ export async function producersOf({ url }: NodeProcess): Promise<Producers> {
   return (await (await fetch(`${url}/v1/producers`)).json()) as Producers;
 }
 
-/** Returns the commands of the guide's shell blocks. Throws if the guide has a block that this soak does not type. */
+/** Returns the commands of the guide, and of the two sections to which it leads. Throws if no soak types one of them. */
 export function readCommands() {
-  const blocks = blocksOf(readGuide("upgrade"))
+  const linked = blocksOf(readGuide("producers")).filter(({ heading }) =>
+    ["Add governance keys", "Make the chain private"].includes(heading),
+  );
+  const blocks = [...blocksOf(readGuide("upgrade")), ...linked]
     .map((block) => commandsOf(block).map(({ line }) => line))
     .filter((lines) => lines.length > 0);
   const [restart, propose, approve, isolate, generate, govern, admit, close, ...others] = blocks;
-  assert.deepEqual([close?.length, others], [1, []], "The guide has eight shell blocks");
+  assert.deepEqual([close?.length, others], [1, []], "The guides have eight shell blocks");
   return { restart, propose, approve, isolate, generate, govern, admit, close };
 }
 

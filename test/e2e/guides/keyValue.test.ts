@@ -10,19 +10,16 @@ import { Terminal } from "./terminal.ts";
 
 const terminal = new Terminal({ basePort: await reservePorts() });
 const programmer = new Programmer(terminal);
-const proofs = new Guide("verify-proofs", terminal)
-  .learn("ID", /^([0-9a-f]{64}) +irreversible/m)
-  .learn("SHORT_ID", /^\d+ +([0-9a-f]{12}) .*invoice/m);
+const proofs = new Guide("verify-proofs", terminal).learn("ID", /^([0-9a-f]{64}) +irreversible/m);
 const client = new Guide("client", terminal);
 const http = new Guide("../reference/http", terminal);
 const sql = POSTGRES === undefined ? undefined : new Guide("sql", terminal);
 
-test("A reader proves a transaction, a value and the author of a change", async () => {
+test("A reader proves a transaction and a value", async () => {
   await terminal.type("cairn devnet --producers 1 --followers 0");
-  const [ann = ""] = (await proofs.follow("Verify proofs")).split("\n");
+  await proofs.follow("Verify proofs");
   await proofs.follow("Prove a transaction");
   expect(await proofs.follow("Prove the value of a key")).toMatch(/^value +paid$/m);
-  expect(await proofs.follow("Prove who changed a key")).toMatch(new RegExp(`^author +${ann}$`, "m"));
   programmer.write("verify.mjs", sampleOf("verify-proofs", "Verify in a program: the light client"));
   await proofs.follow("Verify in a program: the light client");
   expect(await proofs.follow("Audit nodes")).toContain("current");

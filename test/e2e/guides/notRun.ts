@@ -43,6 +43,18 @@ export const NOT_RUN: readonly NotRun[] = [
     coveredBy: "test/cli/keys/signers.test.ts",
   },
   {
+    guide: "producers",
+    commands: ["cairn keys generate officer.key ", "cairn producers propose DIR --governance-key "],
+    reason: "The guide's other commands sign with node keys. The soak types these on a chain of an earlier release.",
+    coveredBy: "test/soak/upgradeConsortium.ts",
+  },
+  {
+    guide: "producers",
+    commands: ["cairn followers admit DIR ", "cairn producers propose DIR --private"],
+    reason: "The guide's other commands use an open chain. The other test types these after an upgrade.",
+    coveredBy: "test/e2e/upgrade.test.ts",
+  },
+  {
     guide: "recovery",
     commands: ["cairn audit verify "],
     reason: "An honest cluster has no evidence.",
