@@ -14,6 +14,8 @@ import { writeSource } from "./versions.ts";
 
 /** Each wait ends after this time, which is long enough for a busy machine. */
 const timeoutMs = 900_000;
+/** The longest command executes the whole backup again. */
+const COMMAND_TIMEOUT_MS = 1_800_000;
 const ASK_EVERY_MS = 500;
 const BATCH_ORDERS = 250;
 /** A smaller collection migrates in one step. */
@@ -150,7 +152,7 @@ export class Members {
   }
 
   #run(...words: string[]): Promise<string> {
-    return runProgram(process.execPath, [CAIRN, ...words], { cwd: this.#home, withinMs: timeoutMs });
+    return runProgram(process.execPath, [CAIRN, ...words], { cwd: this.#home, withinMs: COMMAND_TIMEOUT_MS });
   }
 }
 
