@@ -120,8 +120,11 @@ export class DocumentFetcher {
       const due = this.#findNextDueFile(payer);
       if (due === undefined) continue;
       const { tries, ...file } = due;
+      const fits = this.#hasSpace(file, this.#transfers);
+      // A running transfer may never deliver its file, so a file that needs its space waits for its end.
+      if (!fits && this.#hasSpace(file, [])) continue;
       this.#lastPayer = payer;
-      this.#beginTransfer(file, tries);
+      this.#beginTransfer(file, tries, fits);
       queue.push(payer);
     }
   }
@@ -146,12 +149,12 @@ export class DocumentFetcher {
     return [...this.#transfers].map(({ file }) => file);
   }
 
-  #beginTransfer(file: StoredFile, tries: number): void {
+  #beginTransfer(file: StoredFile, tries: number, fits: boolean): void {
     if (tries > 0) this.#retriedUntil = Math.max(this.#retriedUntil, this.#now()) + 1_000 / RETRY_POLICY.perSecond;
     const { record, organisation = "" } = this.#holder.findAccessibleDocument(file.id) ?? {};
     const index = record?.files.findIndex(({ root }) => root === file.root) ?? -1;
     const nextPiece = file.bytes > PART_BYTES ? 0 : 1;
-    const subject = { file, tries, organisation, index, isOverQuota: index >= 0 && !this.#hasSpace(file) };
+    const subject = { file, tries, organisation, index, isOverQuota: index >= 0 && !fits };
     const transfer: Transfer = { ...subject, begunAt: this.#now(), lacking: new Set(), pieces: new Set(), nextPiece };
     this.#transfers.add(transfer);
     if (index < 0) this.#deferTransfer(transfer);
@@ -159,12 +162,12 @@ export class DocumentFetcher {
   }
 
   /**
-   * Whether a file fits the disk and its payer's quota. A file that is being finished may count twice, which only
-   * causes a retry.
+   * Whether a file fits the disk and its payer's quota, together with the files of `transfers`. A file that is being
+   * finished may count twice.
    */
-  #hasSpace(file: StoredFile): boolean {
+  #hasSpace(file: StoredFile, transfers: Iterable<Transfer>): boolean {
     const { index, quotaBytes } = this.#holder.start;
-    const fetched = [...this.#transfers].filter(
+    const fetched = [...transfers].filter(
       ({ isOverQuota, pieces, source }) => !isOverQuota && (pieces.size > 0 || source !== undefined),
     );
     const files = [file, ...fetched.map((transfer) => transfer.file)];

@@ -70,6 +70,12 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   },
   {
     ...FETCHER,
+    name: "a file that nobody delivers puts another one over quota",
+    find: "if (!fits && this.#hasSpace(file, [])) continue;",
+    replace: "",
+  },
+  {
+    ...FETCHER,
     name: "no quota binds a sender of documents",
     find: "this.#holder.holdsFor.includes(file.payer)",
     replace: "true",

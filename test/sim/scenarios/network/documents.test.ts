@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { NODES_MAX, PART_BYTES } from "../../../../chain/documents/records.ts";
 import { OPEN_REQUEST_LIMITS } from "../../../../consensus/replica/documents/exchange.ts";
+import { FILE_OVERHEAD_BYTES } from "../../../../consensus/replica/documents/types.ts";
 import { encodeGossip } from "../../../../consensus/replica/gossip/messages.ts";
 import { readDocumentFrame } from "../../../../tools/sim/documents/oracle.ts";
 import { DocumentWorkload } from "../../../../tools/sim/documents/documentWorkload.ts";
@@ -237,6 +238,17 @@ test("A sender fills only its own quota, also by sharing, and a file beyond it i
   expect(listStates(1, shared)).toEqual(["held", "held", "held"]);
   expect(findCopies(large)).toEqual(["north"]);
   expect(findCopies(shared)).toEqual(["north", "east", "south"]);
+});
+
+test("The search for an undelivered file puts no other file over quota", () => {
+  const roomForOneFile = FILE_OVERHEAD_BYTES + 200;
+  const { parties, commit, settle, listStates } = open(
+    {},
+    (closed) => (closed.node(1).documentFiles.quotaBytes = roomForOneFile),
+  );
+  const id = commit((edit) => parties.attach(edit, undefined, "north", ["south"], 100));
+  settle(8_000);
+  expect(listStates(1, id)).toEqual(["missing", "missing"]);
 });
 
 test("A relay cannot confirm a copy of a document that was never delivered, which is missing", () => {
