@@ -121,8 +121,10 @@ export class DocumentFetcher {
       if (due === undefined) continue;
       const { tries, ...file } = due;
       const fits = this.#hasSpace(file, this.#transfers);
-      // A running transfer may never deliver its file, so a file that needs its space waits for its end.
-      if (!fits && this.#hasSpace(file, [])) continue;
+      // A running transfer may never deliver its file, so a file that needs its space waits for its end. It waits only
+      // for its own payer's transfers, or silent senders could hold up the files behind it.
+      const ofOtherPayers = [...this.#transfers].filter((transfer) => transfer.file.payer !== payer);
+      if (!fits && this.#hasSpace(file, ofOtherPayers)) continue;
       this.#lastPayer = payer;
       this.#beginTransfer(file, tries, fits);
       queue.push(payer);

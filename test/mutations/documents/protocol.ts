@@ -71,7 +71,7 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   {
     ...FETCHER,
     name: "a file that nobody delivers puts another one over quota",
-    find: "if (!fits && this.#hasSpace(file, [])) continue;",
+    find: "if (!fits && this.#hasSpace(file, ofOtherPayers)) continue;",
     replace: "",
   },
   {

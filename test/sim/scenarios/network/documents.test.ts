@@ -251,6 +251,20 @@ test("The search for an undelivered file puts no other file over quota", () => {
   expect(listStates(1, id)).toEqual(["missing", "missing"]);
 });
 
+test("On a nearly full disk, a small file does not wait for another member's silent node", () => {
+  const { cluster, parties, attach, commit, listStates } = open(
+    {},
+    (closed) => (closed.node(1).documentFiles.hasSpace = (bytes) => bytes <= 300_000),
+  );
+  tamper(cluster, 3, () => []);
+  commit((edit) => parties.attach(edit, undefined, "west", ["south"], 100_000));
+  cluster.advance(500);
+  attach(["south"], 240_000);
+  const small = attach(["south"], 100);
+  cluster.advance(2_000);
+  expect(listStates(1, small)).toEqual(["held", "held"]);
+});
+
 test("A relay cannot confirm a copy of a document that was never delivered, which is missing", () => {
   const { cluster, parties, commit, settle, listStates, findCopies } = open({ wired: linking("01 12 23") });
   const id = commit((edit) => parties.attach(edit, undefined, "north", ["east"], 100));
