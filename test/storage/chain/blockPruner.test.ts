@@ -2,7 +2,7 @@
 import Database from "better-sqlite3";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
 import { openChainSource } from "../../../src/cli/inspect/openChainSource.ts";
 import { verifyNode } from "../../inspect/verifyNode.ts";
@@ -68,14 +68,20 @@ it("a node without the first blocks tells which transactions are absent, also af
   deleteBlocks(other, first);
   rmSync(join(other, "index.db"));
   const joined = await startIn(other); // its index begins where its blocks do, as after a snapshot
-  const timeOf = (height: number) => joined.api.blocks(height, 1)[0]!.block.header.time;
-  const { expiryAheadMs } = joined.api.genesis.limits;
-  const absentIfExpired = { from: timeOf(first) + expiryAheadMs, to: timeOf(BLOCKS) };
-  await expect.poll(() => joined.api.transaction("ab".repeat(32))).toEqual({ status: "unknown", absentIfExpired });
+  const readTime = ({ api }: RunningNode, height: number) => api.blocks(height, 1)[0]!.block.header.time;
+  const from = readTime(joined, first) + joined.api.genesis.limits.expiryAheadMs;
+  // The lone producer adds a block after each start, which moves the end of the range.
+  const expectAbsence = async (running: RunningNode): Promise<void> => {
+    const { height } = running.api.status().irreversible;
+    expect(height).toBeGreaterThan(BLOCKS);
+    const absentIfExpired = { from, to: readTime(running, height) };
+    expect(await running.api.transaction("ab".repeat(32))).toEqual({ status: "unknown", absentIfExpired });
+  };
+  await vi.waitFor(() => expectAbsence(joined), 30_000);
   await joined.stop();
   deleteBlocks(other, FIRST);
   const later = await startIn(other);
-  expect(await later.api.transaction("ab".repeat(32))).toEqual({ status: "unknown", absentIfExpired });
+  await vi.waitFor(() => expectAbsence(later), 30_000);
   await later.stop();
 });
 
