@@ -2,6 +2,7 @@
  * Parses untrusted JSON. Rejects numbers with more digits than a double preserves, and nesting so deep that recursive
  * functions would fail.
  */
+import { findRepeatedName } from "../../base/jsonText.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 
 /**
@@ -12,7 +13,17 @@ const DEPTH_MAX = 101;
 
 export const NOT_JSON = "is not JSON";
 
-/** Parses JSON strictly. An error is the end of a sentence whose subject the caller adds, such as "the body". */
+/**
+ * Reads JSON that a user has written. It gives the value that the text has, or refuses the text. An error is the end of
+ * a sentence whose subject the caller adds, such as "the body".
+ */
+export function parseStrictJson(text: string): Result<unknown, string> {
+  const parsed = parseJson(text);
+  const repeated = parsed.ok ? findRepeatedName(text) : undefined;
+  return repeated === undefined ? parsed : err(repeated.message);
+}
+
+/** Parses a transaction's payload. It allows repeated names, because the rules of the block decide about those. */
 export function parseJson(text: string): Result<unknown, string> {
   const fault = findLossyJson(text);
   if (fault !== undefined) return err(fault);

@@ -1,7 +1,8 @@
 /** Writes a large file that appears under its name only when it is complete and on the disk. */
+import { randomBytes } from "node:crypto";
 import { lstatSync, renameSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
-import { dirname } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { syncDirectory } from "./diskSync.ts";
 import { removeOnExit, removeNow } from "./removeOnExit.ts";
 import { inheritOwner, FILE_MODES } from "./ownership.ts";
@@ -19,7 +20,7 @@ export type Sink = (chunk: Uint8Array) => Promise<void>;
 export async function streamToNewFile<T>(
   file: string,
   write: (sink: Sink) => Promise<T>,
-  { isPrivate = false, syncEveryBytes = Infinity, unfinished = `${file}.${process.pid}.unfinished` } = {},
+  { isPrivate = false, syncEveryBytes = Infinity, unfinished = nameUnfinishedFile(file) } = {},
 ): Promise<T> {
   assertFileAbsent(file);
   rmSync(unfinished, { force: true });
@@ -47,6 +48,15 @@ export async function streamToNewFile<T>(
   } finally {
     removeNow(unfinished);
   }
+}
+
+/** Longest file name on common file systems. */
+const NAME_MAX_BYTES = 255;
+
+function nameUnfinishedFile(file: string): string {
+  const suffix = `.${process.pid}.unfinished`;
+  const fits = Buffer.byteLength(basename(file) + suffix) <= NAME_MAX_BYTES;
+  return (fits ? file : join(dirname(file), randomBytes(8).toString("hex"))) + suffix;
 }
 
 function assertFileAbsent(file: string): void {

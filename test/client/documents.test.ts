@@ -107,6 +107,42 @@ test("A file keeps its name and type, and JSON hides its exact length", async ()
   await expectError(documents.openJson(json, z.int()), "DOCUMENT_BROKEN");
 });
 
+test("JSON opens in the encodings of editors, and never as another value than it has", async () => {
+  const network = new Network();
+  const open = async (bytes: Buffer) => network.documents.openJson(await network.send(bytes));
+  for (const text of ['{"ä":1}', '\ufeff{"ä":1}'])
+    for (const bytes of [Buffer.from(text), Buffer.from(text, "utf16le"), Buffer.from(text, "utf16le").swap16()])
+      expect(await open(bytes)).toEqual({ ä: 1 });
+  for (const text of ["[9007199254740993]", '{"99":1,"99":2}', "1e999"])
+    await expect(open(Buffer.from(text))).rejects.toMatchObject({
+      code: "DOCUMENT_BROKEN",
+      message: expect.not.stringContaining("99"),
+    });
+});
+
+test("A key file may quote a shortened key in a comment, or have lost its line ends", async () => {
+  const network = new Network();
+  const reference = await network.send(Buffer.from("1"));
+  for (const identities of [`# replaces AGE-SECRET-KEY-1QQ...\r\n${identity}\r\n`, `# created today ${identity}`]) {
+    const documents = new DocumentClient(network.client, { signer: network.signer, identities, ownNodes });
+    expect(await documents.openJson(reference)).toBe(1);
+  }
+});
+
+test.each(["/node", "/parts/", "/files/"])("A gateway's Retry-After holds for requests to %s", async (path) => {
+  const network = new Network();
+  const refusedAt = new Map<string, number>();
+  const pauses: number[] = [];
+  network.intercept = ({ pathname, port }) => {
+    if (refusedAt.has(port)) return void pauses.push(network.time - refusedAt.get(port)!);
+    if (!pathname.includes(path)) return undefined;
+    refusedAt.set(port, network.time);
+    return new Response("slow down", { status: 429, headers: { "retry-after": "2" } });
+  };
+  await network.read(await network.send(randomBytes(1)));
+  expect(Math.min(...pauses)).toBe(2_000);
+});
+
 test("An upload repeats refused parts at its node, and a download continues at another", async () => {
   const [network, content] = [new Network(), randomBytes(3 * PART_BYTES)];
   const ports: string[] = [];

@@ -13,6 +13,11 @@ import {
 
 const ID_HELP = "id of the document, as its reference has it";
 
+/** Collects the organisations of a repeated option. No name has a comma, so a value may also list several. */
+function collectOrganisations(value: string, before: readonly string[] | undefined): string[] {
+  return [...(before ?? []), ...value.split(",").map((name) => name.trim())];
+}
+
 function withAccountFlags(command: Command) {
   return command
     .option(
@@ -51,7 +56,7 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
     .description("encrypt a file, upload it to your node, and print the reference for an operation's input")
     .argument("<file>", "at most 1 GiB; - for standard input")
     .requiredOption("--about <text>", "the purpose, as the operation demands it; public for ever")
-    .option("--to <organisation>", "a recipient besides your organisation; may be repeated", collectRepeatedOption)
+    .option("--to <organisation>", "a recipient besides your organisation; may be repeated", collectOrganisations)
     .option("--type <type>", "media type, such as application/pdf")
     .addHelpText(
       ...formatExamples("cairn documents attach bill.pdf --about north/17 --to south --key ann > reference.json"),
@@ -72,7 +77,7 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
   const status = withAccountFlags(documents.command("status"))
     .description("show a document's recipients, and which of them confirm a copy")
     .argument("<id>", ID_HELP)
-    .option("--wait-for <organisation>", "wait until it has a copy on its disk; may be repeated", collectRepeatedOption)
+    .option("--wait-for <organisation>", "wait until it has a copy on its disk; may be repeated", collectOrganisations)
     .option("--timeout <duration>", "with --wait-for: exit with status 1 after this time", "5m")
     .addHelpText(...formatExamples("cairn documents status north-4f0c... --wait-for south --key ann"));
   status.action(runs(commands, "statusCommand"));
@@ -96,7 +101,7 @@ function addGrantCommands(documents: Command, runs: ActionFactory) {
   const grant = withSecretKeyFlags(documents.command("grant"))
     .description("encrypt a document's key for new recipients, and print the grant for an operation's input")
     .argument("<id>", ID_HELP)
-    .requiredOption("--to <organisation>", "a new recipient; may be repeated", collectRepeatedOption)
+    .requiredOption("--to <organisation>", "a new recipient; may be repeated", collectOrganisations)
     .addHelpText(...formatExamples("cairn documents grant north-4f0c... --to audit --key ann --identity north.agekey"));
   grant.action(runs(commands, "grantCommand"));
   const renew = withSecretKeyFlags(documents.command("renew"))

@@ -4,10 +4,10 @@ import { basename } from "node:path";
 import { isDocument } from "../../accounts/documents/shapes.ts";
 import { requireSizeWithinLimit } from "../../client/documents/bodyEncryption.ts";
 import type { DocumentRecord, OpenOptions } from "../../client/documents/index.ts";
-import { parseJson } from "../../client/jsonGuards.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { formatPercentDone, type ShowProgress, withProgress } from "../backup/progressLine.ts";
-import { EXIT, type ExitStatus } from "../error.ts";
+import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { parseDurationFlag } from "../input.ts";
 import { formatFields, print, printError, printJson, printResult } from "../terminal.ts";
 import { withDocumentClient } from "./documentClient.ts";
@@ -36,8 +36,9 @@ export function attachCommand(file: string, flags: Flags["attach"]): Promise<Exi
 }
 
 export function openCommand(named: string, flags: Flags["open"]): Promise<ExitStatus> {
-  const reference = parseJson(named);
-  const document = isDocument(reference) ? reference : { id: named };
+  const reference = parseStrictJson(named);
+  if (!reference.ok && named.startsWith("{")) throw new CliError(EXIT.usage, `the reference ${reference.error}`);
+  const document = reference.ok && isDocument(reference.value) ? reference.value : { id: named };
   const timeoutMs = flags.timeout === undefined ? undefined : parseDurationFlag("--timeout", flags.timeout, {});
   return withDocumentClient(flags, async (documents) => {
     const opened = await withProgress((show) =>

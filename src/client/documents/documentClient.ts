@@ -1,7 +1,8 @@
 /** Attaches, opens and shares the documents of one account's organisation. */
 import { type Decrypter, generateX25519Identity } from "age-encryption";
 import { computeBackoffMs } from "../../../base/backoff.ts";
-import { concatBytes, fromUtf8 } from "../../../base/bytes.ts";
+import { concatBytes } from "../../../base/bytes.ts";
+import { decodeFileText } from "../../../base/fileText.ts";
 import {
   type DocumentGrant,
   type DocumentRecord,
@@ -13,6 +14,7 @@ import {
 import { SUBJECT_LENGTH_MAX, isDocument } from "../../accounts/documents/shapes.ts";
 import { findJsonLoss } from "../../application/jsonLoss.ts";
 import { type Schema, validate } from "../../application/schema.ts";
+import { NOT_JSON, parseStrictJson } from "../../application/parseJson.ts";
 import type { CairnClient } from "../client.ts";
 import { HttpCaller } from "../request/httpRequest.ts";
 import { isSameNode, NodePool } from "../request/nodePool.ts";
@@ -28,7 +30,6 @@ import {
   objectWith,
   orAbsent,
   orNull,
-  parseJson,
 } from "../jsonGuards.ts";
 import type { Signer } from "../submit/signer.ts";
 import {
@@ -251,9 +252,16 @@ export class DocumentClient {
     if (unlocked.record.size > JSON_MAX_BYTES) throw createInvalidDocumentError("it is too large for a JSON value");
     const chunks: Uint8Array[] = [];
     for await (const chunk of this.#downloadAndDecrypt(unlocked, options)) chunks.push(chunk);
-    const value = parseJson(fromUtf8(concatBytes(...chunks)) ?? "");
-    if (value === undefined) throw createInvalidDocumentError("its content is not JSON");
-    const read = schema === undefined ? { value } : validate(schema, value);
+    const json = parseStrictJson(decodeFileText(concatBytes(...chunks)) ?? "");
+    if (!json.ok) {
+      // The reader's own message would quote the content.
+      const why =
+        json.error === NOT_JSON
+          ? "is not JSON in UTF-8 or UTF-16"
+          : "has a name twice, a number that JavaScript would round, or too deep nesting";
+      throw new DocumentError("DOCUMENT_BROKEN", `the document ${why}; read its bytes with open`);
+    }
+    const read = schema === undefined ? json : validate(schema, json.value);
     if ("problem" in read) throw createInvalidDocumentError("its content does not fit the schema");
     return read.value as T;
   }

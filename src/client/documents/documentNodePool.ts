@@ -3,11 +3,12 @@
  * accounts.
  */
 import { toBase64Url } from "../../../base/base64url.ts";
+import { describeForeignResponse, isTransientStatus, parseRetryAfterMs } from "../request/httpSemantics.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { sendQuery } from "../query/query.ts";
 import { formatShortMessage } from "../errors.ts";
-import { readBoundedText, type HttpCaller, REDIRECT } from "../request/httpRequest.ts";
+import { findRedirectFailure, readBoundedText, type HttpCaller, REDIRECT } from "../request/httpRequest.ts";
 import type { PooledNode } from "../request/nodePool.ts";
 import { backoffMs } from "../request/platform.ts";
 import { TimeLimit } from "../request/timeLimit.ts";
@@ -132,7 +133,8 @@ export class DocumentNodePool {
         if (holder !== undefined) this.failOver(holder);
         deadline ??= platform.now() + RETRY_WINDOW_MS;
         if (mayBeOutdated ? attempt >= nodes.all.length : platform.now() >= deadline) throw error;
-        await platform.sleep(backoffMs(attempt, platform), signal);
+        const pauseMs = Math.min(...(only ? [only.entry] : nodes.all).map((entry) => entry.pauseMs));
+        await platform.sleep(Math.max(pauseMs, backoffMs(attempt, platform)), signal);
       }
     }
   }
@@ -170,6 +172,9 @@ export class DocumentNodePool {
   async send(holder: Holder, { path, scope, body, signal }: HolderRequest, connection: AbortSignal): Promise<Response> {
     const { entry } = holder;
     const { platform } = this.caller;
+    // Another request, such as another part of the same upload, may have been told to pause.
+    while (entry.pauseMs > 0 && !signal?.aborted) await platform.sleep(entry.pauseMs, signal);
+    throwIfAborted(signal);
     const headers = {
       "cairn-account": await this.#signAccessHeader(holder, scope),
       ...(entry.token !== undefined && { authorization: `Bearer ${entry.token}` }),
@@ -184,6 +189,12 @@ export class DocumentNodePool {
     });
     const response = await this.awaitDataWithTimeout(holder, sent, signal);
     if (response.ok) return response;
+    entry.heedRetryAfter({
+      status: response.status,
+      retryAfterMs: parseRetryAfterMs(response.headers, platform.now()),
+    });
+    const redirect = findRedirectFailure(response, entry.url);
+    if (redirect !== undefined) throw new DocumentError("REFUSED", redirect.message);
     throw parseErrorResponse(
       entry,
       response.status,
@@ -232,6 +243,10 @@ export class DocumentNodePool {
     let other: Holder | undefined;
     const failures: DocumentError[] = [];
     for (const entry of [...nodes.all.slice(this.#preferredIndex), ...nodes.all.slice(0, this.#preferredIndex)]) {
+      if (entry.pauseMs > 0) {
+        failures.push(new DocumentError("UNREACHABLE", `${entry.url} has asked for a pause; try again later`));
+        continue;
+      }
       const answer = await this.caller.exchange(entry, request);
       const json = answer.kind === "answer" && parseJson(answer.text);
       if (answer.kind === "lost") failures.push(new DocumentError("UNREACHABLE", answer.message));
@@ -249,10 +264,10 @@ export class DocumentNodePool {
   }
 }
 
-function parseErrorResponse({ url }: PooledNode, status: number, text: string): DocumentError {
+function parseErrorResponse({ url, pauseMs }: PooledNode, status: number, text: string): DocumentError {
   const json = parseJson(text);
   const refusal = parseRefusal(isObject(json) ? json["error"] : undefined);
-  const isPassing = status >= 500 || status === 429 || status === 408;
+  const isPassing = isTransientStatus(status) || pauseMs > 0;
   const code = NODE_CODES.find((each) => each === refusal?.code) ?? (isPassing ? "UNREACHABLE" : "REFUSED");
-  return new DocumentError(code, `${url}: ${refusal?.message ?? `it does not answer as a Cairn node (${status})`}`);
+  return new DocumentError(code, refusal ? `${url}: ${refusal.message}` : describeForeignResponse(url, status));
 }

@@ -178,7 +178,7 @@ class LiveQueryGroup {
     for (
       let node = nodes.selectNode();
       node !== undefined;
-      node = nodes.all.find((each) => !tried.has(each) && each.breaker.tryAcquire())
+      node = nodes.all.find((each) => !tried.has(each) && each.tryAcquire())
     ) {
       tried.add(node);
       const members = [...this.#members.keys()];

@@ -165,8 +165,8 @@ async function readFromFreshNode<T>(
   const { nodes, platform } = caller;
   for (const node of nodes.all) {
     const now = platform.now();
-    const isDue = node !== stale && now < deadline && now >= Math.max(node.notBefore, node.noBetterBefore);
-    if (!isDue || !node.breaker.tryAcquire()) continue;
+    const isDue = node !== stale && now < deadline && now >= node.noBetterBefore;
+    if (!isDue || !node.tryAcquire()) continue;
     const answer = await caller.exchange(node, { ...asking, timeoutMs: Math.min(STALE_FAILOVER_MS, deadline - now) });
     const isCurrent = answer.kind === "answer" && answer.stale === undefined;
     if (answer.kind === "answer" && answer.status === 200) node.breaker.onSuccess();

@@ -3,8 +3,6 @@ import { CircuitBreaker } from "./circuitBreaker.ts";
 import { ClientError } from "../errors.ts";
 import type { Platform } from "./platform.ts";
 
-/** Longest `retry-after` delay that the client honours. */
-export const RETRY_AFTER_MAX_MS = 30_000;
 /** Polling interval while a node's circuit breaker is half-open. */
 const HALF_OPEN_POLL_MS = 50;
 
@@ -23,6 +21,7 @@ export class PooledNode {
    * too.
    */
   noBetterBefore = 0;
+  readonly #platform: Platform;
 
   constructor(url: string, token: string | undefined, platform: Platform) {
     if (token !== undefined && !isValidToken(token))
@@ -30,6 +29,23 @@ export class PooledNode {
     this.url = url;
     this.token = token?.trim() || undefined;
     this.breaker = new CircuitBreaker(platform);
+    this.#platform = platform;
+  }
+
+  /** Time until the pause ends that a response has asked for; 0 if there is none. */
+  get pauseMs(): number {
+    return Math.max(0, this.notBefore - this.#platform.now());
+  }
+
+  /** Begins the pause that a failed response asks for, whether the node or a gateway has sent it. */
+  heedRetryAfter({ status, retryAfterMs }: { status: number; retryAfterMs: number | undefined }): void {
+    if (status >= 300 && retryAfterMs !== undefined)
+      this.notBefore = Math.max(this.notBefore, this.#platform.now() + retryAfterMs);
+  }
+
+  /** Asks for permission to send a request. If it is granted, report the request's result to the breaker. */
+  tryAcquire(): boolean {
+    return this.pauseMs === 0 && this.breaker.tryAcquire();
   }
 }
 
@@ -53,12 +69,11 @@ export class NodePool {
    * choice. Returns undefined if no node is available.
    */
   selectNode(avoid?: PooledNode): PooledNode | undefined {
-    const now = this.#platform.now();
     const preferred = this.all[this.#preferred] as PooledNode;
-    if (preferred !== avoid && preferred.notBefore <= now && preferred.breaker.tryAcquire()) return preferred;
+    if (preferred !== avoid && preferred.tryAcquire()) return preferred;
     const order = this.all.map((_, i) => this.all[(this.#preferred + i) % this.all.length] as PooledNode);
     if (avoid !== undefined) order.sort((a, b) => Number(a === avoid) - Number(b === avoid));
-    return order.find((node) => node.notBefore <= now && node.breaker.tryAcquire());
+    return order.find((node) => node.tryAcquire());
   }
 
   /**
@@ -117,10 +132,8 @@ export class NodePool {
    * Backs off from a node that refused a request because it is overloaded. The circuit breaker does not count this as a
    * failure.
    */
-  onBusy(node: PooledNode, retryAfterMs: number | undefined): void {
+  onBusy(node: PooledNode): void {
     node.breaker.onSuccess();
-    const ms = Math.min(retryAfterMs ?? 0, RETRY_AFTER_MAX_MS);
-    node.notBefore = Math.max(node.notBefore, this.#platform.now() + ms);
     this.preferNextNode(node);
   }
 }

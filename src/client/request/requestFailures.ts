@@ -32,7 +32,7 @@ export function classifyFailure(node: PooledNode, answer: NodeResponse | NoRespo
     if (answer.wasNotSent) return { kind: "later", message, systemCode };
     return { kind: "lost", message, systemCode, isGarbage: answer.why === "invalid" };
   }
-  const { status, text, retryAfterMs } = answer;
+  const { status, text } = answer;
   const body = parseJson(text);
   const error = isObject(body) ? body["error"] : undefined;
   const refusal = parseRefusal(error);
@@ -42,7 +42,7 @@ export function classifyFailure(node: PooledNode, answer: NodeResponse | NoRespo
     return { kind: "lost", message: `${node.url} does not answer as a Cairn node (${status})`, isGarbage: true };
   }
   if (status === 429 || status === 503) {
-    nodes.onBusy(node, retryAfterMs);
+    nodes.onBusy(node);
     return EARLY_REFUSAL_CODES.has(refusal.code)
       ? { kind: "later", message }
       : { kind: "lost", message, isGarbage: false };

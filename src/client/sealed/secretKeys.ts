@@ -10,9 +10,6 @@ export const INVALID_IDENTITY_MESSAGE =
  * @returns undefined if any of them is invalid
  */
 export function createDecrypterFromKeys(identities: readonly string[]): Decrypter | undefined {
-  // Strip NUL characters, which appear when a UTF-16 key file is read as UTF-8.
-  const findKeys = (text: string): string[] =>
-    text.replaceAll("\0", "").match(/AGE-SECRET-KEY-(?:PQ-)?1[0-9A-Z]+/g) ?? [""];
   const decrypter = new Decrypter();
   try {
     for (const key of identities.flatMap(findKeys)) decrypter.addIdentity(key);
@@ -20,4 +17,13 @@ export function createDecrypterFromKeys(identities: readonly string[]): Decrypte
   } catch {
     return undefined;
   }
+}
+
+const SECRET_KEY = /AGE-SECRET-KEY-(?:PQ-)?1[0-9A-Z]+/g;
+
+function findKeys(file: string): string[] {
+  // Strip NUL characters, which appear when a UTF-16 key file is read as UTF-8.
+  const text = file.replaceAll("\0", "");
+  // Skip comments, as age does. A file that has lost its line ends in a variable has its key inside the comment.
+  return text.replace(/#.*/g, "").match(SECRET_KEY) ?? text.match(SECRET_KEY) ?? [""];
 }

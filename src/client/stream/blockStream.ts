@@ -333,7 +333,7 @@ export class BlockStream {
    */
   async #isBetterNode(other: PooledNode, isStale: boolean, signal: AbortSignal): Promise<boolean> {
     const { nodes } = this.#caller;
-    if (!other.breaker.tryAcquire()) return false;
+    if (!other.tryAcquire()) return false;
     const asking = { path: "/v1/status", timeoutMs: STATUS_TIMEOUT_MS, maxBytes: STATUS_BYTES, signal };
     const answer = await this.#caller.exchange(other, asking);
     const body = answer.kind === "answer" && answer.status === 200 ? parseJson(answer.text) : undefined;

@@ -7,8 +7,8 @@ import {
   type NoResponse,
   REDIRECT,
   findRedirectFailure,
-  parseRetryAfterMs,
 } from "../request/httpRequest.ts";
+import { parseRetryAfterMs } from "../request/httpSemantics.ts";
 import { RESPONSE_MAX_BYTES, ERROR_BYTES } from "../request/responseLimits.ts";
 import { formatShortMessage, findSystemErrorCode } from "../errors.ts";
 import type { PooledNode } from "../request/nodePool.ts";
@@ -96,11 +96,13 @@ export class SseConnection {
       const text = redirect === undefined ? ((await limit.race(readBoundedText(response, ERROR_BYTES))) ?? "") : "";
       close();
       const { status } = response;
+      const retryAfterMs = parseRetryAfterMs(response.headers, platform.now());
+      node.heedRetryAfter({ status, retryAfterMs });
       return (
         redirect ?? {
           kind: "answer",
           status,
-          retryAfterMs: parseRetryAfterMs(response, platform),
+          retryAfterMs,
           chainId: readChainIdHeader(response),
           text,
         }

@@ -9,7 +9,7 @@
  */
 import type { NodeResponse, HttpCaller, NoResponse } from "../request/httpRequest.ts";
 import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
-import { type PooledNode, RETRY_AFTER_MAX_MS } from "../request/nodePool.ts";
+import type { PooledNode } from "../request/nodePool.ts";
 import {
   type Outcome,
   toOutcomeIfStatusReached,
@@ -26,6 +26,9 @@ import { isProvablyAbsent, lookUpTransaction } from "./transactionState.ts";
 
 /** Part of the time limit that is reserved for the transfer of the node's last response. */
 const RESPONSE_MARGIN_MS = 500;
+
+/** Longest pause for a node's estimate of when it has room, because room may come earlier. */
+const FULL_PAUSE_MAX_MS = 30_000;
 
 /** Number of parallel lookups of single transactions. */
 const PARALLEL_LOOKUPS = 32;
@@ -187,7 +190,7 @@ export class Submission<T extends SubmissionItem> {
     const rounds = ++item.timesFull / nodes.all.length;
     // Count the retry delay from when the request was sent, because the response also waited for the batch's accepted
     // transactions.
-    const named = this.#askedAt + Math.min(retryAfterMs ?? 0, RETRY_AFTER_MAX_MS);
+    const named = this.#askedAt + Math.min(retryAfterMs ?? 0, FULL_PAUSE_MAX_MS);
     const least = platform.now() + backoffMs(retryAfterMs === undefined ? rounds - 1 : 0, platform);
     const retryAt = Number.isInteger(rounds) ? Math.max(named, least) : 0;
     // Do not requeue a transaction that a node may have accepted; this submission retries it with the same bytes.
@@ -343,7 +346,7 @@ export class Submission<T extends SubmissionItem> {
   async #fetchMissingReceipt(asked: PooledNode, item: T): Promise<void> {
     const { wait, deadline, signal } = this.#target;
     for (const node of this.#caller.nodes.all) {
-      if (node === asked || !node.breaker.tryAcquire()) continue;
+      if (node === asked || !node.tryAcquire()) continue;
       const state = await lookUpTransaction(item.transaction.id, node, this.#caller, { deadline, signal });
       if (state?.status !== "irreversible" || state.receipt === undefined) continue;
       item.settled = toOutcomeIfStatusReached(state, wait);
