@@ -13,7 +13,7 @@ export interface Versions {
  * Newest rules version that this program implements. All earlier versions are included; docs/design/protocol.md lists
  * their changes.
  */
-export const RULES_VERSION = 7;
+export const RULES_VERSION = 8;
 
 /** First rules version in which producers may change the consensus engine. */
 export const ENGINE_RULES = 4;
