@@ -1,8 +1,9 @@
 /** Opens tunnels to peers through an HTTP proxy, by the method CONNECT (RFC 9110, section 9.3.6). */
-import { request } from "node:http";
+import { type IncomingHttpHeaders, request } from "node:http";
 import { BlockList, connect, isIP, type Socket } from "node:net";
 import { domainToASCII } from "node:url";
 import { getDnsNameScope } from "../transport/addressScope.ts";
+import { isTransientStatus, parseRetryAfterMs } from "../../base/httpSemantics.ts";
 import { LinkError } from "./error.ts";
 import type { DialFailure, ProxyOptions } from "./types.ts";
 
@@ -10,6 +11,8 @@ import type { DialFailure, ProxyOptions } from "./types.ts";
 const RESPONSE_HEADERS_MAX_BYTES = 16 * 1024;
 /** A proxy has this time to resolve a name and to connect, which allows for one lost DNS query. */
 const TUNNEL_TIMEOUT_MS = 10_000;
+/** Authentication schemes that a message may name. It quotes no other text of the proxy. */
+const OTHER_SCHEMES = ["NTLM", "Negotiate", "Digest", "Bearer"];
 
 /**
  * A failure to open a tunnel. Its message contains neither credentials nor text from the proxy, which might repeat
@@ -64,6 +67,8 @@ export function parseHostPattern(text: string): ((host: string) => boolean) | un
 export class HttpProxy {
   readonly #server: ProxyServer;
   readonly #direct: readonly ((host: string) => boolean)[];
+  /** Refusals with `Retry-After`, by their target. Until its time, a refusal is repeated without asking the proxy. */
+  readonly #pauses = new Map<string, { readonly until: number; readonly error: ProxyError }>();
 
   /**
    * Validates the proxy's URL and the host patterns that bypass the proxy. Throws `BAD_OPTIONS` if any is malformed.
@@ -88,12 +93,17 @@ export class HttpProxy {
    */
   async openTunnel(address: string, signal?: AbortSignal, timeoutMs = TUNNEL_TIMEOUT_MS): Promise<Socket> {
     const target = formatConnectTarget(address);
+    for (const [each, { until }] of this.#pauses) if (until <= performance.now()) this.#pauses.delete(each);
+    const pause = this.#pauses.get(target);
+    if (pause !== undefined) throw pause.error;
     const { host, port, authorization } = this.#server;
     const socket = connect({ host, port, noDelay: true, keepAlive: true });
     const { promise, resolve, reject } = Promise.withResolvers<Socket>();
-    const fail = (reason: DialFailure, what: string): void => {
+    const fail = (reason: DialFailure, what: string, pauseMs?: number): void => {
       socket.destroy();
-      reject(new ProxyError(reason, `the proxy ${formatAuthority(host, port)} ${what}`));
+      const error = new ProxyError(reason, `the proxy ${formatAuthority(host, port)} ${what}`);
+      if (pauseMs !== undefined) this.#pauses.set(target, { until: performance.now() + pauseMs, error });
+      reject(error);
     };
     let isConnected = false;
     const onBroken = (why: string): void => {
@@ -120,8 +130,11 @@ export class HttpProxy {
       signal: signal && AbortSignal.any([signal]),
     })
       .on("error", (error: NodeJS.ErrnoException) => onBroken(error.code ?? error.name))
-      .on("connect", ({ statusCode = 0 }, _, early) => {
-        if (statusCode < 200 || statusCode > 299) return fail(...this.#explainStatus(statusCode, target));
+      .on("connect", ({ statusCode = 0, headers }, _, early) => {
+        if (statusCode < 200 || statusCode > 299) {
+          const pauseMs = parseRetryAfterMs({ get: (name) => headers[name]?.toString() }, Date.now());
+          return fail(...this.#explainStatus(statusCode, headers, target), pauseMs);
+        }
         if (early.length > 0) socket.unshift(early);
         resolve(socket);
       })
@@ -129,13 +142,21 @@ export class HttpProxy {
     return promise.finally(() => clearTimeout(timer));
   }
 
-  #explainStatus(status: number, target: string): [DialFailure, string] {
+  #explainStatus(status: number, headers: IncomingHttpHeaders, target: string): [DialFailure, string] {
     // Treat 401 like 407, because Tinyproxy answers a wrong password with 401.
     if (status === 407 || status === 401) {
+      const offers = (headers["proxy-authenticate"] ?? headers["www-authenticate"] ?? "Basic").split(",");
+      const isOffered = (scheme: string): boolean =>
+        offers.some((offer) => offer.trim().split(" ")[0]?.toLowerCase() === scheme.toLowerCase());
+      if (!isOffered("Basic")) {
+        const schemes = OTHER_SCHEMES.filter(isOffered).join(" or ") || "another scheme";
+        const remedy = "have it allow Basic, or use a local relay such as Cntlm or Px";
+        return ["proxyLogin", `requires authentication by ${schemes}, and Cairn has only Basic (${status}); ${remedy}`];
+      }
       const what = this.#server.authorization === undefined ? "requires a" : "does not accept this";
       return ["proxyLogin", `${what} user name and password (${status})`];
     }
-    if (status >= 500) return ["unreachable", `cannot connect to ${target} (${status})`];
+    if (isTransientStatus(status)) return ["unreachable", `cannot connect to ${target} (${status})`];
     return ["proxyDenied", `does not allow CONNECT to ${target} (${status})`];
   }
 }

@@ -1,10 +1,12 @@
 /**
  * Requests to the node that serves the page. Responses are displayed unverified; `verify.ts` checks proofs on demand.
  */
+import { parseRetryAfterMs } from "../../base/httpSemantics.ts";
 import type { BlockAnswer } from "../api/blocks.ts";
 import type { NodeStatus, PeerView, Problem, ProducerView } from "../api/node.ts";
 import type { AnswerAt } from "../api/paths.ts";
 import type { TransactionAnswer } from "../api/transactions.ts";
+import { WEB_PLATFORM } from "../client/request/platform.ts";
 import { toRequestUrl } from "./pageRoutes.ts";
 
 export type Status = NodeStatus;
@@ -68,17 +70,33 @@ export function postJson(request: string, json: unknown): Promise<unknown> {
   });
 }
 
+/** Earliest time for the page's next request, from the header `Retry-After`. */
+let notBefore = 0;
+
+/** Sends a request of the page, after the pause that an earlier response has asked for. */
+export async function fetchAfterPause(url: string, init: RequestInit = {}): Promise<Response> {
+  while (Date.now() < notBefore) {
+    await WEB_PLATFORM.sleep(notBefore - Date.now(), init.signal ?? undefined);
+    init.signal?.throwIfAborted();
+  }
+  const response = await fetch(url, init);
+  const pauseMs = response.ok ? undefined : parseRetryAfterMs(response.headers, Date.now());
+  if (pauseMs !== undefined) notBefore = Math.max(notBefore, Date.now() + pauseMs);
+  return response;
+}
+
 async function send(request: string, init: RequestInit): Promise<unknown> {
   let response: Response;
   try {
-    response = await fetch(toRequestUrl(request), init);
+    response = await fetchAfterPause(toRequestUrl(request), init);
   } catch {
     throw new NodeError("the node does not answer");
   }
   if (request === "/v1/status") staleReason = response.headers.get("cairn-stale");
-  const body = (await response.json().catch(() => ({}))) as { readonly error?: { code?: string; message?: string } };
-  if (response.ok) return body;
-  throw new NodeError(String(body.error?.message ?? `status ${response.status}`), body.error?.code, response.status);
+  const body = (await response.json().catch(() => undefined)) as
+    { readonly error?: { code?: string; message?: string } } | undefined;
+  if (response.ok && body !== undefined) return body;
+  throw new NodeError(String(body?.error?.message ?? `status ${response.status}`), body?.error?.code, response.status);
 }
 
 export function getErrorMessage(error: unknown): string {

@@ -3,6 +3,7 @@
  * whose hash is the chain id. This file reports which of the client's checks passed.
  */
 import { toBase64Url } from "../../base/base64url.ts";
+import { fetchAfterPause } from "./nodeApi.ts";
 import { describeCommitGuarantee } from "../client/light/trustAssumption.ts";
 import type { LightClient, LightError, ProvenAt } from "../client/light/index.ts";
 import { provenContent, provenReceipt } from "../client/light/provenJson.ts";
@@ -55,7 +56,7 @@ export async function verifyTransaction(
   const began = performance.now();
   let bytes = 0;
   const counted = async (url: string, init: RequestInit): Promise<Response> => {
-    const response = await fetch(url, init);
+    const response = await fetchAfterPause(url, init);
     const body = await response.arrayBuffer();
     bytes += body.byteLength;
     return new Response(body, { status: response.status, headers: response.headers });
@@ -145,8 +146,10 @@ async function verifyState(
   read: (light: LightClient) => Promise<{ readonly found: ProvenAt; readonly isSame: boolean; readonly what: string }>,
 ): Promise<StateOutcome> {
   try {
-    const light = await openLightClient(await (await fetch(`${url}/v1/genesis`)).json(), url, (asked, init) =>
-      fetch(asked, init),
+    const light = await openLightClient(
+      await (await fetchAfterPause(`${url}/v1/genesis`)).json(),
+      url,
+      fetchAfterPause,
     );
     await light.sync();
     const { found, isSame, what } = await read(light);

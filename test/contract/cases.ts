@@ -224,11 +224,17 @@ function* otherMethods(contract: ContractDocument, bindings: Bindings): Generato
         operation,
         isElsewhere: true,
         what: method,
-        expected: isOther ? [400, 404] : [405],
+        expected: isOther ? [400, 404] : [path.startsWith("/health/") ? 200 : 405],
         request: { method, path: at },
       };
     }
-    yield { operation, isElsewhere: true, what: "OPTIONS", expected: [204], request: { method: "OPTIONS", path: at } };
+    yield {
+      operation,
+      isElsewhere: true,
+      what: "OPTIONS",
+      expected: [path.startsWith("/health/") ? 200 : 204],
+      request: { method: "OPTIONS", path: at },
+    };
     if (methods.includes("GET"))
       yield {
         operation,

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { startHttp, type HttpServer } from "../../src/http/server.ts";
+import { PREFLIGHT_HEADERS } from "../../src/http/guards/cors.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { poll } from "../../tools/network/processes.ts";
 import { FakeNode, JSON_HEADERS } from "../http/fakeNode.ts";
@@ -123,9 +124,13 @@ test.skipIf(!isThere)(
       "access-control-allow-origin": "*",
       "access-control-expose-headers": "Retry-After",
     });
-    const preflight = await ask("/v1/status", { method: "OPTIONS" });
+    expect((await ask("/health/ready", { method: "OPTIONS" })).statusCode).toBe(429);
+    const preflight = await ask("/v1/status", {
+      method: "OPTIONS",
+      headers: { "access-control-request-method": "GET" },
+    });
     expect(preflight.statusCode).toBe(204);
-    expect(preflight.headers["access-control-allow-headers"]).toContain("authorization");
+    expect(preflight.headers["access-control-allow-headers"]).toBe(PREFLIGHT_HEADERS["access-control-allow-headers"]);
     for (const stream of streams) stream.destroy();
   },
 );

@@ -29,6 +29,7 @@ import { streamToNewFile } from "../../system/streamedFile.ts";
 import { isUrlArgument } from "../inspect/openChainSource.ts";
 import { withProgress } from "./progressLine.ts";
 import { type ClientFlags, createCliClient, resolveTokens } from "../client.ts";
+import { download } from "../download.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, isSystemError, throwWriteError } from "../error.ts";
 import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
 import { loadChainApplication, resolveApplicationChoice } from "../setup/project.ts";
@@ -92,30 +93,9 @@ export async function fetchByteStream(
   flags: SnapshotFlags,
 ): Promise<AsyncIterable<Uint8Array>> {
   const token = findToken(resolveTokens({ ...flags, url }), url);
-  const response = await download(normalizeBaseUrl(url) + path, token).catch((error: unknown) => {
-    throw new CliError(EXIT.unreachable, `cannot reach ${url}: ${getErrorMessage(error)}`);
-  });
-  if (response.status !== 200 || response.body === null) {
-    const { error } = (await response.json().catch(() => ({}))) as { readonly error?: Partial<Record<string, string>> };
-    const why = error === undefined ? "" : ` ${error["code"]}): ${error["message"]}`;
-    throw new CliError(EXIT.no, `the node refused the request (${response.status}${why || ")"}`);
-  }
+  const body = await download(normalizeBaseUrl(url), path, token);
   const whyBroken = (error: unknown): string => `the connection to ${url} broke: ${getErrorMessage(error)}; try again`;
-  return withStreamErrors(Readable.fromWeb(response.body as never), whyBroken);
-}
-
-/**
- * Downloads a URL. Omits the bearer token after a redirect, since even another path on the same proxy may reach another
- * node.
- */
-async function download(url: string, token: string | undefined): Promise<Response> {
-  const accept = "application/octet-stream; format=4, application/octet-stream; format=3";
-  const headers = { accept, ...(token && { authorization: `Bearer ${token.trim()}` }) };
-  const response = await fetch(url, { headers, redirect: "manual" });
-  const location = response.headers.get("location");
-  if (response.ok || location === null) return response;
-  await response.body?.cancel();
-  return fetch(new URL(location, url), { headers: { accept } });
+  return withStreamErrors(Readable.fromWeb(body as never), whyBroken);
 }
 
 /** Passes a byte stream through, and turns its errors into a CliError with exit status 3. */

@@ -3,7 +3,7 @@
  * accounts.
  */
 import { toBase64Url } from "../../../base/base64url.ts";
-import { describeForeignResponse, isTransientStatus, parseRetryAfterMs } from "../request/httpSemantics.ts";
+import { describeForeignResponse, isTransientStatus, parseRetryAfterMs } from "../../../base/httpSemantics.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { sendQuery } from "../query/query.ts";
@@ -244,7 +244,7 @@ export class DocumentNodePool {
     const failures: DocumentError[] = [];
     for (const entry of [...nodes.all.slice(this.#preferredIndex), ...nodes.all.slice(0, this.#preferredIndex)]) {
       if (entry.pauseMs > 0) {
-        failures.push(new DocumentError("UNREACHABLE", `${entry.url} has asked for a pause; try again later`));
+        failures.push(new DocumentError("UNREACHABLE", entry.describePause()));
         continue;
       }
       const answer = await this.caller.exchange(entry, request);

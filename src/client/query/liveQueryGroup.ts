@@ -194,7 +194,11 @@ class LiveQueryGroup {
       if (opened instanceof SseConnection || opened.kind === "answer") node.breaker.onSuccess();
       else classifyFailure(node, opened, nodes);
       if (this.#endController.signal.aborted) return true;
-      if (!(opened instanceof SseConnection)) continue;
+      if (!(opened instanceof SseConnection)) {
+        // A gateway's pause holds for all requests. The node's own concerns only streams, which are retried later.
+        if (opened.kind === "answer" && opened.chainId === undefined) node.heedRetryAfter(opened);
+        continue;
+      }
       try {
         if (!opened.isStale && (await this.#readStream(opened, node, members, isOnce))) return true;
       } finally {

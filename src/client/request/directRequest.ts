@@ -104,7 +104,12 @@ class ResponseCollector {
     this.#head.status = status;
     this.#receivedAt = this.#platform.now();
     const read = (index: number): string => (fields[index] as Buffer).toString("latin1");
-    for (let i = 0; i < fields.length; i += 2) this.#head.headers.set(read(i).toLowerCase(), read(i + 1));
+    for (let i = 0; i < fields.length; i += 2) {
+      // The lines of a repeated field form one list (RFC 9110, 5.3), as with `fetch`.
+      const name = read(i).toLowerCase();
+      const before = this.#head.headers.get(name);
+      this.#head.headers.set(name, before === undefined ? read(i + 1) : `${before}, ${read(i + 1)}`);
+    }
     return true;
   }
 

@@ -148,7 +148,8 @@ export async function readWithFailover<T>(
   if (tooOld !== undefined) throw withCauses(tooOld, causes);
   if (platform.now() >= deadline) {
     const asked = nodes.all.map(({ url }) => url).join(", ");
-    throw new ClientError("TIMEOUT", `${asked}: no answer within ${timeoutMs} ms`, { causes });
+    const pauses = nodes.all.flatMap((node) => (node.pauseMs > 0 ? `; ${node.describePause()}` : [])).join("");
+    throw new ClientError("TIMEOUT", `${asked}: no answer within ${timeoutMs} ms${pauses}`, { causes });
   }
   if (last === undefined || avoid === undefined) throw new ClientError("UNREACHABLE", "no node could be asked");
   throw withCauses(await explainIfUnsupportedRelease(last, avoid, caller, { deadline, signal }), causes);

@@ -37,6 +37,10 @@ export class PooledNode {
     return Math.max(0, this.notBefore - this.#platform.now());
   }
 
+  describePause(): string {
+    return `${this.url} has asked for a pause; try again in ${Math.ceil(this.pauseMs / 1_000)} s`;
+  }
+
   /** Begins the pause that a failed response asks for, whether the node or a gateway has sent it. */
   heedRetryAfter({ status, retryAfterMs }: { status: number; retryAfterMs: number | undefined }): void {
     if (status >= 300 && retryAfterMs !== undefined)

@@ -1,5 +1,6 @@
 /** Classifies failed requests by whether the node may have handled them and whether a retry can succeed. */
 import type { NodeResponse, NoResponse } from "./httpRequest.ts";
+import { describeForeignResponse, isTransientStatus } from "../../../base/httpSemantics.ts";
 import type { PooledNode, NodePool } from "./nodePool.ts";
 import { parseRefusal, type Refusal } from "../submit/outcome.ts";
 import { isObject, parseJson } from "../jsonGuards.ts";
@@ -37,22 +38,45 @@ export function classifyFailure(node: PooledNode, answer: NodeResponse | NoRespo
   const error = isObject(body) ? body["error"] : undefined;
   const refusal = parseRefusal(error);
   const message = `${node.url}: ${status} ${refusal === undefined ? "" : `${refusal.code}: ${refusal.message}`}`.trim();
-  if (refusal === undefined || status < 400) {
-    nodes.onFailure(node);
-    return { kind: "lost", message: `${node.url} does not answer as a Cairn node (${status})`, isGarbage: true };
-  }
+  if (refusal === undefined || status < 400) return classifyForeignResponse(node, answer, nodes);
   if (status === 429 || status === 503) {
     nodes.onBusy(node);
     return EARLY_REFUSAL_CODES.has(refusal.code)
       ? { kind: "later", message }
       : { kind: "lost", message, isGarbage: false };
   }
-  // Status 501 means that a healthy node lacks the feature, so it does not count as a failure.
-  if ((status >= 500 && status !== 501) || status === 408) {
+  if (isTransientStatus(status)) {
     nodes.onFailure(node);
     return { kind: "lost", message, isGarbage: false };
   }
   nodes.onSuccess(node);
   nodes.preferNextNode(node);
   return { kind: "refused", message, httpStatus: status, refusal, details: (error as { details?: unknown }).details };
+}
+
+/** Statuses by which a gateway refuses a request before it forwards it, with the node's codes for the same causes. */
+const GATEWAY_REFUSAL_CODES: Readonly<Record<number, string>> = {
+  401: "UNAUTHORIZED",
+  413: "BODY_TOO_LARGE",
+  414: "URL_TOO_LONG",
+  431: "HEADERS_TOO_LARGE",
+};
+
+/** Classifies a response that is not in the node's format, such as a gateway's error page, by its status. */
+function classifyForeignResponse(
+  node: PooledNode,
+  { status, retryAfterMs }: NodeResponse,
+  nodes: NodePool,
+): RequestFailure {
+  const message = describeForeignResponse(node.url, status);
+  const isBusy = status >= 400 && retryAfterMs !== undefined;
+  const code = GATEWAY_REFUSAL_CODES[status];
+  // A repetition would be refused again, but another node may be behind another gateway.
+  if (code !== undefined && !isBusy && nodes.all.length === 1) {
+    nodes.onSuccess(node);
+    return { kind: "refused", message, httpStatus: status, refusal: { code, message }, details: undefined };
+  }
+  if (isBusy) nodes.onBusy(node);
+  else nodes.onFailure(node);
+  return { kind: "lost", message, isGarbage: !isBusy && !isTransientStatus(status) };
 }

@@ -226,6 +226,7 @@ export class BlockStream {
       this.#failures.record(`block ${height} is not at ${url} yet: that node is copying its older blocks`);
       return undefined;
     }
+    if (answer.kind === "answer") node.heedRetryAfter(answer);
     const failure = classifyFailure(node, answer, this.#caller.nodes);
     if (failure.kind !== "refused") {
       this.#failures.record(failure.message, failure.systemCode);

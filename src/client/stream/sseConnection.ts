@@ -8,7 +8,7 @@ import {
   REDIRECT,
   findRedirectFailure,
 } from "../request/httpRequest.ts";
-import { parseRetryAfterMs } from "../request/httpSemantics.ts";
+import { parseRetryAfterMs } from "../../../base/httpSemantics.ts";
 import { RESPONSE_MAX_BYTES, ERROR_BYTES } from "../request/responseLimits.ts";
 import { formatShortMessage, findSystemErrorCode } from "../errors.ts";
 import type { PooledNode } from "../request/nodePool.ts";
@@ -88,7 +88,7 @@ export class SseConnection {
         ...(body !== undefined && { method: "POST", body }),
       };
       const response = await limit.race(platform.fetch(`${node.url}${path}`, init));
-      const isStream = response.headers.get("content-type")?.startsWith("text/event-stream") ?? false;
+      const isStream = response.headers.get("content-type")?.toLowerCase().startsWith("text/event-stream") ?? false;
       if (response.status === 200 && isStream && response.body !== null) {
         return new SseConnection(response.body, response, close, caller);
       }
@@ -97,7 +97,6 @@ export class SseConnection {
       close();
       const { status } = response;
       const retryAfterMs = parseRetryAfterMs(response.headers, platform.now());
-      node.heedRetryAfter({ status, retryAfterMs });
       return (
         redirect ?? {
           kind: "answer",

@@ -3,6 +3,7 @@
  * platforms use ordinary requests.
  */
 import type { ClientRequest, IncomingMessage } from "node:http";
+import type { HeaderReader } from "../../../base/httpSemantics.ts";
 import { RESULT_LINE_BYTES } from "../request/responseLimits.ts";
 import { encodeBatch, type PreparedTransaction } from "./transactionEncoding.ts";
 
@@ -39,6 +40,8 @@ export interface StreamTarget {
   readonly waitMs: number;
   /** Additional time for the node's response after `waitMs`. */
   readonly answerMs: number;
+  /** Receives a gateway's refusal, whose pause holds for other requests too. */
+  readonly onGatewayRefusal?: (status: number, headers: HeaderReader) => void;
 }
 
 export class SubmissionStream {
@@ -135,8 +138,11 @@ export class SubmissionStream {
   #onResponse(response: IncomingMessage): void {
     response.setEncoding("utf8");
     response.once("close", () => this.#close()).on("error", () => this.#close());
-    if (response.statusCode !== 200) return this.#close();
-    response.on("data", (text: string) => this.#onData(text));
+    const { statusCode = 0, headers } = response;
+    if (statusCode === 200) return void response.on("data", (text: string) => this.#onData(text));
+    if (headers["cairn-chain"] === undefined)
+      this.#target.onGatewayRefusal?.(statusCode, { get: (name) => headers[name]?.toString() });
+    this.#close();
   }
 
   #onData(text: string): void {

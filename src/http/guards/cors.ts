@@ -6,7 +6,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { parseRequestPath, toRoutePattern } from "../errors.ts";
 
-const PREFLIGHT_HEADERS = {
+export const PREFLIGHT_HEADERS = {
   "access-control-allow-methods": "GET, HEAD, POST",
   "access-control-allow-headers": "accept, authorization, cairn-account, content-type, if-none-match, last-event-id",
   // Some browsers require this header before a public page may call a private address.

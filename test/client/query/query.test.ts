@@ -129,8 +129,19 @@ test("A live query calls back at first and for each changed answer, and does not
   expect(queries()).toHaveLength(0);
 });
 
+test("A live query does not poll during the pause with which a gateway has refused its stream", async () => {
+  const { a, watch, pass, queries } = network();
+  a.refusal = () => new Response("slow down", { status: 429, headers: { "retry-after": "5" } });
+  watch();
+  await pass(4_900);
+  expect(queries()).toHaveLength(0);
+});
+
 test.each([
-  ["is at its limit", () => failure(503, "TOO_MANY_STREAMS", undefined, { "retry-after": "1" })],
+  [
+    "is at its limit",
+    () => failure(503, "TOO_MANY_STREAMS", undefined, { "retry-after": "1", "cairn-chain": "1".repeat(64) }),
+  ],
   ["is behind a proxy that hides the route", () => failure(404, "NOT_FOUND")],
 ])(
   "A live query polls every second without an error while its node %s, and takes a stream later",

@@ -93,6 +93,14 @@ test.each([
   ["proxyDenied", "does not allow CONNECT to north.example:443 (403)", "HTTP/1.1 403 top@secret\r\n\r\n"],
   ["proxyLogin", "does not accept this user name and password (407)", "HTTP/1.1 407 No\r\nContent-Length: 999\r\n\r\n"],
   ["unreachable", "cannot connect to north.example:443 (503)", "HTTP/1.1 503 No\r\n\r\n"],
+  ["unreachable", "(429)", "HTTP/1.1 429 No\r\n\r\n"],
+  ["proxyDenied", "(501)", "HTTP/1.1 501 No\r\n\r\n"],
+  ["proxyLogin", "requires authentication by NTLM", "HTTP/1.1 407 No\r\nProxy-Authenticate: NTLM\r\n\r\n"],
+  [
+    "proxyLogin",
+    "does not accept",
+    "HTTP/1.1 407 No\r\nProxy-Authenticate: NTLM\r\nProxy-Authenticate: basic realm=a\r\n\r\n",
+  ],
   ["proxyDown", "does not answer as an HTTP proxy does", "SSH-2.0-top@secret\r\n"],
   ["proxyDown", "HPE_HEADER_OVERFLOW", `HTTP/1.1 200 OK\r\nVia: ${"x".repeat(20_000)}`],
 ])("A failed tunnel has the reason %s and says '%s', without the credentials", async (reason, says, answer) => {
@@ -100,6 +108,16 @@ test.each([
   const error = await proxy.openTunnel(PEER).catch((thrown) => thrown);
   expect(error).toMatchObject({ reason, message: expect.stringContaining(says) });
   expect(error.message).not.toMatch(/secret|\bann\b/);
+});
+
+test.each([
+  [600, 1],
+  [0, 2],
+])("After Retry-After: %i, two dials make %i requests to the proxy", async (seconds, requests) => {
+  const server = await startProxy((socket) => socket.end(`HTTP/1.1 503 No\r\nRetry-After: ${seconds}\r\n\r\n`));
+  const proxy = new HttpProxy(server);
+  for (let i = 0; i < 2; i++) await expect(proxy.openTunnel(PEER)).rejects.toThrow("(503)");
+  expect(server.requests).toHaveLength(requests);
 });
 
 test("The wait for a silent proxy ends at the time limit, or when the node stops", async () => {

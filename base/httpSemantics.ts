@@ -3,7 +3,7 @@
 /** Longest pause that one response can impose, so that a wrong header does not stop a running program for good. */
 export const RETRY_AFTER_MAX_MS = 600_000;
 
-interface HeaderReader {
+export interface HeaderReader {
   get(name: string): string | null | undefined;
 }
 
@@ -27,12 +27,27 @@ export function parseRetryAfterMs(headers: HeaderReader, now: number): number | 
   return pauses.length === 0 ? undefined : Math.min(RETRY_AFTER_MAX_MS, Math.max(0, ...pauses));
 }
 
-/** Parses the three forms of RFC 9110, 5.6.7. All begin with a weekday and are in UTC, but one names no zone. */
-function parseHttpDate(value: string): number | undefined {
-  const text = value.trim();
-  if (!/^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)/.test(text)) return undefined;
-  const time = Date.parse(text.includes(",") ? text : `${text} GMT`);
-  return Number.isNaN(time) ? undefined : time;
+const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+const DAY_FIRST =
+  /^\w+, (?<day>\d\d?)[ -](?<month>\w{3})[ -](?<year>\d{4}|\d\d) (?<time>\d\d:\d\d:\d\d) (?:GMT|UTC|[+-]0000)$/;
+const MONTH_FIRST = /^\w+ (?<month>\w{3}) +(?<day>\d\d?) (?<time>\d\d:\d\d:\d\d) (?<year>\d{4})$/;
+
+/** Parses the three forms of RFC 9110, 5.6.7. `Date.parse` would read one as local time, and "-1" as a date. */
+function parseHttpDate(text: string): number | undefined {
+  const {
+    year = "",
+    month = "",
+    day,
+    time = "",
+  } = (DAY_FIRST.exec(text.trim()) ?? MONTH_FIRST.exec(text.trim()))?.groups ?? {};
+  const monthIndex = MONTHS.indexOf(month);
+  if (monthIndex < 0) return undefined;
+  const century = year.length === 4 ? 0 : Number(year) < 70 ? 2000 : 1900;
+  // This is Howard Hinnant's days_from_civil, whose years begin in March, so that the leap day comes last.
+  const years = century + Number(year) - (monthIndex < 2 ? 1 : 0);
+  const leapDays = Math.floor(years / 4) - Math.floor(years / 100) + Math.floor(years / 400);
+  const days = 365 * years + leapDays + Math.floor((153 * ((monthIndex + 10) % 12) + 2) / 5) + Number(day) - 719_469;
+  return 1_000 * (86_400 * days + time.split(":").reduce((seconds, part) => 60 * seconds + Number(part), 0));
 }
 
 const GATEWAY_REFUSALS: Readonly<Record<number, string>> = {

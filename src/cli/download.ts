@@ -1,0 +1,53 @@
+/** Starts the download of a large file from a node: a snapshot, or a document for a backup. */
+import { describeForeignResponse, isTransientStatus, parseRetryAfterMs } from "../../base/httpSemantics.ts";
+import { formatShortMessage } from "../client/errors.ts";
+import { isObject, parseJson } from "../client/jsonGuards.ts";
+import { readBoundedText } from "../client/request/httpRequest.ts";
+import { backoffMs, type Platform, WEB_PLATFORM } from "../client/request/platform.ts";
+import { ERROR_BYTES } from "../client/request/responseLimits.ts";
+import { parseRefusal } from "../client/submit/outcome.ts";
+import { CliError, EXIT } from "./error.ts";
+import { printError } from "./terminal.ts";
+
+const ATTEMPTS = 3;
+const ACCEPT = "application/octet-stream; format=4, application/octet-stream; format=3";
+
+/** Returns the body of a node's response, and repeats the request after a transient refusal. Throws CliError. */
+export async function download(
+  url: string,
+  path: string,
+  token: string | undefined,
+  platform = WEB_PLATFORM,
+): Promise<ReadableStream<Uint8Array>> {
+  for (let attempt = 1; ; attempt++) {
+    const response = await fetchFollowingRedirect(url + path, token, platform).catch((error: unknown) => {
+      throw new CliError(EXIT.unreachable, `cannot reach ${url}: ${formatShortMessage(error)}`);
+    });
+    if (response.status === 200 && response.body !== null) return response.body;
+    const pauseMs = parseRetryAfterMs(response.headers, platform.now());
+    const why = await describeRefusal(url, response);
+    if (attempt === ATTEMPTS || (pauseMs === undefined && !isTransientStatus(response.status)))
+      throw new CliError(EXIT.no, why);
+    if (pauseMs !== undefined) printError(`waiting ${Math.ceil(pauseMs / 1_000)} s: ${why}`);
+    await platform.sleep(Math.max(pauseMs ?? 0, backoffMs(attempt, platform)));
+  }
+}
+
+/** Omits the bearer token after a redirect, since even another path on the same proxy may reach another node. */
+async function fetchFollowingRedirect(url: string, token: string | undefined, platform: Platform): Promise<Response> {
+  const headers = { accept: ACCEPT, ...(token && { authorization: `Bearer ${token.trim()}` }) };
+  const response = await platform.fetch(url, { headers, redirect: "manual" });
+  const location = response.headers.get("location");
+  if (response.ok || response.status >= 400 || location === null) return response;
+  await response.body?.cancel();
+  await platform.sleep(parseRetryAfterMs(response.headers, platform.now()) ?? 0);
+  return platform.fetch(new URL(location, url).href, { headers: { accept: ACCEPT } });
+}
+
+async function describeRefusal(url: string, response: Response): Promise<string> {
+  const json = parseJson((await readBoundedText(response, ERROR_BYTES).catch(() => "")) ?? "");
+  const refusal = parseRefusal(isObject(json) ? json["error"] : undefined);
+  return refusal === undefined
+    ? describeForeignResponse(url, response.status)
+    : `the node refused the request (${response.status} ${refusal.code}): ${refusal.message}`;
+}
