@@ -19,6 +19,9 @@ kind: Service
 metadata:
   name: cairn
 spec:
+  # A request for a private document is signed for one node, and an upload lies on one node. So each client stays with one.
+  # To reach the uploads of both, list http://cairn-0.cairn-peers:26601 and http://cairn-1.cairn-peers:26601 in ownNodes.
+  sessionAffinity: ClientIP
   selector: { app: cairn }
   ports: [{ name: http, port: 26601 }]
 ---

@@ -70,6 +70,21 @@ export interface DocumentRecord {
   readonly erased?: true;
 }
 
+/**
+ * An operation whose input is in the state, and which may still run: a request that waits for approvals, a scheduled
+ * call that waits or can be retried, or a job. `name` is the request's id, the call's key or the job's name.
+ */
+export type PendingOperation =
+  | { readonly kind: "request"; readonly name: string; readonly parties: readonly string[] }
+  | { readonly kind: "call" | "job"; readonly name: string };
+
+export interface PendingOperationPage {
+  /** The operations whose input has hashes, by which it may name a document or a file. */
+  readonly entries: readonly { readonly operation: PendingOperation; readonly hashes: readonly string[] }[];
+  /** The cursor of the next page; undefined after the last one. */
+  readonly next: string | undefined;
+}
+
 /** Reads documents from a state. A malformed entry counts as absent. */
 export interface DocumentState {
   findRecord(id: string): DocumentRecord | undefined;
@@ -79,6 +94,10 @@ export interface DocumentState {
   listOrganisations(): string[];
   /** Lists the nodes that an organisation has registered to store its documents. A removed organisation has none. */
   listNodes(organisation: string): string[];
+  /** Finds the nodes that an organisation has registered last, even if it was removed; undefined if it never has. */
+  findLastNodes(organisation: string): string[] | undefined;
+  /** Lists a page of the operations that may run after a block of this time. The first cursor is "". */
+  listPendingOperations(cursor: string, blockTime: number): PendingOperationPage;
   /** Finds the organisation of the account that owns this signing key. */
   findOrganisation(accountKey: string): string | undefined;
 }
@@ -86,4 +105,9 @@ export interface DocumentState {
 /** Checks the form of an id, which is then safe as the name of a file. */
 export function isDocumentId(value: unknown): value is string {
   return typeof value === "string" && /^[a-z0-9][a-z0-9-]{0,39}-[0-9a-f]{64}$/.test(value);
+}
+
+/** Checks the form of an upload's id: that of its document, or its random name while it is unfinished. */
+export function isUploadId(value: string): boolean {
+  return /^[0-9a-f]{32}$/.test(value) || isDocumentId(value);
 }

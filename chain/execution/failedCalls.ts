@@ -25,6 +25,8 @@ import type { WaitingCall } from "./schedule.ts";
 
 const CALLS_PREFIX = `${SCHEDULE_PREFIX}fc`;
 const CALLS_END = `${SCHEDULE_PREFIX}fd`;
+/** The keys of all failed calls are at least `start`, and less than `end`. */
+export const FAILED_CALL_KEYS = { start: CALLS_PREFIX, end: CALLS_END } as const;
 const KEY_INDEX_PREFIX = `${SCHEDULE_PREFIX}fk`;
 const AGE_INDEX_PREFIX = `${SCHEDULE_PREFIX}fo`;
 const OWNER_INDEX_PREFIX = `${SCHEDULE_PREFIX}fp`;

@@ -169,6 +169,7 @@ export const PROBLEMS = {
     "The node lacks blocks that it should keep, and cannot get them. [What to do](../guides/operate.md#a-gap-in-the-history).",
   ),
   DOCUMENTS_FAULT: defineWarningProblem("The node cannot store or erase private documents."),
+  DOCUMENTS_DISK_LOW: defineWarningProblem("The disk for private documents refuses files, or soon will."),
   DOCUMENTS_NOT_HELD: defineNoticeProblem(
     "The node has, or agrees to hold, an organisation's documents, but is not its holder.",
   ),

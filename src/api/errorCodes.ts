@@ -574,10 +574,15 @@ export const ERRORS = {
     meaning: "An upload is unknown or incomplete, or does not match its root.",
     example: "the parts do not match the root and the length; upload the file again",
   },
+  UPLOAD_IN_USE: {
+    status: 409,
+    meaning: "An upload cannot be discarded, because an operation has attached it or may still do so.",
+    example: "the call north/17 may still attach this upload; have an operation cancel it first",
+  },
   DOCUMENT_QUOTA: {
     status: 507,
     meaning: "The node has no room for the upload.",
-    example: "the node's disk is nearly full",
+    example: "the node's disk for documents is nearly full",
   },
   DOCUMENTS_BEHIND: {
     status: 503,

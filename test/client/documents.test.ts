@@ -7,6 +7,8 @@ import { z } from "zod";
 import { PART_BYTES } from "../../chain/documents/records.ts";
 import { isDocument } from "../../src/accounts/documents/index.ts";
 import { DocumentClient, type DocumentReference, verifyDocument } from "../../src/client/documents/index.ts";
+import { readContentChunks } from "../../src/client/documents/streams.ts";
+import { uploadFile } from "../../src/client/documents/transfers.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { newEncryptionKey } from "../../src/client/sealed/index.ts";
 
@@ -23,6 +25,7 @@ class Network {
   readonly files = new Map<string, Buffer>();
   readonly uploads: Record<string, Uint8Array[]> = {};
   readonly signer = { publicKey: HEX, sign: vi.fn(() => new Uint8Array(64)) };
+  readonly discarded: string[] = [];
   status: Record<string, unknown> = {};
   time = 0;
   intercept = (_: URL): Response | undefined => undefined;
@@ -44,6 +47,7 @@ class Network {
     if (second === "files")
       return new Response(this.files.get(third)!.subarray((Number(searchParams.get("from")) - 1) * PART_BYTES));
     if (first !== "uploads") return Response.json(this.status);
+    if (third === "discard") return Response.json({ discarded: this.discarded.push(second) > 0 });
     if (part) (this.uploads[second] ??= [])[Number(part) - 1] = body as Uint8Array;
     else this.files.set(JSON.parse(body as string).root, Buffer.concat(this.uploads[second]));
     return Response.json({});
@@ -266,4 +270,76 @@ test("Wrong input, a failing source, an abort and a full quota finish no upload"
   network.intercept = ({ pathname }) => (pathname.endsWith("/parts/2") ? refuse(507, "DOCUMENT_QUOTA") : undefined);
   await expectError(attach(randomBytes(8 * PART_BYTES)), "DOCUMENT_QUOTA");
   expect(network.files.size).toBe(0);
+});
+
+test("An upload that its node has lost fails without sending the rest", async () => {
+  const network = new Network();
+  let parts = 0;
+  network.intercept = ({ pathname }) =>
+    pathname.includes("/parts/") ? Response.json({ epoch: ++parts < 3 ? "before" : "after" }) : undefined;
+  await expectError(network.send(new Uint8Array(20 * PART_BYTES)), "UPLOAD_INVALID");
+  expect(parts).toBeLessThanOrEqual(6);
+  expect(network.discarded).toHaveLength(1);
+});
+
+test("A refused key file takes the uploaded body with it", async () => {
+  const network = new Network();
+  network.intercept = ({ pathname }) =>
+    pathname.includes("/parts/") && network.files.size > 0 ? refuse(507, "DOCUMENT_QUOTA") : undefined;
+  await expectError(network.send(randomBytes(1)), "DOCUMENT_QUOTA");
+  expect(network.discarded).toContainEqual(expect.stringMatching(/^north-/));
+});
+
+test.each([
+  [16_000, 1],
+  [10, 4],
+])("If a part takes %i ms, then %i share the link", async (partMs, expected) => {
+  const network = new Network();
+  let [open, most] = [0, 0];
+  const requestJson = async () => {
+    most = Math.max(most, ++open);
+    await new Promise(setImmediate);
+    network.time += partMs;
+    open--;
+    return {};
+  };
+  const chunks = readContentChunks(new Uint8Array(6 * PART_BYTES));
+  await uploadFile({ caller: network.client.caller, requestJson }, chunks, { getDocumentId: () => "" });
+  expect(most).toBe(expected);
+});
+
+test("Uploads are listed from all own holders, or not at all", async () => {
+  const network = new Network();
+  let refusal: [number, string] | undefined;
+  network.intercept = ({ pathname, port, search }) => {
+    if (!pathname.endsWith("/uploads")) return undefined;
+    if (port === "2" && refusal) return refuse(...refusal);
+    return Response.json({ uploads: [{ id: port + search, state: "finished", bytes: 1 }], next: search ? null : "x" });
+  };
+  const listIds = async () => (await network.documents.listUploads()).map(({ id }) => id);
+  expect(await listIds()).toEqual(["1", "1?after=x", "2", "2?after=x"]);
+  refusal = [409, "NOT_A_HOLDER"];
+  expect(await listIds()).toEqual(["1", "1?after=x"]);
+  refusal = [503, "BUSY"];
+  await expectError(listIds(), "UNREACHABLE");
+});
+
+test("The wait for an erasure ends only when every holder confirms it", async () => {
+  const network = new Network();
+  const reference = await network.send(randomBytes(1));
+  const wait = (at?: string[]) => network.documents.waitForErasure(reference, { at, timeoutMs: 100 });
+  await expect(wait()).rejects.toThrow("no operation has erased");
+  network.status.record.erased = true;
+  await expect(wait()).rejects.toThrow("upgrade yours");
+  const erasure = ["north", "south", "south"].map((organisation, at) => ({
+    organisation,
+    node: HEX,
+    confirmed: at < 2,
+  }));
+  network.status.erasure = erasure;
+  await expect(wait()).rejects.toThrow("not confirmed by south");
+  await expectError(wait(["west"]), "NOT_A_RECIPIENT");
+  await wait(["north"]);
+  erasure[2].confirmed = true;
+  await wait();
 });

@@ -178,7 +178,13 @@ test("Every command runs", limit, async () => {
   expect(await shell.run("NODE_OPTIONS=--no-experimental-strip-types cairn console list.ts")).toContain("It leaks");
   // This application has no accounts, so these commands load their code and are refused.
   const account = "--key writer 2>&1 || test $? -le 2";
-  for (const words of ["attach list.ts --about a", "list", "status a --wait-for a"])
+  for (const words of [
+    "attach list.ts --about a",
+    "list",
+    "status a --wait-for a",
+    "uploads",
+    `discard ${"a".repeat(32)}`,
+  ])
     expect(await cairn(`documents ${words} ${account}`)).toContain("REFUSED");
   for (const words of ["open a --out a", "prove a --out a", "grant a --to a", "renew --for a"])
     expect(await cairn(`documents ${words} --identity list.ts ${account}`)).toContain("secret key of age");

@@ -1,10 +1,11 @@
-/** Asks the recipients' nodes which of them have a document on their disks. Their answers are signed, and never stored. */
+/** Asks the recipients' nodes whether they have a document, or have erased it. Their answers are signed, and never stored. */
 import type { PeerKey } from "../../../base/key.ts";
 import { RECIPIENTS_MAX } from "../../../chain/documents/records.ts";
 import type { Core } from "../replicaContext.ts";
 import type { DocumentExchange } from "./exchange.ts";
 import type { DocumentStorageManager } from "./documentStorageManager.ts";
-import type { DocumentCopy } from "./types.ts";
+import { PROBE_MARKS } from "./messages.ts";
+import { type DocumentCopy, EMPTY_HOLDER_REPORT } from "./types.ts";
 
 /** Maximum number of concurrent searches for copies. A further search finds only this node's own copies. */
 export const SEARCHES_MAX = 64;
@@ -35,13 +36,16 @@ export class DocumentCopyFinder {
 
   find(request: number, id: string): void {
     const { start, now, effects } = this.#core;
-    const entitlement = this.#holder.isCurrent ? this.#holder.findAccessibleDocument(id) : undefined;
-    if (entitlement === undefined) return effects.add({ kind: "documentCopies", request, copies: [] });
+    const entitlement = this.#holder.isCurrent ? this.#holder.findEntitlement(id) : undefined;
+    if (entitlement === undefined) return effects.add({ kind: "documentCopies", request, ...EMPTY_HOLDER_REPORT });
     const state = this.#holder.readState();
-    const candidates = entitlement.record.recipients.flatMap(({ organisation }, recipient) =>
-      state.listNodes(organisation).map((node) => ({ organisation, node, recipient })),
+    const { recipients, erased } = entitlement.record;
+    // The nodes of a removed organisation count as no copy, but may still have a document that is to be erased.
+    const listNodes = (name: string): string[] => (erased ? (state.findLastNodes(name) ?? []) : state.listNodes(name));
+    const candidates = recipients.flatMap(({ organisation }, recipient) =>
+      listNodes(organisation).map((node) => ({ organisation, node, recipient })),
     );
-    const marks = new Map([[start.self, this.#holder.buildHasCopyFlags(id, entitlement.record)]]);
+    const marks = new Map([[start.self, this.#holder.buildProbeMarks(id, entitlement.record)]]);
     const search: Search = { request, endsAt: now() + SEARCH_TIMEOUT_MS, candidates, marks, probes: new Set() };
     const others = new Set(candidates.map(({ node }) => node).filter((node) => node !== start.self));
     if (others.size === 0 || !this.#exchange.hasPeers || this.#searches.size >= SEARCHES_MAX)
@@ -78,8 +82,9 @@ export class DocumentCopyFinder {
     this.#searches.delete(search);
     for (const { cancel: withdraw } of search.probes) withdraw();
     const copies = search.candidates
-      .filter(({ node, recipient }) => search.marks.get(node)?.[recipient] === 1)
+      .filter(({ node, recipient }) => search.marks.get(node)?.[recipient] === PROBE_MARKS.copy)
       .map(({ organisation, node }) => ({ organisation, node }));
-    this.#core.effects.add({ kind: "documentCopies", request: search.request, copies });
+    const erasedAt = [...search.marks].flatMap(([node, [mark]]) => (mark === PROBE_MARKS.erased ? node : []));
+    this.#core.effects.add({ kind: "documentCopies", request: search.request, copies, erasedAt });
   }
 }

@@ -8,7 +8,7 @@ import { DocumentCopyFinder } from "./documentCopyFinder.ts";
 import { DocumentExchange, type ExchangeDependencies } from "./exchange.ts";
 import { DocumentFetcher } from "./fetcher.ts";
 import { DocumentStorageManager, type HolderDependencies } from "./documentStorageManager.ts";
-import type { DocumentInput, DocumentsView } from "./types.ts";
+import { type DocumentInput, type DocumentsView, EMPTY_HOLDER_REPORT } from "./types.ts";
 
 /**
  * Timer intervals of a node that stores documents, ms: the regular one, and the minimum when a new block triggers the
@@ -55,7 +55,7 @@ export class DocumentProtocol {
   onInput(input: DocumentInput): void {
     if (input.kind === "documentTaskDone") this.#holder?.onTaskDone(input.request, input.ok, input.data);
     else if (this.#copies !== undefined) this.#copies.find(input.request, input.id);
-    else this.#core.effects.add({ kind: "documentCopies", request: input.request, copies: [] });
+    else this.#core.effects.add({ kind: "documentCopies", request: input.request, ...EMPTY_HOLDER_REPORT });
   }
 
   onIrreversible(): void {

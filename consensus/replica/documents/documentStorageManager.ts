@@ -9,7 +9,7 @@ import type { DocumentRecord, DocumentState } from "../../../chain/documents/rec
 import type { Core } from "../replicaContext.ts";
 import type { LinearizableReads } from "../requests/linearizableReads.ts";
 import type { Reply } from "./exchange.ts";
-import { type DocumentQuery, hashProbeResponse } from "./messages.ts";
+import { type DocumentQuery, hashProbeResponse, PROBE_MARKS } from "./messages.ts";
 import type { DocumentsOptions, DocumentsView, DocumentTask, StoredFile } from "./types.ts";
 
 /** Maximum number of rows of an organisation's document change feed that one storage task applies. */
@@ -24,6 +24,12 @@ export const READ_TASKS_MAX = 256;
 export interface HolderDependencies {
   readonly reads: Pick<LinearizableReads, "read">;
   readonly isSynced: () => boolean;
+}
+
+/** A document's record, and a recipient on whose behalf this node may ask other nodes about it. */
+interface Entitlement {
+  readonly record: DocumentRecord;
+  readonly organisation: string;
 }
 
 type TaskCallback = (ok: boolean, data?: Uint8Array) => void;
@@ -65,6 +71,10 @@ export class DocumentStorageManager implements DocumentsView {
     return this.#listFeedsWithNewChanges().length === 0;
   }
 
+  get blockTime(): number {
+    return this.#core.ledger.irreversible.block.header.time;
+  }
+
   get holdsFor(): readonly string[] {
     const { height } = this.#core.ledger.irreversible;
     if (this.#listed?.height !== height) {
@@ -89,21 +99,28 @@ export class DocumentStorageManager implements DocumentsView {
     return [...new Set([...this.holdsFor, ...this.start.index.readCursors().keys()])];
   }
 
-  /** Finds a non-erased document, and a recipient organisation on whose behalf this node may request it. */
-  findAccessibleDocument(id: string): { readonly record: DocumentRecord; readonly organisation: string } | undefined {
-    const record = this.#findUnerasedRecord(id);
+  /** Finds a document that this node may fetch: one that it is entitled to, and that is not erased. */
+  findAccessibleDocument(id: string): Entitlement | undefined {
+    const entitlement = this.findEntitlement(id);
+    return entitlement?.record.erased === true ? undefined : entitlement;
+  }
+
+  findEntitlement(id: string): Entitlement | undefined {
+    const record = this.readState().findRecord(id);
     const recipient = record?.recipients.find(({ organisation }) => this.holdsFor.includes(organisation));
     return record && recipient && { record, organisation: recipient.organisation };
   }
 
   /**
-   * Returns one byte per recipient: 1 if this node holds documents for that recipient, and stores the body and its key
-   * file.
+   * Returns one of PROBE_MARKS for each recipient. This node has a copy for a recipient if it holds for it, and stores
+   * the body and that recipient's key file.
    */
-  buildHasCopyFlags(id: string, { recipients, files }: DocumentRecord): Uint8Array {
+  buildProbeMarks(id: string, { recipients, files, erased }: DocumentRecord): Uint8Array {
+    if (erased && !this.start.index.hasAnyFileOfDocument(id))
+      return Uint8Array.from(recipients, () => PROBE_MARKS.erased);
     const isHeld = (file: number): boolean => this.start.index.findFileState(id, files[file]?.root ?? "") === "held";
     return Uint8Array.from(recipients, ({ organisation, file }) =>
-      Number(this.holdsFor.includes(organisation) && isHeld(0) && isHeld(file)),
+      this.holdsFor.includes(organisation) && isHeld(0) && isHeld(file) ? PROBE_MARKS.copy : PROBE_MARKS.none,
     );
   }
 
@@ -134,7 +151,7 @@ export class DocumentStorageManager implements DocumentsView {
     const { sign, genesis } = this.#core.start;
     const replySigned = (data: Uint8Array): void =>
       reply(data, sign(hashProbeResponse(genesis.chainId, request, data)));
-    if (record !== undefined && query.isProbe) return replySigned(this.buildHasCopyFlags(id, record));
+    if (record !== undefined && query.isProbe) return replySigned(this.buildProbeMarks(id, record));
     const file = record?.files[query.file];
     const state = file && this.start.index.findFileState(id, file.root);
     // A file that the index does not list yet may be on the disk, so its absence is not signed.
@@ -144,18 +161,13 @@ export class DocumentStorageManager implements DocumentsView {
     if (piece > parts || (piece === 0 && parts === 1) || this.#tasks.size >= READ_TASKS_MAX) return reply(EMPTY_BYTES);
     // The permission is checked again, because the document may be erased during the read.
     this.runTask({ kind: "read", id, file, piece }, (ok, data = EMPTY_BYTES) =>
-      reply(ok && this.#findRecordIfAuthorized(query) !== undefined ? data : EMPTY_BYTES),
+      reply(ok && this.#findRecordIfAuthorized(query)?.files[query.file] !== undefined ? data : EMPTY_BYTES),
     );
-  }
-
-  #findUnerasedRecord(id: string): DocumentRecord | undefined {
-    const record = this.readState().findRecord(id);
-    return record?.erased === true ? undefined : record;
   }
 
   #findRecordIfAuthorized({ id, organisation, asker }: DocumentQuery): DocumentRecord | undefined {
     if (!this.isCurrent || !this.readState().listNodes(organisation).includes(asker)) return undefined;
-    const record = this.#findUnerasedRecord(id);
+    const record = this.readState().findRecord(id);
     return record?.recipients.some((each) => each.organisation === organisation) === true ? record : undefined;
   }
 

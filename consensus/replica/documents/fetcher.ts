@@ -39,8 +39,8 @@ interface Transfer {
   /** The recipient organisation on whose behalf this node requests the file, and the file's index in the record. */
   readonly organisation: string;
   readonly index: number;
-  /** Such a transfer stores nothing, and only learns whether the file is absent. */
-  readonly isOverQuota: boolean;
+  /** Whether the file does not fit. The transfer then stores nothing, and only learns whether the file is absent. */
+  isOverQuota: boolean;
   /** The holders that have signed that they lack the file. */
   readonly lacking: Set<PeerKey>;
   readonly pieces: Set<Piece>;
@@ -120,13 +120,8 @@ export class DocumentFetcher {
       const due = this.#findNextDueFile(payer);
       if (due === undefined) continue;
       const { tries, ...file } = due;
-      const fits = this.#hasSpace(file, this.#transfers);
-      // A running transfer may never deliver its file, so a file that needs its space waits for its end. It waits only
-      // for its own payer's transfers, or silent senders could hold up the files behind it.
-      const ofOtherPayers = [...this.#transfers].filter((transfer) => transfer.file.payer !== payer);
-      if (!fits && this.#hasSpace(file, ofOtherPayers)) continue;
       this.#lastPayer = payer;
-      this.#beginTransfer(file, tries, fits);
+      this.#beginTransfer(file, tries);
       queue.push(payer);
     }
   }
@@ -151,12 +146,12 @@ export class DocumentFetcher {
     return [...this.#transfers].map(({ file }) => file);
   }
 
-  #beginTransfer(file: StoredFile, tries: number, fits: boolean): void {
+  #beginTransfer(file: StoredFile, tries: number): void {
     if (tries > 0) this.#retriedUntil = Math.max(this.#retriedUntil, this.#now()) + 1_000 / RETRY_POLICY.perSecond;
     const { record, organisation = "" } = this.#holder.findAccessibleDocument(file.id) ?? {};
     const index = record?.files.findIndex(({ root }) => root === file.root) ?? -1;
     const nextPiece = file.bytes > PART_BYTES ? 0 : 1;
-    const subject = { file, tries, organisation, index, isOverQuota: index >= 0 && !fits };
+    const subject = { file, tries, organisation, index, isOverQuota: index >= 0 && !this.#hasSpace([file]) };
     const transfer: Transfer = { ...subject, begunAt: this.#now(), lacking: new Set(), pieces: new Set(), nextPiece };
     this.#transfers.add(transfer);
     if (index < 0) this.#deferTransfer(transfer);
@@ -164,15 +159,18 @@ export class DocumentFetcher {
   }
 
   /**
-   * Whether a file fits the disk and its payer's quota, together with the files of `transfers`. A file that is being
-   * finished may count twice.
+   * Whether a file fits beside those that are arriving. A transfer takes space only from its first chunk on, so a file
+   * that nobody delivers keeps out no other. A file that is being finished may count twice.
    */
-  #hasSpace(file: StoredFile, transfers: Iterable<Transfer>): boolean {
+  #fitsBesideArriving(file: StoredFile): boolean {
+    const arriving = [...this.#transfers].filter(({ source }) => source !== undefined);
+    return this.#hasSpace([file, ...arriving.map((transfer) => transfer.file)]);
+  }
+
+  /** Whether files fit the disk, and the quota of the first one's payer. */
+  #hasSpace(files: readonly [StoredFile, ...StoredFile[]]): boolean {
     const { index, quotaBytes } = this.#holder.start;
-    const fetched = [...transfers].filter(
-      ({ isOverQuota, pieces, source }) => !isOverQuota && (pieces.size > 0 || source !== undefined),
-    );
-    const files = [file, ...fetched.map((transfer) => transfer.file)];
+    const [file] = files;
     if (!index.hasSpace(countBytes(files))) return false;
     if (this.#holder.holdsFor.includes(file.payer)) return true;
     return (
@@ -261,6 +259,7 @@ export class DocumentFetcher {
         if (answer.data.length === 0 && this.#exchange.isSignedBy(source, answer)) transfer.lacking.add(source);
         if (data === undefined) return this.#requests.onRefused(key, source);
         transfer.lacking.delete(source);
+        if (transfer.source === undefined) transfer.isOverQuota = !this.#fitsBesideArriving(file);
         if (transfer.isOverQuota) return this.#deferTransfer(transfer);
         this.#requests.end(key);
         transfer.source = source;

@@ -9,6 +9,9 @@ export const DOCUMENT_HOPS_MAX = 8;
 /** Message kinds, as encoded in the second byte of a frame. */
 const KINDS = { documentRequest: 0, documentAnswer: 1 } as const;
 
+/** The values of the bytes that answer a probe. Release 0.5.0 refuses a probe for an erased document. */
+export const PROBE_MARKS = { none: 0, copy: 1, erased: 2 } as const;
+
 export const documentQueryMessage = message("DocumentQuery", {
   asker: hash(1),
   holder: hash(2),

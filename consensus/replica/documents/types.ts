@@ -34,6 +34,8 @@ export interface DocumentIndex {
   readCursors(): ReadonlyMap<string, number>;
   /** A file is "held" once it is synced to the disk. */
   findFileState(id: string, root: string): FileState | undefined;
+  /** Whether any file of a document is or may be on the disk, be it complete, partial, damaged or uploaded. */
+  hasAnyFileOfDocument(id: string): boolean;
   /** Lists the organisations whose quota is charged for files that are not stored locally yet. */
   listPayersOfMissingFiles(): string[];
   /**
@@ -77,10 +79,19 @@ export interface DocumentCopy {
   readonly node: string;
 }
 
+/** The signed answers of a document's holders. A holder that has not answered is in neither list. */
+export interface HolderReport {
+  readonly copies: readonly DocumentCopy[];
+  /** The nodes that know of the document's erasure, and have no file of it. */
+  readonly erasedAt: readonly string[];
+}
+
+export const EMPTY_HOLDER_REPORT: HolderReport = { copies: [], erasedAt: [] };
+
 export type DocumentEffect =
   /** Requests a storage task. The I/O layer answers every task with `documentTaskDone`, even if it fails. */
   | { readonly kind: "documentTask"; readonly request: number; readonly task: DocumentTask }
-  | { readonly kind: "documentCopies"; readonly request: number; readonly copies: readonly DocumentCopy[] };
+  | ({ readonly kind: "documentCopies"; readonly request: number } & HolderReport);
 
 export type DocumentInput =
   | { readonly kind: "documentTaskDone"; readonly request: number; readonly ok: boolean; readonly data?: Uint8Array }
@@ -95,6 +106,8 @@ export interface DocumentsView {
   readonly isDrained: boolean;
   /** The organisations that list this node for storing their documents, and that its operator has agreed to serve. */
   readonly holdsFor: readonly string[];
+  /** The time of the last irreversible block, ms since the epoch. */
+  readonly blockTime: number;
   /** Reads the irreversible state. The result is valid until the next step. */
   readState(): DocumentState;
 }

@@ -44,7 +44,7 @@ export type AddsDocuments = <
  * import { attachDocument, type DocumentReference, documents, isDocument } from "cairn-ledger/documents/v1";
  * import { z } from "zod";
  *
- * const letter = z.object({ file: z.custom<DocumentReference>(isDocument) });
+ * const letter = z.object({ file: z.custom<DocumentReference>(isDocument, "give a whole reference, not its id") });
  *
  * export default application("letters", {})
  *   .use(accounts({ inbox: true }))

@@ -1,6 +1,6 @@
 /** Routes of private documents. They carry only ciphertext, and most of them need an account of a recipient. */
 import { z } from "zod";
-import { BODY_MAX_BYTES, isDocumentId, PART_BYTES } from "../../../chain/documents/records.ts";
+import { BODY_MAX_BYTES, isDocumentId, isUploadId, PART_BYTES } from "../../../chain/documents/records.ts";
 import { route } from "../route.ts";
 import {
   type AnswerOf,
@@ -13,6 +13,7 @@ import {
   EXAMPLE_ID,
   EXAMPLE_KEY,
   EXAMPLE_PARENT_ID,
+  optionalInOldReleases,
   rawBytes,
   time,
   EXAMPLE_TIME,
@@ -70,6 +71,13 @@ const statusSchema = z.object({
     .array(z.object({ organisation: z.string(), node: hex }))
     .optional()
     .describe("nodes that confirm a copy on their disk"),
+  erasure: z
+    .array(z.object({ organisation: z.string(), node: hex.nullable(), confirmed: z.boolean() }))
+    .optional()
+    .describe(
+      "for one erased document: the nodes that its recipients have named last, and whether each confirms that it has " +
+        "no file of it; node is null for a recipient that has withdrawn all its nodes",
+    ),
 });
 
 /** A document's record, and which of its files this node stores. */
@@ -114,14 +122,20 @@ export const uploadPartRoute = route({
   right: "write",
   operationId: "uploadPart",
   summary: "Uploads one part of an encrypted file",
-  description: `Every part but the last has ${PART_BYTES} bytes. Parts can come in any order, and can be repeated.`,
+  description:
+    `Every part but the last has ${PART_BYTES} bytes. Parts can come in any order, and can be repeated. ` +
+    "DOCUMENT_QUOTA deletes the whole upload; begin again under another name.",
   params: z.object({ upload, part: part.meta({ example: "1" }) }),
   headers,
   bodies: { [BYTES_TYPE]: { schema: rawBytes } },
   bodyBytes: PART_BYTES,
   checksContentType: true,
-  answer: z.object({}),
-  example: {},
+  answer: z.object({
+    epoch: optionalInOldReleases(
+      z.string().describe("changes if the node has lost the earlier parts, as by a restart"),
+    ),
+  }),
+  example: { epoch: EXAMPLE_ID.slice(0, 32) },
   errors: [...ACCOUNT_ERRORS, "UPLOAD_INVALID", "DOCUMENT_QUOTA"],
 });
 
@@ -131,7 +145,7 @@ export const finishUploadRoute = route({
   path: "/v1/documents/uploads/:upload",
   right: "write",
   operationId: "finishUpload",
-  summary: "Checks an uploaded file, and keeps it for 8 days or until an operation names it",
+  summary: "Checks an uploaded file, and keeps it for 8 days and while an operation may attach it",
   description: "The root is the SHA-256 of the concatenated SHA-256 hashes of the parts. The request is idempotent.",
   params: z.object({ upload }),
   headers,
@@ -139,6 +153,56 @@ export const finishUploadRoute = route({
   answer: z.object({}),
   example: {},
   errors: [...ACCOUNT_ERRORS, "NOT_A_RECIPIENT", "UPLOAD_INVALID", "DOCUMENT_ERASED"],
+});
+
+const uploadId = z
+  .string()
+  .refine(isUploadId, "must be the id of a document, or the name of an unfinished upload")
+  .meta({ example: EXAMPLE_DOCUMENT_ID });
+
+export const listUploadsRoute = route({
+  ...commonRouteFields,
+  method: "GET",
+  path: "/v1/documents/uploads",
+  right: "read",
+  operationId: "listUploads",
+  summary: "The uploads of the account's organisation on this node that no operation has attached",
+  query: z.strictObject({ after: uploadId.optional().meta({ example: EXAMPLE_DOCUMENT_ID }) }),
+  headers,
+  answer: z.object({
+    uploads: z.array(
+      z.object({
+        id: z.string().describe("the id of the document, or the name of an unfinished upload"),
+        state: z.enum(["unfinished", "finished", "named"]),
+        bytes: count,
+        expiresAt: time.optional().describe("absent while the upload is named"),
+        namedBy: z
+          .object({ kind: z.enum(["request", "call", "job"]), name: z.string() })
+          .optional()
+          .describe("one of the pending operations for which the node keeps the upload"),
+      }),
+    ),
+    next: z.string().nullable().describe("the after of the next page; null at the end"),
+  }),
+  example: {
+    uploads: [{ id: EXAMPLE_DOCUMENT_ID, state: "finished", bytes: 53_597, expiresAt: EXAMPLE_TIME }],
+    next: null,
+  },
+  errors: ACCOUNT_ERRORS,
+});
+
+export const discardUploadRoute = route({
+  ...commonRouteFields,
+  method: "POST",
+  path: "/v1/documents/uploads/:upload/discard",
+  right: "write",
+  operationId: "discardUpload",
+  summary: "Deletes an upload of the account's organisation from this node",
+  params: z.object({ upload: uploadId }),
+  headers,
+  answer: z.object({ discarded: z.boolean().describe("false: this node has no such upload") }),
+  example: { discarded: true },
+  errors: [...ACCOUNT_ERRORS, "UPLOAD_IN_USE"],
 });
 
 export const listDocumentsRoute = route({
@@ -165,7 +229,7 @@ export const documentStatusRoute = route({
   right: "read",
   operationId: "documentStatus",
   summary: "A document's record, and whether this node holds it",
-  description: "With copies, the node asks the other holders, which takes up to 3 seconds.",
+  description: "With copies, and for an erased document, the node asks the other holders, which takes up to 3 seconds.",
   params: documentParams,
   query: z.strictObject({ copies: flag.default(false).meta({ example: "false" }) }),
   headers,

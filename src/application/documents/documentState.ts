@@ -9,12 +9,17 @@ import {
   type DocumentState,
   isDocumentId,
   NODES_MAX,
+  type PendingOperation,
+  type PendingOperationPage,
   RECIPIENTS_MAX,
   RENEWALS_MAX,
 } from "../../../chain/documents/records.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
+import { FAILED_CALL_KEYS } from "../../../chain/execution/failedCalls.ts";
+import { QUEUE_KEYS } from "../../../chain/execution/schedule.ts";
 import { AUTHOR_NAMES } from "../authorNames.ts";
 import { toCollectionPrefix } from "../collection.ts";
+import { JOB_RECORD_PREFIX } from "../jobs/jobRecords.ts";
 import { decodeKey, encodeKey, type Key } from "../key.ts";
 
 /** Maximum number of files in a record: the body, and a key file and its renewals for each recipient. */
@@ -22,12 +27,27 @@ const FILES_MAX = 1 + RECIPIENTS_MAX * (1 + RENEWALS_MAX);
 /** Maximum number of organisations listed. It exceeds the number that the accounts extension allows. */
 const ORGANISATIONS_MAX = 256;
 
+/** Number of pending operations that are read at once. The input of each can have tens of kilobytes. */
+const PENDING_PAGE_ROWS = 64;
+const REQUEST_INPUTS_PREFIX = toCollectionPrefix("requestInputs");
+/** The ranges of state keys that hold the inputs of pending operations, in ascending order. */
+const PENDING_RANGES = [
+  { kind: "call", ...QUEUE_KEYS },
+  { kind: "call", ...FAILED_CALL_KEYS },
+  { kind: "job", start: JOB_RECORD_PREFIX, end: `${JOB_RECORD_PREFIX}\xff` },
+  { kind: "request", start: REQUEST_INPUTS_PREFIX, end: `${REQUEST_INPUTS_PREFIX}\xff` },
+] as const;
+
 type Fields = Readonly<Record<string, unknown>>;
 
 export function readDocumentState(view: StateView): DocumentState {
   const read = (collection: string, key: Key): Fields => parseFields(view.get(toStateKey(collection, key)));
   const isPresent = (name: unknown): name is string =>
     isOrganisationName(name) && view.get(toStateKey("organisations", name)) !== undefined;
+  const findLastNodes = (organisation: string): string[] | undefined => {
+    const { nodes } = read("documentNodes", organisation);
+    return isBoundedList(nodes, NODES_MAX) ? nodes.filter(isHash) : undefined;
+  };
   return {
     findRecord(id) {
       const record: unknown = isDocumentId(id) && read("documentRecords", id);
@@ -44,10 +64,9 @@ export function readDocumentState(view: StateView): DocumentState {
       const rows = view.range(prefix, `${prefix}\xff`, ORGANISATIONS_MAX);
       return rows.map(({ key }) => parseKey(key)).filter(isOrganisationName);
     },
-    listNodes(organisation) {
-      const nodes = isPresent(organisation) && read("documentNodes", organisation)["nodes"];
-      return isBoundedList(nodes, NODES_MAX) ? nodes.filter(isHash) : [];
-    },
+    listNodes: (organisation) => (isPresent(organisation) && findLastNodes(organisation)) || [],
+    findLastNodes,
+    listPendingOperations: (cursor, blockTime) => listPendingOperations(view, cursor, blockTime),
     findOrganisation(accountKey) {
       const name = isHash(accountKey) && read(AUTHOR_NAMES, accountKey)["name"];
       if (typeof name !== "string" || !/^[a-z0-9/-]{1,81}$/.test(name)) return undefined;
@@ -74,6 +93,33 @@ function listDocumentChanges(
     const { id } = parseFields(value);
     return isCount(change) ? [{ change, id: isDocumentId(id) ? id : "" }] : [];
   });
+}
+
+function listPendingOperations(view: StateView, cursor: string, blockTime: number): PendingOperationPage {
+  const range = PENDING_RANGES.find(({ end }) => cursor < end);
+  if (range === undefined) return { entries: [], next: undefined };
+  const { kind, start, end } = range;
+  const rows = view.range(cursor > start ? cursor : start, end, PENDING_PAGE_ROWS);
+  const entries = rows.flatMap(({ key, value }) => {
+    const hashes = fromUtf8(value)?.match(/[0-9a-f]{64}/g);
+    if (!hashes) return [];
+    const operation =
+      kind === "request"
+        ? findWaitingRequest(view, parseKey(key), blockTime)
+        : { kind, name: String(parseFields(value)[kind === "call" ? "key" : "name"]) };
+    return operation === undefined ? [] : { operation, hashes };
+  });
+  const last = rows[PENDING_PAGE_ROWS - 1];
+  return { entries, next: last === undefined ? end : `${last.key}\0` };
+}
+
+/** Finds a request unless its time is over. The input of an expired request can stay in the state for long. */
+function findWaitingRequest(view: StateView, name: unknown, blockTime: number): PendingOperation | undefined {
+  if (typeof name !== "string") return undefined;
+  const { expiresAt, parties } = parseFields(view.get(toStateKey("operationRequests", name)));
+  if (!isCount(expiresAt) || expiresAt <= blockTime || !Array.isArray(parties)) return undefined;
+  const organisations = parties.flatMap((party) => toFields(party)["organisations"]);
+  return { kind: "request", name, parties: organisations.filter(isOrganisationName) };
 }
 
 export function toStateKey(collection: string, key: Key): string {

@@ -15,7 +15,7 @@ import { encodeKeyParts, type Key } from "../key.ts";
 import type { PieceCall } from "./pieces.ts";
 import type { JobProgress } from "./types.ts";
 
-const RECORD_PREFIX = "\0job/r";
+export const JOB_RECORD_PREFIX = "\0job/r";
 /** Names of the internal operations that process a job's entries, and that delete its set of visited entries. */
 export const JOB_OPERATION = "cairn.job";
 export const SWEEP_OPERATION = "cairn.sweep";
@@ -55,7 +55,7 @@ export interface VisitedSetId extends JobName {
 }
 
 export function toJobRecordKey({ name, id }: JobName): string {
-  return RECORD_PREFIX + encodeKeyParts([name, id]);
+  return JOB_RECORD_PREFIX + encodeKeyParts([name, id]);
 }
 
 export function toVisitedPrefix({ name, id, height }: VisitedSetId): string {
@@ -93,8 +93,8 @@ export type ListedJob = JobName & Omit<JobProgress, "input" | "total"> & { reado
 
 /** Lists jobs by name and id. Invalid records are skipped, because applications can write them directly. */
 export function listJobs(state: StateView, limit: number, after?: JobName): ListedJob[] {
-  const start = after === undefined ? RECORD_PREFIX : `${toJobRecordKey(after)}\0`;
-  return state.range(start, `${RECORD_PREFIX}\xff`, limit).flatMap(({ value }) => {
+  const start = after === undefined ? JOB_RECORD_PREFIX : `${toJobRecordKey(after)}\0`;
+  return state.range(start, `${JOB_RECORD_PREFIX}\xff`, limit).flatMap(({ value }) => {
     const record = Object(decodeJson(value)) as JobRecord;
     const { name, id, entries, startedAt } = record;
     if (!isJobName(record) || !Number.isSafeInteger(entries) || !Number.isSafeInteger(startedAt)) return [];

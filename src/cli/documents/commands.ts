@@ -45,6 +45,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
   const documents = program.command("documents").description("attach, open and prove private documents");
   return {
     ...addTransferCommands(documents, runs),
+    ...addUploadCommands(documents, runs),
     ...addGrantCommands(documents, runs),
     ...addProofCommands(documents, runs),
   };
@@ -75,11 +76,17 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
     );
   open.action(runs(commands, "openCommand"));
   const status = withAccountFlags(documents.command("status"))
-    .description("show a document's recipients, and which of them confirm a copy")
+    .description("show a document's recipients, and which of them confirm a copy, or its erasure")
     .argument("<id>", ID_HELP)
     .option("--wait-for <organisation>", "wait until it has a copy on its disk; may be repeated", collectOrganisations)
-    .option("--timeout <duration>", "with --wait-for: exit with status 1 after this time", "5m")
-    .addHelpText(...formatExamples("cairn documents status north-4f0c... --wait-for south --key ann"));
+    .option("--wait-erased", "wait until all holders confirm the erasure; with --wait-for, those of its organisations")
+    .option("--timeout <duration>", "exit with status 1 after waiting this long", "5m")
+    .addHelpText(
+      ...formatExamples(
+        "cairn documents status north-4f0c... --wait-for south --key ann",
+        "cairn documents status north-4f0c... --wait-erased --key ann",
+      ),
+    );
   status.action(runs(commands, "statusCommand"));
   const list = withAccountFlags(documents.command("list"))
     .description("list your organisation's documents with id, state, size and purpose")
@@ -94,6 +101,20 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
     );
   list.action(runs(commands, "listCommand"));
   return { attach, open, status, list };
+}
+
+function addUploadCommands(documents: Command, runs: ActionFactory) {
+  const commands = () => import("./uploads.ts");
+  const uploads = withAccountFlags(documents.command("uploads"))
+    .description("list your organisation's uploads on a node that no operation has attached")
+    .addHelpText(...formatExamples("cairn documents uploads --key ann"));
+  uploads.action(runs(commands, "uploadsCommand"));
+  const discard = withAccountFlags(documents.command("discard"))
+    .description("delete an upload, unless a request, a scheduled call or a job may still attach it")
+    .argument("<id>", "id of the upload, as its reference or documents uploads has it")
+    .addHelpText(...formatExamples("cairn documents discard north-4f0c... --key ann"));
+  discard.action(runs(commands, "discardCommand"));
+  return { uploads, discard };
 }
 
 function addGrantCommands(documents: Command, runs: ActionFactory) {

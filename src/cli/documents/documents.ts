@@ -3,7 +3,7 @@ import { stat } from "node:fs/promises";
 import { basename } from "node:path";
 import { isDocument } from "../../accounts/documents/shapes.ts";
 import { requireSizeWithinLimit } from "../../client/documents/bodyEncryption.ts";
-import type { DocumentRecord, OpenOptions } from "../../client/documents/index.ts";
+import type { DocumentRecord, DocumentStatus, OpenOptions } from "../../client/documents/index.ts";
 import { parseStrictJson } from "../../application/parseJson.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { formatPercentDone, type ShowProgress, withProgress } from "../backup/progressLine.ts";
@@ -20,19 +20,28 @@ export function attachCommand(file: string, flags: Flags["attach"]): Promise<Exi
     const name = file === "-" ? undefined : basename(file);
     const size = name === undefined ? 0 : ((await stat(file).catch(() => undefined))?.size ?? 0);
     requireSizeWithinLimit(size);
-    printJson(
-      await withProgress((show) =>
-        documents.attach(readDocumentFile(file), {
-          about,
-          to,
-          name,
-          type,
-          onProgress: createTransferProgress(show, size),
-        }),
-      ),
+    const reference = await withInterruption((signal) =>
+      withProgress((show) => {
+        const onProgress = createTransferProgress(show, size);
+        return documents.attach(readDocumentFile(file), { about, to, name, type, signal, onProgress });
+      }),
     );
+    printJson(reference);
     return EXIT.ok;
   });
+}
+
+/** Lets SIGINT and SIGTERM abort `work`, so that it can clean up, and then ends the process by that signal. */
+async function withInterruption<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const interruption = new AbortController();
+  const abort = (name: NodeJS.Signals): void => interruption.abort(name);
+  process.once("SIGINT", abort).once("SIGTERM", abort);
+  try {
+    return await work(interruption.signal);
+  } finally {
+    process.off("SIGINT", abort).off("SIGTERM", abort);
+    if (interruption.signal.aborted) process.kill(process.pid, interruption.signal.reason as NodeJS.Signals);
+  }
 }
 
 export function openCommand(named: string, flags: Flags["open"]): Promise<ExitStatus> {
@@ -60,20 +69,42 @@ export function openCommand(named: string, flags: Flags["open"]): Promise<ExitSt
 export function statusCommand(id: string, flags: Flags["status"]): Promise<ExitStatus> {
   const [at, timeoutMs] = [flags.waitFor, parseDurationFlag("--timeout", flags.timeout, {})];
   return withDocumentClient(flags, async (documents) => {
-    if (at !== undefined)
+    if (flags.waitErased)
+      await withProgress((show) => {
+        show(() => "waiting for the holders to confirm the erasure");
+        return documents.waitForErasure(id, { at, timeoutMs });
+      });
+    else if (at !== undefined)
       await withProgress((show) => {
         show(() => `waiting for a copy at ${at.join(", ")}`);
         return documents.waitForCopy(id, { at, timeoutMs });
       });
-    return printResult(flags, await documents.status(id, { copies: true }), ({ record, state, copies = [] }) => {
-      const holders = [...new Set(copies.map(({ organisation }) => organisation))].sort();
-      return formatFields([
-        ["state", state],
-        ...listDocumentFields(record),
-        ["copies", holders.join(", ") || "none confirmed"],
-      ]);
-    });
+    return printResult(
+      flags,
+      await documents.status(id, { copies: true }),
+      ({ record, state, copies = [], erasure }) => {
+        const holders = [...new Set(copies.map(({ organisation }) => organisation))].sort();
+        return formatFields([
+          ["state", state],
+          ...listDocumentFields(record),
+          ["copies", state === "erased" ? describeErasure(erasure) : holders.join(", ") || "none confirmed"],
+        ]);
+      },
+    );
   });
+}
+
+function describeErasure(erasure: DocumentStatus["erasure"]): string {
+  if (erasure === undefined) return "unknown: a node of release 0.5.0 cannot confirm erasures";
+  const listHolders = (isConfirmed: boolean): string =>
+    erasure
+      .filter(({ confirmed }) => confirmed === isConfirmed)
+      .map(({ organisation, node }) => `${organisation} (${node?.slice(0, 8) ?? "it names no node"})`)
+      .join(", ");
+  const [confirmed, open] = [listHolders(true), listHolders(false)];
+  return open === ""
+    ? `erasure confirmed by all named holders: ${confirmed}`
+    : `erasure NOT confirmed by ${open}; confirmed by ${confirmed || "none"}`;
 }
 
 export function listCommand(flags: Flags["list"]): Promise<ExitStatus> {

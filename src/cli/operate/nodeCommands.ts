@@ -287,8 +287,8 @@ export async function blocksRejectedCommand(flags: ClientFlags): Promise<ExitSta
 }
 
 function formatDocumentStorage(documents: NonNullable<NodeStatus["documents"]>): string {
-  const { organisations, current, held, bytes, fetching, missing, overQuota, absent } = documents;
-  const files = `${held} files, ${bytes} bytes`;
+  const { organisations, current, held, bytes, fetching, missing, overQuota, absent, uploads = 0 } = documents;
+  const files = `${held} files, ${bytes} bytes${uploads > 0 ? `, ${uploads} uploads` : ""}`;
   if (organisations.length === 0) return `${files}, for no organisation`;
   const names = toPrintable(organisations.join(", "));
   const lacking = fetching + missing + overQuota;

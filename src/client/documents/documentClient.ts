@@ -9,6 +9,7 @@ import {
   type DocumentReference,
   type FileReference,
   isDocumentId,
+  isUploadId,
   RECIPIENTS_MAX,
 } from "../../../chain/documents/records.ts";
 import { SUBJECT_LENGTH_MAX, isDocument } from "../../accounts/documents/shapes.ts";
@@ -47,6 +48,7 @@ import { selectRecipientKeys, hashRecipientKeys, makeKeyFile, decryptKeyFile } f
 import { type DocumentProof, buildDocumentProof } from "./proof.ts";
 import { type Chunks, type DocumentContent, toReadableStream, readContentChunks, readStream } from "./streams.ts";
 import { downloadFile, downloadFirstPart, uploadFile } from "./transfers.ts";
+import { discardUpload, type DocumentUpload, listUploads } from "./uploads.ts";
 
 export interface DocumentClientOptions {
   /** The key of an account. Its organisation sends and receives the documents. */
@@ -117,6 +119,20 @@ export interface DocumentStatus {
   readonly heldFiles: readonly number[];
   /** The nodes that confirm a copy on their disk. Present only if the option `copies` was set. */
   readonly copies?: readonly { readonly organisation: string; readonly node: string }[];
+  /**
+   * For an erased document, the nodes that its recipients have named last, and whether each confirms at this moment that
+   * it has no file of it. `node` is null for a recipient that has withdrawn all its nodes. `list` omits this member.
+   */
+  readonly erasure?: readonly {
+    readonly organisation: string;
+    readonly node: string | null;
+    readonly confirmed: boolean;
+  }[];
+}
+
+interface WaitOptions extends Abortable {
+  readonly at?: readonly string[] | undefined;
+  readonly timeoutMs?: number | undefined;
 }
 
 type Named = string | Pick<DocumentReference, "id">;
@@ -150,6 +166,7 @@ const isStatus = objectWith<DocumentStatus>({
   state: isText,
   heldFiles: listOf(isNonNegativeInteger),
   copies: orAbsent(listOf(isCopy)),
+  erasure: orAbsent(listOf(objectWith<NonNullable<DocumentStatus["erasure"]>[number]>({ organisation: isText }))),
 });
 const isPage = objectWith<{ documents: readonly DocumentStatus[]; next: number | null }>({
   documents: listOf(isStatus),
@@ -175,6 +192,8 @@ const isEncryptionKeys = listOf(objectWith<EncryptionKeys[number]>({ name: isTex
  */
 export class DocumentClient {
   readonly #holders: DocumentNodePool;
+  /** A pool for each of the user's nodes, for the requests that must reach them all. */
+  readonly #eachNode: readonly DocumentNodePool[];
   readonly #keys: EncryptionKeys | undefined;
   readonly #decrypter: Decrypter | undefined;
 
@@ -187,6 +206,10 @@ export class DocumentClient {
     if (!isHexId(signer?.publicKey))
       throwInvalidArgument("signer must be the key of an account, such as await browserSigner()");
     this.#holders = new DocumentNodePool(createOwnNodesCaller(client.caller, ownNodes), signer);
+    const { caller } = this.#holders;
+    this.#eachNode = caller.nodes.all.map(
+      ({ url }) => new DocumentNodePool(createOwnNodesCaller(caller, [url]), signer),
+    );
     this.#keys = keys;
     if (identities.length > 0)
       this.#decrypter = createDecrypterFromKeys([identities].flat()) ?? throwInvalidArgument(INVALID_IDENTITY_MESSAGE);
@@ -210,15 +233,46 @@ export class DocumentClient {
     const [salt, identity] = [newSalt(), await generateX25519Identity()];
     const hash = new ContentHash(salt, { by, about });
     const encrypted = await encryptBody(readContentChunks(content), { salt, name, type }, identity, hash);
-    const { id, ...body } = await uploadFile(this.#holders, readStream(encrypted, signal), {
-      holder,
-      signal,
-      getDocumentId: () => `${by}-${hash.finish()}`,
-      onSent: (bytes) => onProgress?.({ bytes: Math.min(bytes, hash.size), total }),
-    });
-    const key = await this.#uploadKeyFile(id, await makeKeyFile(id, identity, keys), holder, signal);
-    onProgress?.({ bytes: hash.size, total: hash.size });
-    return { id, by, about, to, hash: id.slice(by.length + 1), size: hash.size, body, key };
+    let hashedId: string | undefined;
+    try {
+      const { id, ...body } = await uploadFile(this.#holders, readStream(encrypted, signal), {
+        holder,
+        signal,
+        getDocumentId: () => (hashedId = `${by}-${hash.finish()}`),
+        onSent: (bytes) => onProgress?.({ bytes: Math.min(bytes, hash.size), total }),
+      });
+      const key = await this.#uploadKeyFile(id, await makeKeyFile(id, identity, keys), holder, signal);
+      onProgress?.({ bytes: hash.size, total: hash.size });
+      return { id, by, about, to, hash: id.slice(by.length + 1), size: hash.size, body, key };
+    } catch (error) {
+      if (hashedId !== undefined) await this.#holders.abandonUpload(holder, hashedId);
+      throw error;
+    }
+  }
+
+  /** Lists your organisation's uploads that no operation has attached. All your nodes must answer. */
+  listUploads({ signal }: Abortable = {}): Promise<DocumentUpload[]> {
+    return listUploads(this.#eachNode, signal);
+  }
+
+  /**
+   * Deletes an upload from your nodes. Fails with `UPLOAD_IN_USE` while a request, a scheduled call or a job may attach
+   * it, and with `DOCUMENT_MISSING` if there is none.
+   * @param upload a reference, an entry of `listUploads`, or an id. An attached document's id discards only unused grants
+   */
+  async discardUpload(upload: Named, { signal }: Abortable = {}): Promise<void> {
+    const id: unknown = isText(upload) ? upload : upload?.id;
+    if (!isText(id) || !isUploadId(id))
+      throwInvalidArgument("give the id of an upload, as its reference or the list of uploads has it");
+    if (await discardUpload(this.#eachNode, id, signal)) return;
+    const record = isDocumentId(id) && (await this.#holders.query("findDocument", { id }, orNull(isRecord), signal));
+    if (!record)
+      throw new DocumentError(
+        "DOCUMENT_MISSING",
+        "there is no such upload: it has expired, was discarded or is on another node",
+      );
+    if (record.erased) throw createErasedError();
+    throw new DocumentError("UPLOAD_IN_USE", "this document is attached, so only an operation can erase it");
   }
 
   /** Attaches a JSON value of up to 16 MiB. */
@@ -267,8 +321,8 @@ export class DocumentClient {
   }
 
   /**
-   * Returns a document's status on your node. With `copies`, the node also asks the other nodes that store it, which
-   * takes up to 3 seconds.
+   * Returns a document's status on your node. With `copies`, and for an erased document, the node also asks the other
+   * holders, which takes up to 3 seconds.
    */
   async status(
     document: Named,
@@ -304,13 +358,11 @@ export class DocumentClient {
    * document.
    * @param options by default, a copy at any one other recipient is enough, and the timeout is 5 minutes
    */
-  async waitForCopy(
-    document: Named,
-    options: Abortable & { readonly at?: readonly string[] | undefined; readonly timeoutMs?: number | undefined } = {},
-  ): Promise<void> {
+  async waitForCopy(document: Named, options: WaitOptions = {}): Promise<void> {
     const { at, timeoutMs = COPY_TIMEOUT_MS, signal } = options;
     const own = await this.#holders.findOrganisation(signal);
     for await (const [{ record, copies = [] }, waitedMs] of this.#pollStatus(document, { copies: true, signal })) {
+      if (record.erased) throw createErasedError();
       const recipients = listRecipients(record);
       const wanted = at ?? recipients.filter((name) => name !== own);
       if (wanted.length === 0 || wanted.some((name) => !recipients.includes(name)))
@@ -323,6 +375,29 @@ export class DocumentClient {
       if (waitedMs < timeoutMs) continue;
       const remedy = "keep your original, and ask whether they have named a node that runs and has room";
       throw new DocumentError("TIMEOUT", `no node of ${lacking.join(", ")} has confirmed a copy; ${remedy}`);
+    }
+  }
+
+  /**
+   * Waits until an operation has erased a document, and every node that its recipients name has confirmed that it has no
+   * file of it.
+   * @param options `at` limits the wait to these recipients, and the default timeout is 5 minutes
+   */
+  async waitForErasure(document: Named, options: WaitOptions = {}): Promise<void> {
+    const { at, timeoutMs = COPY_TIMEOUT_MS, signal } = options;
+    for await (const [{ record, erasure }, waitedMs] of this.#pollStatus(document, { signal })) {
+      const recipients = listRecipients(record);
+      if (at?.length === 0 || at?.some((name) => !recipients.includes(name)))
+        throw new DocumentError("NOT_A_RECIPIENT", `the recipients of the document are ${recipients.join(", ")}`);
+      if (record.erased && erasure === undefined)
+        throw new DocumentError("REFUSED", "a node of release 0.5.0 cannot confirm erasures; upgrade yours");
+      const open = erasure?.filter(({ organisation, confirmed }) => !confirmed && (at?.includes(organisation) ?? true));
+      if (open?.length === 0) return;
+      if (waitedMs < timeoutMs) continue;
+      if (open === undefined) throw new DocumentError("TIMEOUT", "no operation has erased this document");
+      const names = open.map(({ organisation, node }) => `${organisation} (${node ?? "it names no node"})`).join(", ");
+      const remedy = "ask whether these nodes run, hold documents, and are newer than release 0.5.0";
+      throw new DocumentError("TIMEOUT", `the erasure is not confirmed by ${names}; ${remedy}`);
     }
   }
 
@@ -394,7 +469,7 @@ export class DocumentClient {
     return { root, bytes };
   }
 
-  /** Polls a document's status, and yields it with the elapsed ms. Throws once the document is erased. */
+  /** Polls a document's status, and yields it with the elapsed ms. */
   async *#pollStatus(
     document: Named,
     options: Abortable & { readonly copies?: boolean },
@@ -403,8 +478,6 @@ export class DocumentClient {
     const start = platform.now();
     for (let attempts = 0; ; attempts++) {
       const status = await this.status(document, options);
-      if (status.state === "erased")
-        throw new DocumentError("DOCUMENT_ERASED", "an operation has erased this document");
       yield [status, platform.now() - start];
       if (status.state === "missing" || status.state === "overQuota") this.#holders.failOver();
       await platform.sleep(computeBackoffMs(50, 1_000, attempts), options.signal);
@@ -444,6 +517,7 @@ export class DocumentClient {
     let firstPart: Uint8Array | undefined;
     for (;;) {
       const [{ id, record, state, heldFiles }, waitedMs] = upload ? [upload, 0] : (await statuses.next()).value;
+      if (state === "erased") throw createErasedError();
       for (const [at, file] of heldFiles.includes(0) ? record.files.entries() : []) {
         if (tried.has(at) || !heldFiles.includes(at)) continue;
         tried.add(at);
@@ -506,6 +580,10 @@ function createOwnNodesCaller(caller: HttpCaller, urls: readonly string[] | unde
   );
   const token = Object.fromEntries(own.map((node) => [node.url, node.token]));
   return new HttpCaller(new NodePool(Object.keys(token), token, platform), platform, onStale);
+}
+
+function createErasedError(): DocumentError {
+  return new DocumentError("DOCUMENT_ERASED", "an operation has erased this document");
 }
 
 function listRecipients({ recipients }: DocumentRecord): string[] {

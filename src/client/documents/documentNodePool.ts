@@ -29,7 +29,7 @@ import { DocumentError, NODE_CODES, throwIfAborted } from "./errors.ts";
 
 /** Time for which a request is retried after its first failure. */
 const RETRY_WINDOW_MS = 30_000;
-const RESPONSE_TIMEOUT_MS = 60_000;
+export const RESPONSE_TIMEOUT_MS = 60_000;
 const DISCOVERY_TIMEOUT_MS = 5_000;
 /**
  * Lifetime of the signature that authenticates a document request. Nodes accept five minutes; the margin allows for
@@ -200,6 +200,14 @@ export class DocumentNodePool {
       response.status,
       (await this.awaitDataWithTimeout(holder, readBoundedText(response, RESPONSE_MAX_BYTES), signal)) ?? "",
     );
+  }
+
+  /** Tries once to delete a failed upload, so that it holds no quota. Otherwise it stays listed until it expires. */
+  async abandonUpload(holder: Holder, id: string): Promise<void> {
+    const limit = new TimeLimit(DISCOVERY_TIMEOUT_MS, undefined, this.caller.platform);
+    const request = { path: `/uploads/${id}/discard`, scope: "upload", body: "{}", signal: limit.signal };
+    await this.send(holder, request, limit.signal).catch(() => undefined);
+    limit.end();
   }
 
   /** Awaits data from a node, and throws UNREACHABLE on a timeout or a connection error. */

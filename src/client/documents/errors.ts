@@ -8,6 +8,7 @@ export const NODE_CODES = [
   "NO_DOCUMENT",
   "NOT_A_HOLDER",
   "NOT_A_RECIPIENT",
+  "UPLOAD_IN_USE",
   "UPLOAD_INVALID",
 ] as const;
 

@@ -14,3 +14,4 @@ export {
 export { DocumentError, type DocumentErrorCode } from "./errors.ts";
 export { type DocumentProof, verifyDocument } from "./proof.ts";
 export type { DocumentContent } from "./streams.ts";
+export type { DocumentUpload } from "./uploads.ts";

@@ -4,11 +4,14 @@ import { sha256, sha256Parts } from "../../../base/hash.ts";
 import { countFileParts } from "../../../chain/documents/fileChunks.ts";
 import { type FileReference, PART_BYTES } from "../../../chain/documents/records.ts";
 import { isObject } from "../jsonGuards.ts";
+import { untilAborted } from "../request/timeLimit.ts";
 import { DocumentError } from "./errors.ts";
-import type { Holder, DocumentNodePool } from "./documentNodePool.ts";
+import { type Holder, type DocumentNodePool, RESPONSE_TIMEOUT_MS } from "./documentNodePool.ts";
 import { type Chunks, splitIntoParts, readStream } from "./streams.ts";
 
-const PARTS_IN_FLIGHT = 4;
+const PARTS_IN_FLIGHT_MAX = 4;
+/** A part that takes longer shows a link on which a full window would use more than half of a request's time. */
+const SLOW_PART_MS = RESPONSE_TIMEOUT_MS / PARTS_IN_FLIGHT_MAX / 2;
 
 interface Upload {
   readonly holder: Holder;
@@ -18,36 +21,52 @@ interface Upload {
   readonly onSent?: (bytes: number) => void;
 }
 
+/** Uploads a file. The first failure ends the upload, and asks the node to delete its parts. */
 export async function uploadFile(
   holders: DocumentNodePool,
   file: Chunks,
   { holder, getDocumentId: findId, signal, onSent }: Upload,
 ): Promise<FileReference & { id: string }> {
-  const name = toHex(holders.caller.platform.randomBytes(16));
+  const { platform } = holders.caller;
+  const name = toHex(platform.randomBytes(16));
   const ended = new AbortController();
   const request = { scope: "upload", signal: signal ? AbortSignal.any([signal, ended.signal]) : ended.signal };
-  const post = (path: string, body: Uint8Array | string): Promise<unknown> =>
+  const post = (path: string, body: Uint8Array | string): Promise<Record<string, unknown>> =>
     holders.requestJson({ ...request, path: `/uploads/${name}${path}`, body }, isObject, holder);
   const hashes: Uint8Array[] = [];
   const inFlight: Promise<void>[] = [];
-  let bytes = 0;
-  try {
+  const epochs = new Set<unknown>();
+  let [bytes, window] = [0, 1];
+  const sendPart = async (part: Uint8Array): Promise<void> => {
+    const begunAt = platform.now();
+    const { epoch } = await post(`/parts/${hashes.push(sha256(part))}`, part);
+    if (epochs.add(epoch).size > 1)
+      throw new DocumentError(
+        "UPLOAD_INVALID",
+        "the node has lost the upload, by a restart or after a long pause; upload the file again",
+      );
+    window = platform.now() - begunAt > SLOW_PART_MS ? 1 : PARTS_IN_FLIGHT_MAX;
+    bytes += part.length;
+    onSent?.(bytes);
+  };
+  const sendParts = async (): Promise<void> => {
     for await (const part of splitIntoParts(file, PART_BYTES)) {
-      hashes.push(sha256(part));
-      const sent = post(`/parts/${hashes.length}`, part).then(() => {
-        bytes += part.length;
-        onSent?.(bytes);
-      });
-      // This prevents an unhandled rejection. The error is thrown when the part is awaited.
-      sent.catch(() => undefined);
-      if (inFlight.push(sent) === PARTS_IN_FLIGHT) await inFlight.shift();
+      while (inFlight.length >= window) await inFlight.shift();
+      if (ended.signal.aborted) return;
+      inFlight.push(sendPart(part).catch((error: unknown) => ended.abort(error)));
     }
     await Promise.all(inFlight);
+  };
+  try {
+    await untilAborted(sendParts(), ended.signal);
+    ended.signal.throwIfAborted();
     const uploaded = { id: findId(), root: toHex(sha256Parts(hashes)), bytes };
     await post("", JSON.stringify(uploaded));
     return uploaded;
-  } finally {
+  } catch (error) {
     ended.abort();
+    if (hashes.length > 0) await holders.abandonUpload(holder, name);
+    throw error;
   }
 }
 

@@ -3,6 +3,7 @@ import { Readable } from "node:stream";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import {
+  discardUploadRoute,
   documentBackupFileRoute,
   documentBackupRoute,
   documentFileRoute,
@@ -10,11 +11,16 @@ import {
   documentStatusRoute,
   finishUploadRoute,
   listDocumentsRoute,
+  listUploadsRoute,
   uploadPartRoute,
 } from "../../api/documents/routes.ts";
 import { BYTES_TYPE } from "../../api/schemas.ts";
 import type { DocumentService, Download } from "../../node/documents/documentService.ts";
-import { formatConfigSetupHint, formatRegisterNodesHint } from "../../node/documents/storageSetupHints.ts";
+import {
+  formatConfigSetupHint,
+  formatRegisterNodesHint,
+  LOAD_BALANCER_HINT,
+} from "../../node/documents/storageSetupHints.ts";
 import type { HttpContext } from "../context.ts";
 import { createHttpError } from "../errors.ts";
 import { detachBody } from "../guards/requestBodies.ts";
@@ -31,7 +37,10 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
     const service = api.documents?.();
     if (service !== undefined) return service;
     const steps = `${formatConfigSetupHint("ORGANISATION")}. Unless they have, ${formatRegisterNodesHint("ORGANISATION", [api.status().node.key])}`;
-    throw createHttpError("NOT_A_HOLDER", `this node holds no documents. Ask one that does, or ${steps}`);
+    throw createHttpError(
+      "NOT_A_HOLDER",
+      `this node holds no documents. ${LOAD_BALANCER_HINT}. Ask a node that holds them, or ${steps}`,
+    );
   };
   /** Backups always require a token, even on a node without tokens, which otherwise grants every right to everybody. */
   const requireOperator = (request: FastifyRequest, reply: FastifyReply): DocumentService => {
@@ -55,8 +64,7 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
     const { headers, params } = request;
     const data = detachBody(request);
     if (!Buffer.isBuffer(data) || data.length === 0) throw createHttpError("UPLOAD_INVALID", "the part is empty");
-    await requireService(reply).uploadPart(headers[ACCOUNT], params.upload, params.part, data);
-    return {};
+    return { epoch: await requireService(reply).uploadPart(headers[ACCOUNT], params.upload, params.part, data) };
   });
   serveRoute(app, finishUploadRoute, async ({ headers, params, body }, reply) => {
     const { data: file } = finishUploadRoute.bodies!["application/json"].schema.safeParse(body);
@@ -65,6 +73,12 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
     await requireService(reply).finishUpload(headers[ACCOUNT], params.upload, file);
     return {};
   });
+  serveRoute(app, listUploadsRoute, ({ headers, query }, reply) =>
+    requireService(reply).listUploads(headers[ACCOUNT], query.after ?? ""),
+  );
+  serveRoute(app, discardUploadRoute, async ({ headers, params }, reply) => ({
+    discarded: await requireService(reply).discardUpload(headers[ACCOUNT], params.upload),
+  }));
   serveRoute(app, listDocumentsRoute, ({ headers, query }, reply) =>
     requireService(reply).list(headers[ACCOUNT], query.after, query.state),
   );

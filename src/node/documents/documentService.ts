@@ -3,9 +3,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { utf8 } from "../../../base/bytes.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { countFileParts } from "../../../chain/documents/fileChunks.ts";
-import { type DocumentRecord, PART_BYTES } from "../../../chain/documents/records.ts";
-import type { DocumentCopy, DocumentsView } from "../../../consensus/replica/documents/types.ts";
-import type { documentBackupRoute, DocumentStatus, listDocumentsRoute } from "../../api/documents/routes.ts";
+import { type DocumentRecord, isDocumentId, PART_BYTES } from "../../../chain/documents/records.ts";
+import type { DocumentsView, HolderReport } from "../../../consensus/replica/documents/types.ts";
+import type {
+  documentBackupRoute,
+  DocumentStatus,
+  listDocumentsRoute,
+  listUploadsRoute,
+} from "../../api/documents/routes.ts";
 import type { RouteAnswer } from "../../api/route.ts";
 import type { DocumentStore } from "../../storage/documents/documentStore.ts";
 import { areFeedsAppliedUpTo } from "../../storage/documents/documentFileIndex.ts";
@@ -13,7 +18,8 @@ import { DocumentRefusal } from "../../storage/documents/folder.ts";
 import type { DocumentFile } from "../../storage/documents/encryptedFileStore.ts";
 import { verifySignature } from "../../system/signatureThreadPool.ts";
 import type { ReadVerdict } from "../reads/pendingReads.ts";
-import { formatConfigSetupHint, formatRegisterNodesHint } from "./storageSetupHints.ts";
+import { formatConfigSetupHint, formatRegisterNodesHint, LOAD_BALANCER_HINT } from "./storageSetupHints.ts";
+import { type UploadHost, UploadLifeCycle } from "./uploadLifeCycle.ts";
 
 const AUTH_HEADER_PATTERN = /^([0-9a-f]{64})\.(\d{1,16})\.([\w-]{86})$/;
 const HEADER_LIFETIME_MS = 300_000;
@@ -25,15 +31,14 @@ const PAGE_ROWS = 200;
 const FEED_WAIT = { tries: 100, ms: 50 };
 const STATES_BY_SEVERITY = ["overQuota", "missing", "fetching"] as const;
 
-export interface ServiceHost {
+export interface ServiceHost extends UploadHost {
   readonly self: string;
   readonly chainId: string;
   /** The organisations in the setting `documents.organisations`. */
   readonly organisations: readonly string[];
-  readonly getView: () => DocumentsView;
   readonly now: () => number;
   readonly awaitLinearizable: () => Promise<ReadVerdict>;
-  readonly findCopies: (id: string) => Promise<readonly DocumentCopy[]>;
+  readonly findCopies: (id: string) => Promise<HolderReport>;
 }
 
 export interface Download {
@@ -44,25 +49,28 @@ export interface Download {
 type AuthHeader = string | undefined;
 
 export class DocumentService {
+  readonly uploads: UploadLifeCycle;
   readonly #store: DocumentStore;
   readonly #host: ServiceHost;
 
   constructor(store: DocumentStore, host: ServiceHost) {
     this.#store = store;
     this.#host = host;
+    this.uploads = new UploadLifeCycle(store, host);
   }
 
   listOrganisations(): readonly string[] {
     return this.#host.getView().holdsFor;
   }
 
-  async uploadPart(header: AuthHeader, upload: string, part: number, data: Uint8Array): Promise<void> {
+  /** @returns the upload's epoch */
+  async uploadPart(header: AuthHeader, upload: string, part: number, data: Uint8Array): Promise<string> {
     const key = this.#authenticate(header, "upload");
     const view = this.#host.getView();
     // Waits for a linearizable read only if the upload would otherwise be refused. Accepting on stale state is safe,
     // since `finishUpload` rechecks the account.
     if (!view.holdsFor.includes(view.readState().findOrganisation(key) ?? "")) await this.#awaitLinearizableRead();
-    await this.#store.uploadPart(this.#requireOrganisation(key), `${key}.${upload}`, part, data);
+    return this.#store.uploadPart(this.#requireOrganisation(key), `${key}.${upload}`, part, data);
   }
 
   async finishUpload(header: AuthHeader, upload: string, file: DocumentFile): Promise<void> {
@@ -84,6 +92,23 @@ export class DocumentService {
       throw error;
     }
     return this.#store.finishUpload(name, file);
+  }
+
+  async listUploads(header: AuthHeader, after: string): Promise<RouteAnswer<typeof listUploadsRoute>> {
+    const key = this.#authenticate(header, "list");
+    await this.#awaitLinearizableRead();
+    return this.uploads.list(this.#requireUploader(key), after);
+  }
+
+  /**
+   * @param id the id of a document, or the name of an unfinished upload
+   * @returns whether this node had such an upload
+   */
+  async discardUpload(header: AuthHeader, id: string): Promise<boolean> {
+    const key = this.#authenticate(header, "upload");
+    if (!isDocumentId(id)) return this.#store.discardUnfinished(this.#requireUploader(key), key, id);
+    await this.#awaitLinearizableRead();
+    return this.uploads.discard(this.#requireUploader(key), id);
   }
 
   async list(
@@ -113,7 +138,16 @@ export class DocumentService {
     const status = this.#buildDocumentStatus(id, this.#requireRecord(id, organisation), organisation);
     if (status.heldFiles.length < status.record.files.length && this.#store.listPayersOfMissingFiles().length > 0)
       this.#store.index.scheduleRetry(id);
-    return withCopies ? { ...status, copies: await this.#host.findCopies(id) } : status;
+    if (!withCopies && !status.record.erased) return status;
+    const state = this.#host.getView().readState();
+    // An organisation that has withdrawn all its nodes may have had the document, and has none left to confirm.
+    const holders = status.record.recipients.flatMap(({ organisation: name }) => {
+      const nodes = state.findLastNodes(name);
+      return (nodes?.length === 0 ? [null] : (nodes ?? [])).map((node) => ({ organisation: name, node }));
+    });
+    const { copies, erasedAt } = await this.#host.findCopies(id);
+    const erasure = holders.map((holder) => ({ ...holder, confirmed: erasedAt.includes(holder.node ?? "") }));
+    return { ...status, ...(withCopies && { copies }), ...(status.record.erased && { erasure }) };
   }
 
   async download(header: AuthHeader, id: string, root: string, from: number): Promise<Download> {
@@ -132,7 +166,7 @@ export class DocumentService {
       if (upload !== undefined) return upload;
       throw new DocumentRefusal(
         "DOCUMENT_MISSING",
-        "this document is not attached, and its upload has expired or is on another node",
+        "this document is not attached, and its upload has expired, was discarded or is on another node",
       );
     };
     return openDownload(requireFile, from, (file, part) =>
@@ -193,7 +227,10 @@ export class DocumentService {
     const text = `${self} ${scope} ${expires}`;
     const digest = computeSigningDigest("documentAccess", chainId, utf8(text));
     if (verifySignature({ key, digest, signature: Buffer.from(signature, "base64url") })) return key;
-    throw new DocumentRefusal("ACCOUNT_REQUIRED", `Cairn-Account has no valid signature of "${text}"`);
+    throw new DocumentRefusal(
+      "ACCOUNT_REQUIRED",
+      `Cairn-Account has no valid signature of "${text}", which begins with this node's key. ${LOAD_BALANCER_HINT}`,
+    );
   }
 
   async #awaitLinearizableRead(): Promise<void> {
@@ -204,6 +241,12 @@ export class DocumentService {
     const view = this.#host.getView();
     if (!view.isCurrent) throw new DocumentRefusal("DOCUMENTS_BEHIND");
     return view;
+  }
+
+  /** Returns the organisation of a key's account, also at a former holder, which can still have its uploads. */
+  #requireUploader(key: string): string {
+    const name = this.#host.getView().readState().findOrganisation(key);
+    return name !== undefined && this.#store.organisations.has(name) ? name : this.#requireOrganisation(key);
   }
 
   /**

@@ -2,13 +2,13 @@
  * Connects the private document store to the replica, and reports its status. Only nodes that store documents load this
  * module.
  */
-import { statfsSync } from "node:fs";
-import type {
-  DocumentCopy,
-  DocumentEffect,
-  DocumentInput,
-  DocumentsOptions,
-  FileState,
+import {
+  type DocumentEffect,
+  type DocumentInput,
+  type DocumentsOptions,
+  EMPTY_HOLDER_REPORT,
+  type FileState,
+  type HolderReport,
 } from "../../../consensus/replica/documents/types.ts";
 import type { NodeStatus } from "../../api/node.ts";
 import { readDocumentState } from "../../application/documents/documentState.ts";
@@ -16,15 +16,17 @@ import { DocumentStore } from "../../storage/documents/documentStore.ts";
 import { removeIndex } from "../../storage/documents/documentFileIndex.ts";
 import { DocumentRefusal, getDocumentsDir } from "../../storage/documents/folder.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
-import { type HealthFacts, isDiskNearlyFull } from "../health/health.ts";
+import type { HealthFacts } from "../health/health.ts";
 import type { StartOptions } from "../startTypes.ts";
+import { hasDiskSpace, isDiskLow, measureDocumentDisk } from "./documentDisk.ts";
 import { DocumentService, type ServiceHost } from "./documentService.ts";
 
-const EXPIRE_EVERY_MS = 60_000;
+/** Intervals at which uploads expire. Finished ones live for days, and cost a search of the pending operations. */
+const EXPIRE_EVERY_MS = { unfinished: 60_000, finished: 3_600_000 } as const;
 /** Time for which a storage fault is reported. Failed tasks are retried, so a lasting fault stays visible. */
 const FAULT_REPORT_MS = 120_000;
 
-interface DocumentsHost extends Pick<ServiceHost, "getView" | "now" | "awaitLinearizable"> {
+interface DocumentsHost extends Pick<ServiceHost, "getView" | "now" | "awaitLinearizable" | "hasRequestEnded"> {
   step(input: DocumentInput): void;
 }
 
@@ -34,10 +36,11 @@ export class DocumentSubsystem {
   readonly replicaStart: DocumentsOptions;
   readonly #options: StartOptions;
   readonly #host: DocumentsHost;
-  readonly #awaitedCopies = new Map<number, (copies: readonly DocumentCopy[]) => void>();
+  readonly #awaitedCopies = new Map<number, (report: HolderReport) => void>();
   #nextRequest = 1;
   #fault: { readonly message: string; readonly at: number } | undefined;
   #timer: NodeJS.Timeout | undefined;
+  #expireFinishedAt = 0;
   #isStopped = false;
 
   /**
@@ -57,11 +60,11 @@ export class DocumentSubsystem {
     this.store = new DocumentStore(getDocumentsDir(dir), {
       chainId,
       quotaBytes,
-      hasSpace: (bytes) => hasDiskSpace(dir, bytes),
+      hasSpace: (bytes) => hasDiskSpace(measureDocumentDisk(dir), bytes),
       onDamaged: (file) => log.write("warn", "storage", "a document's file is damaged, and is fetched again", { file }),
     });
     const readState: DocumentsOptions["readState"] = isDev
-      ? (view) => ({ ...readDocumentState(view), listNodes: () => [self] })
+      ? (view) => ({ ...readDocumentState(view), listNodes: () => [self], findLastNodes: () => [self] })
       : readDocumentState;
     this.replicaStart = { organisations, quotaBytes, readState, index: this.store };
     this.service = new DocumentService(this.store, {
@@ -76,7 +79,7 @@ export class DocumentSubsystem {
   start(): void {
     this.store.reconcileIndexWithDisk().catch((error: unknown) => this.#onError(error));
     this.#expireUploads();
-    this.#timer = setInterval(() => this.#expireUploads(), EXPIRE_EVERY_MS);
+    this.#timer = setInterval(() => this.#expireUploads(), EXPIRE_EVERY_MS.unfinished);
   }
 
   async stop(): Promise<void> {
@@ -91,12 +94,12 @@ export class DocumentSubsystem {
    * halts or stops.
    */
   cancelCopySearches(): void {
-    for (const resolve of this.#awaitedCopies.values()) resolve([]);
+    for (const resolve of this.#awaitedCopies.values()) resolve(EMPTY_HOLDER_REPORT);
   }
 
   onEffect(effect: DocumentEffect): void {
     const { request } = effect;
-    if (effect.kind === "documentCopies") return this.#awaitedCopies.get(request)?.(effect.copies);
+    if (effect.kind === "documentCopies") return this.#awaitedCopies.get(request)?.(effect);
     const answer = (ok: boolean, data?: Uint8Array): void => {
       if (!this.#isStopped) this.#host.step({ kind: "documentTaskDone", request, ok, ...(data && { data }) });
     };
@@ -112,18 +115,17 @@ export class DocumentSubsystem {
   readStatus(): NodeStatus["documents"] {
     if (!this.#options.config.documents?.organisations.length && this.store.organisations.size === 0) return undefined;
     const totals = this.store.index.listUsageTotals();
-    const sum = (state: FileState, field: "files" | "bytes" = "files"): number =>
-      totals.reduce((total, each) => total + (each.state === state ? each[field] : 0), 0);
     const { holdsFor: organisations, isCurrent, isDrained } = this.#host.getView();
     return {
       organisations,
       current: isCurrent && isDrained,
-      held: sum("held"),
-      bytes: sum("held", "bytes"),
-      fetching: sum("fetching"),
-      missing: sum("missing"),
-      overQuota: sum("overQuota"),
+      held: this.#sumFiles("held"),
+      bytes: this.#sumFiles("held", "bytes"),
+      fetching: this.#sumFiles("fetching"),
+      missing: this.#sumFiles("missing"),
+      overQuota: this.#sumFiles("overQuota"),
       absent: totals.reduce((total, { absent }) => total + absent, 0),
+      uploads: this.store.countUploads(),
     };
   }
 
@@ -134,20 +136,29 @@ export class DocumentSubsystem {
     const former = holdsFor.length === 0 ? this.store.organisations : [];
     const names = new Set([...this.replicaStart.organisations, ...former]);
     const unserved = [...names].filter((name) => name !== "*" && !holdsFor.includes(name));
-    return { unserved, fault: this.store.index.fault ?? this.#findRecentFault() };
+    const disk = this.store.organisations.size > 0 ? measureDocumentDisk(this.#options.dir) : undefined;
+    const lowDisk = isDiskLow(disk, this.#sumFiles("overQuota", "bytes")) ? disk : undefined;
+    return { unserved, fault: this.store.index.fault ?? this.#findRecentFault(), lowDisk };
   }
 
-  #findCopies(id: string): Promise<readonly DocumentCopy[]> {
+  #sumFiles(state: FileState, field: "files" | "bytes" = "files"): number {
+    return this.store.index.listUsageTotals().reduce((sum, each) => sum + (each.state === state ? each[field] : 0), 0);
+  }
+
+  #findCopies(id: string): Promise<HolderReport> {
     const request = this.#nextRequest++;
-    const { promise, resolve } = Promise.withResolvers<readonly DocumentCopy[]>();
+    const { promise, resolve } = Promise.withResolvers<HolderReport>();
     this.#awaitedCopies.set(request, resolve);
     this.#host.step({ kind: "findDocumentCopies", request, id });
     return promise.finally(() => this.#awaitedCopies.delete(request));
   }
 
   #expireUploads(): void {
-    const { isCurrent, isDrained } = this.#host.getView();
-    this.store.expireUploads(Date.now(), isCurrent && isDrained).catch((error: unknown) => this.#onError(error));
+    const onError = (error: unknown): void => this.#onError(error);
+    this.store.dropIdleUploads(Date.now()).catch(onError);
+    if (!this.#host.getView().isCurrent || Date.now() < this.#expireFinishedAt) return;
+    this.#expireFinishedAt = Date.now() + EXPIRE_EVERY_MS.finished;
+    this.service.uploads.expire(Date.now()).catch(onError);
   }
 
   #onError(error: unknown): void {
@@ -162,15 +173,5 @@ export class DocumentSubsystem {
     return this.#fault !== undefined && performance.now() < this.#fault.at + FAULT_REPORT_MS
       ? this.#fault.message
       : undefined;
-  }
-}
-
-/** Whether `bytes` can be written without making the disk nearly full. A node with a full disk cannot vote. */
-function hasDiskSpace(dir: string, bytes: number): boolean {
-  try {
-    const { bavail, blocks, bsize } = statfsSync(dir);
-    return !isDiskNearlyFull({ freeBytes: bavail * bsize - bytes, totalBytes: blocks * bsize });
-  } catch {
-    return true; // not every file system reports its space
   }
 }

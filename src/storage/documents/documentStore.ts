@@ -25,7 +25,7 @@ import {
   checkLengthAndSync,
   writeFileChunk,
 } from "./encryptedFileStore.ts";
-import { type Upload, Uploads } from "./uploads.ts";
+import { type UnfinishedUpload, type Upload, Uploads } from "./uploads.ts";
 
 interface StoreOptions {
   readonly chainId: string;
@@ -48,6 +48,7 @@ export class DocumentStore implements DocumentIndex {
   /** The tail of the task queue of each document or upload. The replica and the HTTP server bound the queues. */
   readonly #queues = new Map<string, Promise<unknown>>();
   #loaded: Promise<void> | undefined;
+  #isLoaded = false;
   #isClosed = false;
 
   constructor(folder: string, { chainId, quotaBytes, hasSpace, onDamaged }: StoreOptions) {
@@ -66,12 +67,27 @@ export class DocumentStore implements DocumentIndex {
     this.index.close();
   }
 
+  requireOpen(): void {
+    if (this.#isClosed) throw new DocumentRefusal("DOCUMENTS_BEHIND");
+  }
+
   readCursors(): ReadonlyMap<string, number> {
     return this.#cursors;
   }
 
+  /** Looks at the disk before it calls a file held, because senders delete their originals on that word. */
   findFileState(id: string, root: string): FileState | undefined {
-    return this.index.findFile(id, root)?.state;
+    const { state, bytes = 0 } = this.index.findFile(id, root) ?? {};
+    const file = { id, root, bytes };
+    if (state !== "held" || !this.#files.isLost(file)) return state;
+    // The failing read reports the loss, and has the file fetched again.
+    if (!this.#queues.has(id)) this.readChunk(file, countFileParts(bytes)).catch(() => undefined);
+    return "fetching";
+  }
+
+  hasAnyFileOfDocument(id: string): boolean {
+    if (!this.#isLoaded || this.#queues.has(id)) return true;
+    return this.#uploads.list(id).length > 0 || this.#files.mayHaveDocument(id);
   }
 
   listPayersOfMissingFiles(): string[] {
@@ -137,14 +153,20 @@ export class DocumentStore implements DocumentIndex {
   }
 
   /**
-   * Writes one chunk of a client's upload.
-   * @param name identifies the upload among those of all accounts, and is safe as a file name
+   * Writes one chunk of a client's upload. A refusal deletes the whole upload, so that it holds no quota.
+   * @param name the account's key, a dot and the client's name for the upload; safe as a file name
+   * @returns the upload's epoch
    */
-  uploadPart(organisation: string, name: string, part: number, data: Uint8Array): Promise<void> {
+  uploadPart(organisation: string, name: string, part: number, data: Uint8Array): Promise<string> {
     return this.#enqueue([name], async () => {
-      this.#requireDiskSpace(data.length);
-      await this.#addOrganisation(organisation);
-      await this.#uploads.writePart(organisation, name, part, data);
+      try {
+        this.#requireDiskSpace(data.length);
+        await this.#addOrganisation(organisation);
+        return await this.#uploads.writePart(organisation, name, part, data);
+      } catch (error) {
+        if (error instanceof DocumentRefusal) await this.#uploads.dropUnfinished(name, error);
+        throw error;
+      }
     });
   }
 
@@ -167,17 +189,40 @@ export class DocumentStore implements DocumentIndex {
   }
 
   /**
-   * Deletes idle and expired uploads.
-   * @param isCurrent whether the node has applied all transactions that may reference a finished upload; if not,
-   * finished uploads are retained
+   * Deletes an organisation's unfinished upload, and refuses its further parts.
+   * @param key the asking account's key, whose upload of this id may be yet to begin
+   * @returns whether there was such an upload
    */
-  async expireUploads(time: number, isCurrent: boolean): Promise<void> {
+  async discardUnfinished(organisation: string, key: string, id: string): Promise<boolean> {
+    const names = this.#listUnfinishedNames((each) => each.organisation === organisation && each.id === id);
+    const refusal = new DocumentRefusal("UPLOAD_INVALID", "this upload was discarded");
+    for (const name of new Set([`${key}.${id}`, ...names]))
+      await this.#enqueue([name], () => this.#uploads.dropUnfinished(name, refusal));
+    return names.length > 0;
+  }
+
+  async dropIdleUploads(time: number): Promise<void> {
     await this.#load();
-    for (const name of this.#uploads.listIdleUploads(time)) await this.dropUpload(name);
-    if (!isCurrent) return;
-    const isExpired = ({ expiresAt }: Upload): boolean => expiresAt <= time;
-    for (const id of this.#uploads.listDocumentIds(isExpired))
-      await this.#enqueue([id], () => this.#uploads.drop(id, isExpired));
+    for (const name of this.#listUnfinishedNames(({ expiresAt }) => expiresAt <= time)) await this.dropUpload(name);
+  }
+
+  #listUnfinishedNames(isChosen: (upload: UnfinishedUpload) => boolean): string[] {
+    return [...this.#uploads.unfinished].flatMap(([name, upload]) => (isChosen(upload) ? name : []));
+  }
+
+  async listUploads(): Promise<{ finished: Upload[]; unfinished: Readonly<UnfinishedUpload>[] }> {
+    await this.#load();
+    return { finished: this.#uploads.listFinished(), unfinished: [...this.#uploads.unfinished.values()] };
+  }
+
+  /** Counts the documents that have finished uploads. */
+  countUploads(): number {
+    return this.#uploads.documentCount;
+  }
+
+  async deleteUploads(uploads: readonly Upload[]): Promise<void> {
+    for (const [id, files] of Map.groupBy(uploads, (upload) => upload.id))
+      await this.#enqueue([id], () => this.#uploads.drop(id, (each) => files.includes(each)));
   }
 
   /**
@@ -278,13 +323,15 @@ export class DocumentStore implements DocumentIndex {
   }
 
   #requireDiskSpace(bytes: number): void {
-    if (!this.hasSpace(bytes)) throw new DocumentRefusal("DOCUMENT_QUOTA", "the node's disk is nearly full");
+    if (!this.hasSpace(bytes))
+      throw new DocumentRefusal("DOCUMENT_QUOTA", "the node's disk for documents is nearly full");
   }
 
   /** Deletes partial files and loads the uploads. This runs lazily, so that it does not delay the node's start. */
   #load(): Promise<void> {
     return (this.#loaded ??= removePath(this.#files.partial)
       .then(() => this.#uploads.load())
+      .then(() => void (this.#isLoaded = true))
       .catch((error: unknown) => {
         this.#loaded = undefined;
         throw error;
@@ -294,7 +341,7 @@ export class DocumentStore implements DocumentIndex {
   /** Runs work after all earlier work that shares a key with it. */
   #enqueue<T>(keys: readonly string[], work: () => Promise<T>): Promise<T> {
     const result = Promise.all(keys.flatMap((key) => this.#queues.get(key) ?? [])).then(async () => {
-      if (this.#isClosed) throw new DocumentRefusal("DOCUMENTS_BEHIND");
+      this.requireOpen();
       await this.#load();
       return work();
     });

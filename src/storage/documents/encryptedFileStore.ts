@@ -4,7 +4,7 @@
  * functions reject with a system error.
  */
 import { createHash } from "node:crypto";
-import { constants, createReadStream, existsSync, readdirSync } from "node:fs";
+import { constants, createReadStream, existsSync, readdirSync, statSync } from "node:fs";
 import { mkdir, open, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { countFileParts, isValidFileChunk } from "../../../chain/documents/fileChunks.ts";
@@ -86,6 +86,29 @@ export class EncryptedFileStore {
     return (await stat(this.getFilePath(file)).catch(ignoreLostFileError))?.size === file.bytes;
   }
 
+  /** Whether a file is known to be gone or of another length. A file that cannot be examined is not. */
+  isLost(file: DocumentFile): boolean {
+    try {
+      return statSync(this.getFilePath(file), { throwIfNoEntry: false })?.size !== file.bytes;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Whether a stored or partly fetched file of a document exists, or the folder cannot be examined. */
+  mayHaveDocument(id: string): boolean {
+    try {
+      return this.#hasFolder(id) || listNames(this.partial).some((name) => name.startsWith(`${id}.`));
+    } catch {
+      return true;
+    }
+  }
+
+  /** Unlike `existsSync`, this throws for a folder that cannot be examined, which must not pass as erased. */
+  #hasFolder(id: string): boolean {
+    return statSync(this.#getDocumentPath(id), { throwIfNoEntry: false }) !== undefined;
+  }
+
   /** Moves a synced file and its hash list into permanent storage (the folder `held`). */
   async moveIntoStore(file: DocumentFile, from: string): Promise<void> {
     const path = this.getFilePath(file);
@@ -162,7 +185,7 @@ export class EncryptedFileStore {
   /** Deletes all files of a document. @returns whether there were any */
   async erase(id: string): Promise<boolean> {
     const path = this.#getDocumentPath(id);
-    if (!existsSync(path)) return false;
+    if (!this.#hasFolder(id)) return false;
     await removePath(path);
     await syncDirectoryInBackground(dirname(path));
     return true;

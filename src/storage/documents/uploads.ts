@@ -1,11 +1,13 @@
 /**
- * Stores uploaded files until a transaction records their document on the chain, or they expire. The caller serializes
+ * Stores uploaded files until a transaction records their document on the chain, or they are deleted. The caller serializes
  * the calls for one upload name or document id.
  */
+import { randomUUID } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { addCount } from "../../../base/counts.ts";
 import { HASH_BYTES, sha256Into } from "../../../base/hash.ts";
+import { RecentMap } from "../../../base/recentMap.ts";
 import { countFileParts, isValidFileChunk } from "../../../chain/documents/fileChunks.ts";
 import { BODY_MAX_BYTES, PART_BYTES } from "../../../chain/documents/records.ts";
 import { syncDirectoryInBackground } from "../../system/diskSync.ts";
@@ -22,7 +24,7 @@ import {
   writeFileChunk,
 } from "./encryptedFileStore.ts";
 
-/** Lifetime of a finished upload: the default lifetime of an approval request (one week), plus one day. */
+/** Lifetime of a finished upload that no pending operation names. */
 const UPLOAD_LIFETIME_MS = 8 * 86_400_000;
 const IDLE_MS = 600_000;
 /**
@@ -33,7 +35,11 @@ const WAITING_MAX = 50_000;
 const UNFINISHED_MAX = 256;
 const PARTS_MAX = countFileParts(BODY_MAX_BYTES);
 
-interface UnfinishedUpload {
+export interface UnfinishedUpload {
+  /** The name that the client has chosen. */
+  readonly id: string;
+  /** A random value, by whose change a client sees that the node has lost the parts sent so far. */
+  readonly epoch: string;
   readonly organisation: string;
   readonly list: Uint8Array;
   readonly lengths: Uint32Array;
@@ -52,6 +58,8 @@ export class Uploads {
   readonly #folder: string;
   readonly #quotaBytes: number;
   readonly #unfinished = new Map<string, UnfinishedUpload>();
+  /** The causes that have ended unfinished uploads, so that parts which are still on their way do not revive them. */
+  readonly #refusals = new RecentMap<string, DocumentRefusal>(UNFINISHED_MAX);
   /** Finished uploads by the id of their document. */
   readonly #waiting = new Map<string, Upload[]>();
   /** Quota usage by organisation. */
@@ -82,11 +90,15 @@ export class Uploads {
     for (const upload of found) this.#add(upload);
   }
 
-  async writePart(organisation: string, name: string, part: number, data: Uint8Array): Promise<void> {
+  /** @returns the upload's epoch */
+  async writePart(organisation: string, name: string, part: number, data: Uint8Array): Promise<string> {
+    const refusal = this.#refusals.get(name);
+    if (refusal !== undefined) throw refusal;
     const growth = Math.max(0, (part - 1) * PART_BYTES + data.length - (this.#unfinished.get(name)?.bytes ?? 0));
     if ((this.#quotaUsage.bytes.get(organisation) ?? 0) + growth > this.#quotaBytes) {
       const why = `the uploads of ${organisation} that no operation has attached would exceed ${this.#quotaBytes} bytes`;
-      throw new DocumentRefusal("DOCUMENT_QUOTA", `${why}; attach them, or raise documents.quotaBytes`);
+      const remedy = "discard some that cairn documents uploads lists, or raise documents.quotaBytes";
+      throw new DocumentRefusal("DOCUMENT_QUOTA", `with this file, ${why}; ${remedy}`);
     }
     const upload = this.#unfinished.get(name) ?? this.#begin(organisation, name);
     upload.bytes += growth;
@@ -96,6 +108,7 @@ export class Uploads {
     await writeFileChunk(join(this.#files.partial, name), part, data);
     upload.lengths[part - 1] = data.length;
     sha256Into(data, upload.list, (part - 1) * HASH_BYTES);
+    return upload.epoch;
   }
 
   #begin(organisation: string, name: string): UnfinishedUpload {
@@ -104,9 +117,13 @@ export class Uploads {
       ["waiting", WAITING_MAX],
     ] as const)
       if ((this.#quotaUsage[kind].get(organisation) ?? 0) >= most)
-        throw new DocumentRefusal("DOCUMENT_QUOTA", `${organisation} has ${most} ${kind} uploads; try again later`);
+        throw new DocumentRefusal(
+          "DOCUMENT_QUOTA",
+          `${organisation} has ${most} ${kind} uploads; discard some that cairn documents uploads lists`,
+        );
     const list = new Uint8Array(PARTS_MAX * HASH_BYTES);
-    const upload = { organisation, list, lengths: new Uint32Array(PARTS_MAX), bytes: 0, expiresAt: 0 };
+    const [id, epoch] = [name.slice(name.indexOf(".") + 1), randomUUID()];
+    const upload = { id, epoch, organisation, list, lengths: new Uint32Array(PARTS_MAX), bytes: 0, expiresAt: 0 };
     this.#unfinished.set(name, upload);
     addCount(this.#quotaUsage.unfinished, organisation, 1);
     return upload;
@@ -138,7 +155,9 @@ export class Uploads {
     this.#add(upload);
   }
 
-  async dropUnfinished(name: string): Promise<void> {
+  /** @param refusal answers all further parts of this upload */
+  async dropUnfinished(name: string, refusal?: DocumentRefusal): Promise<void> {
+    if (refusal !== undefined) this.#refusals.set(name, refusal);
     const upload = this.#unfinished.get(name);
     if (upload === undefined) return;
     await removeWithHashList(join(this.#files.partial, name));
@@ -159,13 +178,17 @@ export class Uploads {
     return join(this.#folder, `${id}.${organisation}.${root}`);
   }
 
-  listIdleUploads(time: number): string[] {
-    return [...this.#unfinished].flatMap(([name, { expiresAt }]) => (expiresAt <= time ? name : []));
+  get unfinished(): ReadonlyMap<string, Readonly<UnfinishedUpload>> {
+    return this.#unfinished;
   }
 
-  /** Lists the ids of the documents that have an upload which matches the predicate. */
-  listDocumentIds(isChosen: (upload: Upload) => boolean): string[] {
-    return [...this.#waiting.keys()].filter((id) => this.list(id).some(isChosen));
+  listFinished(): Upload[] {
+    return [...this.#waiting.values()].flat();
+  }
+
+  /** The number of documents that have finished uploads. */
+  get documentCount(): number {
+    return this.#waiting.size;
   }
 
   async drop(id: string, isChosen: (upload: Upload) => boolean = () => true): Promise<void> {

@@ -122,6 +122,8 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
 
   cpSync(join(dir, "backup1"), join(dir, "older"), { recursive: true });
   await submitWithAdminApproval(recipient, { erase: { id: document.id } });
+  await connect(sender).waitForErasure(document, { timeoutMs });
+  expectOnlyAt("backup0", "backup1", "older");
   await Promise.all([awaitHeld(sender, 0), awaitHeld(recipient, 2)]);
   for (const { stdout } of await backUp()) expect(stdout).toContain("dropped 1 erased");
   expectOnlyAt("older");

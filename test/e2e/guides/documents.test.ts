@@ -17,7 +17,9 @@ import { Terminal } from "./terminal.ts";
 const basePort = await reservePorts();
 const terminal = new Terminal({ basePort });
 const programmer = new Programmer(terminal);
-const guide = new Guide("documents", programmer).learn("ID", /"id": "(north-[0-9a-f]{64})"/);
+const guide = new Guide("documents", programmer)
+  .learn("ID", /"id": "(north-[0-9a-f]{64})"/)
+  .learn("UPLOAD", /(north-[0-9a-f]{64}) +finished/);
 const client = new CairnClient(`http://127.0.0.1:${basePort + 1}`);
 const content = randomBytes(600_000);
 
@@ -45,6 +47,13 @@ test("A file reaches its recipient, who alone may read the copy", async () => {
   await guide.follow("Send and open");
   expect(content.equals(readFileSync(locate("received.pdf")))).toBe(true);
   expect(statSync(locate("received.pdf")).mode & 0o777).toBe(0o600);
+});
+
+test("An upload is listed and discarded, and an attached document is not", async () => {
+  await guide.follow("List and discard uploads");
+  expect(readdirSync(locate(".cairn/node0/documents/uploads"))).toEqual([]);
+  expect(await run(`discard ${guide.values.get("UPLOAD")} --key ann 2>&1; test $? = 1`)).toContain("no such upload");
+  expect(await run("discard ID --key ann 2>&1; test $? = 1")).toContain("only an operation can erase");
 });
 
 test("A command takes no second node for failover", async () => {

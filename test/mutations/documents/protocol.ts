@@ -71,7 +71,7 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   {
     ...FETCHER,
     name: "a file that nobody delivers puts another one over quota",
-    find: "if (!fits && this.#hasSpace(file, ofOtherPayers)) continue;",
+    find: ".filter(({ source }) => source !== undefined)",
     replace: "",
   },
   {
@@ -111,6 +111,25 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
     name: "a large document begins with a burst",
     find: "const DOCUMENT_BURST_MS = ",
     replace: "const DOCUMENT_BURST_MS = 200 + ",
+  },
+  {
+    ...HOLDER,
+    name: "a node confirms an erasure before it has deleted",
+    find: " && !this.start.index.hasAnyFileOfDocument(id)",
+    replace: "",
+  },
+  {
+    ...FETCHER,
+    name: "a fetched file overfills the disk",
+    find: "!index.hasSpace(countBytes(files))",
+    replace: "false",
+  },
+  {
+    ...SCENARIOS,
+    file: "consensus/replica/documents/uploadRetention.ts",
+    name: "an upload expires before its request",
+    find: "!named.has(upload)",
+    replace: "true",
   },
   { ...HOLDER, name: "a node confirms a copy without the body", find: "isHeld(0) && ", replace: "" },
 ];

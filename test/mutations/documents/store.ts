@@ -7,7 +7,13 @@ const BACKUP = { file: "src/backup/backupDocuments.ts", tests: ["test/node/docum
 
 export const DOCUMENT_STORE: readonly MutationSpec[] = [
   { ...STORE, name: "an erasure leaves a document's uploads", find: "await this.#uploads.drop(id);", replace: "" },
-  { ...STORE, name: "a node that is behind expires uploads", find: "if (!isCurrent) return;", replace: "" },
+  {
+    file: "consensus/replica/documents/uploadRetention.ts",
+    tests: ["test/node/documents/uploads.test.ts"],
+    name: "a node that is behind expires uploads",
+    find: "if (!view.isCurrent) return [];",
+    replace: "",
+  },
   {
     ...STORE,
     name: "an erased document that is copied back stays",

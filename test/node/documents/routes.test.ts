@@ -33,6 +33,8 @@ async function serveDocument(token?: string) {
     listNodes: (name: string) => (name === "east" ? [] : [SELF]),
     listChanges: (name: string, after: number) =>
       name === "north" && after === 0 ? [{ change: 1, id: sample.id }] : [],
+    findLastNodes: (name: string) => ({ north: [SELF], south: [SELF, CHAIN], east: [] })[name],
+    listPendingOperations: () => ({ entries: [] }),
     readLastChange: () => 1,
   };
   const view = {
@@ -49,7 +51,7 @@ async function serveDocument(token?: string) {
     getView: () => view,
     now: () => NOW,
     awaitLinearizable: async () => (view.hasQuorum ? "readable" : "noLeader"),
-    findCopies: async () => [],
+    findCopies: async () => ({ copies: [], erasedAt: [SELF] }),
   });
   const app = await makeHttpApp(Object.assign(new FakeNode(), { documents: () => service }), {
     token,
@@ -123,6 +125,38 @@ test("An erasure ends an open download before the file is deleted", async () => 
   const { parts } = await service.download(sign("north", id), id, file.root, 1);
   Object.assign(record, { files: [], erased: true });
   await expect(Array.fromAsync(parts)).rejects.toMatchObject({ code: "DOCUMENT_ERASED" });
+});
+
+test("The status of an erased document tells the holders that confirm from those that do not", async () => {
+  const { ask, id, record } = await serveDocument();
+  Object.assign(record, { files: [], erased: true, recipients: [...record.recipients, { organisation: "nodeless" }] });
+  expect((await ask(`/${id}`, sign("north", id))).json().erasure).toEqual([
+    { organisation: "north", node: SELF, confirmed: true },
+    { organisation: "south", node: SELF, confirmed: true },
+    { organisation: "south", node: CHAIN, confirmed: false },
+    { organisation: "east", node: null, confirmed: false },
+  ]);
+});
+
+test("A request that was signed for another node names a load balancer as a cause", async () => {
+  const { ask } = await serveDocument();
+  expect((await ask("", sign("north", "list", { node: CHAIN }))).body).toContain("load balancer");
+});
+
+test("Only its own organisation sees and discards an upload, also at a former holder", async () => {
+  const { ask, store, dir } = await serveDocument();
+  const sample = makeSample(100, "east");
+  await upload(store, sample, "east");
+  for (const [who, isOwner] of [
+    ["west", false],
+    ["east", true],
+  ] as const) {
+    expect((await ask("/uploads", sign(who, "list"))).json().uploads).toHaveLength(Number(isOwner));
+    expect((await ask(`/uploads/${sample.id}/discard`, sign(who, "upload"), {})).json()).toEqual({
+      discarded: isOwner,
+    });
+    expect(findCopies(dir, sample)).toHaveLength(Number(!isOwner));
+  }
 });
 
 test("An upload is served only to its sender's accounts, also while it is attached, and never after an erasure", async () => {

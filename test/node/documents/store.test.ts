@@ -6,7 +6,6 @@ import { FILE_OVERHEAD_BYTES } from "../../../consensus/replica/documents/types.
 import type { DocumentStore } from "../../../src/storage/documents/documentStore.ts";
 import { apply, findCopies, hold, makeFolder, makeSample, openStore, type Sample, upload } from "./fixture.ts";
 
-const DAY_MS = 86_400_000;
 const findState = (store: DocumentStore, { id, file }: Sample) => store.findFileState(id, file.root);
 const refusal = (code: string) => expect.objectContaining({ code });
 
@@ -68,20 +67,41 @@ test("Each organisation's waiting uploads stay within the quota, and the disk ke
   await expect(upload(openStore(makeFolder(), { hasSpace: () => false }), first)).rejects.toThrow("nearly full");
 });
 
-test("An upload outlasts a week of approvals, and expires only on a current node", async () => {
-  const [dir, finished, begun] = [makeFolder(), makeSample(), makeSample()];
+test("A refused or discarded upload holds no quota, even if more of its parts arrive", async () => {
+  const [dir, sample] = [makeFolder(), makeSample(3 * PART_BYTES)];
+  const store = openStore(dir, { quotaBytes: 2 * PART_BYTES });
+  const send = (name: string, part: number) => store.uploadPart("north", name, part, sample.parts[part - 1]);
+  await send("ann.large", 1);
+  for (const part of [3, 2]) await expect(send("ann.large", part)).rejects.toEqual(refusal("DOCUMENT_QUOTA"));
+  await send("ann.other", 1);
+  expect(await store.discardUnfinished("south", "sam", "other")).toBe(false);
+  expect(await store.discardUnfinished("north", "bob", "other")).toBe(true);
+  await expect(send("ann.other", 2)).rejects.toThrow("discarded");
+  expect(findCopies(dir, sample)).toEqual([]);
+  await upload(store, makeSample(2 * PART_BYTES));
+});
+
+test("The epoch of an upload changes exactly when the node has lost its parts", async () => {
+  const [dir, sample] = [makeFolder(), makeSample(100)];
   const store = openStore(dir);
-  const held = await hold(store);
-  await upload(store, finished);
-  await store.uploadPart("north", "begun", 1, begun.parts[0]);
-  const countAfter = async (days: number, isCurrent: boolean) => {
-    await store.expireUploads(Date.now() + days * DAY_MS, isCurrent);
-    return [begun, finished, held].map((sample) => findCopies(dir, sample).length);
-  };
-  expect(await countAfter(0, true)).toEqual([1, 1, 1]);
-  expect(await countAfter(7.9, true)).toEqual([0, 1, 1]);
-  expect(await countAfter(8.1, false)).toEqual([0, 1, 1]);
-  expect(await countAfter(8.1, true)).toEqual([0, 0, 1]);
+  const first = await store.uploadPart("north", "name", 1, sample.data);
+  await store.dropIdleUploads(Date.now());
+  expect(await store.uploadPart("north", "name", 1, sample.data)).toBe(first);
+  await store.dropIdleUploads(Date.now() + 600_001);
+  expect(findCopies(dir, sample)).toEqual([]);
+  const second = await store.uploadPart("north", "name", 1, sample.data);
+  await store.close();
+  expect(new Set([first, second, await openStore(dir).uploadPart("north", "name", 1, sample.data)]).size).toBe(3);
+});
+
+test("A file that is deleted or cut under a running node is not called held, and is fetched again", async () => {
+  const dir = makeFolder();
+  const store = openStore(dir);
+  const [deleted, cut] = [await hold(store), await hold(store)];
+  rmSync(join(dir, deleted.path));
+  truncateSync(join(dir, cut.path), PART_BYTES);
+  expect([findState(store, deleted), findState(store, cut)]).toEqual(["fetching", "fetching"]);
+  await expect.poll(() => store.listFilesDueForFetch("north", 0, 9)).toHaveLength(2);
 });
 
 test("An erasure deletes held, partial and uploaded files, and nothing brings them back", async () => {
@@ -92,7 +112,9 @@ test("An erasure deletes held, partial and uploaded files, and nothing brings th
   await store.run({ kind: "write", file: partial.file, piece: 1, data: partial.parts[0] });
   await upload(store, uploaded);
   expect(all.flatMap((sample) => findCopies(dir, sample))).toHaveLength(3);
+  expect(all.map(({ id }) => store.hasAnyFileOfDocument(id))).toEqual([true, true, true]);
   await apply(store, [], all);
+  expect(all.map(({ id }) => store.hasAnyFileOfDocument(id))).toEqual([false, false, false]);
   expect(all.flatMap((sample) => findCopies(dir, sample))).toEqual([]);
   await apply(store, all);
   await fetchFile(store, partial);

@@ -1,6 +1,7 @@
 /**
- * Simulates the organisations in a run with private documents. They attach, share and erase documents, change the nodes
- * that store them, and are removed. Any node may request documents that it is not entitled to. Byzantine nodes also
+ * Simulates the organisations in a run with private documents. They attach documents at once or after an approval,
+ * share and erase them, change the nodes that store them, and are removed.
+ * Any node may request documents that it is not entitled to. Byzantine nodes also
  * forge and replay requests, and serve wrong file chunks or none.
  */
 import { utf8 } from "../../../base/bytes.ts";
@@ -12,13 +13,14 @@ import {
   type DocumentQuery,
   hashDocumentRequest,
 } from "../../../consensus/replica/documents/messages.ts";
+import { findExpiredUploads } from "../../../consensus/replica/documents/uploadRetention.ts";
 import { encodeGossip } from "../../../consensus/replica/gossip/messages.ts";
 import type { Coroutine, Simulation } from "../simulation.ts";
 import { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { getFilePartOrHashList, DocumentFiles, toFileKey } from "./files.ts";
 import { DocumentOracle, readDocumentFrame } from "./oracle.ts";
-import { DocumentEdit } from "./state.ts";
+import { DocumentEdit, findOpenRequest } from "./state.ts";
 
 const ORGANISATIONS = ["north", "south", "east", "west"];
 /** Mean interval between the transactions that edit documents, ms. */
@@ -30,6 +32,8 @@ const SETTLE_MS = 300_000;
  * immediate retry of postponed fetches.
  */
 const REQUEST_EVERY_MS = 3_000;
+/** Lifetime of an upload, and the longest one of a request, ms. Both are short, so that they end within a run. */
+const LIFETIME_MS = { upload: 1_000, request: 10_000 } as const;
 
 export class DocumentWorkload {
   readonly oracle: DocumentOracle;
@@ -53,13 +57,14 @@ export class DocumentWorkload {
       ]);
   }
 
-  /** Randomizes each node's organisations, storage quota and disk failure rate. Must run before any node starts. */
+  /** Randomizes each node's organisations, storage quota, disk size and failure rate. Must run before any node starts. */
   drawSettings(): void {
     const dice = this.#dice;
     for (const files of this.#listDocumentStores()) {
       if (dice.chance(0.4)) files.organisations = [...new Set([...files.organisations, dice.pick(ORGANISATIONS)])];
       if (dice.chance(0.3)) files.quotaBytes = dice.integer(10_000, 100_000);
       if (dice.chance(0.3)) files.failingShare = 0.1;
+      if (dice.chance(0.3)) files.diskBytes = dice.integer(10_000, 100_000);
     }
   }
 
@@ -85,16 +90,37 @@ export class DocumentWorkload {
   /**
    * Adds a new document with generated files to `edit`.
    * @param at the node that receives the upload; undefined if the upload is never delivered
+   * @param approveBefore if given, only a request with this expiry names the document
    * @returns the document's id
    */
-  attach(edit: DocumentEdit, at: SimulatedNode | undefined, by: string, to: readonly string[], size: number): string {
+  attach(
+    edit: DocumentEdit,
+    at: SimulatedNode | undefined,
+    by: string,
+    to: readonly string[],
+    size: number,
+    approveBefore?: number,
+  ): string {
     const hash = sha256Hex(utf8(`document ${this.oracle.ids.length}`));
     const id = `${by}-${hash}`;
     this.oracle.ids.push(id);
     const files = [this.#upload(at, id, by, size), this.#upload(at, id, by)];
     const recipients = [...new Set([by, ...to])].map((organisation) => ({ organisation, file: 1 }));
-    edit.setRecord(id, { by, about: "", hash, size, files, recipients });
+    const record = { by, about: "", hash, size, files, recipients };
+    if (approveBefore === undefined) edit.setRecord(id, record);
+    else edit.addRequest(id, record, approveBefore);
     return id;
+  }
+
+  /** Deletes a node's expired uploads, as its shell does from time to time. */
+  expireUploads(node: SimulatedNode): void {
+    const [uploads, view] = [node.documentFiles?.uploads, node.replica.documents];
+    if (uploads === undefined || view === undefined) return;
+    const search = findExpiredUploads(view, [...uploads.values()], node.timeMs);
+    let step = search.next();
+    while (!step.done) step = search.next();
+    this.oracle.checkExpiry(node, step.value);
+    for (const upload of step.value) uploads.delete(toFileKey(upload));
   }
 
   /** Adds `to` as a recipient of a document, or renews the document's keys if `to` is already a recipient. */
@@ -148,7 +174,13 @@ export class DocumentWorkload {
       content.set(sha256(utf8(`${this.#dice.nextSeed()}`)).subarray(0, bytes - offset), offset);
     const root = sha256Hex(getFilePartOrHashList(content, 0));
     this.oracle.contents.set(toFileKey({ id, root }), content);
-    at?.documentFiles?.uploads.set(toFileKey({ id, root }), content);
+    at?.documentFiles?.uploads.set(toFileKey({ id, root }), {
+      id,
+      root,
+      bytes,
+      content,
+      expiresAt: at.timeMs + LIFETIME_MS.upload,
+    });
     return { root, bytes, by };
   }
 
@@ -163,6 +195,7 @@ export class DocumentWorkload {
       const taking = nodes.filter(
         (node) => isAwake(node) && node.replica.isTimeKnown && !byzantineNodes.includes(node),
       );
+      for (const node of taking) this.expireUploads(node);
       if (taking.length > 0) this.#submitRandomDocumentEdit(this.#dice.pick(taking));
       for (const node of nodes) if (isAwake(node) && this.oracle.ids.length > 0) this.#sendRandomRequest(node);
       this.#scheduleAction();
@@ -189,7 +222,27 @@ export class DocumentWorkload {
     const isLarge = profile.bytesPerMs === Number.POSITIVE_INFINITY && dice.chance(0.06);
     const size = isLarge ? PART_BYTES * dice.integer(1, 2) + dice.integer(0, 1) : dice.integer(32, 200);
     this.attach(edit, at, by, dice.shuffled(ORGANISATIONS).slice(0, dice.integer(1, 2)), size);
+    this.#endRandomRequests(node, edit);
+    if (dice.chance(0.5))
+      this.attach(
+        edit,
+        at,
+        by,
+        [dice.pick(ORGANISATIONS)],
+        100,
+        Math.floor(node.timeMs) + dice.integer(0, LIFETIME_MS.request),
+      );
     workload.submitProposal(node, edit.encode());
+  }
+
+  /** Approves or declines some open requests. */
+  #endRandomRequests(node: SimulatedNode, edit: DocumentEdit): void {
+    for (const id of this.#dice.shuffled(this.oracle.ids).slice(0, 2)) {
+      const request = findOpenRequest(node.replica.ledger, id);
+      if (request === undefined) continue;
+      edit.endRequest(id);
+      if (this.#dice.chance(0.7)) edit.setRecord(id, request.input);
+    }
   }
 
   #sendRandomRequest(node: SimulatedNode): void {

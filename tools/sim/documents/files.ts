@@ -12,6 +12,7 @@ import {
   type FileState,
   type StoredFile,
 } from "../../../consensus/replica/documents/types.ts";
+import type { UploadedFile } from "../../../consensus/replica/documents/uploadRetention.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 import { readKvDocuments } from "./state.ts";
 
@@ -39,8 +40,10 @@ export function getFilePartOrHashList(content: Uint8Array, piece: number): Uint8
 export class DocumentFiles implements DocumentIndex {
   organisations: readonly string[];
   quotaBytes = Number.POSITIVE_INFINITY;
+  /** Room on the disk for stored files. */
+  diskBytes = Number.POSITIVE_INFINITY;
   held = new Map<string, Uint8Array>();
-  readonly uploads = new Map<string, Uint8Array>();
+  readonly uploads = new Map<string, UploadedFile & { readonly content: Uint8Array }>();
   /** Probability that a document storage task fails. */
   failingShare = 0;
   /**
@@ -86,8 +89,9 @@ export class DocumentFiles implements DocumentIndex {
     for (const [key, row] of this.#rows) this.#rows.set(key, { ...row, dueAt: 0 });
   }
 
-  /** Returns whether any complete or partial file of a document is stored locally. */
+  /** Returns whether any complete or partial file of a document is stored locally, or is about to be written. */
   hasAnyFileOfDocument(id: string): boolean {
+    if (this.#tasks.some(({ task }) => task.kind === "write" && task.file.id === id)) return true;
     return [...this.held.keys(), ...this.#partial.keys()].some((key) => key.startsWith(id));
   }
 
@@ -119,8 +123,10 @@ export class DocumentFiles implements DocumentIndex {
     return held.reduce((sum, { bytes }) => sum + bytes + FILE_OVERHEAD_BYTES, 0);
   }
 
-  hasSpace(): boolean {
-    return true;
+  hasSpace(bytes: number): boolean {
+    return (
+      [...this.held.values()].reduce((sum, { length }) => sum + length + FILE_OVERHEAD_BYTES, bytes) <= this.diskBytes
+    );
   }
 
   /**
@@ -183,7 +189,7 @@ export class DocumentFiles implements DocumentIndex {
    */
   #setRow(row: Row): void {
     const key = toFileKey(row);
-    const content = this.held.get(key) ?? this.uploads.get(key);
+    const content = this.held.get(key) ?? this.uploads.get(key)?.content;
     if (content !== undefined) this.held.set(key, content);
     this.uploads.delete(key);
     this.#rows.set(key, content === undefined ? row : { ...row, state: "held" });

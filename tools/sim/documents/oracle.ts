@@ -6,13 +6,15 @@ import {
   type DocumentMessage,
   type DocumentQuery,
   hashDocumentRequest,
+  PROBE_MARKS,
 } from "../../../consensus/replica/documents/messages.ts";
 import {
-  type DocumentCopy,
   type DocumentTask,
   FILE_OVERHEAD_BYTES,
+  type HolderReport,
   type StoredFile,
 } from "../../../consensus/replica/documents/types.ts";
+import type { UploadedFile } from "../../../consensus/replica/documents/uploadRetention.ts";
 import { findFrameFeature } from "../../../consensus/replica/gossip/messages.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import type { Lane } from "../../../net/types.ts";
@@ -21,7 +23,7 @@ import type { Simulation } from "../simulation.ts";
 import { RuleBroken } from "../violation.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { getFilePartOrHashList, toFileKey } from "./files.ts";
-import { readIrreversibleDocuments } from "./state.ts";
+import { findOpenRequest, readIrreversibleDocuments } from "./state.ts";
 
 /** The oracle's state for a node since that node last started. */
 interface NodeSession {
@@ -45,7 +47,7 @@ export class DocumentOracle implements Listener {
   readonly ids: string[] = [];
   readonly contents = new Map<string, Uint8Array>();
   /** Counts of the checked events, which show that a run has exercised the protocol. */
-  readonly counts = { served: 0, fetched: 0, erased: 0, copies: 0 };
+  readonly counts = { served: 0, fetched: 0, erased: 0, copies: 0, erasures: 0, expired: 0, outlasted: 0 };
   readonly #simulation: Simulation;
   readonly #erased = new Set<string>();
   readonly #lives = new Map<SimulatedNode, NodeSession>();
@@ -53,6 +55,8 @@ export class DocumentOracle implements Listener {
   readonly #searches = new Map<number, string>();
   /** Keys of node + organisation + document whose files were on disk when the node confirmed that it has a copy. */
   readonly #confirmed = new Set<string>();
+  /** Keys of node + erased document of which the node had no file when it was asked. */
+  readonly #cleared = new Set<string>();
   #lastChange = 0;
 
   constructor(simulation: Simulation) {
@@ -76,7 +80,7 @@ export class DocumentOracle implements Listener {
     const isStateKnown = life.height === node.replica.ledger.irreversible.height;
     if (!isStateKnown) this.#onCommit(node, life);
     for (const effect of effects) {
-      if (effect.kind === "documentCopies") this.#checkReportedCopies(node, effect.request, effect.copies);
+      if (effect.kind === "documentCopies") this.#checkReportedCopies(node, effect.request, effect);
       else if (effect.kind === "documentTask" && isStateKnown) this.#checkTask(node, life, effect.task);
       else if (effect.kind === "send") {
         const answer = readDocumentFrame(effect.lane, effect.parts[0]);
@@ -84,7 +88,7 @@ export class DocumentOracle implements Listener {
         const query = this.#queries.get(answer.request);
         if (query?.holder !== node.key) continue;
         this.#recordDurableCopy(node, query.id);
-        if (isStateKnown) this.#checkResponse(node, life, query);
+        if (isStateKnown) this.#checkResponse(node, life, query, answer.data);
       }
     }
   }
@@ -107,6 +111,21 @@ export class DocumentOracle implements Listener {
       }
     }
     return undefined;
+  }
+
+  /** Throws unless a current node expires exactly those old uploads that no record and no open request names. */
+  checkExpiry(node: SimulatedNode, expired: readonly UploadedFile[]): void {
+    const { ledger, documents } = node.replica;
+    for (const upload of node.documentFiles?.uploads.values() ?? []) {
+      const request = findOpenRequest(ledger, upload.id);
+      const record = readIrreversibleDocuments(ledger).findRecord(upload.id) ?? request?.input;
+      const isOld = documents?.isCurrent === true && upload.expiresAt <= node.timeMs;
+      const isDue = isOld && record?.files.some(({ root }) => root === upload.root) !== true;
+      if (isDue) this.counts.expired++;
+      else if (isOld && request !== undefined) this.counts.outlasted++;
+      if (expired.includes(upload) !== isDue)
+        throw makeViolation("an upload expires when nothing can attach it, and only then", toFileKey(upload), node);
+    }
   }
 
   #shouldCheck(node: SimulatedNode): boolean {
@@ -134,13 +153,20 @@ export class DocumentOracle implements Listener {
 
   #recordDurableCopy({ key, replica, documentFiles }: SimulatedNode, id: string): void {
     const { files = [], recipients = [], erased } = readIrreversibleDocuments(replica.ledger).findRecord(id) ?? {};
+    if (erased && documentFiles?.hasAnyFileOfDocument(id) === false) this.#cleared.add(key + id);
     const isHeld = (index: number): boolean => documentFiles?.held.has(`${id}/${files[index]?.root}`) === true;
     for (const { organisation, file } of recipients)
       if (erased ?? (isHeld(0) && isHeld(file))) this.#confirmed.add(key + organisation + id);
   }
 
-  #checkReportedCopies(asker: SimulatedNode, request: number, copies: readonly DocumentCopy[]): void {
+  #checkReportedCopies(asker: SimulatedNode, request: number, { copies, erasedAt }: HolderReport): void {
     const id = this.#searches.get(request) ?? "";
+    for (const node of erasedAt) {
+      this.counts.erasures++;
+      const holder = this.#simulation.node(this.#simulation.indexOf(node));
+      if (this.#shouldCheck(holder) && !this.#cleared.has(node + id))
+        throw makeViolation("a node that confirms an erasure has no file", `${id} at node ${holder.index}`, asker);
+    }
     for (const { node, organisation } of copies) {
       this.counts.copies++;
       const holder = this.#simulation.node(this.#simulation.indexOf(node));
@@ -152,11 +178,12 @@ export class DocumentOracle implements Listener {
   #checkResponse(
     node: SimulatedNode,
     life: NodeSession,
-    { id, asker, isSigned }: DocumentQuery & { isSigned: boolean },
+    { id, asker, isSigned, isProbe }: DocumentQuery & { isSigned: boolean },
+    data: Uint8Array,
   ): void {
     const state = readIrreversibleDocuments(node.replica.ledger);
     this.counts.served++;
-    assertNotErased(node, life, state, id);
+    if (!isProbe || data.includes(PROBE_MARKS.copy)) assertNotErased(node, life, state, id);
     if (!isSigned || listRecipientsHostedOnNode(state, id, asker).length === 0)
       throw makeViolation("only a recipient's node is served", `${id} for ${asker}`, node);
   }
@@ -177,10 +204,13 @@ export class DocumentOracle implements Listener {
       throw makeViolation("a node stores only the bytes that the chain names", key, node);
     }
     this.counts.fetched++;
-    const { held, quotaBytes = 0 } = node.documentFiles ?? {};
+    const { held, quotaBytes = 0, diskBytes = 0 } = node.documentFiles ?? {};
     const isKept = (file: StoredFile): boolean => file === task.file || held?.has(toFileKey(file)) === true;
-    const paid = [...life.fetched.set(key, task.file).values()].filter((file) => file.payer === payer && isKept(file));
-    if (!life.own.has(payer) && paid.reduce((sum, { bytes }) => sum + bytes + FILE_OVERHEAD_BYTES, 0) > quotaBytes)
+    const kept = [...life.fetched.set(key, task.file).values()].filter(isKept);
+    const countBytes = (files: StoredFile[]): number =>
+      files.reduce((sum, { bytes }) => sum + bytes + FILE_OVERHEAD_BYTES, 0);
+    if (countBytes(kept) > diskBytes) throw makeViolation("fetched files fit their disk", key, node);
+    if (!life.own.has(payer) && countBytes(kept.filter((file) => file.payer === payer)) > quotaBytes)
       throw makeViolation("no organisation exceeds its quota", payer, node);
   }
 }
@@ -201,7 +231,7 @@ function mayStoreDocument({ key, documentFiles }: SimulatedNode, state: Document
   return listRecipientsHostedOnNode(state, id, key).some((name) => documentFiles?.organisations.includes(name));
 }
 
-/** Returns whether the node lacks an intact copy of a file that a source node stores and that fits the node's quota. */
+/** Returns whether the node lacks an intact copy of a file that a source stores, and that fits quota and disk. */
 function shouldFetchFile(
   { documentFiles }: SimulatedNode,
   sources: readonly SimulatedNode[],
@@ -214,6 +244,7 @@ function shouldFetchFile(
   const [own, row] = [documentFiles.held.get(key), documentFiles.findRow(id, root)];
   if (own !== undefined) return !copies.every((copy) => equalBytes(copy, own));
   if (row?.state !== "overQuota") return true;
+  if (!documentFiles.hasSpace(row.bytes + FILE_OVERHEAD_BYTES)) return false;
   return documentFiles.countStoredBytes(row.payer) + row.bytes + FILE_OVERHEAD_BYTES <= documentFiles.quotaBytes;
 }
 

@@ -2,7 +2,7 @@
  * Stores documents in the key-value application's state, with the same keys and values as `documents()`, so that
  * simulated nodes can use the production reader.
  */
-import { fromBinaryString, utf8 } from "../../../base/bytes.ts";
+import { fromBinaryString, fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { DocumentRecord, DocumentState } from "../../../chain/documents/records.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
@@ -22,6 +22,19 @@ export function readKvDocuments(view: StateView): DocumentState {
 
 export function readIrreversibleDocuments(ledger: Ledger): DocumentState {
   return readKvDocuments(ledger.getStateAfter(ledger.irreversible.height));
+}
+
+/** Reads the irreversible request for a document, unless it has ended. The node's own reader has no part in this. */
+export function findOpenRequest(
+  ledger: Ledger,
+  id: string,
+): { readonly input: Omit<DocumentRecord, "change">; readonly expiresAt: number } | undefined {
+  const [input, request] = ["requestInputs", "operationRequests"].map((collection) => {
+    const stored = ledger.read(toStateKey(collection, id), "irreversible");
+    return stored && (JSON.parse(fromUtf8(decodeKvValue(stored).value) ?? "") as object);
+  });
+  const open = input && ({ ...input, ...request } as ReturnType<typeof findOpenRequest>);
+  return open !== undefined && open.expiresAt > ledger.irreversible.block.header.time ? open : undefined;
 }
 
 /**
@@ -62,6 +75,17 @@ export class DocumentEdit {
       if (before !== undefined) this.#write("documentChanges", [organisation, before.change], undefined);
       this.#write("documentChanges", [organisation, change], { id });
     }
+  }
+
+  /** Adds a request for approvals, whose input is the record that it is to attach. */
+  addRequest(id: string, input: Omit<DocumentRecord, "change">, expiresAt: number): void {
+    this.#write("operationRequests", id, { status: "waiting", expiresAt, parties: [{ organisations: [input.by] }] });
+    this.#write("requestInputs", id, { input });
+  }
+
+  endRequest(id: string): void {
+    this.#write("operationRequests", id, { status: "ended" });
+    this.#write("requestInputs", id, undefined);
   }
 
   erase(id: string): void {

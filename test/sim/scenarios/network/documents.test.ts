@@ -37,6 +37,15 @@ function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined)
       .replica.documents.readState()
       .findRecord(id)
       .files.map(({ root }) => cluster.node(index).documentFiles.findFileState(id, root));
+  const askHolders = (id: string) => {
+    const found = [];
+    simulation.listeners.push({
+      onStep: (_node, _input, effects) => found.push(...effects.filter(({ kind }) => kind === "documentCopies")),
+    });
+    cluster.node(0).step({ kind: "findDocumentCopies", request: 1, id });
+    cluster.runUntil("the search ends", () => found.length > 0, 3_000);
+    return found[0];
+  };
   return {
     cluster,
     parties,
@@ -57,15 +66,8 @@ function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined)
       const violation = parties.oracle.findPendingFetchOrErasure(simulation.nodes);
       if (violation !== undefined) throw violation;
     },
-    findCopies: (id: string) => {
-      const found = [];
-      simulation.listeners.push({
-        onStep: (_node, _input, effects) => found.push(...effects.filter(({ kind }) => kind === "documentCopies")),
-      });
-      cluster.node(0).step({ kind: "findDocumentCopies", request: 1, id });
-      cluster.runUntil("the search ends", () => found.length > 0, 3_000);
-      return found[0].copies.map(({ organisation }) => organisation);
-    },
+    findCopies: (id: string) => askHolders(id).copies.map(({ organisation }) => organisation),
+    findErasures: (id: string) => new Set(askHolders(id).erasedAt.map((key) => simulation.indexOf(key))),
   };
 }
 
@@ -213,6 +215,33 @@ test("A node that is restored from before an erasure serves nothing while it is 
   expect(listHolders(id)).toEqual([]);
 });
 
+test("A holder confirms an erasure only once it has deleted the files, and no relay confirms for it", () => {
+  const { cluster, attach, commit, settle, findErasures } = open({ followers: 1, wired: linking("01 12 23 14") });
+  const id = attach(["south", "east"]);
+  settle(5_000);
+  expect(findErasures(id)).toEqual(new Set());
+  cluster.crash(4);
+  cluster.node(2).documentFiles.failingShare = 1;
+  commit((edit) => (edit.erase(id), edit.removeOrganisation("east")));
+  cluster.advance(2_000);
+  expect(findErasures(id)).toEqual(new Set([0, 1]));
+  tamper(cluster, 1, (sent) => [{ ...sent, data: sent.data?.map(() => 2) }]);
+  expect(findErasures(id)).toEqual(new Set([0, 1]));
+  cluster.node(1).hostile = undefined;
+  cluster.node(2).documentFiles.failingShare = 0;
+  cluster.start(4);
+  settle(10_000);
+  expect(findErasures(id)).toEqual(new Set([0, 1, 2, 4]));
+});
+
+test("A random run has requests that outlast uploads, expired uploads and a full disk", () => {
+  const { cluster, parties } = open({}, (closed) => (closed.node(1).documentFiles.diskBytes = 40_000));
+  parties.begin();
+  cluster.advance(15_000);
+  for (const event of ["outlasted", "expired", "erasures"]) expect(parties.oracle.counts[event]).toBeGreaterThan(0);
+  expect(cluster.node(1).documentFiles.hasSpace(FILE_OVERHEAD_BYTES)).toBe(false);
+});
+
 test("A piece that arrives after the erasure is not stored", () => {
   const { cluster, attach, commit, settle, listHolders } = open();
   const delayed = [];
@@ -251,7 +280,7 @@ test("The search for an undelivered file puts no other file over quota", () => {
   expect(listStates(1, id)).toEqual(["missing", "missing"]);
 });
 
-test("On a nearly full disk, a small file does not wait for another member's silent node", () => {
+test("On a nearly full disk, a file that its silent sender never delivers keeps out no other", () => {
   const { cluster, parties, attach, commit, listStates } = open(
     {},
     (closed) => (closed.node(1).documentFiles.hasSpace = (bytes) => bytes <= 300_000),
@@ -259,10 +288,10 @@ test("On a nearly full disk, a small file does not wait for another member's sil
   tamper(cluster, 3, () => []);
   commit((edit) => parties.attach(edit, undefined, "west", ["south"], 100_000));
   cluster.advance(500);
-  attach(["south"], 240_000);
+  const large = attach(["south"], 240_000);
   const small = attach(["south"], 100);
   cluster.advance(2_000);
-  expect(listStates(1, small)).toEqual(["held", "held"]);
+  for (const id of [large, small]) expect(listStates(1, id)).toEqual(["held", "held"]);
 });
 
 test("A relay cannot confirm a copy of a document that was never delivered, which is missing", () => {
