@@ -1,17 +1,20 @@
-/** The client and the light client of the previous release work with a node of today, under today's rules. */
+/** The client and the light client of earlier releases work with a node of today, under today's rules. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import { CAIRN } from "../../../tools/network/processes.ts";
-import { previousRelease, whyNoPreviousRelease } from "../../fixtures/previousRelease.ts";
+import { PREVIOUS, previousRelease, RELEASE_0_4, whyNoPreviousRelease } from "../../fixtures/previousRelease.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { makeWith } from "../../soak/upgrade.ts";
 
-test("The previous release's clients write, read, stream and prove", { timeout: 900_000 }, async ({ skip }) => {
-  const why = whyNoPreviousRelease();
+const RELEASES = [RELEASE_0_4, PREVIOUS];
+const limit = { timeout: 900_000 };
+
+test.for(RELEASES)("The clients of $release write, read, stream and prove", limit, async (release, { skip }) => {
+  const why = whyNoPreviousRelease(release);
   if (why !== undefined) skip(why);
-  const command = await previousRelease();
+  const command = await previousRelease(release);
   const load = (name) => import(pathToFileURL(join(command, "../../dist/src/client", name)).href);
   const [{ CairnClient }, { LightClient }] = [await load("index.js"), await load("light/index.js")];
   const network = await makeWith(CAIRN, { engine: "bft", producers: 1, followers: 0, port: await reservePorts() }, []);

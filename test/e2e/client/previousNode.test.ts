@@ -1,10 +1,10 @@
-/** Today's client works with a node of the previous release. */
+/** Today's client works with nodes of the earlier releases that it supports. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { NodeProcess, runProgram } from "../../../tools/network/processes.ts";
-import { previousRelease, whyNoPreviousRelease } from "../../fixtures/previousRelease.ts";
+import { PREVIOUS, previousRelease, RELEASE_0_4, whyNoPreviousRelease } from "../../fixtures/previousRelease.ts";
 import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 
 const COUNTER = `
@@ -21,10 +21,12 @@ export default application("counter", { counts: collection<number>(), counted: e
 
 const limit = { timeout: 900_000 };
 
-test("Cursors and live queries work with a node of the previous release", limit, async ({ skip }) => {
-  const why = whyNoPreviousRelease();
+const RELEASES = [RELEASE_0_4, PREVIOUS];
+
+test.for(RELEASES)("Cursors and live queries work with a node of $release", limit, async (release, { skip }) => {
+  const why = whyNoPreviousRelease(release);
   if (why !== undefined) skip(why);
-  const command = await previousRelease();
+  const command = await previousRelease(release);
   const root = scratchDirectory();
   const module = writeProject(root, COUNTER, join(command, "..", ".."));
   const [address, http, dir] = [await reserveAddress(), await reserveAddress(), join(root, "node")];
