@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { encodeTransaction } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
@@ -350,6 +350,17 @@ describe("Commands that ask a node", () => {
     expect((await cairn(["status", ...url])).out).toMatch(/consensus +raft, view 1, leader/);
     expect(JSON.parse((await cairn(["status", ...url, "--json"])).out)).toEqual(node.status());
     expect(JSON.parse((await cairn(["peers", ...url, "--json"])).out)).toEqual({ peers: [], off: [] });
+  });
+
+  test.each([
+    ["unknown", false],
+    ["node0", true],
+  ])("status lists the use by members only if it knows one: %s", async (name, isListed) => {
+    const members = [{ name, steps: 9, outsideSteps: 0 }];
+    const status = { ...node.status(), usage: { windowMs: 60_000, steps: 9, members, authors: [], operations: [] } };
+    const spy = vi.spyOn(node, "status").mockReturnValue(status);
+    onTestFinished(() => spy.mockRestore());
+    expect((await cairn(["status", ...url])).out.includes(`${name} 100 %`)).toBe(isListed);
   });
 
   test("routes prints text or JSON", async () => {

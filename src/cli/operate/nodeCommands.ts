@@ -12,6 +12,7 @@ import type { Peers, Routes } from "../../client/responseGuards.ts";
 import type { CairnClient } from "../../client/index.ts";
 import { callRoute } from "../../client/callRoute.ts";
 import { describeRefusedLink } from "../../node/health/refusedLinkAdvice.ts";
+import { UNKNOWN_PAYER } from "../../node/usage/usageWindow.ts";
 import { normalizeHex, toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { type ClientFlags, createCliClient } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
@@ -96,9 +97,11 @@ function listStepUsageFields({ windowMs, steps: total, members, authors, operati
       )
       .join(", ");
   const outside = members.map(({ name, outsideSteps }) => ({ name, steps: outsideSteps }));
+  // A leader reports who has used its blocks about a second after them. Until then, no member is known.
+  const isAttributed = members.some(({ key, name, steps }) => steps > 0 && (key ?? name) !== UNKNOWN_PAYER);
   const lines: [string, string][] = [
     ["use", `${formatSteps(total)} steps in the blocks of the last ${windowMs / 1000} s`],
-    ["  members", join(members)],
+    ["  members", isAttributed ? join(members) : ""],
     ["  authors", join(authors)],
     ["  operations", join(operations)],
     ["  outside", join(outside, (steps) => `${formatSteps(steps)} steps`)],

@@ -123,10 +123,13 @@ describe("leadership transfer", () => {
     cluster.awaitConvergence();
   });
 
-  it("A single producer gets its transactions committed and stops", () => {
-    const cluster = Cluster.open(1);
+  it("A single producer gets its transactions committed and stops without a warning", () => {
+    const warnings = [];
+    const onStep = (_, __, effects) => warnings.push(...effects.filter(({ level }) => level === "warn"));
+    const cluster = Cluster.open(1, { listener: { onStep } });
     const held = cluster.submit(0, 50);
     expect(cluster.stop(0)).toBeLessThan(50);
+    expect(warnings).toEqual([]);
     for (const id of held) expect(cluster.findTransactionPosition(id)).toBeDefined();
   });
 
