@@ -82,6 +82,12 @@ export const CLOCK_RULES = 7;
 /** First rules version in which every node accepts packed applications that need a deeper stack to load. */
 export const DEEP_LOADING_RULES = 7;
 
+/** First rules version in which a repeating call makes up only for runs that were missed after it was scheduled [Q9]. */
+export const MISSED_RUN_RULES = 8;
+
+/** First rules version in which raising or removing a cap resumes the calls that it has held back [M3]. */
+export const CAP_RESUME_RULES = 8;
+
 /** Highest version that a proposal can set. Prevents a jump to a version that no release will ever implement. */
 export const VERSION_MAX = 1_000_000;
 

@@ -86,11 +86,12 @@ export class BlockCallSchedule {
    * migration.
    */
   openMigrationScheduler(): Scheduler | undefined {
-    const { state, limits, height, parentTime, runsCalls, hasShares } = this.#setting;
+    const { state, limits, height, parentTime, runsCalls, hasShares, rules } = this.#setting;
     if (!runsCalls || !hasShares) return undefined;
     const budget = new BudgetedState(state, limits);
     const charge = budget.charge.bind(budget);
-    return new CallScheduler({ state, limits, height, time: parentTime + 1, runsCalls, hasShares, charge }).methods;
+    return new CallScheduler({ state, limits, height, time: parentTime + 1, runsCalls, hasShares, rules, charge })
+      .methods;
   }
 
   /** Lists the scheduled calls that may be the block's next transaction [Q2]. */

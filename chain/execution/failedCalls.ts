@@ -71,7 +71,7 @@ export function recordFailedCall(
   failure: TransactionFailure,
   run: CallRun,
 ): void {
-  const { key, payload, kind, steps, places, party, account, plannedAt, hasRepeated } = call;
+  const { key, payload, kind, steps, places, party, account, plannedAt, hasRepeated, scheduledAt } = call;
   const end = failure.code === "TRANSACTION_FAILED" ? failure.message.indexOf(": ") : -1;
   const code = end > 0 ? failure.message.slice(0, end) : failure.code;
   const message = end > 0 ? failure.message.slice(end + 2) : failure.message;
@@ -80,7 +80,7 @@ export function recordFailedCall(
   if (readCounter(state, COUNT_KEY + owner) >= SCHEDULE_LIMITS.partyFailures)
     evictOldest(state, OWNER_INDEX_PREFIX + owner);
   else if (countFailedCalls(state) >= SCHEDULE_LIMITS.failures) evictOldest(state, AGE_INDEX_PREFIX);
-  const kept = { key, payload, kind, steps, places, party, account, plannedAt, hasRepeated };
+  const kept = { key, payload, kind, steps, places, party, account, plannedAt, hasRepeated, scheduledAt };
   writeRecord(state, CALLS_PREFIX + place, { ...kept, code, message, ...run });
   writeRecord(state, KEY_INDEX_PREFIX + encodeKeyPart(key), place);
   writeRecord(state, OWNER_INDEX_PREFIX + owner + place, 0);

@@ -62,10 +62,18 @@ export interface WaitingCall {
   /** See {@link RunningCall}. `plannedAt` is absent if it equals the time in the nonce. */
   readonly plannedAt?: number | undefined;
   readonly hasRepeated?: boolean | undefined;
+  readonly scheduledAt?: number | undefined;
 }
 
-export function toRunningCall({ key, steps, nonce, plannedAt, hasRepeated = false }: WaitingCall): RunningCall {
-  return { key, steps, plannedAt: plannedAt ?? readDueTimeFromNonce(nonce), hasRepeated };
+export function toRunningCall({
+  key,
+  steps,
+  nonce,
+  plannedAt,
+  hasRepeated = false,
+  scheduledAt,
+}: WaitingCall): RunningCall {
+  return { key, steps, plannedAt: plannedAt ?? readDueTimeFromNonce(nonce), hasRepeated, scheduledAt };
 }
 
 export function supportsScheduledCalls({ usesAllKeys }: Pick<Application, "usesAllKeys">, rules: number): boolean {
@@ -126,23 +134,38 @@ export function readCall(state: StateView, place: string): WaitingCall | undefin
  */
 export function parseQueueEntry(place: string, value: Uint8Array | undefined): WaitingCall | undefined {
   const record = Object(parseRecord(value)) as Partial<WaitingCall>;
-  const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated } = record;
+  const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated, scheduledAt } =
+    record;
   if (typeof key !== "string" || typeof payload !== "string" || typeof party !== "string") return undefined;
   if (typeof steps !== "number" || typeof booked !== "number") return undefined;
   const nonce = fromBinaryString(place.slice(SCHEDULE_PREFIX.length + 1));
   if (nonce.length !== NONCE_BYTES || !payload.startsWith("{")) return undefined;
   if (typeof credit === "number") return { key, payload, credit, nonce, steps, booked, party };
   return isCallKind(kind)
-    ? { key, payload, kind, nonce, steps, booked, party, places, account, plannedAt, hasRepeated }
+    ? { key, payload, kind, nonce, steps, booked, party, places, account, plannedAt, hasRepeated, scheduledAt }
     : undefined;
 }
 
 /** Adds a call with an unused key to its queue. Use `enqueueCall` to also add it to the round robin between parties. */
 export function addCall(state: StateAccess, call: WaitingCall): void {
-  const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated } = call;
+  const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated, scheduledAt } =
+    call;
   const queue = getCallQueue(call);
   const place = `${queue}${toBinaryString(call.nonce)}`;
-  const record = { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated };
+  const record = {
+    key,
+    payload,
+    kind,
+    credit,
+    steps,
+    booked,
+    party,
+    places,
+    account,
+    plannedAt,
+    hasRepeated,
+    scheduledAt,
+  };
   writeRecord(state, SCHEDULE_PREFIX + place, record);
   writeRecord(state, toCallIndexKey(key), place);
   updateQueueCount(state, queue, 1);

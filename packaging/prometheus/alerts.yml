@@ -165,6 +165,14 @@ groups:
           summary: "A scheduled call or a job of the application has failed"
           action: cairn status names it. See "A call or job has failed" in monitoring.md.
 
+      - alert: CairnScheduledCallOverdue
+        expr: max by (job) (cairn_problem{code="SCHEDULED_CALL_OVERDUE"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A scheduled call or a job of the application is overdue"
+          action: cairn status names the cause. See "A call is overdue" in monitoring.md.
+
       - alert: CairnHistoryGap
         expr: cairn_problem{code="HISTORY_GAP"} == 1
         labels: { severity: warning }

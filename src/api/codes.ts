@@ -165,6 +165,9 @@ export const PROBLEMS = {
   SCHEDULED_CALL_FAILED: defineWarningProblem(
     "A scheduled call or a job has failed in the last 24 hours. [What to do](../guides/monitoring.md#a-call-or-job-has-failed).",
   ),
+  SCHEDULED_CALL_OVERDUE: defineWarningProblem(
+    "A scheduled call or a job is late by a minute or more. [What to do](../guides/monitoring.md#a-call-is-overdue).",
+  ),
   HISTORY_GAP: defineWarningProblem(
     "The node lacks blocks that it should keep, and cannot get them. [What to do](../guides/operate.md#a-gap-in-the-history).",
   ),

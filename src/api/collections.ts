@@ -67,6 +67,7 @@ const collectionSchema = z.object({
   ),
   height: height.describe("height of the state that was read"),
   next: z.string().nullable().describe("cursor of the next request; null at the end"),
+  warning: z.string().optional().describe("present if time looks like seconds"),
   proof: attachedProofSchema,
   producers: attachedProducersSchema,
 });

@@ -2,10 +2,11 @@
 import { z } from "zod";
 import { VERSION_MAX } from "../../chain/versions.ts";
 import { route } from "./route.ts";
-import { type AnswerOf, count, height, hex, wholeNumber } from "./schemas.ts";
+import { type AnswerOf, count, height, hex, time, wholeNumber } from "./schemas.ts";
 
 export type UpgradeTrial = AnswerOf<typeof trialSchema>;
 export type BackgroundTrial = AnswerOf<typeof backgroundSchema>;
+export type LateRepetition = AnswerOf<typeof lateRepetitionSchema>;
 export type CheckedCalls = AnswerOf<typeof checkedCallsSchema>;
 
 const codeHash = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 lower-case hex digits");
@@ -59,6 +60,8 @@ const checkedCallsSchema = z.object({
   examples: z.array(z.object({ key: z.string(), message: z.string() })),
 });
 
+const lateRepetitionSchema = z.object({ key: z.string(), scheduledFor: time });
+
 const requestsSchema = z.object({
   ending: z.record(z.string(), count),
   outlasting: z.record(z.string(), count),
@@ -83,6 +86,10 @@ const trialSchema = z.object({
   stalls: z.boolean().optional().describe("true: it fails in the background, and would wait for corrected code"),
   corrupts: z.boolean().optional().describe("true: it would convert entries twice, or in two different ways"),
   waitingCalls: checkedCallsSchema.optional().describe("scheduled calls, repeating calls and running jobs"),
+  lateRepetitions: z
+    .array(lateRepetitionSchema)
+    .optional()
+    .describe("one waiting run of each operation that the code repeats sooner; such runs keep their times"),
   failedCalls: checkedCallsSchema.optional().describe("calls and jobs that have failed, and could be retried"),
   requests: requestsSchema.optional().describe("numbers of the waiting requests of accounts, by operation"),
 });

@@ -1,7 +1,7 @@
 /** Checks a call when an operation schedules it, so that a mistake fails that transaction, and not the call much later. */
 import { toBinaryString, utf8 } from "../../base/bytes.ts";
 import { type ExecutionContext, TransactionFailed } from "../../chain/execution/application.ts";
-import { PIECE_RULES } from "../../chain/versions.ts";
+import { MISSED_RUN_RULES, PIECE_RULES } from "../../chain/versions.ts";
 import { findNonJsonValue } from "./json.ts";
 import { type Schema, validate } from "./schema.ts";
 
@@ -22,7 +22,8 @@ interface Call {
 
 interface CalledOperation {
   readonly schema: Schema;
-  readonly guard?: { readonly source?: string } | undefined;
+  readonly guard?:
+    { readonly source?: string; readonly timeFunction?: (after: number, input: unknown) => unknown } | undefined;
 }
 
 /**
@@ -44,6 +45,7 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
   const repeats = operation.guard?.source === REPEATING_GUARD_SOURCE;
   if (repeats) requireValidRepeatingCall(call, rules);
   const payload = `{"${name}":${stringifyInput(name, operation.schema, input)}}`;
+  if (repeats && rules >= MISSED_RUN_RULES) tryTimeFunction(operation, Math.max(Math.ceil(at), context.time), input);
   const hasKinds = rules >= PIECE_RULES;
   const kind = !hasKinds || (deadline === undefined && !repeats) ? undefined : deadline ? "deadline" : "flexible";
   let refusal = scheduler.schedule(key, at, payload, { steps, party, kind });
@@ -79,6 +81,16 @@ function requireValidRepeatingCall({ key, deadline }: Call, rules: number): void
   if (deadline) failInvalidSchedule("a repeating call cannot be a deadline; let each run schedule one");
   if (toBinaryString(utf8(key)).length > REPEATING_KEY_BYTES)
     failInvalidSchedule(`a repeating call: its key may have at most ${REPEATING_KEY_BYTES} bytes`);
+}
+
+/**
+ * Calls the time function of a repeating call as its first run will, because an exception there would end all runs. The
+ * result is not checked, since it may depend on the clock.
+ */
+function tryTimeFunction({ guard, schema }: CalledOperation, after: number, input: unknown): void {
+  if (guard?.timeFunction === undefined) return;
+  const read = validate(schema, JSON.parse(JSON.stringify(input)));
+  if ("value" in read) guard.timeFunction(after, read.value);
 }
 
 function failInvalidSchedule(message: string): never {

@@ -8,6 +8,8 @@ import { CairnClient } from "../client/index.ts";
 export type Activity =
   /** An error that the application threw, or a report that executing a transaction twice gave different results. */
   | { readonly kind: "error"; readonly text: string }
+  /** A probable mistake that does not fail its transaction. */
+  | { readonly kind: "warning"; readonly text: string }
   | {
       readonly kind: "transaction";
       readonly operations: unknown;
@@ -36,6 +38,8 @@ export async function* watchNodeActivity(url: string, logFile: string, signal: A
       names.clear();
       const written = readFileSync(log, "utf8"); // Reads only the text appended since the last read.
       for (const [, text = ""] of written.matchAll(/ error \[application\] (.*)/g)) yield { kind: "error", text };
+      // Each transaction is executed twice, so the log repeats its warnings.
+      for (const text of new Set(written.match(/(?<=\[application\] )warning: .*/g))) yield { kind: "warning", text };
       for (const [i, { id, operations, author }] of transactions.entries()) {
         const authorName = author === undefined ? undefined : await fetchAuthorName(author, id);
         yield { kind: "transaction", operations, receipt: receipts?.[i], author, authorName };

@@ -3,8 +3,10 @@
  * must not change.
  */
 import { utf8 } from "../../../base/bytes.ts";
+import { describeTimeInSeconds, looksLikeSeconds } from "../../../base/epochTime.ts";
 import { SCHEDULED_TIME_MAX, encodeScheduledNonce, readDueTimeFromNonce } from "../../block/scheduledCall.ts";
 import type { ChainLimits } from "../../genesis.ts";
+import { MISSED_RUN_RULES } from "../../versions.ts";
 import type { ApplicationRefusal, CallTerms, Scheduler, StateAccess } from "../application.ts";
 import { removeFailedCall } from "../failedCalls.ts";
 import { findCallByKey, CHAIN_PARTY, toRunningCall, isCallKind, type WaitingCall } from "../schedule.ts";
@@ -34,6 +36,9 @@ export interface SchedulerContext extends Omit<ScheduleChangeContext, "index"> {
   readonly runsCalls: boolean;
   /** Whether the chain's rules are version 7 or later, in which scheduled calls have kinds and are rate-limited. */
   readonly hasShares: boolean;
+  readonly rules: number;
+  /** Receives a warning about a call whose time is probably a mistake. */
+  readonly onWarning?: ((warning: string) => void) | undefined;
   /** Charges the running transaction's budget, and throws if that is exceeded. */
   readonly charge: (operations: number, bytes: number) => void;
 }
@@ -107,13 +112,15 @@ export class CallScheduler {
     return { height, time, capWaitsMs, index: this.#caller.index, ordinal: this.#ordinal };
   }
 
-  #schedule(key: string, at: number, payload: string, terms: CallTerms): ApplicationRefusal | undefined {
-    const { state, limits, charge, runsCalls, hasShares } = this.#setting;
+  #schedule(key: string, requestedAt: number, payload: string, terms: CallTerms): ApplicationRefusal | undefined {
+    const { state, limits, charge, runsCalls, hasShares, rules, time, onWarning } = this.#setting;
     const { keyBytes, transactionCalls, stepsMin, stepsMax } = SCHEDULE_LIMITS;
     const { index, call: parent, author = "", account } = this.#caller;
     const { steps = SCHEDULE_LIMITS.steps, kind } = terms;
     const inherited = index === MIGRATION_INDEX ? CHAIN_PARTY : parent?.party;
     const party = inherited ?? terms.party ?? author;
+    const isRepetition = terms.repeats === true && key === parent?.key;
+    const at = isRepetition ? skipRunsBeforeScheduling(requestedAt, parent) : requestedAt;
     charge(OPERATIONS_PER_METHOD, key.length + payload.length);
     if (!runsCalls) return NOT_ISOLATED_REFUSAL;
     if (party !== "" && !isValidCallKey(party))
@@ -157,11 +164,13 @@ export class CallScheduler {
     else if (hasShares) removeFailedCall(state, key);
     const plannedAt = Math.max(0, Math.ceil(at));
     const isLate = placed.value.kind === "flexible" && plannedAt < readDueTimeFromNonce(placed.value.nonce);
-    const added = isLate ? { ...placed.value, plannedAt } : placed.value;
-    const repeats =
-      terms.repeats === true && added.kind === "flexible" && key === parent?.key && this.#isScheduleUnchanged;
+    const scheduledAt = rules >= MISSED_RUN_RULES && !isRepetition && plannedAt < time ? time : undefined;
+    const added = isLate ? { ...placed.value, plannedAt, scheduledAt } : placed.value;
+    const repeats = isRepetition && added.kind === "flexible" && this.#isScheduleUnchanged;
     if (repeats) this.#repetition = added;
     this.#add(added);
+    if (looksLikeSeconds(at) && at < time && !isRepetition)
+      onWarning?.(describeTimeInSeconds(`the scheduled call ${JSON.stringify(key)} runs at once`, at));
     return undefined;
   }
 
@@ -192,12 +201,13 @@ export class CallScheduler {
     const failed =
       hasShares && key.isWellFormed() && !findCallByKey(state, key) ? removeFailedCall(state, key) : undefined;
     if (failed === undefined) return false;
-    const { payload, steps, party, places, plannedAt, hasRepeated } = failed;
+    const { payload, steps, party, places, plannedAt, hasRepeated, scheduledAt } = failed;
     charge(0, payload.length);
     const kind = failed.kind === "background" ? "background" : "flexible";
     const account = party === CHAIN_PARTY ? undefined : (failed.account ?? this.#caller.account);
     const nonce = encodeScheduledNonce(time + 1, this.#origin);
-    this.#add({ key, payload, kind, nonce, steps, booked: 0, places, party, account, plannedAt, hasRepeated });
+    const run = { plannedAt, hasRepeated, scheduledAt };
+    this.#add({ key, payload, kind, nonce, steps, booked: 0, places, party, account, ...run });
     return true;
   }
 
@@ -207,6 +217,16 @@ export class CallScheduler {
     this.#ordinal++;
     this.#isScheduleUnchanged = false;
   }
+}
+
+/**
+ * Moves a repetition by whole intervals past the time at which the first run was scheduled [Q9]. The library does so
+ * itself, except in code that release 0.5.0 has packed.
+ */
+function skipRunsBeforeScheduling(at: number, { plannedAt = 0, scheduledAt }: WaitingCall): number {
+  if (scheduledAt === undefined || !(at <= scheduledAt)) return at;
+  const intervalMs = Math.max(1, Math.ceil(at) - plannedAt);
+  return scheduledAt - ((scheduledAt - plannedAt) % intervalMs) + intervalMs;
 }
 
 function isValidCallKey(key: string): boolean {

@@ -14,6 +14,7 @@ import type { StateAccess, StateView } from "../application.ts";
 import {
   addCall,
   CHAIN_PARTY,
+  countCalls,
   getCallQueue,
   readCall,
   removeCall,
@@ -29,6 +30,9 @@ import { encodeKeyPart, findFirstKeySuffix, parseRecord, readCounter, writeRecor
  */
 export const TIERS = ["priority", "chain", "parties"] as const;
 export type Tier = (typeof TIERS)[number];
+
+/** Number of lanes after which {@link resumeCappedLanes} yields to the node's other work. */
+const RESUME_PAGE_LANES = 16;
 
 /** Time and position of the transaction that changes the schedule. */
 export interface ScheduleChangeContext {
@@ -87,6 +91,43 @@ export function suspendPartyQueue(
   const lane = toPartyQueueKey(call);
   writeRecord(state, `${SCHEDULE_PREFIX}z${lane}`, moment.time + units * SCHEDULE_LIMITS.restMs);
   updateRoundRobinSlot(state, lane, moment, 0);
+}
+
+/** Resumes the lanes that wait for a cap which has room again, or no longer exists [M3]. Yields after each page. */
+export function* resumeCappedLanes(
+  state: StateAccess,
+  moment: ScheduleChangeContext,
+): Generator<undefined, void, void> {
+  if (countCalls(state)[2] === 0) return;
+  const prefix = `${SCHEDULE_PREFIX}tparties`;
+  const locateAfter = (time: number): string =>
+    prefix + toBinaryString(encodeScheduledNonce(time + 1, { height: 0, index: 0, ordinal: 0 }));
+  const end = locateAfter(moment.time + SCHEDULE_LIMITS.capPauseMaxMs);
+  const readPage = (start: string) => state.range(start, end, RESUME_PAGE_LANES);
+  for (let rows = readPage(locateAfter(moment.time)); rows.length > 0; rows = readPage(`${rows.at(-1)?.key}\0`)) {
+    for (const { key } of rows) {
+      const lane = key.slice(prefix.length + NONCE_BYTES);
+      const head = findPartyQueueHead(state, lane);
+      const isCapped = head !== undefined && findLaneHold(state, head, moment.time)?.cause === "cap";
+      if (isCapped && computeCapRecoveryTime(moment, head.account) === 0) updateRoundRobinSlot(state, lane, moment, 0);
+    }
+    yield;
+  }
+}
+
+/** The reason why a lane's next turn is put off, and the time of that turn, ms. */
+export interface LaneHold {
+  readonly cause: "cap" | "rest";
+  readonly until: number;
+}
+
+/** Finds what holds back the first call of a lane beyond both its own time and `time`. */
+export function findLaneHold(state: StateView, first: WaitingCall, time: number): LaneHold | undefined {
+  const lane = toPartyQueueKey(first);
+  const { start } = Object(parseRecord(state.get(`${SCHEDULE_PREFIX}u${lane}`))) as Partial<LaneTurn>;
+  const until = typeof start === "string" ? readDueTimeFromNonce(fromBinaryString(start)) : 0;
+  if (until <= Math.max(time, readDueTimeFromNonce(first.nonce))) return undefined;
+  return { cause: until > readCounter(state, `${SCHEDULE_PREFIX}z${lane}`) ? "cap" : "rest", until };
 }
 
 /**

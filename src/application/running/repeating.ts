@@ -12,6 +12,7 @@ type NextTime<Input> = (after: number, input: Input) => number | null;
 /**
  * The guard of an operation that repeats once it is scheduled, until its key is cancelled. Nobody may submit it. Each time
  * follows from the planned time of the run before, which is `scheduledFor` in the context. A failed run does not end the others.
+ * If the first time has passed, the call runs once for it, and goes on with the first time after it was scheduled.
  * @param every an interval in ms, or a function that returns the first time after a given one, or null for none
  * @param options `skipMissed` leaves out the times that have passed when a late run begins. By default each gets its run
  * @example
@@ -32,8 +33,7 @@ export function repeating<Input = unknown>(
 ): Guard<unknown, Input, { readonly scheduledFor: number }> {
   if (typeof every !== "function" && !(Number.isSafeInteger(every) && every >= INTERVAL_MIN_MS))
     throw new TypeError(`repeating takes a function, or a whole number of at least ${INTERVAL_MIN_MS} ms`);
-  const findNextTime = (plannedAt: number, time: number, input: Input): number | null => {
-    const after = skipMissed ? time : plannedAt;
+  const findNextTime = (plannedAt: number, after: number, input: Input): number | null => {
     if (typeof every === "number") return after - ((after - plannedAt) % every) + every;
     const next = every(after, input);
     if (next === null || (Number.isFinite(next) && next > after)) return next;
@@ -45,13 +45,14 @@ export function repeating<Input = unknown>(
   return {
     ...onlyScheduled,
     source: REPEATING_GUARD_SOURCE,
+    ...(typeof every === "function" && { timeFunction: every }),
     run: (call, state, context, next) =>
       onlyScheduled.run(call, state, context, () => {
         const execution = getExecutionContext(context);
         const running = call.isNested || execution.rules < PIECE_RULES ? undefined : execution.runningCall;
         if (running === undefined) return next({ scheduledFor: context.time });
-        const { key, steps, plannedAt, hasRepeated } = running;
-        const at = hasRepeated ? null : findNextTime(plannedAt, context.time, call.input);
+        const { key, steps, plannedAt, hasRepeated, scheduledAt = plannedAt } = running;
+        const at = hasRepeated ? null : findNextTime(plannedAt, skipMissed ? context.time : scheduledAt, call.input);
         if (at !== null) {
           const payload = JSON.stringify({ [call.name]: call.sent });
           const refusal = execution.scheduler?.schedule(key, at, payload, { steps, kind: "flexible", repeats: true });

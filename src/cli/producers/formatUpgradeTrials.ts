@@ -1,6 +1,7 @@
 /** Formats the results of an upgrade's trial runs. */
 import type { BackgroundTrial, CheckedCalls, UpgradeTrial } from "../../api/upgrade.ts";
 import type { NodeTrialResult } from "../../governance/safetyConcern.ts";
+import { describeLateRepetition } from "../../node/trial/lateRepetitions.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { formatTable } from "../terminal.ts";
 
@@ -16,7 +17,7 @@ export function describeUpgradeTrials(subject: string, trials: readonly NodeTria
   const changes = trials.flatMap(listCollectionChangeRows);
   const stopMs = Math.max(0, ...working.map((trial) => trial.stopMs ?? 0));
   const [slowest] = working.flatMap(({ background }) => background ?? []).sort((a, b) => b.totalMs - a.totalMs);
-  const { waitingCalls, failedCalls, requests } = working[0] ?? {};
+  const { waitingCalls, failedCalls, requests, lateRepetitions = [] } = working[0] ?? {};
   return [
     changes.length > 0 && `${subject} would change\n${formatTable(CHANGES_HEADER, changes)}`,
     stopMs >= 1_000 && `All writes stop for about ${describeDuration(stopMs)} while the nodes migrate.`,
@@ -24,6 +25,7 @@ export function describeUpgradeTrials(subject: string, trials: readonly NodeTria
       `${subject} would migrate in the background\n${formatTable(BACKGROUND_HEADER, trials.flatMap(listBackgroundMigrationRows))}`,
     ...(slowest ? describeBackgroundMigration(slowest) : []),
     waitingCalls && describeAcceptedCalls("Scheduled calls and jobs that wait", waitingCalls),
+    ...lateRepetitions.map((each) => toPrintable(describeLateRepetition(each))),
     failedCalls && describeAcceptedCalls("Failed calls and jobs", failedCalls),
     requests && describeAffectedRequests(requests),
   ].filter((line) => typeof line === "string");

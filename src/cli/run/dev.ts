@@ -339,6 +339,7 @@ async function printActivity(activities: AsyncIterable<Activity>): Promise<void>
 
 function formatActivity(activity: Activity): string {
   if (activity.kind === "error") return colourize("red", toPrintable(activity.text));
+  if (activity.kind === "warning") return colourize("yellow", toPrintable(activity.text));
   const { operations, receipt, author, authorName } = activity;
   const success = readWaitingRequests(receipt).waiting === undefined ? colourize("green", "done  ") : "waiting";
   const verdict = typeof receipt !== "object" || receipt.ok ? success : colourize("red", "failed");

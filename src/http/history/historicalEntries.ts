@@ -5,6 +5,7 @@
 import type { FastifyReply } from "fastify";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
+import { describeTimeInSeconds, looksLikeSeconds } from "../../../base/epochTime.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { collectionRoute } from "../../api/collections.ts";
 import type { ParsedRequestPart } from "../../api/route.ts";
@@ -79,7 +80,8 @@ export async function listHistoricalEntries(
       "INVALID_REQUEST",
       "the chain was upgraded or recovered since this list began; list it again without a cursor",
     );
-  return `{"entries":[${texts.join()}],"height":${getStateHeight(api, at)},"next":${JSON.stringify(next)}}`;
+  const warning = looksLikeSeconds(time) ? `,"warning":${JSON.stringify(describeTimeInSeconds(name, time))}` : "";
+  return `{"entries":[${texts.join()}],"height":${getStateHeight(api, at)},"next":${JSON.stringify(next)}${warning}}`;
 }
 
 /** Collects entries until a page limit is reached. `last` is the last scanned key, and is absent on the final page. */

@@ -1,4 +1,4 @@
-/** Detects failed scheduled calls. No client waits for their results, so the node has to report the failures. */
+/** Detects failed and overdue scheduled calls. No client waits for their results, so the node has to report them. */
 import { toHex, utf8 } from "../../../base/bytes.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
 import { getScheduledTime } from "../../../chain/block/scheduledCall.ts";
@@ -15,6 +15,7 @@ import { JOB_OPERATION, listJobs } from "../../application/jobs/jobRecords.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
 import { toDisplayValue } from "../../application/displayJson.ts";
 import type { Logger } from "../../system/logging.ts";
+import { type EarliestCall, findEarliestCall, type OverdueCall, toOverdueCall } from "./overdueCall.ts";
 
 /**
  * Time for which a failed scheduled call is reported as a problem, ms. The report expires because an application may
@@ -37,6 +38,7 @@ export interface CallFailure {
 interface StoredCalls {
   readonly summary?: NodeStatus["scheduled"];
   readonly newest?: CallFailure | undefined;
+  readonly earliest?: EarliestCall | undefined;
 }
 
 export class ScheduledCallMonitor {
@@ -66,6 +68,10 @@ export class ScheduledCallMonitor {
     return newest && this.#isRecent(newest) ? newest : undefined;
   }
 
+  get overdue(): OverdueCall | undefined {
+    return toOverdueCall(this.#readState().earliest, this.#time());
+  }
+
   get summary(): NodeStatus["scheduled"] {
     return this.#readState().summary;
   }
@@ -73,10 +79,11 @@ export class ScheduledCallMonitor {
   #readState(): StoredCalls {
     const ledger = this.#ledger;
     if (!ledger.hasSchedule) return {};
-    return (this.#cachedSummary ??= readScheduleSummary({
+    const state: StateView = {
       get: (key) => ledger.read(key, "irreversible"),
       range: (start, end, limit, reverse) => ledger.readRange(start, end, limit, "irreversible", reverse),
-    }));
+    };
+    return (this.#cachedSummary ??= readScheduleSummary(state, ledger.irreversible.block.header.time));
   }
 
   onIrreversible(): void {
@@ -129,13 +136,14 @@ function describeCall(payload: Uint8Array): string {
   return (isJob ? `the job ${name} ${JSON.stringify(id)}` : `the scheduled call ${operation}`).slice(0, NAME_MAX);
 }
 
-function readScheduleSummary(state: StateView): StoredCalls {
+function readScheduleSummary(state: StateView, blockTime: number): StoredCalls {
   const [waiting, failed] = [countCalls(state).reduce((sum, count) => sum + count), countFailedCalls(state)];
   if (!(waiting + failed > 0)) return {};
   // Skip the migration call, because a failed migration is reported as a separate problem.
   const call = listFailedCalls(state, 2).find(({ key }) => key !== MIGRATION_CALL.key);
   return {
     summary: { waiting, failed, jobs: listJobs(state, LISTED_JOBS_MAX).map(summarizeJob) },
+    earliest: findEarliestCall(state, blockTime),
     newest: call && {
       subject: describeCall(utf8(call.payload)),
       transaction: call.id,

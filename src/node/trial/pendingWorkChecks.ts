@@ -73,8 +73,10 @@ function validateCalls(calls: Iterable<Call>, count: number, judge: (call: Call)
   return { count, checked, refused, examples: [...examples.values()] };
 }
 
-function* listWaitingCalls(state: StateView): Generator<Call, void, undefined> {
-  const readPage = (start: string) => state.range(start, QUEUE_KEYS.end, PAGE_CALLS);
+/** Yields the waiting calls in the order of their queues, until the time limit of a check. */
+export function* listWaitingCalls(state: StateView): Generator<WaitingCall, void, undefined> {
+  const until = performance.now() + CHECK_TIMEOUT_MS;
+  const readPage = (start: string) => (performance.now() < until ? state.range(start, QUEUE_KEYS.end, PAGE_CALLS) : []);
   for (let rows = readPage(QUEUE_KEYS.start); rows.length > 0; rows = readPage(`${rows.at(-1)?.key}\0`))
     yield* rows.flatMap(({ key, value }) => parseQueueEntry(key, value) ?? []);
 }

@@ -1,11 +1,17 @@
-/** Repeating calls and retries, in `testChain`. A first time in the past stands for an outage. */
-import { describe, expect, it } from "vitest";
+/** Repeating calls and retries, in `testChain`. */
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { z } from "zod";
 import { repeating } from "../../../src/application/index.ts";
 import { testChain } from "../../../tools/sim/testing.ts";
 import { ledger } from "./ledger.ts";
 
 const T = Date.UTC(2028, 0);
+
+function collectWarnings(): () => string[] {
+  const spy = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mock.calls.map(([text]) => String(text)).filter((text) => /1970|waiting run/.test(text));
+}
 
 describe.each([false, true])("trusted: %s", (trusted) => {
   function open(name: string, at: number, id = "a") {
@@ -14,12 +20,12 @@ describe.each([false, true])("trusted: %s", (trusted) => {
     return { chain, listRuns: () => chain.state.runs.get(id)?.map((time) => time - T) };
   }
 
-  it("Late runs are made up for in order, without drift, until the key is cancelled", () => {
+  it("A first time in the past gets one run, and the others keep its rhythm until the key is cancelled", () => {
     const { chain, listRuns } = open("tick", -30_500);
     chain.time += 20_000;
     expect(chain.as().cancel().result).toBe(true);
     chain.time += 20_000;
-    expect(listRuns()).toEqual(Array.from({ length: 26 }, (_, run) => 2_000 * run - 30_500));
+    expect(listRuns()).toEqual([-30_500, ...Array.from({ length: 10 }, (_, run) => 2_000 * run + 1_500)]);
   });
 
   it("With skipMissed, one late run stands for all missed ones", () => {
@@ -52,6 +58,17 @@ describe.each([false, true])("trusted: %s", (trusted) => {
     expect(chain.scheduled).toMatchObject([{ key: "a", at: T + 9_000 }]);
   });
 
+  it.each([
+    [T / 1000, 1],
+    [60_000, 1],
+    [0, 0],
+    [T - 60_000, 0],
+  ])("The time %i gets %i warnings that it looks like seconds", (at, count) => {
+    const listWarnings = collectWarnings();
+    open("tick", at - T).chain.time += 5_000;
+    expect(listWarnings()).toEqual(Array(count).fill(expect.stringMatching(/"a" runs at once.*not in seconds/)));
+  });
+
   it("Nobody can submit a run", () => {
     expect(() => open("tick", 0).chain.as().tick()).toThrow(expect.objectContaining({ code: "NOT_SCHEDULED" }));
   });
@@ -75,4 +92,36 @@ it("A function that gives no later time stops the runs, until a repaired version
   next.as().retry();
   next.time += 9_000;
   expect(next.ran).toMatchObject([{ result: 0 }, { result: 5 }]);
+});
+
+const withTick = (every) =>
+  ledger.nextVersion().operation("tick", z.object({ id: z.string() }), repeating(every), () => 0);
+
+it("A time function that cannot run fails the transaction that schedules the call", () => {
+  const chain = testChain(
+    withTick((after) => after + 1_000 + Math.random()),
+    { trusted: true },
+  );
+  expect(() => chain.as().plan({ at: T, name: "tick" })).toThrow(/Math.random/);
+  expect(chain.scheduled).toEqual([]);
+});
+
+it.each([
+  [1_000, 1],
+  [(after) => after + 1_000, 1],
+  [2_000, 0],
+  [3_000, 0],
+])("An upgrade of the interval from 2000 to %s gives %i warnings about the waiting run", (every, count) => {
+  const listWarnings = collectWarnings();
+  const chain = testChain(ledger, { time: T, trusted: true });
+  chain.as().plan({ at: T + 9_000, name: "tick" });
+  chain.upgrade(withTick(every));
+  expect(listWarnings()).toEqual(Array(count).fill(expect.stringContaining("stays at 2028-01-01T00:00:09")));
+});
+
+it("A clock that is set in seconds gets a warning", () => {
+  const listWarnings = collectWarnings();
+  testChain(ledger, { time: T / 1000, trusted: true }).time += 1;
+  testChain(ledger, { trusted: true }).time = T / 1000;
+  expect(listWarnings()).toEqual([expect.stringMatching(/^testChain/), expect.stringMatching(/^chain.time/)]);
 });

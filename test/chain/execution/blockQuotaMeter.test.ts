@@ -1,4 +1,5 @@
 /** Who pays for a transaction under caps, and how a cap recovers. */
+import fc from "fast-check";
 import { expect, it } from "vitest";
 import { toHex, utf8 } from "../../../base/bytes.ts";
 import { BILL_VOUCHERS_MAX, NO_VOUCHER, decodeUsageBill } from "../../../chain/block/usageBill.ts";
@@ -11,6 +12,7 @@ import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { validateProposal } from "../../../chain/producers/producerChange.ts";
 import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { computeProposedCaps } from "../../../src/governance/proposedCaps.ts";
+import { findEarliestCall, OVERDUE_MS, toOverdueCall } from "../../../src/node/health/overdueCall.ts";
 import { makeSetting } from "../../fixtures/memoryLedger.ts";
 import { makeTransaction, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
 import { metered } from "../../fixtures/toyApplication.ts";
@@ -21,12 +23,12 @@ const STEPS = 100_000;
 const DAY_MS = 86_400_000;
 
 const makeSets = (cap: string) =>
-  makeSingleSet(makeConfiguration(PRODUCERS, {}, undefined, { clauses: `cap/${CAPPED}=0,${cap}\n` }));
+  makeSingleSet(makeConfiguration(PRODUCERS, {}, undefined, { clauses: cap && `cap/${CAPPED}=0,${cap}\n` }));
 
-function openChain(cap: string, { execute, code = CODE } = {}) {
+function openChain(cap: string, { execute, code = CODE, rules = 8 } = {}) {
   const { setting: plain } = makeSetting(testGenesis({ executionOperations: 1_000, executionBytes: 100_000 }));
   const application = { ...metered({ ...plain.application, ...(execute && { execute }) }, () => STEPS), code };
-  const setting = { ...plain, application, terms: { code: CODE } };
+  const setting = { ...plain, application, terms: { code: CODE }, versions: { rules, application: 1 } };
   let sets = makeSets(cap);
   let parent = { header: { height: 0, time: START_TIME }, bill: undefined };
   let nonce = 0;
@@ -141,6 +143,37 @@ it("A call repeats itself once a day under a cap of zero, and goes on when that 
     return findNextCallTime(state) - time;
   };
   expect(["0,", "0,", "10000000,"].map(findPauseMs)).toEqual([DAY_MS, DAY_MS, 1_000]);
+});
+
+it.each([
+  ["is raised", ",1000000000", 8, true],
+  ["is removed", "", 8, true],
+  ["becomes zero", ",0", 8, false],
+  ["stays", ",1", 8, false],
+  ["is raised under rules 7", ",1000000000", 7, false],
+])("Calls that a cap holds back are overdue until it has room: the cap %s", (_, newCap, rules, resumes) => {
+  const lanes = fc.array(fc.constantFrom("flexible", "background"), { minLength: 1, maxLength: 40, size: "max" });
+  const property = fc.property(lanes, fc.integer({ min: 2_000, max: DAY_MS / 2 }), (kinds, afterMs) => {
+    let runs = 0;
+    const execute = (_payload, _state, { scheduler, runningCall }) => {
+      if (runningCall === undefined)
+        for (const [n, kind] of kinds.entries()) scheduler.schedule(`${n}`, 0, "{}", { kind, party: `${n}` });
+      else if (runningCall.key.startsWith("held")) runs++;
+      else scheduler.schedule(`held${runningCall.key}`, 0, "{}", { kind: kinds[runningCall.key] });
+      return utf8("done");
+    };
+    const { makeBlock, state } = openChain(",1", { execute, rules });
+    /** Runs the calls of the next minute, and returns why the first of the others is overdue. */
+    const settle = ({ header: { time } }) => {
+      while (findNextCallTime(state) < time + OVERDUE_MS) ({ time } = makeBlock(FREE, [], { afterMs: 1_000 }).header);
+      return toOverdueCall(findEarliestCall(state, time), time + 1_000)?.cause;
+    };
+    expect([settle(makeBlock(FREE, [CAPPED])), runs]).toEqual(["cap", 0]);
+    expect([settle(makeBlock(FREE, [], { afterMs, newCap })), runs]).toEqual(
+      resumes ? [undefined, kinds.length] : ["cap", 0],
+    );
+  });
+  fc.assert(property, { numRuns: 10 });
 });
 
 it("A proposal that changes a cap keeps the account that waiting calls name", () => {

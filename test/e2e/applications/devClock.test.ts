@@ -23,6 +23,7 @@ export default application("fees", { fees: collection<boolean>() })
     fees.set(Math.round((time - since) / ${DAY_MS}), true);
     schedule("fee", time + ${days * DAY_MS}, "charge", { since });
   })
+  .operation("early", z.object({}), (_, __, { schedule }) => schedule("early", 1_800_000_000, "list", {}))
   .operation("list", z.object({}), (_, { fees }) => [...fees.keys()]);`;
 
 function startDev(dir: string, ...flags: string[]) {
@@ -77,6 +78,9 @@ test("The clock of cairn dev runs each call at its time, and outlasts a changed 
   const { aheadMs } = JSON.parse((await cairn("clock", "6d", "--json")).out);
   expect(Math.round(aheadMs / DAY_MS)).toBe(47);
   expect((await new CairnClient(url).for("fees").submit.list({})).result).toEqual([15, 30, 45]);
+
+  await new CairnClient(url).for("fees").submit.early({});
+  await dev.awaitOutput('warning: the scheduled call "early" runs at once: time 1800000000 is in 1970');
 });
 
 test("SIGTERM ends cairn dev while the application never returns", async () => {

@@ -105,6 +105,12 @@ test.each([
     expect(await Array.fromAsync(app.entriesAsOf("assets", { time: (migration?.time ?? 0) - 1 }))).toEqual([
       ["lamp", migration?.value],
     ]);
+    const warnings: string[] = [];
+    const warned = nodes[0].client.for("assets", { onWarning: (text) => warnings.push(text) });
+    await warned.asOf("assets", "lamp", { time: 1_800_000_000 });
+    await Array.fromAsync(warned.entriesAsOf("assets", { time: 1_800_000_000 }));
+    warnings.push((await nodes[0].client.get("/v1/collections/assets?time=1800000000")).warning);
+    expect(warnings).toEqual(Array(3).fill(expect.stringContaining("not in seconds")));
     expect(await cairn(`query ownerAt {"id":"lamp","time":${migration?.time}} --url ${nodes[0].url}`)).toContain(me);
     expect(await nodes[0].client.get(`/v1/transactions/${last.id}/changes`)).toMatchObject({
       changes: [{ key: "lamp", before: migration?.value, after: { owner: "bob" }, applicationVersion: 2 }],

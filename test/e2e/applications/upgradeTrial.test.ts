@@ -20,9 +20,10 @@ export default application("loans", { loans: collection<number, number>() })
   ${defineJob("z.object({})")}
   .operation("remind", z.object({}), onlyScheduled, () => {})
   .operation("accrue", z.object({}), repeating(3_600_000), () => {})
+  .operation("report", z.object({}), repeating(3_600_000), () => {})
   .operation("begin", z.object({}), (_, { loans, audit }, { schedule, time }) => {
     for (let id = 0; id < 510; id++) loans.set(id, id);
-    for (const name of ["remind", "accrue"]) schedule("next " + name, time + 3_600_000, name, {});
+    for (const name of ["remind", "accrue", "report"]) schedule("next " + name, time + 3_600_000, name, {});
     audit.start("spring", {});
   });`,
 );
@@ -65,15 +66,18 @@ test(
 
     const rated = "z.object({ rate: z.int() })";
     const accrue = `.operation("accrue", ${rated}, repeating(3_600_000), () => {})`;
-    await pack("fixed", `.nextVersion({}, { loans: (sum) => 100 * sum })${defineJob(rated)}${accrue}`);
+    const report = `.operation("report", z.object({}), repeating(60_000), () => {})`;
+    await pack("fixed", `.nextVersion({}, { loans: (sum) => 100 * sum })${defineJob(rated)}${accrue}${report}`);
     const refused = await propose("fixed.cairn");
     expect(refused).toContain("the migration to version 2 has failed; it begins again");
     expect(refused).toMatch(/operations with another input +accrue\n/);
-    expect(refused).toMatch(/refuses 1 of 2 waiting calls.*\n.* next accrue: .*rate/);
+    expect(refused).toMatch(/refuses 1 of 3 waiting calls.*\n.* next accrue: .*rate/);
     expect(refused).toMatch(/refuses 1 of 1 failed calls.*\n {2}cairn\/job\/audit\/spring: /);
     expect(refused).toMatch(/status 1$/);
 
-    expect(await propose("fixed.cairn --force")).toMatch(/in the background\n.*\nloans +510 +\d+ +node0[^]*status 0$/);
+    const repaired = await propose("fixed.cairn --force");
+    expect(repaired).toContain('"next report" sooner, but its waiting run stays at');
+    expect(repaired).toMatch(/in the background\n.*\nloans +510 +\d+ +node0[^]*status 0$/);
     await vi.waitFor(() => expect(api.status().migration).toBeUndefined(), 60_000);
 
     await pack("again", `.nextVersion({}, { loans: (sum) => 100 * sum }, { version: 3 })`);

@@ -1,4 +1,4 @@
-/** A running node reports the scheduled calls and jobs that fail. */
+/** A running node reports the scheduled calls and jobs that fail or are overdue. */
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
@@ -26,6 +26,7 @@ const fees = application("fees", { members: collection<number>() })
     for (let i = 0; i < count; i++) schedule(`fee/${i}`, time, "charge", i);
     schedule("later", time + 86_400_000, "charge", -1);
   })
+  .operation("poll", z.int(), (n, _, { schedule }) => void (n > 0 && schedule("poll", 0, "poll", n - 1)))
   .operation("waive", z.int(), (i, _, { cancel }) => void cancel(`fee/${i}`))
   .operation("charge", z.int(), onlyScheduled, (i) => fail("NO_FUNDS", `account ${i} is empty`));
 
@@ -72,6 +73,17 @@ test("A failed job shows by its own name, with its entry", async () => {
   const { jobs, nextJob } = await list({});
   expect(jobs).toMatchObject([{ name: "audit", id: "june", status: "failed", entries: 1 }]);
   expect(await list({ jobCursor: nextJob })).toMatchObject({ jobs: [{ id: "may" }], nextJob: null });
+});
+
+test("A call that a cap holds back is a problem, and runs when the cap is raised", async () => {
+  const { api, submit, setCap } = await start("capped");
+  const findOverdue = () => api.status().problems?.find(({ code }) => code === "SCHEDULED_CALL_OVERDUE")?.message;
+  await setCap(1);
+  await submit.poll(2);
+  await eventually(findOverdue).toMatch(/"poll" has been due since .*: the cap of node0 holds it back until/);
+  await setCap(1e9);
+  await eventually(() => api.status().scheduled).toBeUndefined();
+  await eventually(findOverdue).toBeUndefined();
 });
 
 test.skipIf(CHROMIUM === undefined)("The explorer lists failures, jobs and waiting calls", async () => {

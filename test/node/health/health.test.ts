@@ -4,6 +4,7 @@ import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { makeJointSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import type { ProducerState, ReplicaStatus } from "../../../consensus/replica/types.ts";
 import { type HealthFacts, computeHealth } from "../../../src/node/health/health.ts";
+import { OVERDUE_MS, toOverdueCall } from "../../../src/node/health/overdueCall.ts";
 import { estimateChainHeight } from "../../../src/node/health/heightEstimate.ts";
 import type { KnownReport } from "../../../consensus/replica/gossip/healthReports.ts";
 
@@ -346,5 +347,38 @@ describe("A migration in one step", () => {
   test("is reported to others only by the nodes that execute it", () => {
     expect(look(waiting).own).toEqual([]);
     expect(look({ migration: { status, runsHere: true } }).own).toEqual(["MIGRATION_STOPS_WRITES"]);
+  });
+});
+
+describe("A scheduled call", () => {
+  const sets = makeSingleSet(makeConfiguration([A, B, C], {}, undefined, { clauses: `cap/${B}=3,1,\n` }));
+  const capped = { cause: "cap", until: NOW + DAY_MS };
+  function findProblem(call, changes) {
+    const overdueCall = toOverdueCall(
+      { key: "fee", dueAt: NOW - OVERDUE_MS, blockTime: NOW, account: 3, ...call },
+      NOW,
+    );
+    return look({ sets, overdueCall, ...changes }).problems.find(({ code }) => code === "SCHEDULED_CALL_OVERDUE");
+  }
+
+  test.each([
+    ["more calls are due", "backlog", {}, {}],
+    ["the cap of node b", "cap", { dueAt: NOW, hold: capped }, {}],
+    ["jobs rest", "rest", { hold: { cause: "rest", until: NOW } }, {}],
+    ["no irreversible block", "noBlocks", { blockTime: NOW - DAY_MS }, {}],
+    ["too few producers vote", "noBlocks", {}, { notVoting: new Map([B, C].map((key) => [key, "recovering"])) }],
+  ])("is overdue with its cause: %s", (words, cause, call, changes) => {
+    expect(findProblem(call, changes)).toMatchObject({
+      message: expect.stringContaining(words),
+      facts: { key: "fee", cause },
+    });
+  });
+
+  test.each([
+    ["before its time", { dueAt: NOW + 1, hold: capped }, {}],
+    ["after a short delay", { dueAt: NOW - OVERDUE_MS + 1 }, {}],
+    ["at a node that is behind", {}, { replica: replicaOf({ sync: { state: "syncing", target: 1_000 } }) }],
+  ])("is not overdue %s", (_, call, changes) => {
+    expect(findProblem(call, changes)).toBeUndefined();
   });
 });

@@ -14,7 +14,7 @@ import { isFailureReceipt } from "../../../chain/execution/failureReceipt.ts";
 import { CHAIN_PARTY, listFirstWaitingCalls } from "../../../chain/execution/schedule.ts";
 import { getUsageCaps } from "../../../chain/producers/usageCaps.ts";
 import type { ProducerSets } from "../../../chain/producers/producerSets.ts";
-import { SHARE_RULES } from "../../../chain/versions.ts";
+import { MISSED_RUN_RULES, SHARE_RULES } from "../../../chain/versions.ts";
 import { RuleBroken } from "../violation.ts";
 
 /** Maximum time after its block to which the chain may postpone a call that was scheduled by another call, ms. */
@@ -39,6 +39,8 @@ interface Call {
   readonly latestAt: number;
   /** The time that the application has requested for the call. */
   readonly plannedAt: number;
+  /** The time up to which the call's repetitions are left out [Q9]. */
+  readonly skipsUntil: number | undefined;
   /**
    * Hex suffix of the call's nonce: the block height, transaction index and ordinal at which the call was scheduled.
    */
@@ -51,6 +53,7 @@ interface Caller {
   readonly index: number;
   readonly time: number;
   readonly author?: string | undefined;
+  readonly call?: Call | undefined;
   /**
    * The party (owner of a call queue) inherited by all calls that this caller schedules. Undefined for a client's
    * transaction.
@@ -72,6 +75,7 @@ export class ScheduledCallOracle {
   #migration: { readonly time: number; readonly actions: Action[] } | undefined;
   #height = 0;
   #hasKinds = false;
+  #skipsEarlierRuns = false;
   /**
    * True once any member has had a resource quota (cap). Call order is then not checked, because calls charged to
    * different quotas are unordered and the model does not know who is charged.
@@ -117,6 +121,7 @@ export class ScheduledCallOracle {
     const { height, time } = header;
     this.#height = height;
     this.#hasKinds = rules >= SHARE_RULES;
+    this.#skipsEarlierRuns = rules >= MISSED_RUN_RULES;
     this.#hadCaps ||= getUsageCaps(sets).size > 0;
     if (this.#migration !== undefined)
       this.#applySchedulerActions(this.#migration.actions, {
@@ -134,7 +139,7 @@ export class ScheduledCallOracle {
       const call = this.#popCall(decoded.value, time);
       if (call === undefined || call.kind === "background") this.#assertNoDeadlineDue(time);
       const actions = this.#actions.get(toHex(transactionIds.subarray(32 * index, 32 * index + 32))) ?? [];
-      const caller = { height, index, time, author: decoded.value.author, party: call?.party };
+      const caller = { height, index, time, author: decoded.value.author, party: call?.party, call };
       if (!isFailureReceipt(getElement(receipts, index))) this.#applySchedulerActions(actions, caller);
       else if (call !== undefined && this.#hasKinds) this.#onCallFailed(call, actions, caller);
       this.#mayForgetFailures ||= this.#failed.size > FAILURES_KEPT;
@@ -204,13 +209,24 @@ export class ScheduledCallOracle {
   }
 
   /** Returns the call that an action schedules or retries. */
-  #findTargetCall(action: Action, { party, author }: Caller): Omit<Call, "latestAt" | "origin"> | undefined {
+  #findTargetCall(
+    action: Action,
+    { party, author, call, time }: Caller,
+  ): Omit<Call, "latestAt" | "origin"> | undefined {
     if (action.does === "schedule") {
       const kind = (this.#hasKinds ? action.kind : undefined) ?? (party === undefined ? "deadline" : undefined);
+      const repeats = action.repeats === true && action.key === call?.key;
+      let at = Math.max(0, Math.ceil(action.at));
+      if (repeats && call.skipsUntil !== undefined && action.at <= call.skipsUntil) {
+        const intervalMs = Math.max(1, at - call.plannedAt);
+        at = call.plannedAt + intervalMs * Math.ceil((call.skipsUntil + 1 - call.plannedAt) / intervalMs);
+      }
       return {
         ...action,
         kind,
-        plannedAt: Math.max(0, Math.ceil(action.at)),
+        at,
+        plannedAt: at,
+        skipsUntil: this.#skipsEarlierRuns && kind === "flexible" && !repeats && at < time ? time : undefined,
         party: party ?? action.party ?? author ?? "",
       };
     }

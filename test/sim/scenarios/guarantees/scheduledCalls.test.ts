@@ -75,6 +75,19 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     assertStatesMatchModel(cluster.simulation);
   });
 
+  it.each([1, 4])("An idle chain of %i runs a call as soon as the cap that holds it back is removed", (producers) => {
+    const cluster = Cluster.open(producers, { engine, tested, changes: "proposed" });
+    const countRuns = () => viewOf(cluster, 0).rung.get("a")?.length;
+    cluster.simulation.proposeTerms(0, { private: true, clauses: `cap/${cluster.node(0).key}=0,,1\n` });
+    cluster.advance(3_000);
+    commit(cluster, 0, { set: { id: "a", at: 0, call: "repeat" } });
+    cluster.advance(5_000);
+    expect(countRuns()).toBe(1);
+    cluster.simulation.proposeClauses(0, { revision: "2" });
+    cluster.runUntil("the call runs again", () => countRuns() > 1, INCLUSION_MAX_MS);
+    assertStatesMatchModel(cluster.simulation);
+  });
+
   it("Trusted code schedules nothing, and a waiting call fails without it, so differing results stall nothing", () => {
     let runs = 0;
     const nonce = encodeScheduledNonce(START_TIME_MS + 3_000, { height: 0, index: 0, ordinal: 0 });
