@@ -34,9 +34,7 @@ import {
 import { formatRebuildAdvice } from "../../chain/state/rebuildAdvice.ts";
 import type { StateFlush } from "./types.ts";
 import { getDedupExtensionMs } from "../../chain/producers/clauses.ts";
-
-/** Transactions that are executed again between two flushes. This bounds the memory that a long replay needs. */
-const REPLAY_FLUSH_TRANSACTIONS = 20_000;
+import { measureReplayedBlock, REPLAY_BATCH_BYTES } from "../../chain/execution/replayBatch.ts";
 
 export interface RestoreSource {
   readonly genesis: Genesis;
@@ -185,18 +183,19 @@ function* replay(
 ): Generator<StateFlush | RestoreProgress, void, void> {
   let parent = source.readBlock(applied);
   let run: { block: Block; undo: BlockUndo; receipts: Uint8Array }[] = [];
-  let transactions = 0;
+  let bytes = 0;
   for (let height = applied + 1; height <= source.irreversibleHeight; height++) {
     const block = source.readBlock(height);
     const [setsBefore, sets] = [height - 1, height].map((at) => getSetsAt(source.producerSets, at)) as [
       ProducerSets,
       ProducerSets,
     ];
-    run.push({ block, ...replayBlock(setting, block, parent, { sets, setsBefore }) });
-    transactions += block.transactions.count;
+    const { undo, receipts } = replayBlock(setting, block, parent, { sets, setsBefore });
+    run.push({ block, undo, receipts });
+    bytes += measureReplayedBlock(block, undo, receipts);
     parent = block;
     yield { phase: "replay", count: height };
-    if (transactions < REPLAY_FLUSH_TRANSACTIONS && height < source.irreversibleHeight) continue;
+    if (bytes < REPLAY_BATCH_BYTES && height < source.irreversibleHeight) continue;
     const undos = run.map((each) => each.undo);
     yield {
       height,
@@ -212,7 +211,7 @@ function* replay(
     setting.state.onFlushed(height, undos);
     setting.duplicates.expireBelow(block.header.time - source.genesis.limits.expiryAheadMs, height);
     run = [];
-    transactions = 0;
+    bytes = 0;
   }
 }
 

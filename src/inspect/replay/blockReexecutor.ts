@@ -4,7 +4,7 @@
  */
 import { randomInt } from "node:crypto";
 import { ok, type Result } from "../../../base/result.ts";
-import type { Application } from "../../../chain/execution/application.ts";
+import type { Application, StateView } from "../../../chain/execution/application.ts";
 import { type Block, hashAttachment } from "../../../chain/block/block.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
@@ -29,6 +29,7 @@ import {
   describeMissingVersionOrCode,
   findMissingVersionOrCode,
   describeSubstituteCode,
+  resolveApplication,
 } from "../../../chain/execution/codeSelection.ts";
 import { describeNondeterminism } from "../../application/faultMessages.ts";
 import { applicationByName } from "../../application/loading/applicationByName.ts";
@@ -38,10 +39,7 @@ import type { DerivedWrite, StorageError } from "../../storage/types.ts";
 import { FaultFound, type FaultKind, type FaultLocation } from "../verificationReport.ts";
 import { buildTreeForTimeSlice } from "../../../chain/state/stateRoot.ts";
 import type { Anchor } from "./chainVerifier.ts";
-
-/** Number of transactions, and of bytes, after which a batch of blocks is written. */
-const BATCH_TRANSACTIONS = 20_000;
-const BATCH_BYTES = 32 * 1024 * 1024;
+import { measureReplayedBlock } from "../../../chain/execution/replayBatch.ts";
 
 interface ReexecutionOptions {
   readonly genesis: Genesis;
@@ -70,7 +68,6 @@ export class BlockReexecutor {
   #undos: BlockUndo[] = [];
   /** Receipts and transaction ids of the current batch, if they are to be stored. */
   #blocks: DerivedWrite["blocks"][number][] = [];
-  #transactions = 0;
   #bytes = 0;
   #difference: ExecutionDifference | undefined;
   #writing: WriteBatch | undefined;
@@ -121,8 +118,6 @@ export class BlockReexecutor {
     };
     const index = this.#isKept && anchor === undefined;
     this.#store = await DerivedStore.open(dir, { onStateApplied: onApplied, onError }, { chainId, index });
-    // Built-in applications are known to be deterministic, so they skip the determinism check.
-    const isBuiltIn = applicationByName(application.name) !== undefined;
     this.#setting = {
       application,
       engine,
@@ -132,7 +127,6 @@ export class BlockReexecutor {
       applicationHeight: continues?.applicationHeight,
       state: new State(toCoreStateReader(this.#store), this.height),
       duplicates,
-      differs: isBuiltIn ? undefined : (difference) => void (this.#difference ??= difference),
     };
   }
 
@@ -163,6 +157,11 @@ export class BlockReexecutor {
     return duplicates.firstHeight ?? this.height;
   }
 
+  /** The state that execution has produced so far. */
+  get state(): StateView {
+    return this.#setting.state;
+  }
+
   /** Reads a key from the state that execution has produced so far. */
   read(key: string): Uint8Array | undefined {
     return this.#setting.state.get(key);
@@ -180,7 +179,7 @@ export class BlockReexecutor {
     };
     const lacking = findMissingVersionOrCode(this.#setting.application, this.#sets, this.#setting);
     if (lacking !== undefined) fail("version", describeMissingVersionOrCode("this program", lacking));
-    const execution = new BlockExecution(this.#setting, {
+    const execution = new BlockExecution(this.#chooseEnvironment(), {
       ...toExecutionContext(block, this.#parent),
       sets: this.#sets,
       setsBefore: this.#setsBefore,
@@ -215,15 +214,22 @@ export class BlockReexecutor {
     this.#undos.push(outcome.undo);
     if (this.#isKept)
       this.#blocks.push({ height, receipts: outcome.receipts.buffer, transactionIds: block.transactionIds });
-    this.#transactions += block.transactions.count;
-    this.#bytes += block.body.length;
+    this.#bytes += measureReplayedBlock(block, outcome.undo, outcome.receipts.buffer);
     return outcome;
   }
 
-  get isBatchFull(): boolean {
-    return (
-      this.#transactions >= BATCH_TRANSACTIONS || this.#bytes >= BATCH_BYTES || this.#undos.length >= BATCH_TRANSACTIONS
-    );
+  /** Has trusted code executed twice, to find what is not deterministic. Built-in and isolated code always is. */
+  #chooseEnvironment(): ExecutionEnvironment {
+    const setting = this.#setting;
+    const code = resolveApplication(setting.application, this.#sets, setting);
+    const isIsolated = code.ok && code.value.usedSteps !== undefined;
+    if (isIsolated || applicationByName(setting.application.name) !== undefined) return setting;
+    return { ...setting, differs: (difference) => void (this.#difference ??= difference) };
+  }
+
+  /** Memory of the results that {@link flushBatch} has yet to write. */
+  get batchBytes(): number {
+    return this.#bytes;
   }
 
   /** Starts writing the current batch, once the previous one is written. */
@@ -237,7 +243,7 @@ export class BlockReexecutor {
     this.#writing = { height, undos: this.#undos };
     this.#undos = [];
     this.#blocks = [];
-    this.#transactions = this.#bytes = 0;
+    this.#bytes = 0;
     this.trimDuplicateWindow();
   }
 

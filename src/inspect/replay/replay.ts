@@ -3,6 +3,7 @@
  * and entry history.
  */
 import type { Block } from "../../../chain/block/block.ts";
+import { REPLAY_BATCH_BYTES } from "../../../chain/execution/replayBatch.ts";
 import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
 import { hashReceipts } from "../../../chain/history/historyPage.ts";
 import type { LoadedBlock } from "../exportChain.ts";
@@ -14,6 +15,8 @@ import { BlockReexecutor } from "./blockReexecutor.ts";
 
 /** Time after which an audit saves a checkpoint, ms. An interruption loses that much work. */
 const CHECKPOINT_INTERVAL_MS = 2_000;
+/** Memory for the results of uncommitted blocks. */
+const UNCOMMITTED_MAX_BYTES = 8 * REPLAY_BATCH_BYTES;
 
 /** Reads irreversible blocks starting at height `from`. The replay skips any lower blocks that it yields. */
 export type BlockStreamReader = (from: number) => AsyncIterable<LoadedBlock> | Iterable<LoadedBlock>;
@@ -107,7 +110,7 @@ export class ChainReplay {
       await this.#sink.onBlock?.(this, { ...read, receipts });
       if (verifier.isBusy) await verifier.awaitSignatureQueueCapacity();
       const isDue = audit !== undefined && performance.now() > flushedAt + CHECKPOINT_INTERVAL_MS;
-      if (!isDue && this.execution?.isBatchFull !== true) continue;
+      if (!isDue && (this.execution?.batchBytes ?? 0) < REPLAY_BATCH_BYTES) continue;
       await this.#flush();
       flushedAt = performance.now();
     }
@@ -125,6 +128,7 @@ export class ChainReplay {
 
   /**
    * Verifies and executes the next block. `onEnd` may also add uncommitted blocks, which are not written to state.db.
+   * Their results stay in memory, so those beyond {@link UNCOMMITTED_MAX_BYTES} are only verified.
    * @returns the block's receipts
    */
   async add({ block, certificate, receipts }: LoadedBlock, isIrreversible: boolean): Promise<Uint8Array | undefined> {
@@ -142,6 +146,7 @@ export class ChainReplay {
       throw new FaultFound("receipts", "they do not have the root in the block's header", { height, id });
     if (height === anchor?.block.header.height) verifier.adoptStartingCheckpoint(anchor);
     if (height < this.#executedFrom) return receipts;
+    if (!isIrreversible && (this.execution?.batchBytes ?? 0) > UNCOMMITTED_MAX_BYTES) return receipts;
     const outcome = this.execution?.execute(block, (index) => this.#sink.onTransaction?.(this, index));
     // Before running application code that this block introduces, waits until its approval signatures are verified.
     if (block.nextConfiguration?.code !== undefined) await verifier.awaitSignatureChecks();
@@ -150,10 +155,12 @@ export class ChainReplay {
 
   /** Reports what has been checked so far. */
   buildReport(height = this.verifier.height): VerificationReport {
+    const executedTo = Math.min(height, this.execution?.height ?? height);
     const checks = [
       ...listCheckIfRangeNonEmpty("signatures", this.#checkedFrom, Math.min(height, this.#executedFrom - 1)),
       ...(this.#base.anchor?.checks ?? []),
-      ...listCheckIfRangeNonEmpty("executed", this.#executedFrom, height),
+      ...listCheckIfRangeNonEmpty("executed", this.#executedFrom, executedTo),
+      ...listCheckIfRangeNonEmpty("signatures", executedTo + 1, height),
     ];
     return { ok: true, ...this.verifier.counts, checks };
   }
