@@ -1,31 +1,26 @@
 /**
- * Backs up private documents, separately from the blocks and the manifest so that they can be erased. A run copies only
- * changes. A document is deleted only when the node reports its erasure, so a node that lost its disk cannot empty the
- * backup.
+ * Backs up private documents, separately from the blocks so that they can be erased. A run copies the files that the
+ * backup lacks. A document is deleted only when the node reports its erasure, so a node that lost its disk cannot empty
+ * the backup.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { z } from "zod";
 import { getDocumentsDir } from "../storage/documents/folder.ts";
-import {
-  type DocumentFile,
-  EncryptedFileStore,
-  removePath,
-  writeMarker,
-} from "../storage/documents/encryptedFileStore.ts";
+import { type DocumentFile, EncryptedFileStore, removePath } from "../storage/documents/encryptedFileStore.ts";
+import { isRequested, type PendingFiles, type UploadedFile } from "../storage/documents/pendingFiles.ts";
 import { getErrorMessage } from "../system/systemError.ts";
-import { readJsonValue } from "../system/textFile.ts";
-import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
+import { uploadsSchema } from "./backupFolder.ts";
 import type { DocumentSource } from "./documentSource.ts";
 import type { BackupRun } from "./backupRun.ts";
+import { RECHECK_FILE } from "./scrubFiles.ts";
 
-const CURSOR_FILE = "cursor.json";
 /** Number of failed files after which a run stops copying, and only applies erasures. */
 const FAILURES_MAX = 20;
-/** A node deletes a file before its index has the erasure. So after a failure, a run looks for an erasure this often. */
-const ERASURE_POLLING = { tries: 25, ms: 200 };
-const cursorSchema = z.object({ epoch: z.string(), cursor: z.int().min(0) });
+/** A file that the node cannot give may be on its way, or about to be listed as erased. A run asks again this often. */
+const POLLING = { tries: 25, ms: 200 };
+/** Release 0.5.0 keeps these records of what it has copied. */
+const LEGACY_NAMES = ["cursor.json", "inventory"];
 
 /**
  * Counts of one backup run: the document files and bytes added, and the documents deleted because the node erased them.
@@ -36,16 +31,19 @@ export interface SavedDocuments {
   erased: number;
 }
 
-export interface CheckedDocuments {
-  readonly organisations: readonly string[];
-  readonly files: number;
-  readonly bytes: number;
-  /** Paths of the files that are missing or do not match their root hashes. */
-  readonly damaged: readonly string[];
+interface DocumentRun {
+  readonly run: BackupRun;
+  readonly source: DocumentSource;
+  readonly saved: SavedDocuments;
+}
+
+/** Opens a backup's uploads, which waiting requests name. */
+export function openSavedUploads(folder: string): EncryptedFileStore {
+  return new EncryptedFileStore(join(getDocumentsDir(folder), "waiting"));
 }
 
 /**
- * Updates the backup's documents, and records failures in `run.problems`.
+ * Updates the backup's documents and their entry in `run.manifest`, and records failures in `run.problems`.
  * @returns undefined if the node has never stored documents
  */
 export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | undefined> {
@@ -53,123 +51,122 @@ export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | un
   const { name, documents: source } = run.source;
   const files = new EncryptedFileStore(getDocumentsDir(folder));
   const saved = { files: 0, bytes: 0, erased: 0 };
+  // The manifest names the holder even if its documents cannot be listed, so that a check misses them.
+  let holdsFor = [...(run.manifest.documents?.organisations ?? []), ...(source?.organisations ?? [])];
+  let uploads = run.manifest.documents?.uploads ?? [];
   try {
-    const { organisations = [], epoch = "" } = (await source?.list(Number.MAX_SAFE_INTEGER)) ?? {};
-    const foreign = files.listOrganisations().filter((each) => !organisations.includes(each));
+    const { organisations = [], pending } = (await source?.list(Number.MAX_SAFE_INTEGER)) ?? {};
+    holdsFor = [...new Set([...files.listOrganisations(), ...organisations])];
+    const foreign = holdsFor.filter((each) => !organisations.includes(each));
     if (foreign.length > 0) {
       const why = `${files.folder} has documents of ${foreign.join(", ")}, whose erasures ${name} does not follow`;
       problems.push(`${why}. The blocks are saved\nBack up a node that holds these documents, or delete that folder`);
     }
     if (source === undefined || organisations.length === 0) return undefined;
     for (const each of organisations) await files.addOrganisation(each);
-    await removePath(files.partial);
-    await copyDocumentChanges(run, source, files, readCursor(files, epoch), saved);
+    for (const each of LEGACY_NAMES) await removePath(join(files.folder, each));
+    for (const { partial } of [files, openSavedUploads(folder)]) await removePath(partial);
+    if (pending !== undefined) uploads = await copyUploads({ run, source, saved }, uploads, pending);
+    await copyStoredFiles({ run, source, saved }, files, pending?.lacking ?? []);
   } catch (error) {
     problems.push(`the blocks are saved, but not all documents of ${name}: ${getErrorMessage(error)}`);
+    // An earlier upload may be the only copy of a document that has been attached since.
+    uploads = listDistinct([...(run.manifest.documents?.uploads ?? []), ...uploads]);
+  } finally {
+    const documents = {
+      organisations: [...new Set(holdsFor)],
+      uploads: uploads.filter(({ id }) => !files.hasTombstone(id)),
+    };
+    run.manifest = { ...run.manifest, documents: holdsFor.length === 0 ? undefined : documents };
   }
   return saved;
 }
 
-async function copyDocumentChanges(
-  run: BackupRun,
-  source: DocumentSource,
+/** Deletes the uploads that the manifest does not list, because their requests have ended. */
+export async function removeEndedUploads({ folder, manifest }: BackupRun): Promise<void> {
+  const store = openSavedUploads(folder);
+  const listed = new Set(manifest.documents?.uploads.map(({ id }) => id));
+  for await (const { id } of store.listDocuments()) if (!listed.has(id)) await store.erase(id);
+}
+
+/** @returns the uploads that the backup must have: the node's, and earlier ones whose requests still wait */
+async function copyUploads(
+  context: DocumentRun,
+  earlier: readonly UploadedFile[],
+  pending: PendingFiles,
+): Promise<UploadedFile[]> {
+  const { run, source } = context;
+  const store = openSavedUploads(run.folder);
+  const failures = new Map<UploadedFile, string>();
+  for (const upload of uploadsSchema.parse(pending.uploads))
+    await copyFile(context, store, upload).catch((error: unknown) => failures.set(upload, getErrorMessage(error)));
+  // A copy also fails if its request has ended meanwhile.
+  const current = (failures.size > 0 && (await source.list(Number.MAX_SAFE_INTEGER)).pending) || pending;
+  const requested = new Set(current.requested);
+  for (const [{ id }, why] of [...failures].filter(([each]) => isRequested(requested, each)).slice(0, FAILURES_MAX))
+    run.problems.push(`the upload of ${id} is not saved: ${why}\nRun this command again`);
+  return listDistinct([...earlier, ...pending.uploads]).filter((upload) => isRequested(requested, upload));
+}
+
+function listDistinct(uploads: readonly UploadedFile[]): UploadedFile[] {
+  return [...new Map(uploads.map((upload) => [formatFileName(upload), upload])).values()];
+}
+
+function formatFileName({ id, root }: DocumentFile): string {
+  return `${id}/${root}`;
+}
+
+/** Copies the node's stored files, applies its erasures, and waits a little for the files that it lacks. */
+async function copyStoredFiles(
+  context: DocumentRun,
   files: EncryptedFileStore,
-  from: number,
-  saved: SavedDocuments,
+  lacking: readonly DocumentFile[],
 ): Promise<void> {
-  const inventory = openDocumentInventory(files);
-  const copyFile = async (file: DocumentFile): Promise<void> => {
-    if (files.hasTombstone(file.id)) return;
-    if ((await files.verify(file)) !== undefined) return writeMarker(inventory.getFilePath(file));
-    const path = files.getFilePath(file);
-    const isRepair = existsSync(path) || existsSync(inventory.getFilePath(file));
-    if (!(await files.storeFromStream(file, source.read(file))))
-      throw new Error("its file is damaged; open the document on that node, which then fetches it again");
-    await writeMarker(inventory.getFilePath(file));
-    if (isRepair) run.repaired.push(path);
-    saved.bytes += file.bytes;
-    run.onProgress({ step: "documents", done: ++saved.files, total: 0 });
-  };
   const failures = new Map<string, string>();
-  let hasSkipped = false;
-  let polls = 0;
-  for (let after = from, epoch: string | undefined, isDone = false; !isDone;) {
-    const page = await source.list(after);
+  for (const file of lacking)
+    if (!(await files.has(file)))
+      failures.set(formatFileName(file), "the node lacks this file; let it fetch the file, or back up another holder");
+  let [failedCopies, polls, hasSkipped] = [0, 0, false];
+  for (let after = 0, epoch: string | undefined, isDone = false; !isDone;) {
+    const page = await context.source.list(after);
     if (page.epoch !== (epoch ??= page.epoch)) throw new Error("its index has changed; run this command again");
     for (const entry of page.entries) {
       if ("erased" in entry) {
-        await inventory.erase(entry.id);
-        if (await files.erase(entry.id)) saved.erased++;
-        await files.writeTombstone(entry.id);
-        failures.delete(entry.id);
-      } else if (failures.size >= FAILURES_MAX) hasSkipped = true;
+        // The tombstone comes first, so that a check at the same time does not miss the files.
+        if (!files.hasTombstone(entry.id)) await files.writeTombstone(entry.id);
+        if (await files.erase(entry.id)) context.saved.erased++;
+        for (const name of failures.keys()) if (name.startsWith(entry.id)) failures.delete(name);
+      } else if (failedCopies >= FAILURES_MAX) hasSkipped = true;
       else
-        await copyFile(entry).catch((error: unknown) =>
-          failures.set(entry.id, `${entry.id}: ${getErrorMessage(error)}`),
-        );
+        try {
+          if (!files.hasTombstone(entry.id)) await copyFile(context, files, entry);
+          if (failures.delete(formatFileName(entry))) polls = 0;
+        } catch (error) {
+          failedCopies++;
+          failures.set(formatFileName(entry), getErrorMessage(error));
+        }
     }
     after = page.cursor;
-    if (failures.size === 0 && !hasSkipped)
-      writeAtomically(join(files.folder, CURSOR_FILE), formatJsonFile({ epoch, cursor: after }));
     if (!page.isLast) continue;
-    isDone = failures.size === 0 || ++polls > ERASURE_POLLING.tries;
-    if (!isDone) await sleep(ERASURE_POLLING.ms);
+    isDone = failures.size === 0 || ++polls > POLLING.tries;
+    if (!isDone) await sleep(POLLING.ms);
   }
-  if (failures.size > 0 || hasSkipped) throw new Error([...failures.values(), "Run this command again"].join("\n"));
+  const lines = [...failures].slice(0, FAILURES_MAX).map(([name, why]) => `${name}: ${why}`);
+  if (failures.size > 0 || hasSkipped) throw new Error([...lines, "Run this command again"].join("\n"));
 }
 
-/** Opens the inventory, which has an empty marker for each saved file so that a check can detect deleted files. */
-function openDocumentInventory({ folder }: EncryptedFileStore): EncryptedFileStore {
-  return new EncryptedFileStore(join(folder, "inventory"));
-}
-
-function readCursor({ folder }: EncryptedFileStore, epoch: string): number {
-  try {
-    const read = cursorSchema.parse(readJsonValue(join(folder, CURSOR_FILE)));
-    return read.epoch === epoch ? read.cursor : 0;
-  } catch {
-    return 0;
-  }
-}
-
-/** Makes the next backup run verify all files, and copy those that are damaged or absent. */
-export function resetDocumentCursor(folder: string): Promise<void> {
-  return removePath(join(getDocumentsDir(folder), CURSOR_FILE));
-}
-
-export function listBackupOrganisations(folder: string): string[] {
-  return new EncryptedFileStore(getDocumentsDir(folder)).listOrganisations();
-}
-
-/**
- * Verifies every document file in a backup against its root hash. Rejects with a system error.
- * @param dir directory of a new node, which receives the intact files and builds its own index
- * @returns undefined if the backup has no documents
- */
-export async function checkDocuments(
-  folder: string,
-  dir: string | undefined,
-  onFile: (count: number) => void,
-): Promise<CheckedDocuments | undefined> {
-  const files = new EncryptedFileStore(getDocumentsDir(folder));
-  const target = dir === undefined ? undefined : new EncryptedFileStore(getDocumentsDir(dir));
-  const checked = { organisations: files.listOrganisations(), files: 0, bytes: 0, damaged: [] as string[] };
-  if (checked.organisations.length === 0) return undefined;
-  for (const name of checked.organisations) await target?.addOrganisation(name);
-  // Skip documents with a tombstone: a copy of the backup made by a tool that never deletes still has their files.
-  const listLive = ({ id, files: all }: { id: string; files: DocumentFile[] }) => (files.hasTombstone(id) ? [] : all);
-  for await (const document of files.listDocuments())
-    for (const file of listLive(document)) {
-      if (await (target?.storeFromStream(file, files.read(file)) ?? files.verify(file))) {
-        checked.bytes += file.bytes;
-        onFile(++checked.files);
-      } else checked.damaged.push(files.getFilePath(file));
-    }
-  for await (const document of openDocumentInventory(files).listDocuments())
-    checked.damaged.push(
-      ...listLive(document)
-        .map((file) => files.getFilePath(file))
-        .filter((path) => !existsSync(path)),
-    );
-  return checked;
+/** Copies a file unless the backup has it. Its size decides that, and after a failed check its hash does. */
+async function copyFile(
+  { run, source, saved }: DocumentRun,
+  store: EncryptedFileStore,
+  file: DocumentFile,
+): Promise<void> {
+  if (await (existsSync(join(run.folder, RECHECK_FILE)) ? store.verify(file) : store.has(file))) return;
+  const path = store.getFilePath(file);
+  const isRepair = existsSync(path);
+  if (!(await store.storeFromStream(file, source.read(file))))
+    throw new Error("its file is damaged; open the document on that node, which then fetches it again");
+  if (isRepair) run.repaired.push(path);
+  saved.bytes += file.bytes;
+  run.onProgress({ step: "documents", done: ++saved.files, total: 0 });
 }

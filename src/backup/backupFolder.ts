@@ -6,6 +6,7 @@ import { createHash } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { z } from "zod";
+import { isDocumentId } from "../../chain/documents/records.ts";
 import { type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
 import { MANIFEST_FILE, PAGE_FILE_SUFFIX } from "../storage/history/pageFile.ts";
 import { NODE_FILES } from "../directory/nodeDirectory.ts";
@@ -18,6 +19,8 @@ import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 import { RepeatedName } from "../../base/jsonText.ts";
 
 export const BACKUP_FORMAT = "cairn-backup/3";
+/** Format 3 with the member `documents`. Only a holder's manifest is written in it, so release 0.5.0 reads the others. */
+const HOLDER_FORMAT = "cairn-backup/4";
 export const PART_NAME = /^(\d{10,16})-(\d{10,16})-[0-9a-f]{8}\.pages$/;
 export const OLD_PART_NAME = /^\d+\.blocks$/;
 export const SNAPSHOT_NAME = /^\d{10,16}\.snapshot$/;
@@ -62,8 +65,20 @@ const commonSchema = z.strictObject({
   code: z.array(hashSchema),
 });
 
+const organisationSchema = z.string().regex(/^[a-z0-9-]{1,40}$/);
+export const uploadsSchema = z.array(
+  z.object({
+    id: z.string().refine(isDocumentId),
+    organisation: organisationSchema,
+    root: hashSchema,
+    bytes: countSchema,
+  }),
+);
+
 const manifestSchema = commonSchema.extend({
-  format: z.literal(BACKUP_FORMAT),
+  format: z.literal([BACKUP_FORMAT, HOLDER_FORMAT]).transform((): typeof BACKUP_FORMAT => BACKUP_FORMAT),
+  /** The organisations whose private documents the backup must have, and the uploads that waiting requests name. */
+  documents: z.strictObject({ organisations: z.array(organisationSchema), uploads: uploadsSchema }).optional(),
   /** The initial snapshot, if the backup began on a node that lacked the earliest blocks. Audits replay from it. */
   base: entrySchema.extend({ file: z.literal(BASE_FILE) }).optional(),
   /** The newest snapshot; absent if `base` is the only one. */
@@ -149,11 +164,13 @@ export function readManifest(folder: string): Manifest {
     throw error instanceof SyntaxError ? new ManifestDamaged(file, "it is not JSON") : error;
   }
   const { format } = Object(value) as { readonly format?: unknown };
-  if (typeof format === "string" && /^cairn-backup\/(?![123]$)\d+$/.test(format))
+  if (typeof format === "string" && /^cairn-backup\/(?![1-4]$)\d+$/.test(format))
     throw new BackupError(
-      `${file} has the format ${format}, and this release reads up to ${BACKUP_FORMAT}: use a later release`,
+      `${file} has the format ${format}, and this release reads up to ${HOLDER_FORMAT}: use a later release`,
     );
-  const read = (format === BACKUP_FORMAT ? manifestSchema : oldManifestSchema).safeParse(value);
+  const read = (format === BACKUP_FORMAT || format === HOLDER_FORMAT ? manifestSchema : oldManifestSchema).safeParse(
+    value,
+  );
   if (read.success) return read.data;
   const { path, message } = toValueIssue(read.error, value);
   throw new ManifestDamaged(file, `${path}: ${message}`);
@@ -161,7 +178,25 @@ export function readManifest(folder: string): Manifest {
 
 /** Replaces the manifest atomically. Throws a system error. */
 export function writeManifest(folder: string, manifest: Manifest): void {
-  writeAtomically(join(folder, MANIFEST_FILE), formatJsonFile(manifest, MANIFEST_MAX_BYTES));
+  const format = manifest.documents === undefined ? manifest.format : HOLDER_FORMAT;
+  writeAtomically(join(folder, MANIFEST_FILE), formatJsonFile({ ...manifest, format }, MANIFEST_MAX_BYTES));
+}
+
+/**
+ * Whether a message about damage names a file that `cairn backup create` has replaced since the backup was opened.
+ * Readers take no lock, because the folder may be read-only, and a long check must not stop the backups.
+ */
+export function namesReplacedFile({ folder, manifest }: Backup, message: string): boolean {
+  const listNames = (each: Manifest): string[] => [
+    ...[...listSnapshots(each), ...each.parts].map(({ file }) => file),
+    ...(each.documents?.uploads ?? []).map(({ root }) => root),
+  ];
+  try {
+    const current = new Set(listNames(readManifest(folder)));
+    return listNames(manifest).some((name) => !current.has(name) && message.includes(name));
+  } catch {
+    return false; // A run never leaves an unreadable manifest.
+  }
 }
 
 /** Opens a backup without checking its block files, which are checked when read. Throws like {@link readManifest}. */

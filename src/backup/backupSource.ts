@@ -80,7 +80,10 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
       snapshotHeight: proven?.signed.root.height ?? 0,
       irreversibleHeight,
       isRunning,
-      documents: openDocumentSource(dir, genesis.chainId, state, isRunning),
+      documents: openDocumentSource(dir, genesis.chainId, state, isRunning, {
+        height: irreversibleHeight,
+        readTime: () => history.readBlock(irreversibleHeight)?.header.time ?? 0,
+      }),
       isBackfilling: findRangeContaining(pages.sources, (chain.readFirstHeight() ?? 1) - 1) !== undefined,
       uncommitted: isRunning ? 0 : [...chain.readBlocksAbove(irreversibleHeight)].length,
       evidence: chain

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { findRangeContaining, formatRanges, listGaps } from "../../chain/history/heightRanges.ts";
 import { acquireLock } from "../storage/lock.ts";
+import { isEmptyDirectory } from "../system/emptyDirectory.ts";
 import { makeDirectory } from "../system/ownership.ts";
 import { TEMPORARY_SUFFIX } from "../system/atomicFile.ts";
 import { addBlocks, addLastBlockCertificate, addReceipts, requireSameLastBlock } from "./addBlocks.ts";
@@ -23,7 +24,7 @@ import {
   SNAPSHOT_NAME,
   writeManifest,
 } from "./backupFolder.ts";
-import { resetDocumentCursor, saveDocuments, type SavedDocuments } from "./backupDocuments.ts";
+import { removeEndedUploads, saveDocuments, type SavedDocuments } from "./backupDocuments.ts";
 import { addSnapshotToManifest, fetchSnapshot, NEXT_SNAPSHOT_FILE } from "./backupSnapshot.ts";
 import type { BackupSource } from "./backupSource.ts";
 import { rebuildManifest } from "./rebuildManifest.ts";
@@ -41,13 +42,12 @@ export interface BackupResult extends Pick<BackupRun, "manifest" | "added" | "re
 }
 
 /** Files that are ignored when checking that a new backup's folder is empty. */
-const IGNORED_FILE_NAMES: ReadonlySet<string> = new Set([
+const IGNORED_FILE_NAMES: readonly string[] = [
   "lock",
   "lock-journal",
-  "lost+found",
   MANIFEST_FILE + TEMPORARY_SUFFIX,
   `${MANIFEST_FILE}.new`, // the temporary manifest of releases up to 0.4.0
-]);
+];
 
 /**
  * Creates or updates a backup. Rejects with a BackupError, a StorageError (LOCKED while another run writes to the
@@ -101,7 +101,6 @@ async function updateBackup(run: BackupRun, isSalvaged: boolean): Promise<Backup
   const isNew = run.manifest.completedAt === null;
   const end = getLastManifestEntry(run.manifest)?.height ?? 0;
   await requireSameLastBlock(run);
-  if (existsSync(join(folder, RECHECK_FILE))) await resetDocumentCursor(folder);
   const reread = await scrubFiles(run);
   if (run.manifest.format !== BACKUP_FORMAT) await convertLegacyBlockFiles(run);
   await repairBlockFiles(run);
@@ -126,12 +125,15 @@ async function updateBackup(run: BackupRun, isSalvaged: boolean): Promise<Backup
     evidence: [...pieces.values()],
     damaged: damaged.size > 0 ? [...damaged] : undefined,
   };
+  // The documents precede the manifest, so that the backup never lists blocks whose documents are still to be copied.
+  // They are skipped if the node is behind the backup, because it could reintroduce an erased document.
+  const documents = source.irreversibleHeight < end ? undefined : await saveDocuments(run);
   run.unlisted.length = 0;
   writeManifest(folder, run.manifest);
-  if (reread.files === reread.of) rmSync(join(folder, RECHECK_FILE), { force: true });
+  const areDocumentsChecked = run.manifest.documents === undefined || problems.length === 0;
+  if (reread.files === reread.of && areDocumentsChecked) rmSync(join(folder, RECHECK_FILE), { force: true });
   removeReplacedFiles(run);
-  // Skip the documents if the node is behind the backup, because it could reintroduce an erased document.
-  const documents = source.irreversibleHeight < end ? undefined : await saveDocuments(run);
+  if (documents !== undefined) await removeEndedUploads(run);
   return { ...run, reread, missingCode, documents };
 }
 
@@ -191,7 +193,7 @@ function removeReplacedFiles({ folder, manifest, damaged }: BackupRun): void {
 }
 
 async function createBackupFolder(source: BackupSource, folder: string): Promise<void> {
-  if (existsSync(folder) && readdirSync(folder).some((name) => !IGNORED_FILE_NAMES.has(name)))
+  if (existsSync(folder) && !isEmptyDirectory(folder, IGNORED_FILE_NAMES))
     throw new BackupError(`${folder} is not empty, and has no ${MANIFEST_FILE}; choose a new or empty folder`);
   if ((await source.listMissingRanges()).length === 0) requireInitialStateFile(source);
   makeDirectory(folder, source.genesis.terms.private);

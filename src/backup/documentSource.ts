@@ -5,6 +5,15 @@ import { type StateReader, toCoreStateReader } from "../storage/derived/stateDat
 import { DocumentFileIndex, areFeedsAppliedUpTo, type SettledPage } from "../storage/documents/documentFileIndex.ts";
 import { getDocumentsDir } from "../storage/documents/folder.ts";
 import { type DocumentFile, EncryptedFileStore } from "../storage/documents/encryptedFileStore.ts";
+import {
+  getUploadPath,
+  listPendingFiles,
+  listRequestedHashes,
+  type PendingFiles,
+  type UploadedFile,
+} from "../storage/documents/pendingFiles.ts";
+// oxlint-disable-next-line no-restricted-imports -- An upload is binary.
+import { readChunks } from "../system/textFile.ts";
 
 /**
  * Number and interval of the polls with which a backup waits for a running node to apply all document changes on the
@@ -13,25 +22,42 @@ import { type DocumentFile, EncryptedFileStore } from "../storage/documents/encr
 const FEED_POLLING = { tries: 50, ms: 100 };
 
 export interface DocumentSource {
+  /** The organisations for which the node is known to hold documents, even if `list` fails. */
+  readonly organisations: readonly string[];
   /**
    * Lists stored and erased documents, and the organisations whose erasures the node applies. Rejects with a message
-   * for the operator.
+   * for the operator. The highest cursor also gets the pending files, except from a node of release 0.5.0.
    */
-  list(after: number): Promise<SettledPage & { readonly organisations: readonly string[] }>;
-  read(file: DocumentFile): AsyncIterable<Uint8Array>;
+  list(
+    after: number,
+  ): Promise<SettledPage & { readonly organisations: readonly string[]; readonly pending?: PendingFiles | undefined }>;
+  read(file: DocumentFile | UploadedFile): AsyncIterable<Uint8Array>;
 }
 
+/** @param newest the newest block that the backup takes */
 export function openDocumentSource(
   dir: string,
   chainId: string,
   database: StateReader | undefined,
   isRunning: boolean,
+  newest: { readonly height: number; readonly readTime: () => number } = { height: 0, readTime: () => 0 },
 ): DocumentSource {
   const files = new EncryptedFileStore(getDocumentsDir(dir));
   const state = database && readDocumentState(toCoreStateReader(database));
   return {
+    organisations: files.listOrganisations(),
     async list(after) {
       const organisations = files.listOrganisations();
+      // A running node writes its state after its blocks, and only the state names their documents.
+      const isBehind = (): boolean => (database?.readAppliedBlock()?.height ?? 0) < newest.height;
+      if (organisations.length > 0)
+        for (let tries = isRunning ? FEED_POLLING.tries : 0; tries > 0 && isBehind(); tries--)
+          await sleep(FEED_POLLING.ms);
+      const isAsked = after === Number.MAX_SAFE_INTEGER && state !== undefined && organisations.length > 0;
+      const time = isAsked ? newest.readTime() : 0;
+      const requested = isAsked
+        ? await listRequestedHashes((cursor) => state.listPendingOperations(cursor, time))
+        : undefined;
       const last = organisations.length === 0 ? 0 : (state?.readLastChange() ?? 0);
       for (let tries = isRunning ? FEED_POLLING.tries : 1; tries > 0; tries--) {
         const index = new DocumentFileIndex(files.folder, chainId, "read");
@@ -39,8 +65,10 @@ export function openDocumentSource(
           if (
             organisations.length === 0 ||
             (state && areFeedsAppliedUpTo(state, index.readCursors(organisations), last))
-          )
-            return { ...index.listStoredAndErased(after), organisations };
+          ) {
+            const pending = requested && listPendingFiles(files.folder, index, requested);
+            return { ...index.listStoredAndErased(after), organisations, pending };
+          }
         } finally {
           index.close();
         }
@@ -50,6 +78,8 @@ export function openDocumentSource(
         "it may not have applied all erasures; let the node run and catch up, and run this command again",
       );
     },
-    read: (file) => files.read(file),
+    async *read(file) {
+      yield* "organisation" in file ? readChunks(getUploadPath(files.folder, file)) : files.read(file);
+    },
   };
 }

@@ -18,7 +18,7 @@ import { getMatchingCertificate } from "./blockCertificates.ts";
 import { RestoredChainWriter } from "./restoredChainWriter.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
 import { type ReplayBase, withReplayStartState } from "../inspect/replay/replayStartState.ts";
-import { type BlockStreamReader, replay } from "../inspect/replay/replay.ts";
+import { type BlockStreamReader, type ChainReplay, replay } from "../inspect/replay/replay.ts";
 import { readSnapshot, SnapshotError } from "../snapshot/snapshotFile.ts";
 import { decodeStoredProducerSets } from "../storage/chain/storedBlocks.ts";
 import { BASE_FILE, createDamageError } from "./backupFolder.ts";
@@ -56,6 +56,8 @@ export interface ReplayableLog {
    * immutable and may be the only copy. Default false.
    */
   readonly mayBeSpoiled?: boolean;
+  /** Called after the last block, while its state can be read. */
+  readonly onEnd?: ((run: ChainReplay) => Promise<void>) | undefined;
   /** Memory limit for blocks that wait for a certificate. The default is {@link WAITING_MAX_BYTES}. */
   readonly waitingMaxBytes?: number;
 }
@@ -160,6 +162,7 @@ async function replayBlocks(
         name: findProducerEntry(key, record, log.genesis).name,
       }));
       end = { id, time: header.time, irreversibleHeight, evidence, signers };
+      await log.onEnd?.(run);
     },
   }).finally(() => chain?.close());
   return { ...report, ...end, ...(spoiled && { spoiled }) };

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { findRangeContaining, formatRanges, type HeightRange } from "../../chain/history/heightRanges.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
 import type { StoredSets } from "../../chain/storedRecords.ts";
-import { FIRST_STATE_FILE } from "../directory/genesisStateFile.ts";
+import { checkGenesisState, FIRST_STATE_FILE } from "../directory/genesisStateFile.ts";
 import type { LoadedBlock } from "../inspect/exportChain.ts";
 import { type Check, listCheckIfRangeNonEmpty } from "../inspect/verificationReport.ts";
 import {
@@ -22,6 +22,7 @@ import {
   type BackupPart,
   readVerifiedFile,
 } from "./backupFolder.ts";
+import { readAuditedParts } from "./auditedParts.ts";
 import { checkSnapshot } from "./backupSnapshot.ts";
 import { extendFrontier, findBlockFile, readBlocks, readPageAt } from "./readBlockFiles.ts";
 import type { ReplayableLog } from "./replayLog.ts";
@@ -54,8 +55,8 @@ interface AuditLocation {
 }
 
 /**
- * Plans a verification that executes each range of blocks from its oldest available state. Checks all snapshots, but
- * skips files below the checkpoint of an earlier verification.
+ * Plans a verification that executes each range of blocks from its oldest available state. It reads every file
+ * that a restore needs for its state. An audit skips only older block files that it has checked before.
  */
 export async function planVerification(
   backup: Backup,
@@ -66,8 +67,16 @@ export async function planVerification(
   const ranges = chooseRangesToReplay(backup, wanted);
   const audited = audit?.height ?? -1;
   const snapshots = listSnapshots(manifest);
+  const restore = await planRestore(backup, { ...wanted, trusted: undefined }, false).catch((error: unknown) => {
+    if (error instanceof BackupError) return error;
+    throw error;
+  });
+  const restoredFrom = restore instanceof BackupError ? 0 : (restore.last.base?.height ?? 0);
   const skipped = [...snapshots.slice(0, -1), ...manifest.parts].filter(({ height }) => height <= audited);
-  const [intact, damages] = [[] as ManifestEntry[], await checkSuspectFiles(backup, skipped)];
+  const known = audit && readAuditedParts(audit.folder);
+  const isDue = ({ height, sha256 }: ManifestEntry): boolean => height >= restoredFrom || known?.has(sha256) !== true;
+  const [intact, damages] = [[] as ManifestEntry[], await checkSuspectFiles(backup, skipped, isDue)];
+  damages.push(...checkFirstState(backup));
   let producerSets: readonly StoredSets[] | undefined;
   for (const entry of snapshots.filter((each) => !skipped.includes(each))) {
     const file = join(folder, entry.file);
@@ -104,8 +113,7 @@ export async function planVerification(
   if (trusted !== undefined && trusted.height < audited && findRangeContaining(ranges, audited) !== undefined)
     trusted = await advanceTrustedBlock(backup, trusted, audited);
   const last = { ...(stages.pop() as ReplayStage), trusted };
-  if (wanted.to === undefined && last.start && !last.base && damages.length === 0)
-    damages.push(createMissingStateError(backup, ranges.at(-1) as HeightRange));
+  if (restore instanceof BackupError && damages.length === 0) damages.push(restore);
   return { earlier: stages, last, checks, damages };
 }
 
@@ -148,6 +156,19 @@ export async function planRestore(backup: Backup, wanted: ReplayTarget, executes
     };
   }
   throw new BackupError([...damages, createMissingStateError(backup, range)].map(({ message }) => message).join("\n"));
+}
+
+/** Checks the state with which the chain began. A restore copies that file even if it starts from a snapshot. */
+function checkFirstState(backup: Backup): BackupError[] {
+  const { folder, manifest, genesis } = backup;
+  const file = join(folder, FIRST_STATE_FILE);
+  const isNeeded = existsSync(file) || listBlockRanges(manifest).some((range) => startsFromGenesis(backup, range));
+  try {
+    if (genesis.firstState !== undefined && isNeeded) checkGenesisState(file, genesis.firstState);
+    return [];
+  } catch {
+    return [createDamageError(file, "it is missing, or is not the state that the genesis names")];
+  }
 }
 
 async function hasIntactBlockFile(backup: Backup, height: number): Promise<boolean> {

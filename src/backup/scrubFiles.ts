@@ -36,16 +36,18 @@ export function requestFullScrub(folder: string): boolean {
 /**
  * Verifies the checksums of only those files that have a wrong size, or that an earlier check flagged as possibly
  * damaged.
+ * @param isDue selects further files
  */
 export async function checkSuspectFiles(
   { folder, manifest }: Backup,
   entries: readonly ManifestEntry[],
+  isDue: (entry: ManifestEntry) => boolean = () => false,
 ): Promise<BackupError[]> {
   const doubtsAll = existsSync(join(folder, RECHECK_FILE));
   const damages: BackupError[] = [];
   for (const entry of entries) {
     const isSuspect = doubtsAll || manifest.damaged?.includes(entry.file) === true || !hasExpectedSize(folder, entry);
-    const damage = isSuspect ? await findFileDamage(folder, entry) : undefined;
+    const damage = isSuspect || isDue(entry) ? await findFileDamage(folder, entry) : undefined;
     if (damage !== undefined) damages.push(damage);
   }
   return damages;

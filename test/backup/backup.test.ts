@@ -155,6 +155,12 @@ describe("cairn backup create", () => {
     expect(await json("backup verify broken")).toMatchObject({ ok: true, height: 25 });
   });
 
+  test("A folder that has only a storage system's entries counts as empty", async () => {
+    for (const name of ["volume", "volume-audit", "volume-node"]) mkdirSync(at(name, ".snapshot"), { recursive: true });
+    for (const line of ["create early volume", "verify volume --audit volume-audit", "restore volume volume-node"])
+      expect(await cairn(`backup ${line}`)).toMatchObject({ status: 0 });
+  });
+
   test("A second run at the same time is refused", async () => {
     const lock = acquireLock(at("whole"));
     expect(await cairn("backup create node whole")).toMatchObject(refusal(3, /another backup is writing/));
@@ -236,7 +242,7 @@ describe("A damaged backup", () => {
 
   test("A manifest of a later format is named, and not replaced", async () => {
     const folder = copyOf("whole");
-    writeFileSync(at(folder, "backup.json"), '{"format":"cairn-backup/4"}');
+    writeFileSync(at(folder, "backup.json"), '{"format":"cairn-backup/5"}');
     for (const line of [`verify ${folder}`, `restore ${folder} never`, `create node ${folder}`])
       expect(await cairn(`backup ${line}`)).toMatchObject(refusal(1, /later release/));
     expect(existsSync(at("never"))).toBe(false);

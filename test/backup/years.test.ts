@@ -1,7 +1,7 @@
 /** Backups with snapshots, gaps and many parts. The chain's blocks are minutes apart, so a snapshot holds few of them. */
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import fs, { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, test, vi } from "vitest";
 import { hashSnapshotRoot, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { readManifest } from "../../src/backup/backupFolder.ts";
 import { type BackupSource, openBackupSource } from "../../src/backup/backupSource.ts";
@@ -133,6 +133,20 @@ describe("The snapshot of a backup", () => {
     expect(await json(`backup verify ${folder}`)).toMatchObject({ ok: true });
   });
 
+  test.each(["verify FOLDER", "restore FOLDER overtaken"])(
+    "The command %s begins again if a run replaces it meanwhile",
+    async (line) => {
+      const folder = copy("first");
+      const { read } = fs;
+      const spy = vi.spyOn(fs, "read").mockImplementationOnce((...asked: unknown[]) => {
+        void create("node28", folder, () => ({})).finally(() => Reflect.apply(read, fs, asked));
+      });
+      const report = await json(`backup ${line.replace("FOLDER", folder)}`).finally(() => spy.mockRestore());
+      expect(report).toMatchObject({ ok: true, height: 28 });
+      expect(existsSync(at(folder, "recheck"))).toBe(false);
+    },
+  );
+
   test("An incomplete one, or one of another fork, does not replace it", async () => {
     const folder = copy("first");
     const { problems } = await create("node28", folder, (source) => ({
@@ -262,6 +276,18 @@ describe("A nightly run", () => {
     expect(await listChecks(`backup verify ${folder} --audit audit`)).toBe(
       "audited 1-28, executed 29-48, snapshot 44-44",
     );
+  });
+
+  test("An audit says what it leaves out, and reads the parts that fill a gap or that a restore executes", async () => {
+    const audit = (folder: string) => cairn(`backup verify ${folder} --audit thorough`);
+    await audit("gapped");
+    expect((await audit("gapped")).out).toMatch(/left out the blocks up to 48.*\n$/);
+    for (const index of [1, -1]) {
+      const folder = copy("gapped");
+      await cairn(`backup create node48 ${folder}`);
+      flipByte(folder, listFiles(folder, ".pages").at(index)!);
+      expect(await audit(folder)).toMatchObject(failure(/pages is damaged/));
+    }
   });
 
   test("An audit fails for an old part that is missing, or that another command has found damaged", async () => {

@@ -56,7 +56,7 @@ const HARMLESS = `
   node/legacy/stateTreeFile recovery/successorChain snapshot/buildDatabases snapshot/genesisStateBuilder snapshot/installSnapshot
   snapshot/snapshotDownloadStore storage/chain/chainSchema storage/derived/changedKeyLog storage/derived/indexSegments storage/errors
   storage/derived/treeTable storage/derived/treeLog storage/chain/historyRootCache inspect/replay/resumableAudit application/isolation/memoryImageCache
-  storage/lock system/removeOnExit system/streamedFile system/atomicFile directory/findApplication
+  backup/auditedParts storage/lock system/removeOnExit system/streamedFile system/atomicFile directory/findApplication
 `.split(/\s+/);
 
 test("Every module that deletes or replaces data belongs to a row of the manual, or is known to be harmless", () => {

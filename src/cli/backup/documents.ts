@@ -1,15 +1,19 @@
-/** Saves, checks and restores private documents for `cairn backup`. */
+/** Reads a node's private documents over HTTP for a backup, and tells how a restored node becomes a holder. */
 import { documentBackupRoute } from "../../api/documents/routes.ts";
-import { type CheckedDocuments, checkDocuments } from "../../backup/backupDocuments.ts";
 import type { DocumentSource } from "../../backup/documentSource.ts";
 import { callRoute } from "../../client/callRoute.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import { formatRegisterNodesHint } from "../../node/documents/storageSetupHints.ts";
-import { withProgress } from "./progressLine.ts";
 import { fetchByteStream } from "./snapshot.ts";
 
-export function openHttpDocumentSource(client: CairnClient, url: string, token: string | undefined): DocumentSource {
+export function openHttpDocumentSource(
+  client: CairnClient,
+  url: string,
+  token: string | undefined,
+  organisations: readonly string[],
+): DocumentSource {
   return {
+    organisations,
     list: (after) =>
       callRoute(client, documentBackupRoute, { query: { after } }).catch((error: unknown) => {
         const status = error instanceof ClientError ? error.details.httpStatus : undefined;
@@ -20,16 +24,6 @@ export function openHttpDocumentSource(client: CairnClient, url: string, token: 
       yield* await fetchByteStream(url, `/v1/documents/backup/${id}/${root}`, token === undefined ? {} : { token });
     },
   };
-}
-
-/**
- * Verifies a backup's documents, and shows the progress.
- * @param dir directory of a new node that receives the intact files
- */
-export function checkDocumentsWithProgress(folder: string, dir?: string): Promise<CheckedDocuments | undefined> {
-  return withProgress((show) =>
-    checkDocuments(folder, dir, (count) => show(() => `checking documents: ${count} files`)),
-  );
 }
 
 /** Formats the steps that an operator must take before a restored node serves its private documents. */

@@ -41,7 +41,7 @@ export async function openHttpBackupSource(
     snapshotHeight: snapshot?.height ?? 0,
     isBackfilling: backfill?.stalled === false,
     evidence: evidence.data,
-    ...(documents && { documents: openHttpDocumentSource(client, url, token) }),
+    ...(documents && { documents: openHttpDocumentSource(client, url, token, documents.organisations) }),
     listMissingRanges: () => node.listMissingRanges(),
     async *readBlocks(range) {
       try {

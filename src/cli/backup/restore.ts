@@ -10,9 +10,19 @@ import {
   FileDamaged,
   listBackupGaps,
   listBlockRanges,
+  namesReplacedFile,
   openBackup,
 } from "../../backup/backupFolder.ts";
-import { type CheckedDocuments, listBackupOrganisations } from "../../backup/backupDocuments.ts";
+import { writeAuditedParts } from "../../backup/auditedParts.ts";
+import { listLackingCode } from "../../backup/checkCode.ts";
+import {
+  checkDocuments,
+  type CheckedDocuments,
+  describeAbsentDocuments,
+  listBackupOrganisations,
+} from "../../backup/checkDocuments.ts";
+import { readDocumentState } from "../../application/documents/documentState.ts";
+import type { ChainReplay } from "../../inspect/replay/replay.ts";
 import { disableImageCache } from "../../application/isolation/loadMachine.ts";
 import { copyIsolatedCode, restoreHistory } from "../../backup/backfillNode.ts";
 import { type ReplayPlan, planRestore, planVerification, type ReplayStage } from "../../backup/replayPlan.ts";
@@ -39,18 +49,23 @@ import {
 import { listMissingCode, listReferencedCodeHashes } from "../../snapshot/snapshotCode.ts";
 import { StorageError } from "../../storage/types.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
-import { describeReadError } from "../../system/systemError.ts";
+import { describeReadError, getErrorMessage } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, isSystemError, throwWriteError } from "../error.ts";
 import { getInputName, parseIntegerFlag } from "../input.ts";
 import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
 import { resolveApplicationChoice } from "../setup/project.ts";
 import { colourize, formatFields, printError, printJson, printResult } from "../terminal.ts";
-import { checkDocumentsWithProgress, describeDocumentNodeSetup } from "./documents.ts";
+import { describeDocumentNodeSetup } from "./documents.ts";
 import { resolveReplayCode, type ReplayCode } from "./replayCode.ts";
 import { formatPercentDone, withProgress } from "./progressLine.ts";
 // oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExport` decodes one that is text.
 import { readChunks } from "../../system/textFile.ts";
 import type { Flags } from "./commands.ts";
+
+/** Number of times that a command begins with a backup whose files are replaced while it reads them. */
+const ATTEMPTS_MAX = 5;
+/** Number of damaged files that a message names. */
+const NAMED_FILES_MAX = 20;
 
 /** A backup or export opened for replay. `getProgress` returns a total of 0 if the total is unknown. */
 interface OpenLog extends ReplayableLog, ReplayCode {
@@ -67,6 +82,10 @@ type BackupLog = Omit<OpenLog, "blocks">;
 interface RestoreOutcome extends ReplayResult {
   readonly documents?: CheckedDocuments | undefined;
   readonly gaps?: readonly HeightRange[];
+  /** Paths of the damaged or missing code files that blocks of the backup need. */
+  readonly damagedCode?: readonly string[];
+  /** Descriptions of the code and documents that the backup lacks without being damaged. */
+  readonly lacks?: readonly string[];
   /** The range of old blocks that the restored node imports and verifies after it starts. */
   readonly backfill?: HeightRange;
   /** Error messages for the parts of the backup's history that could not be restored. */
@@ -81,33 +100,93 @@ export function backupVerifyCommand(folder: string, flags: Flags["verify"]): Pro
     const place =
       audit === undefined ? undefined : { folder: audit, height: readAuditedHeight(audit, toGenesis(log.genesis)) };
     const plan = await planVerification(backup, log, place);
-    const replayed = await executeReplayPlan(log, plan, undefined);
-    if (plan.damages.length > 0) throw new Damaged(plan.damages.map(({ message }) => message).join("\n"), 0);
-    const documents = await checkDocumentsWithProgress(folder);
-    if (documents?.damaged.length) throw new Damaged(describeDamagedFiles(documents), 0);
-    const gaps = listBackupGaps(backup.manifest);
-    const verdict = replayed.spoiled === undefined ? "everything checked is right" : "the backup can be restored";
-    const end = gaps.length === 0 ? colourize("green", `ok: ${verdict}`) : `ok: ${verdict}, but blocks are missing`;
-    return printReplayReport({ ...log, ...plan.last }, { ...replayed, gaps, documents }, flags, end);
+    throwIfReplaced(backup, plan.damages);
+    const replayed = await replayBackup(backup, log, plan, flags, undefined);
+    const { documents, damagedCode = [] } = replayed;
+    const faults = [
+      ...plan.damages.map(getErrorMessage),
+      ...describeDamagedFiles([...damagedCode, ...(documents?.damaged ?? [])]),
+    ];
+    if (faults.length > 0) throw new Damaged(faults.join("\n"), 0);
+    if (audit !== undefined)
+      writeAuditedParts(
+        audit,
+        backup.manifest.parts.filter(({ height }) => height <= replayed.blocks),
+      );
+    return printReplayReport({ ...log, ...plan.last }, replayed, flags, formatVerdict(replayed, place?.height));
   });
+}
+
+/** Formats the last line of a verification, which names all that the backup lacks, or that this run has left out. */
+function formatVerdict({ spoiled, gaps = [], lacks = [] }: RestoreOutcome, audited: number | undefined): string {
+  const verdict = spoiled === undefined ? "everything checked is right" : "the backup can be restored";
+  const line = [
+    `ok: ${verdict}${gaps.length === 0 ? "" : ", but blocks are missing"}`,
+    ...lacks.map((what) => `the backup lacks ${what}`),
+    ...(audited === undefined
+      ? []
+      : [`this run left out the blocks up to ${audited}, which earlier runs have checked`]),
+  ].join("; ");
+  return gaps.length + lacks.length === 0 ? colourize("green", line) : line;
+}
+
+/**
+ * Replays a backup, and checks the code and the documents that its last state names. A verification and a restore
+ * differ only in their plan, and in `dir`, which receives the results.
+ */
+async function replayBackup(
+  backup: Backup,
+  log: BackupLog,
+  plan: ReplayPlan,
+  flags: Flags["verify"],
+  dir: string | undefined,
+): Promise<RestoreOutcome> {
+  let contents: Pick<RestoreOutcome, "documents" | "damagedCode" | "lacks"> = {};
+  const onEnd = async ({ verifier, execution }: ChainReplay): Promise<void> => {
+    if (execution === undefined) return; // The plan has no state, and reports that as damage.
+    const state = readDocumentState(execution.state);
+    const code = listLackingCode(
+      backup,
+      verifier.producerSets,
+      flags.application === undefined ? undefined : log.application,
+    );
+    contents = {
+      documents: await withProgress((show) =>
+        checkDocuments(backup, state, dir, (count) => show(() => `checking documents: ${count} files`)),
+      ),
+      damagedCode: code.flatMap(({ path, isNeeded }) => (isNeeded ? path : [])),
+      lacks: [
+        ...code.flatMap(({ path, isNeeded }) => (isNeeded ? [] : `the application code ${path}`)),
+        ...describeAbsentDocuments(backup, execution.state, verifier.block.header.time),
+      ],
+    };
+  };
+  const replayed = await executeReplayPlan({ ...log, onEnd }, plan, dir);
+  throwIfReplaced(backup, contents.documents?.damaged ?? []);
+  const gaps = listBackupGaps(backup.manifest).filter(({ to }) => to < (log.to ?? Infinity));
+  return { ...replayed, ...contents, gaps };
+}
+
+/** Ends an attempt whose faults come from an update of the backup, so that {@link withBackup} begins again. */
+function throwIfReplaced(backup: Backup, faults: readonly (string | Error)[]): void {
+  const message = faults.join("\n");
+  if (faults.length > 0 && namesReplacedFile(backup, message)) throw new BackupError(message);
 }
 
 export function backupRestoreCommand(folder: string, dir: string, flags: Flags["restore"]): Promise<ExitStatus> {
   return withBackup(folder, dir, flags, async (backup, log) => {
     const plan = await planRestore(backup, log, flags.execute === true);
+    throwIfReplaced(backup, plan.damages);
     for (const { message } of plan.damages) printError(`warning: ${message}\nThe restore does without that snapshot`);
     if (plan.damages.length > 0) requestFullScrub(folder);
     return restore({ ...log, ...plan.last }, dir, flags, async (unfinished) => {
-      const replayed = {
-        ...(await executeReplayPlan(log, plan, unfinished)),
-        gaps: listBackupGaps(backup.manifest).filter(({ to }) => to < (log.to ?? Infinity)),
-        documents: await checkDocumentsWithProgress(folder, unfinished),
-      };
-      if (replayed.documents?.damaged.length) requestFullScrub(folder);
+      const replayed = await replayBackup(backup, log, plan, flags, unfinished);
+      if (replayed.documents?.damaged.length || replayed.damagedCode?.length) requestFullScrub(folder);
       copyIsolatedCode(backup, unfinished);
       const height = plan.last.base?.height;
       if (height === undefined || backup.manifest.format !== BACKUP_FORMAT) return replayed;
       const { faults, isCopied, firstHeight } = await restoreHistory(backup, unfinished, height);
+      throwIfReplaced(backup, faults);
       if (faults.length > 0) requestFullScrub(folder);
       const checks = [...listCheckIfRangeNonEmpty("hashes", firstHeight, height), ...replayed.checks];
       const from = listBlockRanges(backup.manifest).findLast((range) => range.from <= height)?.from ?? 1;
@@ -130,7 +209,7 @@ export function importCommand(file: string, dir: string, flags: Flags["importBlo
 
 /**
  * Runs a command on a backup. If the command finds damage, flags the backup so that the next `backup create` repairs
- * it.
+ * it. If that command replaces a file meanwhile, this one begins again.
  */
 function withBackup(
   folder: string,
@@ -138,11 +217,18 @@ function withBackup(
   flags: Flags["verify"],
   use: (backup: Backup, log: BackupLog) => Promise<ExitStatus>,
 ): Promise<ExitStatus> {
-  return withBackupErrors(written, flags, async () => {
+  const attempt = async (count: number): Promise<ExitStatus> => {
     const backup = await openTrustedBackup(folder, flags.genesis);
     try {
       return await use(backup, openBackupLog(backup, flags));
     } catch (error) {
+      if (namesReplacedFile(backup, getErrorMessage(error))) {
+        const what = `${folder} was updated while this command read it`;
+        if (count === ATTEMPTS_MAX)
+          throw new CliError(EXIT.unreachable, `${what}, ${count} times; pause cairn backup create, or use a copy`);
+        printError(`${what}, so the command begins again`);
+        return attempt(count + 1);
+      }
       const isDamage = error instanceof Damaged || error instanceof FileDamaged;
       if (isDamage && !requestFullScrub(folder))
         printError(
@@ -152,7 +238,8 @@ function withBackup(
         error instanceof Error && "path" in error && dirname(resolve(String(error.path))) === resolve(folder);
       throw isOfBackup ? toReadError(folder, error) : error;
     }
-  });
+  };
+  return withBackupErrors(written, flags, () => attempt(1));
 }
 
 /**
@@ -167,8 +254,10 @@ export async function openTrustedBackup(folder: string, trusted: string | undefi
     throw toReadError(folder, error);
   }
   const { genesis } = backup;
-  const { chainId } = trusted === undefined ? genesis : orThrow(readGenesisFile(trusted));
-  if (chainId === genesis.chainId) return backup;
+  const given = trusted === undefined ? genesis : orThrow(readGenesisFile(trusted));
+  const { chainId } = given;
+  // The chain's id does not cover all of the file, so the trusted file replaces that of the backup.
+  if (chainId === genesis.chainId) return { ...backup, genesis: given };
   throw new BackupError(
     `${folder} is a backup of chain ${genesis.chainId}, but ${trusted} is the genesis of ${chainId}`,
   );
@@ -193,7 +282,7 @@ function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog {
     })),
     trusted: parseTrustedBlock(flags),
     mayBeSpoiled: true,
-    organisations: listBackupOrganisations(folder),
+    organisations: listBackupOrganisations(backup),
     getProgress: ({ blocks }) => [blocks, height],
   };
 }
@@ -248,7 +337,7 @@ function toReadError(name: string, error: unknown): unknown {
 async function executeReplayPlan(log: BackupLog, plan: ReplayPlan, dir: string | undefined): Promise<ReplayResult> {
   const results: ReplayResult[] = [];
   for (const stage of plan.earlier) {
-    const result = await replay({ ...log, ...stage, to: undefined, evidence: [] }, undefined);
+    const result = await replay({ ...log, ...stage, to: undefined, evidence: [], onEnd: undefined }, undefined);
     if (result.irreversibleHeight < result.blocks)
       printError(
         `warning: no certificate here covers blocks ${result.irreversibleHeight + 1} to ${result.blocks}, before a gap`,
@@ -298,6 +387,7 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<ReplayResu
   const shortened = {
     ...log,
     blocks,
+    onEnd: async (run: ChainReplay) => (damage === undefined ? log.onEnd?.(run) : undefined),
     // After a read error, do not require the block that the snapshot proves irreversible: it may be beyond the last
     // readable block.
     get proven() {
@@ -381,7 +471,12 @@ async function restore(
       ),
     );
   if (replayed.documents?.damaged.length)
-    printError(`${describeDamagedFiles(replayed.documents)}\n${dir} lacks these files until another holder gives them`);
+    printError(
+      [
+        ...describeDamagedFiles(replayed.documents.damaged),
+        `${dir} lacks these files until another holder gives them`,
+      ].join("\n"),
+    );
   if (replayed.faults === undefined) return replayed.documents?.damaged.length ? EXIT.no : status;
   const lack = `${dir} has the state, but lacks old blocks. It fetches them from peers, or cairn backup fill adds them after a repair`;
   throw new CliError(EXIT.no, [...replayed.faults, lack].join("\n"));
@@ -450,6 +545,7 @@ function printReplayReport(
           `${documents.files} files, ${documents.bytes} bytes, for ${documents.organisations.join(", ")}`,
         ]);
       if (gaps.length > 0) lines.push(["missing", `blocks ${formatRanges(gaps)}`]);
+      for (const what of replayed.lacks ?? []) lines.push(["missing", what]);
       if (backfill)
         lines.push(["history", `the running node copies blocks ${formatRanges([backfill])}, and checks their hashes`]);
       return `${formatFields(lines)}\n\n${end}`;
@@ -481,10 +577,11 @@ export async function withBackupErrors(
   }
 }
 
-function describeDamagedFiles({ damaged }: CheckedDocuments): string {
-  return damaged
-    .map((file) => `${file} is damaged or missing; cairn backup create repairs it from a holder`)
-    .join("\n");
+function describeDamagedFiles(paths: readonly string[]): string[] {
+  const lines = paths
+    .slice(0, NAMED_FILES_MAX)
+    .map((file) => `${file} is damaged or missing; cairn backup create repairs it from a node that has it`);
+  return paths.length > lines.length ? [...lines, `${paths.length} files are damaged or missing in all`] : lines;
 }
 
 function formatVerifyFailure({ fault }: FaultFound): string {

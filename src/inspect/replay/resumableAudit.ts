@@ -20,6 +20,7 @@ import { StateReader } from "../../storage/derived/stateDatabase.ts";
 import { toStorageError } from "../../storage/errors.ts";
 import { acquireLock, type Lock } from "../../storage/lock.ts";
 import { getSnapshotDir } from "../../storage/storedSnapshot.ts";
+import { isEmptyDirectory } from "../../system/emptyDirectory.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { listCheckIfRangeNonEmpty } from "../verificationReport.ts";
 import type { Anchor, ChainVerifier } from "./chainVerifier.ts";
@@ -150,8 +151,7 @@ export class ResumableAudit {
   #openDatabase(chainId: string): void {
     const { folder } = this;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
-    const names = readdirSync(folder);
-    if (!names.includes(DATABASE_FILE) && names.some((name) => !/^(?:lock(?:-journal)?|lost\+found)$/.test(name)))
+    if (!readdirSync(folder).includes(DATABASE_FILE) && !isEmptyDirectory(folder, ["lock", "lock-journal"]))
       throw new AuditError(`${folder} has other files than those of an audit; name a new or empty folder`);
     this.#lock = acquireLock(folder);
     this.#connection = openWriter(join(folder, DATABASE_FILE), {

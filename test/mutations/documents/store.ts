@@ -23,6 +23,7 @@ export const DOCUMENT_STORE: readonly MutationSpec[] = [
   {
     ...BACKUP,
     name: "a restore takes a document that has a tombstone",
+    file: "src/backup/checkDocuments.ts",
     find: "files.hasTombstone(id)",
     replace: "false",
   },
@@ -48,7 +49,7 @@ export const DOCUMENT_STORE: readonly MutationSpec[] = [
   {
     ...BACKUP,
     name: "a backup passes a file that it could not copy",
-    find: "if (failures.size === 0 && !hasSkipped)",
-    replace: "if (true)",
+    find: "if (failures.size > 0 || hasSkipped)",
+    replace: "if (hasSkipped)",
   },
 ].map((mutation) => ({ tag: "documents", ...mutation }));

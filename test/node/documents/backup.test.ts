@@ -1,15 +1,33 @@
 import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { checkDocuments, resetDocumentCursor, saveDocuments } from "../../../src/backup/backupDocuments.ts";
+import { checkDocuments } from "../../../src/backup/checkDocuments.ts";
+import { requestFullScrub } from "../../../src/backup/scrubFiles.ts";
+import { saveDocuments } from "../../../src/backup/backupDocuments.ts";
 import { openDocumentSource } from "../../../src/backup/documentSource.ts";
-import { apply, findCopies, hold, makeFolder, makeSample, openStore } from "./fixture.ts";
+import { apply, findCopies, hold, makeFolder, makeSample, openStore, type Sample } from "./fixture.ts";
 
 const EMPTY_STATE = { get: () => undefined, range: () => [] } as never;
 
 async function backUp(dir: string, folder: string, documents = openDocumentSource(dir, "chain", EMPTY_STATE, false)) {
-  const run = { source: { name: "node", documents }, folder, problems: [], repaired: [], onProgress: () => undefined };
+  const run = {
+    source: { name: "node", documents },
+    folder,
+    manifest: {},
+    problems: [],
+    repaired: [],
+    onProgress: () => undefined,
+  };
   return { ...(await saveDocuments(run as never)), problems: run.problems.join("\n") };
+}
+
+/** Checks a backup against a state that names the sample. */
+function check(folder: string, { id, file }: Sample, target?: string) {
+  const state = {
+    listChanges: (_: string, after: number) => (after === 0 ? [{ change: 1, id }] : []),
+    findRecord: () => ({ files: [file] }),
+  };
+  return checkDocuments({ folder, manifest: {} } as never, state as never, target, () => undefined);
 }
 
 async function makeBackup() {
@@ -69,6 +87,20 @@ test("A document whose file is deleted some time before the index has its erasur
   expect(await backUp(dir, makeFolder(), { ...source, list })).toMatchObject({ files: 0, problems: "" });
 });
 
+test("A run waits for a file that the node is fetching, and fails if it does not come", async () => {
+  const { dir, folder, store } = await makeBackup();
+  const sample = makeSample(100);
+  await apply(store, [sample]);
+  expect((await backUp(dir, folder)).problems).toContain(`${sample.file.root}: the node lacks this file`);
+  const source = openDocumentSource(dir, "chain", EMPTY_STATE, false);
+  let lists = 0;
+  const list = async (after: number) => {
+    if (++lists === 3) await hold(store, sample);
+    return source.list(after);
+  };
+  expect(await backUp(dir, folder, { ...source, list })).toMatchObject({ files: 1, problems: "" });
+});
+
 test("A directory whose state cannot show that all erasures are applied is no source of documents", async () => {
   const { dir, folder } = await makeBackup();
   expect((await backUp(dir, folder, openDocumentSource(dir, "chain", undefined, false))).problems).toContain(
@@ -79,30 +111,30 @@ test("A directory whose state cannot show that all erasures are applied is no so
 test("A check finds a damaged file of the backup, a restore leaves it out, and a full run repairs it", async () => {
   const { dir, folder, sample } = await makeBackup();
   const restored = makeFolder();
-  writeFileSync(join(folder, sample.path), sample.parts[0]);
+  writeFileSync(join(folder, sample.path), Buffer.alloc(sample.data.length));
   for (const target of [undefined, restored])
-    expect(await checkDocuments(folder, target, () => undefined)).toMatchObject({
+    expect(await check(folder, sample, target)).toMatchObject({
       damaged: [join(folder, sample.path)],
     });
   expect(findCopies(restored, sample)).toEqual([]);
   expect(await backUp(dir, folder)).toMatchObject({ files: 0 });
-  await resetDocumentCursor(folder);
+  requestFullScrub(folder);
   expect(await backUp(dir, folder)).toMatchObject({ files: 1 });
-  expect(await checkDocuments(folder, restored, () => undefined)).toMatchObject({ files: 1, damaged: [] });
+  expect(await check(folder, sample, restored)).toMatchObject({ files: 1, damaged: [] });
   expect(findCopies(restored, sample)).toEqual([sample.path]);
 });
 
 test("A check finds a deleted file of the backup until a run repairs it, and does not report an erased one", async () => {
   const { dir, folder, store, sample } = await makeBackup();
-  const check = async (target?: string) => (await checkDocuments(folder, target, () => undefined))?.damaged;
+  const listDamaged = async (target?: string) => (await check(folder, sample, target))?.damaged;
   rmSync(join(folder, "documents", "held"), { recursive: true });
-  for (const target of [undefined, makeFolder()]) expect(await check(target)).toEqual([join(folder, sample.path)]);
-  await resetDocumentCursor(folder);
+  for (const target of [undefined, makeFolder()])
+    expect(await listDamaged(target)).toEqual([join(folder, sample.path)]);
   expect(await backUp(dir, folder)).toMatchObject({ files: 1 });
-  expect(await check()).toEqual([]);
+  expect(await listDamaged()).toEqual([]);
   await apply(store, [], [sample]);
   await backUp(dir, folder);
-  expect(await check()).toEqual([]);
+  expect(await listDamaged()).toEqual([]);
 });
 
 test("A holder that lacks an erasure does not bring the document back into a backup", async () => {
@@ -122,6 +154,6 @@ test("A restore leaves out an erased document that a mirror of the backup has ke
   await apply(store, [], [sample]);
   await backUp(dir, folder);
   cpSync(folder, mirror, { recursive: true });
-  expect(await checkDocuments(mirror, restored, () => undefined)).toMatchObject({ files: 0, damaged: [] });
+  expect(await check(mirror, sample, restored)).toMatchObject({ files: 0, damaged: [] });
   expect(findCopies(restored, sample)).toEqual([]);
 });

@@ -1,0 +1,128 @@
+/** Compares a backup's private documents with those that its state names, and gives them to a restored node. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { fromUtf8 } from "../../base/bytes.ts";
+import { type DocumentState, isDocumentId } from "../../chain/documents/records.ts";
+import type { StateView } from "../../chain/execution/application.ts";
+import { readDocumentState, toStateKey } from "../application/documents/documentState.ts";
+import {
+  type DocumentFile,
+  EncryptedFileStore,
+  moveFile,
+  removePath,
+} from "../storage/documents/encryptedFileStore.ts";
+import { getDocumentsDir } from "../storage/documents/folder.ts";
+import { getUploadPath } from "../storage/documents/pendingFiles.ts";
+import { openSavedUploads } from "./backupDocuments.ts";
+import type { Backup } from "./backupFolder.ts";
+
+const FEED_PAGE_ROWS = 1_000;
+
+type BackupFolder = Pick<Backup, "folder" | "manifest">;
+
+export interface CheckedDocuments {
+  readonly organisations: readonly string[];
+  readonly files: number;
+  readonly bytes: number;
+  /** Paths of the files that are missing or do not match their root hashes. */
+  readonly damaged: readonly string[];
+}
+
+/** Lists the organisations whose documents a backup must have. Up to format 3, only its folder names them. */
+export function listBackupOrganisations({ folder, manifest }: BackupFolder): readonly string[] {
+  return manifest.documents?.organisations ?? new EncryptedFileStore(getDocumentsDir(folder)).listOrganisations();
+}
+
+/**
+ * Verifies every document file in a backup against its root hash, and finds those that are missing. Rejects with a
+ * system error.
+ * @param dir directory of a new node, which receives the intact files and builds its own index
+ * @returns undefined if this is not the backup of a holder
+ */
+export async function checkDocuments(
+  backup: BackupFolder,
+  state: DocumentState,
+  dir: string | undefined,
+  onFile: (count: number) => void,
+): Promise<CheckedDocuments | undefined> {
+  const organisations = listBackupOrganisations(backup);
+  if (organisations.length === 0) return undefined;
+  const files = new EncryptedFileStore(getDocumentsDir(backup.folder));
+  const target = dir === undefined ? undefined : new EncryptedFileStore(getDocumentsDir(dir));
+  const counts = { files: 0, bytes: 0 };
+  const damaged = new Set(
+    organisations.map((name) => join(files.folder, "organisations", name)).filter((path) => !existsSync(path)),
+  );
+  // A tombstone can be newer than the state, and a mirror that never deletes still has the erased files.
+  const isErased = (id: string): boolean => files.hasTombstone(id) || state.findRecord(id)?.erased === true;
+  const take = async (file: DocumentFile, from: EncryptedFileStore, to?: EncryptedFileStore): Promise<boolean> => {
+    if (isErased(file.id)) return false;
+    const isIntact = await copyOrVerify(file, from, to);
+    if (isIntact) {
+      counts.bytes += file.bytes;
+      onFile(++counts.files);
+    } else if (!isErased(file.id)) damaged.add(from.getFilePath(file));
+    return isIntact;
+  };
+  for (const name of organisations) await target?.addOrganisation(name);
+  for await (const document of files.listDocuments())
+    for (const file of document.files) await take(file, files, target);
+  for (const file of listNamedFiles(state, organisations))
+    if (!(await files.has(file)) && !isErased(file.id)) damaged.add(files.getFilePath(file));
+  const staging = target && new EncryptedFileStore(target.partial);
+  for (const upload of backup.manifest.documents?.uploads ?? [])
+    if ((await take(upload, openSavedUploads(backup.folder), staging)) && target && staging)
+      await moveFile(upload, staging.getFilePath(upload), getUploadPath(target.folder, upload));
+  if (staging) await removePath(staging.folder);
+  return { organisations, ...counts, damaged: [...damaged] };
+}
+
+/** @returns whether the file is intact */
+async function copyOrVerify(file: DocumentFile, from: EncryptedFileStore, to?: EncryptedFileStore): Promise<boolean> {
+  if (to === undefined) return (await from.verify(file)) !== undefined;
+  return to.storeFromStream(file, from.read(file)).catch(async (error: unknown) => {
+    if (await from.verify(file)) throw error;
+    return false;
+  });
+}
+
+/** Describes the documents that a backup lacks without being damaged, because its node never had them. */
+export function describeAbsentDocuments(backup: BackupFolder, view: StateView, time: number): string[] {
+  const state = readDocumentState(view);
+  const organisations = listBackupOrganisations(backup);
+  if (organisations.length === 0) {
+    const [first] = listNamedFiles(state, state.listOrganisations());
+    return first === undefined ? [] : ["the private documents, which only a holder's backup has"];
+  }
+  const saved = new Set(backup.manifest.documents?.uploads.map(({ id }) => id));
+  const { length } = [...new Set(listRequestedIds(view, time))].filter(
+    (id) => organisations.includes(id.slice(0, id.lastIndexOf("-"))) && !saved.has(id) && !state.findRecord(id),
+  );
+  return length === 0
+    ? []
+    : [`the uploads of documents that waiting requests name (${length}), which its node did not give`];
+}
+
+function* listRequestedIds(view: StateView, time: number): Generator<string, void, undefined> {
+  for (let cursor: string | undefined = ""; cursor !== undefined;) {
+    const page = readDocumentState(view).listPendingOperations(cursor, time);
+    for (const { operation } of page.entries) {
+      const input = operation.kind === "request" ? view.get(toStateKey("requestInputs", operation.name)) : undefined;
+      yield* (input && fromUtf8(input))?.split('"').filter(isDocumentId) ?? [];
+    }
+    cursor = page.next;
+  }
+}
+
+function* listNamedFiles(
+  state: DocumentState,
+  organisations: readonly string[],
+): Generator<DocumentFile, void, undefined> {
+  for (const name of organisations)
+    for (let after: number | undefined = 0; after !== undefined;) {
+      const rows = state.listChanges(name, after, FEED_PAGE_ROWS);
+      for (const { id } of rows)
+        for (const { root, bytes } of state.findRecord(id)?.files ?? []) yield { id, root, bytes };
+      after = rows.at(-1)?.change;
+    }
+}

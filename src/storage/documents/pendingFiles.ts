@@ -1,0 +1,60 @@
+/** Tells a backup about the files that a holder needs, and that are not among its stored files. */
+import { statSync } from "node:fs";
+import { join } from "node:path";
+import { setImmediate } from "node:timers/promises";
+import type { PendingOperationPage } from "../../../chain/documents/records.ts";
+import type { DocumentFileIndex } from "./documentFileIndex.ts";
+import { type DocumentFile, listNames } from "./encryptedFileStore.ts";
+
+/** Maximum number of lacking files that are listed for one payer. */
+const LACKING_MAX = 500;
+
+export interface UploadedFile extends DocumentFile {
+  readonly organisation: string;
+}
+
+export interface PendingFiles {
+  /** Files that the state names, and that the node has yet to fetch. */
+  readonly lacking: readonly DocumentFile[];
+  /** The hashes in the inputs of waiting requests, calls and jobs, by which these may name an upload. */
+  readonly requested: readonly string[];
+  /** The node's uploads that these hashes name. */
+  readonly uploads: readonly UploadedFile[];
+}
+
+/** Collects the hashes that pending operations name, and lets the node work between two pages of the state. */
+export async function listRequestedHashes(readPage: (cursor: string) => PendingOperationPage): Promise<Set<string>> {
+  const requested = new Set<string>();
+  for (let cursor: string | undefined = ""; cursor !== undefined; await setImmediate()) {
+    const page = readPage(cursor);
+    for (const { hashes } of page.entries) for (const hash of hashes) requested.add(hash);
+    cursor = page.next;
+  }
+  return requested;
+}
+
+export function isRequested(requested: ReadonlySet<string>, { id, root }: Omit<DocumentFile, "bytes">): boolean {
+  return requested.has(root) || requested.has(id.slice(id.lastIndexOf("-") + 1));
+}
+
+/** Lists the pending files of a node's documents folder. Throws a system error. */
+export function listPendingFiles(
+  folder: string,
+  index: DocumentFileIndex,
+  requested: ReadonlySet<string>,
+): PendingFiles {
+  const lacking = [...new Set(index.listUsageTotals().map(({ payer }) => payer))]
+    .flatMap((payer) => index.listFilesDueForFetch(payer, Number.MAX_SAFE_INTEGER, LACKING_MAX))
+    .map(({ id, root, bytes }) => ({ id, root, bytes }));
+  const uploads = listNames(join(folder, "uploads")).flatMap((name) => {
+    const [id = "", organisation = "", root, suffix] = name.split(".");
+    if (root === undefined || suffix !== undefined || !isRequested(requested, { id, root })) return [];
+    const bytes = statSync(join(folder, "uploads", name), { throwIfNoEntry: false })?.size;
+    return bytes === undefined ? [] : { id, organisation, root, bytes };
+  });
+  return { lacking, requested: [...requested], uploads };
+}
+
+export function getUploadPath(folder: string, { id, organisation, root }: UploadedFile): string {
+  return join(folder, "uploads", `${id}.${organisation}.${root}`);
+}
