@@ -7,6 +7,8 @@ import { CairnClient } from "../../src/client/index.ts";
 import { copyHistory } from "../../src/snapshot/copyHistory.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { decodeStoredBlock, makeHistoryTree } from "../../src/storage/chain/storedBlocks.ts";
+import { TransactionSearch } from "../../src/http/routes/transactionSearch.ts";
+import { IndexReader } from "../../src/storage/derived/indexReader.ts";
 import { StateReader } from "../../src/storage/derived/stateDatabase.ts";
 import { packPage } from "../../src/storage/history/pageFile.ts";
 import { PAGE_FORGERIES } from "../../tools/sim/byzantine/forgedHistoryPages.ts";
@@ -161,6 +163,26 @@ test("After a power loss has taken the copied receipts and index entries, a node
   givePages("lost", readPage(1, BLOCKS));
   await start("lost");
   await expectWhole("lost");
+});
+
+test("The index has a copied block on disk as soon as the node serves it, so that a kill loses no entry", async () => {
+  givePages("killed", readPage(1, BLOCKS));
+  const { api } = await start("killed");
+  await vi.waitUntil(() => api.firstHeight() <= 1, 20_000);
+  const index = IndexReader.open(at("killed"));
+  expect(index.readFirstHeight()).toBe(1);
+  index.close();
+  await stop("killed");
+});
+
+test("A search by receipt does not count blocks without receipts as searched", async () => {
+  const { api } = running.get("full")!;
+  const search = new TransactionSearch({
+    ...api,
+    receiptAt: (place) => (place.height > 30 ? api.receiptAt(place) : undefined),
+  });
+  const wanted = { has: new Uint8Array(0), matches: () => true, matchesReceipt: () => false };
+  expect((await search.search(wanted, { height: BLOCKS + 1, index: 0 }, 10)).looked).toEqual({ from: 31, to: BLOCKS });
 });
 
 test("Archived blocks of another fork are set aside instead of being deleted", async () => {

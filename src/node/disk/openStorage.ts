@@ -50,7 +50,8 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
   const knownPeers = await KnownPeers.open(dir, chainId, log);
   onProgress("makes state.db from a snapshot or the first state, if it is missing");
   await rebuildState(dir, genesis, application, log);
-  const { collections } = application.describe?.() ?? {};
+  // Packed code without collections can get some by an upgrade.
+  const collections = application.describe?.().collections ?? (installed && []);
   onProgress("opens its databases: replays the journal, converts older formats and checks them");
   const disk = await NodeDatabases.open({ dir, chainId, index: config.index.enabled, collections }, events, log);
   try {

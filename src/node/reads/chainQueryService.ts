@@ -223,6 +223,10 @@ export class ChainQueryService extends HistoryReader {
     const { height, time } = ledger.irreversible.block.header;
     const [first, absentFrom] = [this.firstHeight(), this.#computeMinIndexedExpiry()];
     const isSearched = recent === undefined && this.#isIndexedUpTo(ledger.duplicatesFrom - 1);
+    const { indexedFrom = 0, queuedHeight } = this.#derived;
+    const isIndexing =
+      indexedFrom > Math.max(1, first) || (this.#derived.getIndexedHeight() ?? Infinity) < queuedHeight;
+    const unknown = { status: "unknown", ...(isIndexing && { isIndexing }) } as const;
     const places = [...(await this.#derived.lookupTransaction(id)), ...this.archive.lookupTransaction(id)];
     for (const place of places) {
       const state = this.#findTransactionAt(place, idBytes);
@@ -232,10 +236,10 @@ export class ChainQueryService extends HistoryReader {
     // with the first retained height.
     if (places.some((place) => place.height < first)) return { status: "unknown", keptFrom: first };
     const isHeld = places.every((place) => this.#findBlockByHeight(place.height) !== undefined);
-    if (!isSearched || !isHeld) return { status: "unknown" };
+    if (!isSearched || !isHeld) return unknown;
     const absentIfExpired = { from: Math.max(absentFrom, this.#earlier?.absentFrom ?? 0), to: time };
     if (absentIfExpired.from === 0) return { status: "unknown", absentThrough: { height, time }, absentIfExpired };
-    return absentIfExpired.from < time ? { status: "unknown", absentIfExpired } : { status: "unknown" };
+    return absentIfExpired.from < time ? { ...unknown, absentIfExpired } : unknown;
   }
 
   /**
