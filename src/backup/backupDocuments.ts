@@ -103,9 +103,13 @@ async function copyUploads(
   // A copy also fails if its request has ended meanwhile.
   const current = (failures.size > 0 && (await source.list(Number.MAX_SAFE_INTEGER)).pending) || pending;
   const requested = new Set(current.requested);
-  for (const [{ id }, why] of [...failures].filter(([each]) => isRequested(requested, each)).slice(0, FAILURES_MAX))
+  const offered = new Set(current.uploads.map(formatFileName));
+  const isOffered = (upload: UploadedFile): boolean => offered.has(formatFileName(upload));
+  for (const [{ id }, why] of [...failures].filter(([each]) => isOffered(each)).slice(0, FAILURES_MAX))
     run.problems.push(`the upload of ${id} is not saved: ${why}\nRun this command again`);
-  return listDistinct([...earlier, ...pending.uploads]).filter((upload) => isRequested(requested, upload));
+  return listDistinct([...earlier, ...pending.uploads.filter(isOffered)]).filter((upload) =>
+    isRequested(requested, upload),
+  );
 }
 
 function listDistinct(uploads: readonly UploadedFile[]): UploadedFile[] {

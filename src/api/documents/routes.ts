@@ -255,8 +255,6 @@ export const documentFileRoute = route({
   errors: [...DOCUMENT_ERRORS, "DOCUMENT_MISSING", "DOCUMENT_ERASED"],
 });
 
-const NEEDS_TOKEN = "The request needs a token even if the node has none configured.";
-
 export const documentBackupRoute = route({
   ...commonRouteFields,
   method: "GET",
@@ -264,7 +262,6 @@ export const documentBackupRoute = route({
   right: "operate",
   operationId: "documentBackup",
   summary: "The files that this node has stored and the documents that it has erased, for a backup",
-  description: NEEDS_TOKEN,
   query: z.strictObject({ after }),
   answer: z.object({
     epoch: z.string().describe("cursors are valid as long as this stays the same"),
@@ -272,6 +269,14 @@ export const documentBackupRoute = route({
     entries: z.array(z.union([file, z.object({ id, erased: z.literal(true) })])),
     cursor: count.describe("the after of the next request"),
     isLast: z.boolean(),
+    pending: z
+      .object({
+        lacking: z.array(file).describe("files that the node has yet to fetch, up to 500 of each sender"),
+        requested: z.array(z.string()).describe("the hashes in the inputs of waiting requests, calls and jobs"),
+        uploads: z.array(file.extend({ organisation: z.string() })).describe("the uploads that these hashes name"),
+      })
+      .optional()
+      .describe(`only with after=${Number.MAX_SAFE_INTEGER}`),
   }),
   example: {
     epoch: EXAMPLE_ID.slice(0, 32),
@@ -291,7 +296,6 @@ export const documentBackupFileRoute = route({
   right: "operate",
   operationId: "documentBackupFile",
   summary: "An encrypted file of a document, for a backup",
-  description: NEEDS_TOKEN,
   params: fileParams,
   errors: ["FOREIGN_ORIGIN", "NOT_A_HOLDER", "DOCUMENTS_BEHIND", "NO_DOCUMENT", "DOCUMENT_MISSING", "DOCUMENT_ERASED"],
 });

@@ -1,6 +1,6 @@
 /** `/v1/documents`: uploads, downloads and backups of private documents. */
 import { Readable } from "node:stream";
-import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import type { FastifyInstance, FastifyReply } from "fastify";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import {
   discardUploadRoute,
@@ -31,7 +31,7 @@ const ACCOUNT = "cairn-account";
 /** Memory reserved for a document download: three chunks, namely the first, the one being sent, and the next. */
 const DOWNLOAD_BYTES = 3 * PART_BYTES;
 
-export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken }: HttpContext): void {
+export function addDocumentRoutes(app: FastifyInstance, { api, answers }: HttpContext): void {
   const requireService = (reply: FastifyReply): DocumentService => {
     void reply.header("cache-control", "no-store");
     const service = api.documents?.();
@@ -41,12 +41,6 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
       "NOT_A_HOLDER",
       `this node holds no documents. ${LOAD_BALANCER_HINT}. Ask a node that holds them, or ${steps}`,
     );
-  };
-  /** Backups always require a token, even on a node without tokens, which otherwise grants every right to everybody. */
-  const requireOperator = (request: FastifyRequest, reply: FastifyReply): DocumentService => {
-    if (hasToken(request)) return requireService(reply);
-    void reply.header("www-authenticate", "Bearer");
-    throw createHttpError("UNAUTHORIZED", "a backup of documents needs a token of http.tokens that may operate");
   };
   const sendFile = async (reply: FastifyReply, open: () => Promise<Download>): Promise<FastifyReply> => {
     answers.reserve(reply, DOWNLOAD_BYTES);
@@ -88,11 +82,9 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken
   serveRoute(app, documentFileRoute, ({ headers, params, query }, reply) =>
     sendFile(reply, () => requireService(reply).download(headers[ACCOUNT], params.id, params.root, query.from)),
   );
-  serveRoute(app, documentBackupRoute, (request, reply) =>
-    requireOperator(request, reply).listForBackup(request.query.after),
-  );
+  serveRoute(app, documentBackupRoute, (request, reply) => requireService(reply).listForBackup(request.query.after));
   serveRoute(app, documentBackupFileRoute, (request, reply) =>
-    sendFile(reply, () => requireOperator(request, reply).downloadForBackup(request.params.id, request.params.root)),
+    sendFile(reply, () => requireService(reply).downloadForBackup(request.params.id, request.params.root)),
   );
 }
 

@@ -16,6 +16,7 @@ import type { DocumentStore } from "../../storage/documents/documentStore.ts";
 import { areFeedsAppliedUpTo } from "../../storage/documents/documentFileIndex.ts";
 import { DocumentRefusal } from "../../storage/documents/folder.ts";
 import type { DocumentFile } from "../../storage/documents/encryptedFileStore.ts";
+import { listRequestedHashes } from "../../storage/documents/pendingFiles.ts";
 import { verifySignature } from "../../system/signatureThreadPool.ts";
 import type { ReadVerdict } from "../reads/pendingReads.ts";
 import { formatConfigSetupHint, formatRegisterNodesHint, LOAD_BALANCER_HINT } from "./storageSetupHints.ts";
@@ -177,6 +178,11 @@ export class DocumentService {
   /** Lists the files and erasures after a backup's cursor, including every erasure committed before the request. */
   async listForBackup(after: number): Promise<RouteAnswer<typeof documentBackupRoute>> {
     await this.#awaitLinearizableRead();
+    const view = this.#host.getView();
+    const requested =
+      after === Number.MAX_SAFE_INTEGER
+        ? await listRequestedHashes((cursor) => view.readState().listPendingOperations(cursor, view.blockTime))
+        : undefined;
     const cursors = this.#store.readCursors();
     const last = this.#host.getView().readState().readLastChange();
     for (
@@ -187,10 +193,21 @@ export class DocumentService {
       if (tries === FEED_WAIT.tries) throw new DocumentRefusal("DOCUMENTS_BEHIND");
       await sleep(FEED_WAIT.ms);
     }
-    return { ...this.#store.index.listStoredAndErased(after), organisations: [...this.#store.organisations] };
+    return {
+      ...this.#store.index.listStoredAndErased(after),
+      organisations: [...this.#store.organisations],
+      ...(requested && { pending: this.#store.listPendingFiles(requested) }),
+    };
   }
 
-  downloadForBackup(id: string, root: string): Promise<Download> {
+  async downloadForBackup(id: string, root: string): Promise<Download> {
+    const upload = await this.#store.findUpload(id, root);
+    if (upload !== undefined && !this.#requireUpToDateView().readState().findRecord(id)?.erased)
+      return openDownload(
+        () => upload,
+        1,
+        (_, part) => this.#store.readUploadPart(upload, part),
+      );
     const requireFile = (): DocumentFile => this.#requireFile(id, root);
     return openDownload(requireFile, 1, (file, part) => this.#store.readChunk(file, part));
   }

@@ -14,6 +14,7 @@ import {
   type StoredFile,
 } from "../../../consensus/replica/documents/types.ts";
 import { DocumentFileIndex } from "./documentFileIndex.ts";
+import { listPendingFiles, type PendingFiles } from "./pendingFiles.ts";
 import { DocumentRefusal } from "./folder.ts";
 import {
   type DocumentFile,
@@ -134,6 +135,10 @@ export class DocumentStore implements DocumentIndex {
       }
       throw new DocumentRefusal("DOCUMENT_MISSING");
     });
+  }
+
+  listPendingFiles(requested: ReadonlySet<string>): PendingFiles {
+    return listPendingFiles(this.#files.folder, this.index, requested);
   }
 
   findUpload(id: string, root: string): Promise<Upload | undefined> {

@@ -75,8 +75,10 @@ export class EncryptedFileStore {
     for (const group of listNames(held).filter((name) => name.length === 2))
       for (const id of listNames(join(held, group)).filter(isDocumentId)) {
         const files: DocumentFile[] = [];
-        for (const root of listNames(this.#getDocumentPath(id)).filter(isRootHash))
-          files.push({ id, root, bytes: (await stat(this.getFilePath({ id, root }))).size });
+        for (const root of listNames(this.#getDocumentPath(id)).filter(isRootHash)) {
+          const found = await stat(this.getFilePath({ id, root })).catch(ignoreLostFileError);
+          if (found !== undefined) files.push({ id, root, bytes: found.size });
+        }
         yield { id, files };
       }
   }
@@ -231,7 +233,7 @@ export async function moveFile(file: FileReference, from: string, to: string): P
 }
 
 /** Writes an empty file, and its folder if need be. */
-export async function writeMarker(path: string): Promise<void> {
+async function writeMarker(path: string): Promise<void> {
   await mkdir(dirname(path), NEW_FOLDER);
   await writeFile(path, "", { mode: FILE_MODES.ownerOnly });
 }

@@ -194,9 +194,11 @@ test("A listed page uploads, but only under its own new id or that of a document
   }
 });
 
-test("The routes for backups need a token even on a node without tokens, and refuse pages", async () => {
+test("The routes for backups need a token only on a node that has tokens, and refuse pages", async () => {
   for (const [token, origin, status] of [
-    [undefined, undefined, 401],
+    [undefined, undefined, 200],
+    [undefined, ORIGIN, 403],
+    ["another", undefined, 401],
     ["secret", undefined, 200],
     ["secret", ORIGIN, 403],
   ] as const) {
