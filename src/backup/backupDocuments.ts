@@ -75,7 +75,7 @@ export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | un
   } finally {
     const documents = {
       organisations: [...new Set(holdsFor)],
-      uploads: uploads.filter(({ id }) => !files.hasTombstone(id)),
+      uploads: uploads.filter(({ id, organisation }) => holdsFor.includes(organisation) && !files.hasTombstone(id)),
     };
     run.manifest = { ...run.manifest, documents: holdsFor.length === 0 ? undefined : documents };
   }

@@ -78,13 +78,19 @@ export const uploadsSchema = z.array(
 const manifestSchema = commonSchema.extend({
   format: z.literal([BACKUP_FORMAT, HOLDER_FORMAT]).transform((): typeof BACKUP_FORMAT => BACKUP_FORMAT),
   /** The organisations whose private documents the backup must have, and the uploads that waiting requests name. */
-  documents: z.strictObject({ organisations: z.array(organisationSchema), uploads: uploadsSchema }).optional(),
+  documents: z
+    .strictObject({ organisations: z.array(organisationSchema), uploads: uploadsSchema })
+    .refine(
+      ({ organisations, uploads }) => uploads.every(({ organisation }) => organisations.includes(organisation)),
+      "must have only uploads of its organisations",
+    )
+    .optional(),
   /** The initial snapshot, if the backup began on a node that lacked the earliest blocks. Audits replay from it. */
   base: entrySchema.extend({ file: z.literal(BASE_FILE) }).optional(),
   /** The newest snapshot; absent if `base` is the only one. */
   snapshot: entrySchema.extend({ file: z.string().regex(SNAPSHOT_NAME) }).optional(),
   parts: z
-    .array(partSchema)
+    .array(partSchema.refine((part): boolean => part.file === formatBlockFileName(part), "must match its file's name"))
     .refine(
       (parts) => parts.every(({ from, height }, at) => from <= height && from > (parts[at - 1]?.height ?? 0)),
       "must have ascending heights",
@@ -161,7 +167,7 @@ export function readManifest(folder: string): Manifest {
     value = readJsonValue(file, MANIFEST_MAX_BYTES);
   } catch (error) {
     if (error instanceof RepeatedName) throw new ManifestDamaged(file, `it ${error.message}`);
-    throw error instanceof SyntaxError ? new ManifestDamaged(file, "it is not JSON") : error;
+    throw error instanceof Error && "syscall" in error ? error : new ManifestDamaged(file, "it is not JSON");
   }
   const { format } = Object(value) as { readonly format?: unknown };
   if (typeof format === "string" && /^cairn-backup\/(?![1-4]$)\d+$/.test(format))

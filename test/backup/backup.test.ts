@@ -202,6 +202,14 @@ describe("A damaged backup", () => {
     ],
     ["a flipped bit", PARTS.first, flip, /12-\w+.pages is damaged/, undefined],
     ["a truncated manifest", "backup.json", cut, /backup.json is damaged.*create writes it again/, 25],
+    ["a binary manifest", "backup.json", (file: string) => writeFileSync(file, Buffer.of(0x80)), /is not JSON/, 25],
+    [
+      "a wrong height in the manifest",
+      "backup.json",
+      (file: string) => writeFileSync(file, readFileSync(file, "utf8").replace('"from": 13', '"from": 14')),
+      /must match its file's name/,
+      25,
+    ],
     ["a missing manifest", "backup.json", rmSync, /backup.json is missing/, 25],
     ["a missing genesis", "genesis.json", rmSync, /genesis.json.*create repairs it/, undefined],
   ])(
