@@ -261,11 +261,12 @@ const COLUMN_TYPE_BY_JSON_TYPE: Readonly<Record<string, ColumnType>> = {
   boolean: "boolean",
 };
 
+/** The table has an alias, because one named `excluded` would be taken for the new row. */
 function buildUpsertSql(table: string, columns: readonly Column[]): string {
   const names = [...columns.map(({ name }) => `"${name}"`), "value"];
   const changes = names.map((name) => `${name} = excluded.${name}`);
   return `
-INSERT INTO "${table}" (key_bytes, ${names.join(", ")})
+INSERT INTO "${table}" AS target (key_bytes, ${names.join(", ")})
 SELECT key_bytes, ${[...columns.map(buildColumnExpression), "v"].join(", ")}
 FROM (SELECT key_bytes, key::jsonb AS k, value::jsonb AS v
       FROM unnest($1::bytea[], $2::text[], $3::text[]) AS row (key_bytes, key, value)) AS entries

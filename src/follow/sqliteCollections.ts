@@ -107,10 +107,11 @@ function buildColumnDefinition({ name, of }: Column): string {
   return typeof of === "number" ? `"${name}"` : `"${name}" GENERATED ALWAYS AS (value ->> '$."${of}"') VIRTUAL`;
 }
 
+/** The table has an alias, because one named `excluded` would be taken for the new row. */
 function buildUpsertSql(table: string, columns: readonly Column[]): string {
   const parts = columns.filter(({ of }) => typeof of === "number");
   const names = [...parts.map(({ name }) => `"${name}"`), "value", "key_bytes"];
   const values = [...parts.map(({ of }) => `@key ->> ${of}`), "@value", "@keyBytes"];
-  return `INSERT INTO "${table}" (${names.join(", ")}) VALUES (${values.join(", ")})
+  return `INSERT INTO "${table}" AS target (${names.join(", ")}) VALUES (${values.join(", ")})
     ON CONFLICT (key_bytes) DO UPDATE SET value = excluded.value`;
 }

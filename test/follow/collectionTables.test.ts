@@ -1,5 +1,5 @@
 /** Collections as tables, in a real SQLite and a real PostgreSQL. */
-import { rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import * as fc from "fast-check";
@@ -137,6 +137,21 @@ const entry: fc.Arbitrary<Entry> = fc
   })
   .map(({ value, ...rest }) => ({ ...rest, ...(value !== undefined && { value }) }));
 
+/** Lists the words in the SQL that `follow` runs. A name can change a statement's meaning only if it is one of them. */
+function listStatementWords(): string[] {
+  const statements = ["sqlite", "sqliteCollections", "postgres", "postgresCollections"]
+    .flatMap((file) => readFileSync(new URL(`../../src/follow/${file}.ts`, import.meta.url), "utf8").match(/`[^`]*`/g)!)
+    .filter((each) => /SELECT|INSERT|CREATE/.test(each));
+  return [
+    ...new Set(
+      statements
+        .join()
+        .toLowerCase()
+        .match(/[a-z]\w*/g),
+    ),
+  ];
+}
+
 describe.each<readonly [string, boolean, () => Promise<Databases>]>([
   ["SQLite", true, async () => inSqlite()],
   [`PostgreSQL${POSTGRES === undefined ? ` (${WITHOUT_POSTGRES})` : ""}`, POSTGRES !== undefined, inPostgres],
@@ -190,7 +205,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     try {
       const tables = await target.openCollections();
       await tables.begin();
-      await tables.put(groupByCollection(entries, { months: ["month", "party"] }));
+      await tables.put(groupByCollection(entries, { months: ["month", "party"], clashes: ["id", "n".repeat(64)] }));
       await tables.commit((tables.height ?? -1) + 1);
     } finally {
       await target.close();
@@ -231,6 +246,31 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       },
     );
     await fc.assert(property, { numRuns: 5, seed: 29 });
+  });
+
+  test.skipIf(!isThere)("Every word of the statements can name a collection and a field", async () => {
+    const words = listStatementWords();
+    expect(words).toEqual(expect.arrayContaining(["excluded", "json_each"]));
+    const names = [...words, "sqlite", "Sqlite", "constructor", "rowid", "oid", "old", "new", "main", "temp", "public"];
+    const entries = (value: unknown) => names.map((each) => ({ collection: each, key: "a", value: { [each]: value } }));
+    await write("words", ...entries(1));
+    await write("words", ...entries("second"));
+    const selects = (await databases.query("words", "SELECT * FROM cairn_collections")).map((row) => {
+      const [, field] = typeof row["columns"] === "string" ? JSON.parse(row["columns"]) : row["columns"];
+      return `SELECT '${row["collection"] as string}' AS name, "${field.name}" AS found FROM "${row["table_name"] as string}"`;
+    });
+    const rows = await databases.query("words", selects.join(" UNION ALL "));
+    expect(rows.filter(({ found }) => found !== "second")).toEqual([]);
+    expect(rows).toHaveLength(new Set(names).size);
+    expect(await databases.query("words", "SELECT * FROM cairn_outcomes")).toEqual([]);
+  });
+
+  test.skipIf(!isThere)("Names that are too long, or differ only in case, each get a column", async () => {
+    const fields = ["id", "ID", "Id", "id_", "राशि", "n".repeat(63), "n".repeat(70), "語".repeat(30), "語".repeat(31)];
+    const value = Object.fromEntries(fields.map((each) => [each, each]));
+    await write("clashes", { collection: "clashes", key: ["first", "second"], value });
+    const [row = {}] = await databases.query("clashes", "SELECT * FROM clashes");
+    expect(Object.values(row)).toEqual(expect.arrayContaining(["first", "second", ...fields]));
   });
 
   test.skipIf(!isThere)("Transactions hold all JSON that an application accepts", async () => {
