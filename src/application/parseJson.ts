@@ -2,7 +2,7 @@
  * Parses untrusted JSON. Rejects numbers with more digits than a double preserves, and nesting so deep that recursive
  * functions would fail.
  */
-import { findRepeatedName } from "../../base/jsonText.ts";
+import { findRepeatedName, parseJsonText } from "../../base/jsonText.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 
 /**
@@ -16,11 +16,30 @@ export const NOT_JSON = "is not JSON";
 /**
  * Reads JSON that a user has written. It gives the value that the text has, or refuses the text. An error is the end of
  * a sentence whose subject the caller adds, such as "the body".
+ * @param firstLine the number of the text's first line in its file
  */
-export function parseStrictJson(text: string): Result<unknown, string> {
+export function parseStrictJson(text: string, firstLine = 1): Result<unknown, string> {
   const parsed = parseJson(text);
-  const repeated = parsed.ok ? findRepeatedName(text) : undefined;
+  const repeated = parsed.ok ? findRepeatedName(text, firstLine) : undefined;
   return repeated === undefined ? parsed : err(repeated.message);
+}
+
+/** Error for a number that a double cannot keep. The message has no subject: the caller prefixes the file's name. */
+export class InexactNumber extends SyntaxError {}
+
+/**
+ * Is as strict as {@link parseStrictJson}, but allows any nesting, since a file such as a proof wraps values of the full
+ * depth. Throws SyntaxError, RepeatedName or {@link InexactNumber}.
+ */
+export function parseJsonFile(text: string): unknown {
+  const value = parseJsonText(text);
+  requireExactNumbers(text);
+  return value;
+}
+
+export function requireExactNumbers(text: string): void {
+  const loss = findLossyJson(text, Infinity);
+  if (loss !== undefined) throw new InexactNumber(loss);
 }
 
 /** Parses a transaction's payload. It allows repeated names, because the rules of the block decide about those. */
@@ -35,13 +54,13 @@ export function parseJson(text: string): Result<unknown, string> {
 }
 
 /** Scans JSON text for inexact numbers and excessive nesting, without parsing it. */
-export function findLossyJson(text: string): string | undefined {
+export function findLossyJson(text: string, depthMax = DEPTH_MAX): string | undefined {
   let depth = 0;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
     if (code === QUOTE) at = findStringEnd(text, at);
     else if (code === OPEN_ARRAY || code === OPEN_OBJECT) {
-      if (++depth > DEPTH_MAX) return `is nested deeper than ${DEPTH_MAX} levels`;
+      if (++depth > depthMax) return `is nested deeper than ${depthMax} levels`;
     } else if (code === CLOSE_ARRAY || code === CLOSE_OBJECT) depth--;
     else if (isDigit(code)) {
       const end = findDigitsEnd(text, at);

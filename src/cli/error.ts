@@ -60,7 +60,10 @@ export function explainClientError({ code, message, details }: ClientError): Cli
       );
     }
     case "UNREACHABLE":
-      return new CliError(EXIT.unreachable, `${message}${getConnectionHint(details.systemCode)}`);
+      return new CliError(
+        EXIT.unreachable,
+        `${message}${getConnectionHint(details.systemCode)}${getProxyHint(details.systemCode)}`,
+      );
     case "INVALID_ARGUMENT":
     case "STREAM_PRUNED":
     case "UNSUPPORTED":
@@ -83,6 +86,15 @@ function getConnectionHint(systemCode = ""): string {
   return /CERT|^UNABLE_TO_VERIFY/.test(systemCode)
     ? "; to trust a private CA, set NODE_EXTRA_CA_CERTS to its PEM file"
     : "";
+}
+
+/** Errors of a direct connection from a network that reaches others only through a proxy. */
+const BLOCKED_CODES = /^(?:ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|UND_ERR_CONNECT_TIMEOUT)$/;
+
+function getProxyHint(systemCode = ""): string {
+  const variable = ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"].find((name) => process.env[name]);
+  if (variable === undefined || process.env["NODE_USE_ENV_PROXY"] === "1" || !BLOCKED_CODES.test(systemCode)) return "";
+  return `; to connect through the proxy in ${variable}, set NODE_USE_ENV_PROXY=1`;
 }
 
 export function isSystemError(error: unknown): error is NodeJS.ErrnoException {

@@ -42,8 +42,16 @@ export function parseTime(flag: string, text: string, now?: number): number {
   const isDay = day !== undefined && formatUtcTime(Date.parse(day)).startsWith(day);
   const time = isDay ? Date.parse(text) : (now ?? Number.NaN) + parseDuration(text);
   if (time < TIME_LIMIT_MS) return time;
+  if (ISO_TIME.test(`${text}Z`))
+    throw new CliError(
+      EXIT.usage,
+      `${flag} ${text}: the time zone is missing; write ${text}Z for UTC, or ${text}+01:00`,
+    );
   const forms = `${now === undefined ? "" : "30d, "}2040-01-31 or 2040-01-31T18:00:00Z`;
-  throw new CliError(EXIT.usage, `${flag} ${text}: must be a time before the year 9000, such as ${forms}`);
+  throw new CliError(
+    EXIT.usage,
+    `${flag} ${text}: must be a ${Number.isNaN(time) ? "time" : "time before the year 9000"}, such as ${forms}`,
+  );
 }
 
 /** Writes a duration in the largest unit that gives a whole number. */

@@ -1,5 +1,6 @@
 /** The offline page that verifies a proof using only the genesis. It needs no node, network or Web Crypto API. */
 import { indentJson } from "../../base/indentedJson.ts";
+import { InexactNumber, parseJsonFile } from "../application/parseJson.ts";
 import { describeAuthorNameProof } from "../client/light/authorName.ts";
 import { decodeFileText } from "../../base/fileText.ts";
 import { trustedGenesis } from "../client/light/trustedGenesis.ts";
@@ -33,7 +34,7 @@ import { isSuccessReceipt } from "../client/jsonGuards.ts";
 import { renderEvidence } from "./evidence.ts";
 import { renderEvents, renderTransactionHeadline, renderOperationLines } from "./operations.ts";
 import { provenContent, provenReceipt } from "../client/light/provenJson.ts";
-import { parseJsonText, RepeatedName } from "../../base/jsonText.ts";
+import { RepeatedName } from "../../base/jsonText.ts";
 
 interface JsonFile {
   readonly name: string;
@@ -57,13 +58,16 @@ async function onFilesChosen(files: Iterable<Blob & { readonly name: string }>):
     if (file.size > STATE_PROOF_BYTES) wrong.push(`${file.name} is too large to be a proof or a genesis.`);
     else
       try {
-        const json = parseJsonText(decodeFileText(new Uint8Array(await file.arrayBuffer())) ?? "");
+        const json = parseJsonFile(decodeFileText(new Uint8Array(await file.arrayBuffer())) ?? "");
         const given = { name: file.name, json };
         if (isGenesis(json)) genesis = given;
         else if (isProducerChangesFile(json)) changes = given;
         else proof = given;
       } catch (error) {
-        const why = error instanceof RepeatedName ? error.message : "is not JSON: neither a proof nor a genesis";
+        const why =
+          error instanceof RepeatedName || error instanceof InexactNumber
+            ? error.message
+            : "is not JSON: neither a proof nor a genesis";
         wrong.push(`${file.name} ${why}.`);
       }
   }

@@ -25,7 +25,7 @@ import { verifySignature } from "../system/signatureThreadPool.ts";
 import { describeReadError, describeWriteError } from "../system/systemError.ts";
 import { describeJsonSyntaxError, readText } from "../system/textFile.ts";
 import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
-import { parseJsonText } from "../../base/jsonText.ts";
+import { parseJsonFile } from "../application/parseJson.ts";
 import { existsSync, statSync } from "node:fs";
 
 const PROPOSAL_FORMAT = "cairn-producer-proposal-1";
@@ -112,7 +112,7 @@ export function formatProposalFile({ chainId, proposal, approvals }: ProposalFil
 export function parseProposal(text: string): Result<ProposalFile, string> {
   let value: unknown;
   try {
-    value = parseJsonText(text);
+    value = parseJsonFile(text);
   } catch (error) {
     return err(describeJsonSyntaxError(error));
   }

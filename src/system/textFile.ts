@@ -1,11 +1,12 @@
 /**
  * Reads users' files; a lint rule stops other code from reading them directly. Enforces a size limit, accepts the text
- * encodings that editors write, and rejects JSON with duplicate keys.
+ * encodings that editors write, and rejects JSON with duplicate keys or inexact numbers.
  */
 import { closeSync, createReadStream, fstatSync, openSync, type ReadStream, readSync } from "node:fs";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { detectEncoding, decodeFileText } from "../../base/fileText.ts";
-import { parseJsonText, RepeatedName, findRepeatedName } from "../../base/jsonText.ts";
+import { RepeatedName, findRepeatedName } from "../../base/jsonText.ts";
+import { InexactNumber, parseJsonFile, requireExactNumbers } from "../application/parseJson.ts";
 import { Failure } from "./failure.ts";
 import { getErrorMessage, describeReadError } from "./systemError.ts";
 
@@ -186,9 +187,9 @@ function findInvalidUtf8Line(bytes: Uint8Array): number {
   return 1 + lines.findIndex((line) => fromUtf8(Buffer.from(line, "latin1")) === undefined);
 }
 
-/** Explains why `parseJsonText` rejected a text, in one line that is appended to the file's name. */
+/** Explains why `parseJsonFile` rejected a text, in one line that is appended to the file's name. */
 export function describeJsonSyntaxError(error: unknown): string {
-  if (error instanceof RepeatedName) return error.message;
+  if (error instanceof RepeatedName || error instanceof InexactNumber) return error.message;
   // Join the error message into one line, and remove quoted text that is not JSON-like: it may be a key or a
   // passphrase.
   const message = getErrorMessage(error).replace(/\s+/g, " ");
@@ -197,7 +198,7 @@ export function describeJsonSyntaxError(error: unknown): string {
 
 /** Reads and parses a JSON file. Throws an error that {@link describeJsonFileError} explains. */
 export function readJsonValue(file: string, maxBytes = FILE_MAX_BYTES): unknown {
-  return parseJsonText(readText(file, maxBytes));
+  return parseJsonFile(readText(file, maxBytes));
 }
 
 /** Explains why a JSON file could not be read or parsed, and names the file. */
@@ -223,7 +224,9 @@ export function readPackageJson(file: string): Readonly<Record<string, unknown>>
   try {
     const text = readText(file);
     const value = Object(JSON.parse(text)) as Record<string, unknown>;
-    const repeated = "cairn" in value ? findRepeatedName(text, 1, "//") : undefined;
+    if (!("cairn" in value)) return value;
+    requireExactNumbers(text);
+    const repeated = findRepeatedName(text, 1, "//");
     if (repeated !== undefined) throw repeated;
     return value;
   } catch (error) {

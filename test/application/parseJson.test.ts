@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { parseJson } from "../../src/application/parseJson.ts";
+import { parseJson, parseJsonFile, parseStrictJson } from "../../src/application/parseJson.ts";
 
 const nested = (levels: number): string => "[".repeat(levels) + "]".repeat(levels);
 
@@ -63,4 +63,18 @@ test("A whole number is refused exactly if it would become another one", () => {
       expect(parseJson(String(value)).ok).toBe(isSame);
     }),
   );
+});
+
+test("Texts and files give the value that they have, and are refused if any part would be misread", () => {
+  const misread = fc.constantFrom("9007199254740993", "1e999", '{"a":1,"\\u0061":2}');
+  fc.assert(
+    fc.property(fc.json({ maxDepth: 4 }), misread, (text, part) => {
+      expect(parseStrictJson(text)).toEqual({ ok: true, value: JSON.parse(text) });
+      expect(parseJsonFile(text)).toEqual(JSON.parse(text));
+      const wrong = `{"a":${text},"b":[${part}]}`;
+      expect(parseStrictJson(wrong).ok).toBe(false);
+      expect(() => parseJsonFile(wrong)).toThrow(/twice|exactly/);
+    }),
+  );
+  expect(parseJsonFile(nested(110))).toHaveLength(1);
 });

@@ -87,6 +87,7 @@ it("Only a chain that cairn dev has made can have a clock that moves", () => {
 it("cairn clock takes a duration, a day or a time with its zone, and nothing else", () => {
   const read = (text: string) => parseTime("clock", text, 5);
   expect(["2s", "1970-01-02", "1970-01-01T02:00+01:00"].map(read)).toEqual([2_005, 86_400_000, 3_600_000]);
-  for (const text of ["30", "-1d", "2040-02-30", "2040-13-01", "2040-01-31T18:00", "9999999d", "tomorrow"])
+  for (const text of ["30", "-1d", "2040-02-30", "2040-13-01", "9999999d", "tomorrow"])
     expect(() => read(text)).toThrow("must be a time");
+  expect(() => read("2040-01-31T18:00")).toThrow("the time zone is missing");
 });

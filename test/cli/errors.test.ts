@@ -1,9 +1,9 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { RestoreError } from "../../consensus/replica/restoreState.ts";
 import { LinkError } from "../../net/link/error.ts";
 import { FileDamaged } from "../../src/backup/backupFolder.ts";
 import { toCliError } from "../../src/cli/error.ts";
-import { CairnClient } from "../../src/client/index.ts";
+import { CairnClient, ClientError } from "../../src/client/index.ts";
 import { AuditError } from "../../src/inspect/replay/resumableAudit.ts";
 import { SourceError } from "../../src/inspect/source/error.ts";
 import { SnapshotError } from "../../src/snapshot/snapshotFile.ts";
@@ -56,4 +56,12 @@ test("A transaction that was not sent because no node is reachable gets the advi
   const submitted = clientFailingWith("ECONNREFUSED", time).submit({ put: { key: "a", value: "b" } });
   const error = await time.run(submitted.catch(toCliError));
   expect(error.message).toContain("is the node running?");
+});
+
+test("A command that cannot connect says how to use the proxy of the environment", () => {
+  const error = new ClientError("UNREACHABLE", "cannot reach it", { systemCode: "ENOTFOUND" });
+  vi.stubEnv("HTTPS_PROXY", "http://127.0.0.1:1").stubEnv("NODE_USE_ENV_PROXY", undefined);
+  const message = toCliError(error)?.message;
+  vi.unstubAllEnvs();
+  expect(message).toContain("set NODE_USE_ENV_PROXY=1");
 });

@@ -69,9 +69,7 @@ it("--application kv and package.json can name the built-in application", () => 
 it("An initial state with a number that JavaScript cannot keep is refused", () => {
   const cairn = '{"application": "./src/application.ts", "initialState": {"supply": [9007199254740993]}}';
   writeFileSync(join(folder, "package.json"), `{"type": "module", "cairn": ${cairn}}`);
-  expect(() => make()).toThrow(
-    "cairn.initialState.supply.0 is 9007199254740992, and numbers beyond 2^53 are not exact",
-  );
+  expect(() => make()).toThrow("package.json has the number 9007199254740993, which cannot be kept exactly");
 });
 
 it("The error of a missing initial state names package.json and shows an example", () => {

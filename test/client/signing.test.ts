@@ -37,3 +37,8 @@ test("A signer works where libsodium cannot be loaded", async () => {
   expect(await crypto.subtle.verify("Ed25519", signer.pair.publicKey, signature, digest)).toBe(true);
   expect(signer.pair.privateKey.extractable).toBe(false);
 });
+
+test("signerOf refuses keys of another algorithm, and names the right one", async () => {
+  const pair = await crypto.subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, true, ["sign", "verify"]);
+  await expect(signerOf(pair)).rejects.toThrow("needs a pair of Ed25519 keys");
+});

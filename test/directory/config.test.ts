@@ -221,3 +221,8 @@ test.each([
   expect(problem).toContain("p2p.proxy: must be a URL");
   expect(problem).not.toContain("sesame");
 });
+
+test("Every numeric setting says how to write a value that has a wrong unit", () => {
+  for (const { name } of SETTINGS.filter((setting) => typeof setting.default === "number"))
+    expect(problems("", { environment: { [toEnvironmentName(name)]: "10GB" } })[0]).toMatch(/only digits|a duration/);
+});

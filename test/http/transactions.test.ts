@@ -173,6 +173,13 @@ describe("POST /v1/transactions", () => {
     }
   });
 
+  test("A body with a name twice is a 400, and nothing is submitted", async () => {
+    const node = new FakeNode();
+    const answer = await post(node, utf8('{"put":{"key":"a","value":"1","value":"2"}}'), "", JSON_HEADERS);
+    expect([answer.statusCode, node.submissions]).toEqual([400, []]);
+    expect(answer.json().error.message).toContain('has the name "value" twice');
+  });
+
   test("Another content type is a 415, and a missing body a 400", async () => {
     const answer = await post(new FakeNode(), PUT, "", { "content-type": "text/plain" });
     expect(answer.statusCode).toBe(415);

@@ -5,6 +5,7 @@
 import { existsSync, rmSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { err } from "../../../base/result.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { STATE_FILE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 import { tuneV8ForShortRuns } from "../../application/isolation/runtime.ts";
@@ -179,7 +180,8 @@ function parseLimits(given: readonly string[]): Record<string, unknown> {
     if (name === undefined || written === undefined)
       throw new CliError(EXIT.usage, `--limit ${text}: must be NAME=VALUE, such as signaturesRequired=true`);
     const value = parseLimitValue(name, written);
-    return [name, /^(?:true|false|0|[1-9]\d*)$/.test(value) ? JSON.parse(value) : value];
+    const json = /^(?:true|false|0|[1-9]\d*)$/.test(value) ? parseStrictJson(value) : undefined;
+    return [name, json?.ok ? json.value : value];
   });
   return Object.fromEntries(entries);
 }

@@ -1,11 +1,11 @@
 /** `--initial-state` of `cairn found`. A small state goes into the genesis, and a large one into `genesis.state`. */
 import { statSync } from "node:fs";
 import { toBinaryString, utf8 } from "../../../base/bytes.ts";
-import { parseJsonText, RepeatedName, findRepeatedName } from "../../../base/jsonText.ts";
+import { RepeatedName } from "../../../base/jsonText.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { StateFile } from "../../../chain/genesis.ts";
 import { Stopped } from "../../application/isolation/runtimeErrors.ts";
-import { NOT_JSON, parseJson } from "../../application/parseJson.ts";
+import { NOT_JSON, parseJsonFile, parseStrictJson } from "../../application/parseJson.ts";
 import { IN_GENESIS_MAX_BYTES } from "../../directory/genesisStateFile.ts";
 import { GenesisStateBuilder } from "../../snapshot/genesisStateBuilder.ts";
 import { type JsonPiece, readJsonLines, readJsonMembers } from "../../system/streamingJsonReader.ts";
@@ -69,20 +69,18 @@ function* parseChunks(file: string, pieces: Iterable<JsonPiece>): Generator<Stat
 
 /** Parses JSON. Throws CliError for duplicate keys, and for numbers that would lose digits. */
 function parseStateJson(name: string, text: string, status: CliError["status"] = EXIT.usage, line?: number): unknown {
-  const json = parseJson(text);
+  const json = parseStrictJson(text, line);
   if (!json.ok)
     throw new CliError(
       status,
       `${formatLocation(name, line)} ${json.error === NOT_JSON ? describeJsonError(text) : json.error}`,
     );
-  const repeated = findRepeatedName(text, line);
-  if (repeated !== undefined) throw new CliError(status, `${name} ${repeated.message}`);
   return json.value;
 }
 
 function describeJsonError(text: string): string {
   try {
-    parseJsonText(text);
+    parseJsonFile(text);
     return NOT_JSON;
   } catch (error) {
     return describeJsonSyntaxError(error);

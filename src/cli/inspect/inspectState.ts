@@ -10,7 +10,7 @@ import { EntryVersions } from "../../application/history/entryVersions.ts";
 import { readStateNumber, VERSION_KEY } from "../../application/indexes.ts";
 import { encodeKey, type Key } from "../../application/key.ts";
 import { getTransactionJsonFormat } from "../../application/loading/applicationByName.ts";
-import { parseJson } from "../../application/parseJson.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import { describeApproversAndDecliners, readApproversAndDecliners } from "../../application/approvalRequestSteps.ts";
 import { toDisplayValue } from "../../application/displayJson.ts";
 import { ClientError } from "../../client/errors.ts";
@@ -60,7 +60,7 @@ export async function resolveStateKey(
         `${toPrintable(all.join(", ")) || "it has none"}`,
     );
   // A key that is not valid JSON is taken as a string.
-  const json = parseJson(text);
+  const json = parseStrictJson(text);
   const key = (json.ok ? json.value : text) as Key;
   try {
     return { collection, key, range: toEntryRange(collection, key) };

@@ -3,6 +3,7 @@
 import { closeSync, openSync, readSync, writeSync } from "node:fs";
 import { ReadStream } from "node:tty";
 import { err, ok, type Result } from "../../../base/result.ts";
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { escapeKeepingColours } from "../../system/displayText.ts";
 import { describeReadError } from "../../system/systemError.ts";
 import { type FirstLine, readFirstLine } from "../../system/textFile.ts";
@@ -61,7 +62,10 @@ function readPassphrase(file: string, purpose: "open" | "encrypt"): Result<Uint8
  */
 export function listPassphraseEncodings(passphrase: Uint8Array): Uint8Array[] {
   const raw = rawLines.get(passphrase);
-  return raw === undefined ? [passphrase] : [passphrase, raw];
+  // Systems differ in whether they write "ä" as one code point or as two.
+  const text = fromUtf8(passphrase);
+  const spellings = text === undefined ? [] : [text.normalize("NFC"), text.normalize("NFD")];
+  return [passphrase, ...(raw ? [raw] : []), ...spellings.filter((each) => each !== text).map((each) => utf8(each))];
 }
 
 /** Asks on the controlling terminal, without echo, so that standard input stays free for data. */

@@ -1,7 +1,7 @@
 /** Forms that run a query or dry-run an operation. Neither changes state, so the input can be stored in the URL. */
 import { indentJson } from "../../../base/indentedJson.ts";
 import type { DryRunAnswer } from "../../api/dryRun.ts";
-import { parseJson } from "../../application/parseJson.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import { readWaitingRequests } from "../../application/approvalRequestSteps.ts";
 import { buildPageRoute, buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson, postJson } from "../nodeApi.ts";
@@ -60,7 +60,7 @@ async function renderCallForm(
   schema: JsonSchema,
   { input, as = "" }: Readonly<Record<string, string>>,
 ): Promise<HTMLElement[]> {
-  const given = input === undefined ? undefined : parseJson(input);
+  const given = input === undefined ? undefined : parseStrictJson(input);
   const { labels, read } = createInputForm(schema, given?.ok === true ? given.value : undefined);
   const author = Object.assign(createElement("input", ""), { value: as, spellcheck: false });
   const isQuery = kind === "query";

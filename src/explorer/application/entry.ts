@@ -1,5 +1,6 @@
 /** An entry of a collection: its fields at present or at an earlier time, its history, and a proof. */
 import type { EntryHistoryAnswer } from "../../api/entryVersions.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import { toHistoryName } from "../../application/history/entryVersions.ts";
 import { buildPageRoute, buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson, NodeError } from "../nodeApi.ts";
@@ -66,11 +67,9 @@ export async function renderEntryView(
 }
 
 function parseEntryKey(json: string): unknown {
-  try {
-    return JSON.parse(json);
-  } catch {
-    throw new NodeError('the address must have the key as JSON, such as ?key="a"', "INVALID_REQUEST", 400);
-  }
+  const key = parseStrictJson(json);
+  if (key.ok) return key.value;
+  throw new NodeError('the address must have the key as JSON, such as ?key="a"', "INVALID_REQUEST", 400);
 }
 
 function buildHistoryRequest(collection: string, key: unknown, range: Record<string, string | number | undefined>) {

@@ -1,10 +1,11 @@
 /** Searches an application's collections. Keys and indexes use range lookups; a word search needs a full scan. */
 import { toBase64Url } from "../../../base/base64url.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import { fromBinaryString } from "../../../base/bytes.ts";
 import type { QueryAt } from "../../api/paths.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
 import { encodeKey, type Key, encodeTextPrefix } from "../../application/key.ts";
-import { isText, parseJson } from "../../client/jsonGuards.ts";
+import { isText } from "../../client/jsonGuards.ts";
 import { buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson } from "../nodeApi.ts";
 import { hasWholeWords } from "../transactions.ts";
@@ -34,11 +35,11 @@ function isKeyPart(value: unknown): boolean {
  * `["north","7"]`.
  */
 function listCandidateKeys(text: string): unknown[][] {
-  const json = parseJson(text);
+  const json = parseIfJson(text);
   if (Array.isArray(json) && json.length > 0 && json.every(isKeyPart)) return [json];
   let readings: unknown[][] = [[]];
   for (const part of text.split(",")) {
-    const meanings = [parseJson(part), part.trim()].filter(isKeyPart);
+    const meanings = [parseIfJson(part), part.trim()].filter(isKeyPart);
     readings = readings.flatMap((each) => meanings.map((meaning) => [...each, meaning])).slice(0, CANDIDATE_KEYS_MAX);
   }
   return readings;
@@ -94,4 +95,9 @@ export async function scanEntries(collection: string, words: string, cursor?: st
   const { entries, next } = await fetchPage(collection, { cursor, limit: SCAN_PAGE_SIZE });
   const found = entries.filter(({ key, value }) => hasWholeWords(JSON.stringify([key, value]), words));
   return { found, next, count: entries.length };
+}
+
+function parseIfJson(text: string): unknown {
+  const json = parseStrictJson(text);
+  return json.ok ? json.value : undefined;
 }

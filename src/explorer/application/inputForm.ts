@@ -1,5 +1,5 @@
 /** Fields of a form for the input of a query or an operation, made from its JSON Schema. */
-import { parseJson } from "../../application/parseJson.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import { isObject } from "../../client/jsonGuards.ts";
 import { createElement } from "../dom.ts";
 import { renderLabelledControl, renderSelect } from "./controls.ts";
@@ -57,7 +57,7 @@ function createInputField(name: string, schema: JsonSchema, isRequired: boolean,
   const read = (): unknown => {
     if (control.value === "") return isText && isRequired ? "" : undefined;
     if (isText) return control.value;
-    const json = parseJson(control.value);
+    const json = parseStrictJson(control.value);
     if (json.ok) return json.value;
     throw new Error(isNumber ? `${name} is not a number that can be kept exactly` : `${name} ${json.error}`);
   };

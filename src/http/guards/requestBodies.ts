@@ -8,7 +8,7 @@ import type { FastifyInstance, FastifyRequest } from "fastify";
 import { HARD_LIMITS } from "../../../chain/constants.ts";
 import { BYTES_TYPE, NDJSON } from "../../api/schemas.ts";
 import { STORE_HASH_HINT, NODE_TRANSACTION_BYTES } from "../../application/transactionSize.ts";
-import { NOT_JSON, parseJson } from "../../application/parseJson.ts";
+import { NOT_JSON, parseStrictJson } from "../../application/parseJson.ts";
 import { PROPOSAL_BODY_BYTES, SMALL_BODY_BYTES } from "../../directory/httpLimits.ts";
 import { toRequestHook, createMempoolFullFailure, HttpError, createHttpError } from "../errors.ts";
 import { ResourceBudget } from "./resourceBudget.ts";
@@ -132,7 +132,7 @@ function describeBodyTooLarge(limit: number, url: string | undefined): string {
 
 function parseJsonBody(body: Buffer): unknown {
   if (!isUtf8(body)) throw createHttpError("NOT_JSON");
-  const json = parseJson(body.toString().replace(/^\ufeff/, ""));
+  const json = parseStrictJson(body.toString().replace(/^\ufeff/, ""));
   if (json.ok) return json.value;
   throw json.error === NOT_JSON ? createHttpError("NOT_JSON") : createHttpError("NOT_JSON", `the body ${json.error}`);
 }

@@ -5,7 +5,7 @@
 import { isUtf8 } from "node:buffer";
 import { type ByteRange, scanVarint } from "../../../chain/block/protobufScan.ts";
 import { BATCH_SLICE_BYTES, SINGLE_BODY_BYTES } from "../../directory/httpLimits.ts";
-import { parseJson } from "../../application/parseJson.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import { transactionFromJson, type NoncePool } from "./transactionJson.ts";
 import { formatInvalidLine } from "./submitResultJson.ts";
 
@@ -88,7 +88,7 @@ export function* parseJsonBatch(
 
 function parseBatchLine(line: string | undefined, nonces: NoncePool, expiresAt: number): BatchItem {
   if (line === undefined) return formatInvalidLine("NOT_JSON", "the line is not UTF-8");
-  const json = parseJson(line);
+  const json = parseStrictJson(line);
   if (!json.ok) return formatInvalidLine("NOT_JSON", `the line ${json.error}`);
   const transaction = transactionFromJson(json.value, nonces, expiresAt);
   return transaction.ok ? transaction.value : formatInvalidLine(transaction.error.code, transaction.error.message);

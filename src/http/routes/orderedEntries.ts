@@ -9,7 +9,7 @@ import type { ParsedRequestPart } from "../../api/route.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
 import { toIndexPrefix } from "../../application/indexes.ts";
 import { decodeKey, encodeKeyParts, isEncodedKey, type Key, encodeTextPrefix } from "../../application/key.ts";
-import { parseJson } from "../../application/parseJson.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import { createOldFormatPredicate, createActiveIndexView } from "../../application/upgrading/midMigrationReads.ts";
 import { KV_PAGE, LIST_BYTES } from "../../directory/httpLimits.ts";
 import type { NodeApi } from "../../node/api.ts";
@@ -94,7 +94,7 @@ export function selectKeyRange(begin: string, { value, prefix, cursor, reverse }
 }
 
 function encodeIndexValueParam(text: string): string {
-  const json = parseJson(text);
+  const json = parseStrictJson(text);
   if (!json.ok)
     throw createHttpError(
       "INVALID_REQUEST",

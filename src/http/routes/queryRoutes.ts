@@ -8,7 +8,7 @@ import type { ParsedRequestPart } from "../../api/route.ts";
 import { NDJSON } from "../../api/schemas.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { decodeTransaction, type Transaction } from "../../../chain/block/transaction.ts";
-import { parseJson } from "../../application/parseJson.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import { LIST_BYTES } from "../../directory/httpLimits.ts";
 import type { QueryCall, ReaderCall, ReaderOutcome } from "../../node/queries/readOnlyCall.ts";
 import { ReadInterrupted } from "../../node/queries/statePins.ts";
@@ -198,7 +198,7 @@ function parseDryRunBody(body: unknown, context: HttpContext, nonces: NoncePool)
 
 function parseQueryInput(text: string | undefined): unknown {
   if (text === undefined) return {};
-  const json = parseJson(text);
+  const json = parseStrictJson(text);
   if (json.ok) return json.value;
   throw createHttpError("INVALID_REQUEST", `input: ${json.error}; it must be JSON such as {"id":"a"}`);
 }

@@ -147,3 +147,11 @@ test.each(RELEASED)(
     expect(opened).toMatchObject({ value: { publicKey: /[0-9a-f]{64}/.exec(keyFile)![0] } });
   },
 );
+
+test.each([
+  ["NFC", "NFD"],
+  ["NFD", "NFC"],
+])("A key that a passphrase in %s has encrypted opens with it in %s", (saved, typed) => {
+  const file = write(`${saved}.key`, encodeNodeKeyPem({ ...key, passphrase: Buffer.from("Käse".normalize(saved)) }));
+  expect(readNodeKey(file, () => ok(Buffer.from("Käse".normalize(typed)))).ok).toBe(true);
+});

@@ -1,0 +1,52 @@
+/**
+ * `JSON.parse` rounds numbers and drops repeated names without a word. JSON that a user writes therefore goes through
+ * `parseStrictJson` or `parseJsonFile`. This test lists the files that parse in another way, by what they read.
+ */
+import { globSync, readFileSync } from "node:fs";
+import { join, matchesGlob } from "node:path";
+import { expect, test } from "vitest";
+
+const SOURCE = join(import.meta.dirname, "../../src");
+const LENIENT_READER = /\bJSON\.parse\b|\b(?:parseJson|parseJsonText|decodeJson)\(|(?<!\bz)\.json\(\)/;
+
+const LENIENT_FILES = {
+  "They are the readers themselves.": ["application/{parseJson,json}.ts", "client/jsonGuards.ts", "system/textFile.ts"],
+  "The rules of a chain fix how its genesis, payloads and state are read.": [
+    "application/{definition,documents,guest,history,isolation,jobs,upgrading}/*.ts",
+    "application/{authorNames,displayJson,scheduling,shortcuts}.ts",
+    "directory/genesisFile.ts",
+    "node/reads/dryRun.ts",
+  ],
+  "Modules and their manifests are read as Node.js reads them.": ["application/packing/*.ts"],
+  "The parsed value is checked against a hash.": ["client/sealed/index.ts"],
+  "They read the responses of a node.": [
+    "cli/download.ts",
+    "client/{request,stream}/*.ts",
+    "client/{documents/documentNodePool,query/liveQueryGroup,submit/outcome,submit/transactionState}.ts",
+    "devnet/{devnet,loadGenerator}.ts",
+    "explorer/{nodeApi,verify}.ts",
+  ],
+  "They read text that Cairn has serialized.": [
+    "application/loading/packedFile.ts",
+    "cli/setup/keyNames.ts",
+    "client/documents/bodyEncryption.ts",
+    "follow/sqliteCollections.ts",
+    "http/{applicationOpenApi,openapi,history/entryVersionReader,live/sharedLiveQuery,routes/searchRoutes}.ts",
+    "inspect/source/chainSource.ts",
+    "node/release.ts",
+    "snapshot/snapshotFile.ts",
+    "storage/storedSnapshot.ts",
+    "system/logging.ts",
+  ],
+};
+
+test("Only the listed files parse JSON without the strict reader", () => {
+  const patterns = Object.values(LENIENT_FILES).flat();
+  const lenient = globSync("**/*.ts", { cwd: SOURCE }).filter((file) =>
+    readFileSync(join(SOURCE, file), "utf8")
+      .split("\n")
+      .some((line) => !/^\s*(?:\/?\*|\/\/)/.test(line) && LENIENT_READER.test(line)),
+  );
+  expect(lenient).toContain("client/jsonGuards.ts");
+  expect(lenient.filter((file) => !patterns.some((pattern) => matchesGlob(file, pattern)))).toEqual([]);
+});
