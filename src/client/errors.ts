@@ -84,5 +84,10 @@ export function formatShortMessage(error: unknown): string {
   const code = findSystemErrorCode(error);
   if (code === "ECONNREFUSED") return "nothing listens there";
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "it does not speak TLS, so its address begins with http://";
+  // `fetch` calls a proxy's refusal of CONNECT "cancelled", and keeps the status one cause deeper.
+  const [, status] = /Proxy response \((\d{3})\)/.exec(String(Object(cause).cause)) ?? [];
+  if (status === "407" || status === "401")
+    return `the proxy requires a valid user and password in its URL (${status})`;
+  if (status !== undefined) return `the proxy does not connect to it (${status})`;
   return cause instanceof Error ? cause.message || (code ?? error.message) : error.message;
 }

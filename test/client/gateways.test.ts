@@ -83,3 +83,11 @@ test("The explorer sends nothing during a pause", async () => {
   await vi.advanceTimersByTimeAsync(1);
   expect((await second).status).toBe(429);
 });
+
+test("A proxy's refusal of CONNECT is named, although fetch calls it a cancellation", async () => {
+  const cause = new Error("Request was cancelled.", {
+    cause: new Error("Proxy response (407) !== 200 when HTTP Tunneling"),
+  });
+  const nodes = new VirtualNodes({ a: () => Promise.reject(new TypeError("fetch failed", { cause })) });
+  await expect(nodes.run(nodes.client().status())).rejects.toThrow("the proxy requires a valid user and password");
+});
