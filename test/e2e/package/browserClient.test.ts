@@ -121,9 +121,12 @@ async function inPage(
   const exported = /export\s*\{([^}]*)\};?/.exec(bundle);
   if (exported?.[1] === undefined) throw new Error("the bundle exports nothing");
   const names = exported[1].replace(/([\w$]+) as ([\w$]+)/g, "$2: $1");
+  // The bundle has its own scope, because a minified name could hide a given one, such as `id`.
   const page = `(async () => {
-    ${bundle.replace(exported[0], "").replace(/\/\/# sourceMappingURL.*/, "")}
-    const bundle = { ${names} };
+    const bundle = await (async () => {
+      ${bundle.replace(exported[0], "").replace(/\/\/# sourceMappingURL.*/, "")}
+      return { ${names} };
+    })();
     ${script}
   })()`;
   const globals = Object.fromEntries(WEB_GLOBALS.map((name) => [name, globalThis[name]]));
