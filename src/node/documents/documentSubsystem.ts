@@ -118,7 +118,7 @@ export class DocumentSubsystem {
     const { holdsFor: organisations, isCurrent, isDrained } = this.#host.getView();
     return {
       organisations,
-      current: isCurrent && isDrained,
+      current: isCurrent && isDrained && this.store.findFault() === undefined,
       held: this.#sumFiles("held"),
       bytes: this.#sumFiles("held", "bytes"),
       fetching: this.#sumFiles("fetching"),
@@ -138,7 +138,7 @@ export class DocumentSubsystem {
     const unserved = [...names].filter((name) => name !== "*" && !holdsFor.includes(name));
     const disk = this.store.organisations.size > 0 ? measureDocumentDisk(this.#options.dir) : undefined;
     const lowDisk = isDiskLow(disk, this.#sumFiles("overQuota", "bytes")) ? disk : undefined;
-    return { unserved, fault: this.store.index.fault ?? this.#findRecentFault(), lowDisk };
+    return { unserved, fault: this.store.findFault() ?? this.#findRecentFault(), lowDisk };
   }
 
   #sumFiles(state: FileState, field: "files" | "bytes" = "files"): number {

@@ -72,6 +72,15 @@ export class DocumentStore implements DocumentIndex {
     if (this.#isClosed) throw new DocumentRefusal("DOCUMENTS_BEHIND");
   }
 
+  /** Tells why the store cannot know which files it has. */
+  findFault(): string | undefined {
+    return this.#findAbsence() ?? this.index.fault;
+  }
+
+  #findAbsence(): string | undefined {
+    return this.#files.findAbsence(this.organisations.size > 0);
+  }
+
   readCursors(): ReadonlyMap<string, number> {
     return this.#cursors;
   }
@@ -87,7 +96,7 @@ export class DocumentStore implements DocumentIndex {
   }
 
   hasAnyFileOfDocument(id: string): boolean {
-    if (!this.#isLoaded || this.#queues.has(id)) return true;
+    if (!this.#isLoaded || this.#queues.has(id) || this.#findAbsence() !== undefined) return true;
     return this.#uploads.list(id).length > 0 || this.#files.mayHaveDocument(id);
   }
 
@@ -332,8 +341,13 @@ export class DocumentStore implements DocumentIndex {
       throw new DocumentRefusal("DOCUMENT_QUOTA", "the node's disk for documents is nearly full");
   }
 
-  /** Deletes partial files and loads the uploads. This runs lazily, so that it does not delay the node's start. */
+  /**
+   * Deletes partial files and loads the uploads. This runs lazily, so that it does not delay the node's start. It
+   * rejects while the folder is out of reach, where a deletion would seem to succeed.
+   */
   #load(): Promise<void> {
+    const absence = this.#findAbsence();
+    if (absence !== undefined) return Promise.reject(new DocumentRefusal("DOCUMENTS_BEHIND", absence));
     return (this.#loaded ??= removePath(this.#files.partial)
       .then(() => this.#uploads.load())
       .then(() => void (this.#isLoaded = true))

@@ -4,7 +4,7 @@
  * functions reject with a system error.
  */
 import { createHash } from "node:crypto";
-import { constants, createReadStream, existsSync, readdirSync, statSync } from "node:fs";
+import { constants, createReadStream, existsSync, lstatSync, readdirSync, statSync } from "node:fs";
 import { mkdir, open, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { countFileParts, isValidFileChunk } from "../../../chain/documents/fileChunks.ts";
@@ -55,6 +55,17 @@ export class EncryptedFileStore {
    */
   listOrganisations(): string[] {
     return listNames(join(this.folder, "organisations")).filter(isOrganisationName);
+  }
+
+  /**
+   * Tells why the folder is out of reach, as on a disk that is not mounted. Its files then look deleted, but may return.
+   * @param isInUse whether the folder is known to have an organisation
+   */
+  findAbsence(isInUse: boolean): string | undefined {
+    const isAway = isInUse
+      ? !existsSync(join(this.folder, "organisations"))
+      : !existsSync(this.folder) && lstatSync(this.folder, { throwIfNoEntry: false })?.isSymbolicLink();
+    return isAway ? `the folder ${this.folder} is gone or unreadable, or its disk is not mounted` : undefined;
   }
 
   /**

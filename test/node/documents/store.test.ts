@@ -1,8 +1,9 @@
-import { cpSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import { FILE_OVERHEAD_BYTES } from "../../../consensus/replica/documents/types.ts";
+import { DocumentSubsystem } from "../../../src/node/documents/documentSubsystem.ts";
 import type { DocumentStore } from "../../../src/storage/documents/documentStore.ts";
 import { apply, findCopies, hold, makeFolder, makeSample, openStore, type Sample, upload } from "./fixture.ts";
 
@@ -216,3 +217,42 @@ test("A check deletes erased files that were copied back, and has lost files fet
   expect([findCopies(dir, kept), findCopies(dir, erased)]).toEqual([[kept.path], []]);
   expect([findState(store, kept), findState(store, lost)]).toEqual(["held", "fetching"]);
 });
+
+test.each(["before the start", "under a running node"])(
+  "A disk that is unmounted %s gets its erasure when it returns, and none is confirmed until then",
+  async (when) => {
+    const [dir, mounts] = [makeFolder(), makeFolder()];
+    const [disk, away] = [join(mounts, "disk"), join(mounts, "away")];
+    mkdirSync(disk);
+    symlinkSync(disk, join(dir, "documents"));
+    let store = openStore(dir);
+    const sample = await hold(store);
+    if (when === "before the start") await store.close();
+    renameSync(disk, away);
+    if (when === "before the start") store = openStore(dir);
+    else mkdirSync(disk);
+    const erase = () => apply(store, [], [sample]).catch(() => "failed");
+    expect([await erase(), store.hasAnyFileOfDocument(sample.id)]).toEqual(["failed", true]);
+    rmSync(disk, { recursive: true, force: true });
+    renameSync(away, disk);
+    await expect.poll(erase).toBeUndefined();
+    expect([store.hasAnyFileOfDocument(sample.id), findCopies(mounts, sample)]).toEqual([false, []]);
+  },
+);
+
+test.each(["folder", "index"])(
+  "A node that has lost its %s reports it, and does not claim to hold all",
+  async (lost) => {
+    const dir = makeFolder();
+    const config = { documents: { organisations: ["north"], quotaBytes: 1e9 } };
+    const getView = () => ({ holdsFor: ["north"], isCurrent: true, isDrained: true });
+    const node = new DocumentSubsystem({ dir, config, genesis: { chainId: "chain" }, key: {} }, false, { getView });
+    onTestFinished(() => node.stop());
+    await apply(node.store, [makeSample(1)]);
+    const report = () => [node.readStatus()?.current, node.readHealth()?.fault];
+    expect(report()).toEqual([true, undefined]);
+    if (lost === "folder") renameSync(join(dir, "documents"), join(dir, "away"));
+    else node.store.index.fault = "it is damaged";
+    expect(report()).toEqual([false, expect.any(String)]);
+  },
+);
