@@ -65,10 +65,16 @@ const UPLOAD = `/v1/documents/uploads/${EXAMPLE_ID.slice(0, 32)}`;
 const download = async () => ({ bytes: 1, parts: [Buffer.alloc(1)] });
 const DOCUMENTS = {
   ...Object.fromEntries(
-    ["listOrganisations", "uploadPart", "finishUpload", "list", "readStatus", "listForBackup"].map((name) => [
-      name,
-      () => [],
-    ]),
+    [
+      "listOrganisations",
+      "uploadPart",
+      "finishUpload",
+      "listUploads",
+      "discardUpload",
+      "list",
+      "readStatus",
+      "listForBackup",
+    ].map((name) => [name, () => []]),
   ),
   download,
   downloadForBackup: download,
