@@ -8,7 +8,12 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getDocumentsDir } from "../storage/documents/folder.ts";
 import { type DocumentFile, EncryptedFileStore, removePath } from "../storage/documents/encryptedFileStore.ts";
-import { isRequested, type PendingFiles, type UploadedFile } from "../storage/documents/pendingFiles.ts";
+import {
+  isRequested,
+  type LackingFile,
+  type PendingFiles,
+  type UploadedFile,
+} from "../storage/documents/pendingFiles.ts";
 import { getErrorMessage } from "../system/systemError.ts";
 import { uploadsSchema } from "./backupFolder.ts";
 import type { DocumentSource } from "./documentSource.ts";
@@ -54,6 +59,7 @@ export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | un
   // The manifest names the holder even if its documents cannot be listed, so that a check misses them.
   let holdsFor = [...(run.manifest.documents?.organisations ?? []), ...(source?.organisations ?? [])];
   let uploads = run.manifest.documents?.uploads ?? [];
+  let undelivered = new Set(run.manifest.documents?.undelivered);
   try {
     const { organisations = [], pending } = (await source?.list(Number.MAX_SAFE_INTEGER)) ?? {};
     holdsFor = [...new Set([...files.listOrganisations(), ...organisations])];
@@ -67,7 +73,9 @@ export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | un
     for (const each of LEGACY_NAMES) await removePath(join(files.folder, each));
     for (const { partial } of [files, openSavedUploads(folder)]) await removePath(partial);
     if (pending !== undefined) uploads = await copyUploads({ run, source, saved }, uploads, pending);
-    await copyStoredFiles({ run, source, saved }, files, pending?.lacking ?? []);
+    undelivered = await listUndelivered(files, pending?.lacking ?? [], organisations, undelivered);
+    const awaited = pending?.lacking.filter((file) => !undelivered.has(formatFileName(file))) ?? [];
+    await copyStoredFiles({ run, source, saved }, files, awaited);
   } catch (error) {
     problems.push(`the blocks are saved, but not all documents of ${name}: ${getErrorMessage(error)}`);
     // An earlier upload may be the only copy of a document that has been attached since.
@@ -76,10 +84,29 @@ export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | un
     const documents = {
       organisations: [...new Set(holdsFor)],
       uploads: uploads.filter(({ id, organisation }) => holdsFor.includes(organisation) && !files.hasTombstone(id)),
+      ...(undelivered.size > 0 && { undelivered: [...undelivered] }),
     };
     run.manifest = { ...run.manifest, documents: holdsFor.length === 0 ? undefined : documents };
   }
   return saved;
+}
+
+/**
+ * Lists the files that other organisations have announced and not delivered. They fail no backup, or any member could
+ * fail all backups of another. A restarted node seeks them anew, so those of the last run stay while the node lacks them.
+ */
+async function listUndelivered(
+  files: EncryptedFileStore,
+  lacking: readonly LackingFile[],
+  own: readonly string[],
+  earlier: ReadonlySet<string>,
+): Promise<Set<string>> {
+  const names = new Set<string>();
+  for (const file of lacking) {
+    const isForeign = file.undeliveredBy !== undefined && !own.includes(file.undeliveredBy);
+    if ((isForeign || earlier.has(formatFileName(file))) && !(await files.has(file))) names.add(formatFileName(file));
+  }
+  return names;
 }
 
 /** Deletes the uploads that the manifest does not list, because their requests have ended. */
@@ -116,7 +143,7 @@ function listDistinct(uploads: readonly UploadedFile[]): UploadedFile[] {
   return [...new Map(uploads.map((upload) => [formatFileName(upload), upload])).values()];
 }
 
-function formatFileName({ id, root }: DocumentFile): string {
+export function formatFileName({ id, root }: DocumentFile): string {
   return `${id}/${root}`;
 }
 

@@ -79,7 +79,12 @@ const manifestSchema = commonSchema.extend({
   format: z.literal([BACKUP_FORMAT, HOLDER_FORMAT]).transform((): typeof BACKUP_FORMAT => BACKUP_FORMAT),
   /** The organisations whose private documents the backup must have, and the uploads that waiting requests name. */
   documents: z
-    .strictObject({ organisations: z.array(organisationSchema), uploads: uploadsSchema })
+    .strictObject({
+      organisations: z.array(organisationSchema),
+      uploads: uploadsSchema,
+      /** Other organisations' files that had reached no holder of these, as `ID/ROOT`. */
+      undelivered: z.array(z.string()).optional(),
+    })
     .refine(
       ({ organisations, uploads }) => uploads.every(({ organisation }) => organisations.includes(organisation)),
       "must have only uploads of its organisations",

@@ -13,7 +13,7 @@ import {
 } from "../storage/documents/encryptedFileStore.ts";
 import { getDocumentsDir } from "../storage/documents/folder.ts";
 import { getUploadPath } from "../storage/documents/pendingFiles.ts";
-import { openSavedUploads } from "./backupDocuments.ts";
+import { formatFileName, openSavedUploads } from "./backupDocuments.ts";
 import type { Backup } from "./backupFolder.ts";
 
 const FEED_PAGE_ROWS = 1_000;
@@ -67,8 +67,10 @@ export async function checkDocuments(
   for (const name of organisations) await target?.addOrganisation(name);
   for await (const document of files.listDocuments())
     for (const file of document.files) await take(file, files, target);
+  const undelivered = new Set(backup.manifest.documents?.undelivered);
   for (const file of listNamedFiles(state, organisations))
-    if (!(await files.has(file)) && !isErased(file.id)) damaged.add(files.getFilePath(file));
+    if (!undelivered.has(formatFileName(file)) && !(await files.has(file)) && !isErased(file.id))
+      damaged.add(files.getFilePath(file));
   const staging = target && new EncryptedFileStore(target.partial);
   for (const upload of backup.manifest.documents?.uploads ?? [])
     if ((await take(upload, openSavedUploads(backup.folder), staging)) && target && staging)
@@ -98,9 +100,15 @@ export function describeAbsentDocuments(backup: BackupFolder, view: StateView, t
   const { length } = [...new Set(listRequestedIds(view, time))].filter(
     (id) => organisations.includes(id.slice(0, id.lastIndexOf("-"))) && !saved.has(id) && !state.findRecord(id),
   );
-  return length === 0
-    ? []
-    : [`the uploads of documents that waiting requests name (${length}), which its node did not give`];
+  const undelivered = backup.manifest.documents?.undelivered?.length ?? 0;
+  return [
+    ...(undelivered === 0
+      ? []
+      : [`other organisations' files that are missing or over quota on its node (${undelivered})`]),
+    ...(length === 0
+      ? []
+      : [`the uploads of documents that waiting requests name (${length}), which its node did not give`]),
+  ];
 }
 
 function* listRequestedIds(view: StateView, time: number): Generator<string, void, undefined> {

@@ -271,7 +271,11 @@ export const documentBackupRoute = route({
     isLast: z.boolean(),
     pending: z
       .object({
-        lacking: z.array(file).describe("files that the node has yet to fetch, up to 500 of each sender"),
+        lacking: z
+          .array(
+            file.extend({ undeliveredBy: z.string().optional().describe("the sender, if no own holder has got it") }),
+          )
+          .describe("files that the node has yet to fetch, up to 500 of each sender"),
         requested: z.array(z.string()).describe("the hashes in the inputs of waiting requests, calls and jobs"),
         uploads: z.array(file.extend({ organisation: z.string() })).describe("the uploads that these hashes name"),
       })

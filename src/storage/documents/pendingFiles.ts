@@ -13,9 +13,14 @@ export interface UploadedFile extends DocumentFile {
   readonly organisation: string;
 }
 
+export interface LackingFile extends DocumentFile {
+  /** The sender, if the node has sought the file in vain or refused it, and no other holder of its own has it. */
+  readonly undeliveredBy?: string;
+}
+
 export interface PendingFiles {
   /** Files that the state names, and that the node has yet to fetch. */
-  readonly lacking: readonly DocumentFile[];
+  readonly lacking: readonly LackingFile[];
   /** The hashes in the inputs of waiting requests, calls and jobs, by which these may name an upload. */
   readonly requested: readonly string[];
   /** The node's uploads that these hashes name. */
@@ -45,7 +50,10 @@ export function listPendingFiles(
 ): PendingFiles {
   const lacking = [...new Set(index.listUsageTotals().map(({ payer }) => payer))]
     .flatMap((payer) => index.listFilesDueForFetch(payer, Number.MAX_SAFE_INTEGER, LACKING_MAX))
-    .map(({ id, root, bytes }) => ({ id, root, bytes }));
+    .map(({ id, root, bytes, payer }) => {
+      const { state, isAbsent } = index.findFile(id, root) ?? {};
+      return { id, root, bytes, ...(state !== "fetching" && isAbsent === 1 && { undeliveredBy: payer }) };
+    });
   const uploads = listNames(join(folder, "uploads")).flatMap((name) => {
     const [id = "", organisation = "", root, suffix] = name.split(".");
     if (root === undefined || suffix !== undefined || !isRequested(requested, { id, root })) return [];

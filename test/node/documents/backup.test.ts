@@ -1,7 +1,7 @@
 import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { checkDocuments } from "../../../src/backup/checkDocuments.ts";
+import { checkDocuments, describeAbsentDocuments } from "../../../src/backup/checkDocuments.ts";
 import { requestFullScrub } from "../../../src/backup/scrubFiles.ts";
 import { saveDocuments } from "../../../src/backup/backupDocuments.ts";
 import { openDocumentSource } from "../../../src/backup/documentSource.ts";
@@ -22,12 +22,12 @@ async function backUp(dir: string, folder: string, documents = openDocumentSourc
 }
 
 /** Checks a backup against a state that names the sample. */
-function check(folder: string, { id, file }: Sample, target?: string) {
+function check(folder: string, { id, file }: Sample, target?: string, manifest = {}) {
   const state = {
     listChanges: (_: string, after: number) => (after === 0 ? [{ change: 1, id }] : []),
     findRecord: () => ({ files: [file] }),
   };
-  return checkDocuments({ folder, manifest: {} } as never, state as never, target, () => undefined);
+  return checkDocuments({ folder, manifest } as never, state as never, target, () => undefined);
 }
 
 async function makeBackup() {
@@ -100,6 +100,30 @@ test("A run waits for a file that the node is fetching, and fails if it does not
   };
   expect(await backUp(dir, folder, { ...source, list })).toMatchObject({ files: 1, problems: "" });
 });
+
+test.for([
+  ["south", true, true],
+  ["south", false, false],
+  ["north", true, false],
+])(
+  "A missing file of %s (absent at all own holders: %s) is named and fails no backup: %s",
+  async ([payer, isAbsent, passes]) => {
+    const [dir, folder, sample] = [makeFolder(), makeFolder(), makeSample(100, payer)];
+    const store = openStore(dir);
+    await apply(store, [sample]);
+    await store.run({ kind: "defer", file: sample.file, state: "missing", dueAt: 1, isAbsent });
+    const run = {
+      source: { documents: openDocumentSource(dir, "chain", EMPTY_STATE, false) },
+      folder,
+      manifest: {},
+      problems: [],
+    };
+    await saveDocuments(run);
+    const { damaged } = await check(folder, sample, undefined, run.manifest);
+    const named = describeAbsentDocuments(run, EMPTY_STATE, 0);
+    expect([run.problems.length, damaged.length, named.length]).toEqual(passes ? [0, 0, 1] : [1, 1, 0]);
+  },
+);
 
 test("A directory whose state cannot show that all erasures are applied is no source of documents", async () => {
   const { dir, folder } = await makeBackup();
