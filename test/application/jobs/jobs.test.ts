@@ -283,7 +283,8 @@ it("simulate runs jobs, failures and repeating calls among its faults", () => {
     initialState: 12,
     next: (_, __, { items, visits, runs }, time) => {
       if (!items.has(12)) return { put: { key: 12, item: { rank: 0, isBad: true } } };
-      if (!runs.has("odd")) return { plan: { id: "odd", at: time - 2_000, name: "tick" } };
+      // The first run is due at once, and is one of those that succeed.
+      if (!runs.has("odd")) return { plan: { id: "odd", at: time - (time % 4_000) - 2_000, name: "tick" } };
       if (!visits.has(11)) return { start: { job: "byKey" } };
       return [{ put: { key: 12, item: { rank: 0 } } }, { resume: { job: "byKey" } }];
     },
