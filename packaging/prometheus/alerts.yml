@@ -187,6 +187,13 @@ groups:
           summary: "{{ $labels.instance }} cannot store or erase private documents"
           action: cairn status has the reason. Repair the disk, and restart the node.
 
+      - alert: CairnDocumentsDiskLow
+        expr: cairn_problem{code="DOCUMENTS_DISK_LOW"} == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has little room for private documents"
+          action: Enlarge the disk of the folder documents, discard uploads, or have documents erased.
+
       - alert: CairnProposalAwaits
         expr: cairn_consensus_proposals_awaiting > 0
         for: 5m
