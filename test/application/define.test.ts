@@ -53,7 +53,8 @@ class Chain {
       duplicates: this.#duplicates,
     };
     const time = ++this.height;
-    const execution = new BlockExecution(setting, { height: this.height, time, view: 1, sets: makeSingleSet(set) });
+    const sets = makeSingleSet(set);
+    const execution = new BlockExecution(setting, { height: this.height, time, view: 1, sets, setsBefore: sets });
     let parts = 1;
     while (!execution.runMigrationStep()) parts++;
     const receipts = transactions.map(([author, json]) => {
