@@ -226,6 +226,7 @@ export class DocumentStore implements DocumentIndex {
 
   async listUploads(): Promise<{ finished: Upload[]; unfinished: Readonly<UnfinishedUpload>[] }> {
     await this.#load();
+    await this.deleteUploads(this.#uploads.listLost());
     return { finished: this.#uploads.listFinished(), unfinished: [...this.#uploads.unfinished.values()] };
   }
 

@@ -3,6 +3,7 @@
  * the calls for one upload name or document id.
  */
 import { randomUUID } from "node:crypto";
+import { existsSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { addCount } from "../../../base/counts.ts";
@@ -186,6 +187,12 @@ export class Uploads {
     return [...this.#waiting.values()].flat();
   }
 
+  /** Lists the finished uploads whose files are gone. */
+  listLost(): Upload[] {
+    const paths = new Set(listNames(this.#folder).map((name) => join(this.#folder, name)));
+    return this.listFinished().filter((upload) => !paths.has(this.getUploadPath(upload)));
+  }
+
   /** The number of documents that have finished uploads. */
   get documentCount(): number {
     return this.#waiting.size;
@@ -195,7 +202,7 @@ export class Uploads {
     const { true: chosen, false: kept } = Object.groupBy(this.list(id), (each) => `${isChosen(each)}`);
     if (chosen === undefined) return;
     for (const upload of chosen) await removeWithHashList(this.getUploadPath(upload));
-    await syncDirectoryInBackground(this.#folder);
+    if (existsSync(this.#folder)) await syncDirectoryInBackground(this.#folder);
     for (const upload of chosen) this.#updateQuotaUsage(upload, -1);
     if (kept === undefined) this.#waiting.delete(id);
     else this.#waiting.set(id, kept);

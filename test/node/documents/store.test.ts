@@ -256,3 +256,14 @@ test.each(["folder", "index"])(
     expect(report()).toEqual([false, expect.any(String)]);
   },
 );
+
+test("An upload that is deleted under a running node is not listed, and holds no quota", async () => {
+  const [dir, sample] = [makeFolder(), makeSample(600)];
+  const store = openStore(dir, { quotaBytes: 1_000 });
+  await upload(store, sample);
+  rmSync(join(dir, findCopies(dir, sample)[0]));
+  expect((await store.listUploads()).finished).toEqual([]);
+  await upload(store, sample);
+  rmSync(join(dir, "documents", "uploads"), { recursive: true });
+  expect((await store.listUploads()).finished).toEqual([]);
+});
