@@ -18,7 +18,12 @@ export function uploadsCommand(flags: Flags["uploads"]): Promise<ExitStatus> {
 export function discardCommand(id: string, flags: Flags["discard"]): Promise<ExitStatus> {
   return withDocumentClient(flags, async (documents) => {
     await documents.discardUpload(id);
-    return printResult(flags, { id, discarded: true }, () => `discarded the upload ${id}`);
+    const attached = (await documents.findRecord(id)) !== null;
+    return printResult(flags, { id, discarded: true, attached }, () =>
+      attached
+        ? `discarded the unused grants of ${id}; the document stays attached until an operation erases it`
+        : `discarded the upload ${id}`,
+    );
   });
 }
 

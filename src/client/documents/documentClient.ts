@@ -265,7 +265,7 @@ export class DocumentClient {
     if (!isText(id) || !isUploadId(id))
       throwInvalidArgument("give the id of an upload, as its reference or the list of uploads has it");
     if (await discardUpload(this.#eachNode, id, signal)) return;
-    const record = isDocumentId(id) && (await this.#holders.query("findDocument", { id }, orNull(isRecord), signal));
+    const record = await this.findRecord(id, signal);
     if (!record)
       throw new DocumentError(
         "DOCUMENT_MISSING",
@@ -273,6 +273,11 @@ export class DocumentClient {
       );
     if (record.erased) throw createErasedError();
     throw new DocumentError("UPLOAD_IN_USE", "this document is attached, so only an operation can erase it");
+  }
+
+  /** @internal Finds the record of the attached document that has the id of an upload. */
+  async findRecord(id: string, signal?: AbortSignal): Promise<DocumentRecord | null> {
+    return isDocumentId(id) ? this.#holders.query("findDocument", { id }, orNull(isRecord), signal) : null;
   }
 
   /** Attaches a JSON value of up to 16 MiB. */

@@ -53,6 +53,8 @@ test("An upload is listed and discarded, and an attached document is not", async
   await guide.follow("List and discard uploads");
   expect(readdirSync(locate(".cairn/node0/documents/uploads"))).toEqual([]);
   expect(await run(`discard ${guide.values.get("UPLOAD")} --key ann 2>&1; test $? = 1`)).toContain("no such upload");
+  await run("grant ID --to south --key ann --identity north.agekey");
+  expect(await run("discard ID --key ann")).toContain("the document stays attached");
   expect(await run("discard ID --key ann 2>&1; test $? = 1")).toContain("only an operation can erase");
 });
 
