@@ -90,6 +90,7 @@ export class DocumentStore implements DocumentIndex {
     const { state, bytes = 0 } = this.index.findFile(id, root) ?? {};
     const file = { id, root, bytes };
     if (state !== "held" || !this.#files.isLost(file)) return state;
+    if (this.#findAbsence() !== undefined) return undefined;
     // The failing read reports the loss, and has the file fetched again.
     if (!this.#queues.has(id)) this.readChunk(file, countFileParts(bytes)).catch(() => undefined);
     return "fetching";

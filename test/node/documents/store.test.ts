@@ -233,6 +233,8 @@ test.each(["before the start", "under a running node"])(
     else mkdirSync(disk);
     const erase = () => apply(store, [], [sample]).catch(() => "failed");
     expect([await erase(), store.hasAnyFileOfDocument(sample.id)]).toEqual(["failed", true]);
+    // Without a state, the node signs neither that it has the file nor that it lacks it.
+    expect(findState(store, sample)).toBeUndefined();
     rmSync(disk, { recursive: true, force: true });
     renameSync(away, disk);
     await expect.poll(erase).toBeUndefined();
