@@ -47,6 +47,8 @@ export function openDocumentSource(
   return {
     organisations: files.listOrganisations(),
     async list(after) {
+      const absence = files.findAbsence(false);
+      if (absence !== undefined) throw new Error(absence);
       const organisations = files.listOrganisations();
       // A running node writes its state after its blocks, and only the state names their documents.
       const isBehind = (): boolean => (database?.readAppliedBlock()?.height ?? 0) < newest.height;

@@ -1,4 +1,4 @@
-import { cpSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { checkDocuments, describeAbsentDocuments } from "../../../src/backup/checkDocuments.ts";
@@ -180,4 +180,10 @@ test("A restore leaves out an erased document that a mirror of the backup has ke
   cpSync(folder, mirror, { recursive: true });
   expect(await check(mirror, sample, restored)).toMatchObject({ files: 0, damaged: [] });
   expect(findCopies(restored, sample)).toEqual([]);
+});
+
+test("The first backup of a holder fails if its disk for documents is not mounted", async () => {
+  const dir = makeFolder();
+  symlinkSync(join(dir, "disk"), join(dir, "documents"));
+  expect((await backUp(dir, makeFolder())).problems).toContain("not mounted");
 });
