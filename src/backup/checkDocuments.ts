@@ -67,12 +67,14 @@ export async function checkDocuments(
   for (const name of organisations) await target?.addOrganisation(name);
   for await (const document of files.listDocuments())
     for (const file of document.files) await take(file, files, target);
-  const undelivered = new Set(backup.manifest.documents?.undelivered);
+  const { undelivered = [], uploads = [] } = backup.manifest.documents ?? {};
+  // The uploads are checked below, and a restored node stores those that the state names.
+  const excused = new Set([...undelivered, ...uploads.map(formatFileName)]);
   for (const file of listNamedFiles(state, organisations))
-    if (!undelivered.has(formatFileName(file)) && !(await files.has(file)) && !isErased(file.id))
+    if (!excused.has(formatFileName(file)) && !(await files.has(file)) && !isErased(file.id))
       damaged.add(files.getFilePath(file));
   const staging = target && new EncryptedFileStore(target.partial);
-  for (const upload of backup.manifest.documents?.uploads ?? [])
+  for (const upload of uploads)
     if ((await take(upload, openSavedUploads(backup.folder), staging)) && target && staging)
       await moveFile(upload, staging.getFilePath(upload), getUploadPath(target.folder, upload));
   if (staging) await removePath(staging.folder);

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { checkDocuments, describeAbsentDocuments } from "../../../src/backup/checkDocuments.ts";
 import { requestFullScrub } from "../../../src/backup/scrubFiles.ts";
-import { saveDocuments } from "../../../src/backup/backupDocuments.ts";
+import { openSavedUploads, saveDocuments } from "../../../src/backup/backupDocuments.ts";
 import { openDocumentSource } from "../../../src/backup/documentSource.ts";
 import { apply, findCopies, hold, makeFolder, makeSample, openStore, type Sample } from "./fixture.ts";
 
@@ -186,4 +186,14 @@ test("The first backup of a holder fails if its disk for documents is not mounte
   const dir = makeFolder();
   symlinkSync(join(dir, "disk"), join(dir, "documents"));
   expect((await backUp(dir, makeFolder())).problems).toContain("not mounted");
+});
+
+test("A saved upload counts as the file of a document that has been attached since", async () => {
+  const [{ folder }, restored, sample] = [await makeBackup(), makeFolder(), makeSample(100)];
+  await openSavedUploads(folder).storeFromStream(sample.file, sample.parts);
+  const documents = { organisations: ["north"], uploads: [{ ...sample.file, organisation: "north" }] };
+  expect(await check(folder, sample, restored, { documents })).toMatchObject({ damaged: [] });
+  const store = openStore(restored);
+  await apply(store, [sample]);
+  expect(await store.readChunk(sample.file, 1)).toEqual(sample.data);
 });
