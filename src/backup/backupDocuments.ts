@@ -59,6 +59,7 @@ export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | un
   // The manifest names the holder even if its documents cannot be listed, so that a check misses them.
   let holdsFor = [...(run.manifest.documents?.organisations ?? []), ...(source?.organisations ?? [])];
   let uploads = run.manifest.documents?.uploads ?? [];
+  let moved = run.manifest.documents?.moved ?? [];
   let undelivered = new Set(run.manifest.documents?.undelivered);
   try {
     const { organisations = [], pending } = (await source?.list(Number.MAX_SAFE_INTEGER)) ?? {};
@@ -73,7 +74,9 @@ export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | un
     for (const each of LEGACY_NAMES) await removePath(join(files.folder, each));
     for (const { partial } of [files, openSavedUploads(folder)]) await removePath(partial);
     if (pending !== undefined) uploads = await copyUploads({ run, source, saved }, uploads, pending);
-    undelivered = await listUndelivered(files, pending?.lacking ?? [], organisations, undelivered);
+    moved = organisations.filter((name) => pending?.moved?.includes(name));
+    const served = organisations.filter((name) => !moved.includes(name));
+    undelivered = await listUndelivered(files, pending?.lacking ?? [], served, undelivered);
     const awaited = pending?.lacking.filter((file) => !undelivered.has(formatFileName(file))) ?? [];
     await copyStoredFiles({ run, source, saved }, files, awaited);
   } catch (error) {
@@ -84,6 +87,7 @@ export async function saveDocuments(run: BackupRun): Promise<SavedDocuments | un
     const documents = {
       organisations: [...new Set(holdsFor)],
       uploads: uploads.filter(({ id, organisation }) => holdsFor.includes(organisation) && !files.hasTombstone(id)),
+      ...(moved.length > 0 && { moved }),
       ...(undelivered.size > 0 && { undelivered: [...undelivered] }),
     };
     run.manifest = { ...run.manifest, documents: holdsFor.length === 0 ? undefined : documents };

@@ -84,6 +84,8 @@ const manifestSchema = commonSchema.extend({
       uploads: uploadsSchema,
       /** Other organisations' files that had reached no holder of these, as `ID/ROOT`. */
       undelivered: z.array(z.string()).optional(),
+      /** The organisations that have moved to other nodes, so that the backup need not have all their documents. */
+      moved: z.array(organisationSchema).optional(),
     })
     .refine(
       ({ organisations, uploads }) => uploads.every(({ organisation }) => organisations.includes(organisation)),

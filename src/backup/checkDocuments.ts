@@ -67,10 +67,11 @@ export async function checkDocuments(
   for (const name of organisations) await target?.addOrganisation(name);
   for await (const document of files.listDocuments())
     for (const file of document.files) await take(file, files, target);
-  const { undelivered = [], uploads = [] } = backup.manifest.documents ?? {};
+  const { undelivered = [], uploads = [], moved = [] } = backup.manifest.documents ?? {};
   // The uploads are checked below, and a restored node stores those that the state names.
   const excused = new Set([...undelivered, ...uploads.map(formatFileName)]);
-  for (const file of listNamedFiles(state, organisations))
+  const served = organisations.filter((name) => !moved.includes(name));
+  for (const file of listNamedFiles(state, served))
     if (!excused.has(formatFileName(file)) && !(await files.has(file)) && !isErased(file.id))
       damaged.add(files.getFilePath(file));
   const staging = target && new EncryptedFileStore(target.partial);
@@ -104,6 +105,9 @@ export function describeAbsentDocuments(backup: BackupFolder, view: StateView, t
   );
   const undelivered = backup.manifest.documents?.undelivered?.length ?? 0;
   return [
+    ...(backup.manifest.documents?.moved ?? []).map(
+      (name) => `any newer documents of ${name}, which has left its node`,
+    ),
     ...(undelivered === 0
       ? []
       : [`other organisations' files that are missing or over quota on its node (${undelivered})`]),

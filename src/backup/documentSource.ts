@@ -1,6 +1,10 @@
 /** Reads the private documents of a node's directory for a backup. */
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { err } from "../../base/result.ts";
 import { readDocumentState } from "../application/documents/documentState.ts";
+import { readPublicKey } from "../directory/keys.ts";
+import { NODE_FILES } from "../directory/nodeDirectory.ts";
 import { type StateReader, toCoreStateReader } from "../storage/derived/stateDatabase.ts";
 import { DocumentFileIndex, areFeedsAppliedUpTo, type SettledPage } from "../storage/documents/documentFileIndex.ts";
 import { getDocumentsDir } from "../storage/documents/folder.ts";
@@ -9,6 +13,7 @@ import {
   getUploadPath,
   listPendingFiles,
   listRequestedHashes,
+  omitMovedOrganisations,
   type PendingFiles,
   type UploadedFile,
 } from "../storage/documents/pendingFiles.ts";
@@ -44,6 +49,10 @@ export function openDocumentSource(
 ): DocumentSource {
   const files = new EncryptedFileStore(getDocumentsDir(dir));
   const state = database && readDocumentState(toCoreStateReader(database));
+  const omitMoved = (pending: PendingFiles, organisations: readonly string[]): PendingFiles => {
+    const self = readPublicKey(join(dir, NODE_FILES.key), () => err("a backup asks for no passphrase"));
+    return state && self.ok ? omitMovedOrganisations(pending, state, organisations, self.value) : pending;
+  };
   return {
     organisations: files.listOrganisations(),
     async list(after) {
@@ -68,7 +77,7 @@ export function openDocumentSource(
             organisations.length === 0 ||
             (state && areFeedsAppliedUpTo(state, index.readCursors(organisations), last))
           ) {
-            const pending = requested && listPendingFiles(files.folder, index, requested);
+            const pending = requested && omitMoved(listPendingFiles(files.folder, index, requested), organisations);
             return { ...index.listStoredAndErased(after), organisations, pending };
           }
         } finally {

@@ -278,6 +278,7 @@ export const documentBackupRoute = route({
           .describe("files that the node has yet to fetch, up to 500 of each sender"),
         requested: z.array(z.string()).describe("the hashes in the inputs of waiting requests, calls and jobs"),
         uploads: z.array(file.extend({ organisation: z.string() })).describe("the uploads that these hashes name"),
+        moved: organisations.optional().describe("those that have moved to other nodes; lacking omits their files"),
       })
       .optional()
       .describe(`only with after=${Number.MAX_SAFE_INTEGER}`),

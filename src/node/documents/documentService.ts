@@ -16,7 +16,7 @@ import type { DocumentStore } from "../../storage/documents/documentStore.ts";
 import { areFeedsAppliedUpTo } from "../../storage/documents/documentFileIndex.ts";
 import { DocumentRefusal } from "../../storage/documents/folder.ts";
 import type { DocumentFile } from "../../storage/documents/encryptedFileStore.ts";
-import { listRequestedHashes } from "../../storage/documents/pendingFiles.ts";
+import { listRequestedHashes, omitMovedOrganisations } from "../../storage/documents/pendingFiles.ts";
 import { verifySignature } from "../../system/signatureThreadPool.ts";
 import type { ReadVerdict } from "../reads/pendingReads.ts";
 import { formatConfigSetupHint, formatRegisterNodesHint, LOAD_BALANCER_HINT } from "./storageSetupHints.ts";
@@ -193,10 +193,12 @@ export class DocumentService {
       if (tries === FEED_WAIT.tries) throw new DocumentRefusal("DOCUMENTS_BEHIND");
       await sleep(FEED_WAIT.ms);
     }
+    const organisations = [...this.#store.organisations];
+    const pending = requested && this.#store.listPendingFiles(requested);
     return {
       ...this.#store.index.listStoredAndErased(after),
-      organisations: [...this.#store.organisations],
-      ...(requested && { pending: this.#store.listPendingFiles(requested) }),
+      organisations,
+      ...(pending && { pending: omitMovedOrganisations(pending, view.readState(), organisations, this.#host.self) }),
     };
   }
 

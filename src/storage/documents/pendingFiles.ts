@@ -2,7 +2,7 @@
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
-import type { PendingOperationPage } from "../../../chain/documents/records.ts";
+import type { DocumentState, PendingOperationPage } from "../../../chain/documents/records.ts";
 import type { DocumentFileIndex } from "./documentFileIndex.ts";
 import { type DocumentFile, listNames } from "./encryptedFileStore.ts";
 
@@ -25,6 +25,8 @@ export interface PendingFiles {
   readonly requested: readonly string[];
   /** The node's uploads that these hashes name. */
   readonly uploads: readonly UploadedFile[];
+  /** The organisations that have moved to other nodes, and whose files `lacking` leaves out. */
+  readonly moved?: readonly string[];
 }
 
 /** Collects the hashes that pending operations name, and lets the node work between two pages of the state. */
@@ -61,6 +63,25 @@ export function listPendingFiles(
     return bytes === undefined ? [] : { id, organisation, root, bytes };
   });
   return { lacking, requested: [...requested], uploads };
+}
+
+/**
+ * Leaves out the files of organisations that have moved to other nodes, because this one can never fetch them. A node
+ * that all have left is excused from nothing, so that its failing backup tells the operator to back up another.
+ */
+export function omitMovedOrganisations(
+  pending: PendingFiles,
+  state: DocumentState,
+  organisations: readonly string[],
+  self: string,
+): PendingFiles {
+  const moved = organisations.filter((name) => !state.listNodes(name).includes(self));
+  if (moved.length === 0 || moved.length === organisations.length) return pending;
+  const isServed = (name: string): boolean => organisations.includes(name) && !moved.includes(name);
+  const lacking = pending.lacking.filter(
+    ({ id }) => state.findRecord(id)?.recipients.some(({ organisation }) => isServed(organisation)) ?? true,
+  );
+  return { ...pending, lacking, moved };
 }
 
 export function getUploadPath(folder: string, { id, organisation, root }: UploadedFile): string {

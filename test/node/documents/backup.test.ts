@@ -1,6 +1,15 @@
 import { cpSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
+import { z } from "zod";
+import { State } from "../../../chain/state/state.ts";
+import { attachDocument, documents as withDocuments } from "../../../src/accounts/documents/index.ts";
+import { accounts, allow } from "../../../src/accounts/v2/index.ts";
+import { readDocumentState } from "../../../src/application/documents/documentState.ts";
+import { application } from "../../../src/application/index.ts";
+import { generateNodeKey, writeNodeKey } from "../../../src/directory/keys.ts";
+import { keyOf, testChain } from "../../../tools/sim/testChain.ts";
+import { testDocument } from "../../../tools/sim/testDocument.ts";
 import { checkDocuments, describeAbsentDocuments } from "../../../src/backup/checkDocuments.ts";
 import { requestFullScrub } from "../../../src/backup/scrubFiles.ts";
 import { openSavedUploads, saveDocuments } from "../../../src/backup/backupDocuments.ts";
@@ -196,4 +205,50 @@ test("A saved upload counts as the file of a document that has been attached sin
   const store = openStore(restored);
   await apply(store, [sample]);
   expect(await store.readChunk(sample.file, 1)).toEqual(sample.data);
+});
+
+const input = z.object({ file: z.any() });
+const papers = application("papers", {})
+  .use(accounts())
+  .use(withDocuments())
+  .operation("send", input, allow(), ({ file }, state) => attachDocument(state, file, file));
+
+function openChain() {
+  const found = (name: string) => ({ title: name, admins: { a: keyOf(name), b: keyOf(`${name} b`) } });
+  const initialState = { organisations: { north: found("north"), south: found("south") } };
+  const beginBlock = vi.spyOn(State.prototype, "beginBlock");
+  const chain = testChain(papers, { initialState, trusted: true });
+  const [view] = beginBlock.mock.contexts;
+  beginBlock.mockRestore();
+  const toText = (key: Uint8Array) => Buffer.from(key).toString("latin1");
+  const database = {
+    get: (key) => view.get(toText(key)),
+    range: (start, end, limit) =>
+      view.range(toText(start), toText(end), limit).map((row) => ({ ...row, key: Buffer.from(row.key, "latin1") })),
+  };
+  return { chain, view, database };
+}
+
+test.for([
+  [["south"], [], true],
+  [["south"], ["north"], false],
+  [["north", "south"], [], false],
+])("If %j have moved away, a backup without south's document for %j passes: %s", async ([moved, to, passes]) => {
+  const [{ chain, view, database }, dir, folder, key] = [openChain(), makeFolder(), makeFolder(), generateNodeKey()];
+  writeNodeKey(join(dir, "node.key"), key);
+  const store = openStore(dir);
+  const file = testDocument({ by: "south", about: "a", to });
+  chain.as("south").send({ file });
+  for (const name of ["north", "south"]) {
+    const nodes = [moved.includes(name) ? keyOf("other") : key.publicKey];
+    chain.as(`${name} b`).approve({ request: chain.as(name).setDocumentNodes({ nodes }).result.request });
+    await apply(store, [{ file: { ...file.body, id: file.id, payer: "south" } }], [], name);
+  }
+  const documents = openDocumentSource(dir, "chain", database, false);
+  const run = { source: { documents }, folder, manifest: {}, problems: [] };
+  await saveDocuments(run);
+  const { damaged } = await checkDocuments(run, readDocumentState(view), undefined, () => undefined);
+  const named = describeAbsentDocuments(run, view, 0);
+  expect([run.problems.length, damaged.length]).toEqual(passes ? [0, 0] : [1, 2]);
+  if (passes) expect(named).toEqual([expect.stringContaining("documents of south")]);
 });
