@@ -1,10 +1,9 @@
 /** Compares a backup's private documents with those that its state names, and gives them to a restored node. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { fromUtf8 } from "../../base/bytes.ts";
-import { type DocumentState, isDocumentId } from "../../chain/documents/records.ts";
+import type { DocumentState } from "../../chain/documents/records.ts";
 import type { StateView } from "../../chain/execution/application.ts";
-import { readDocumentState, toStateKey } from "../application/documents/documentState.ts";
+import { listAwaitedFiles, readDocumentState } from "../application/documents/documentState.ts";
 import {
   type DocumentFile,
   EncryptedFileStore,
@@ -99,10 +98,14 @@ export function describeAbsentDocuments(backup: BackupFolder, view: StateView, t
     const [first] = listNamedFiles(state, state.listOrganisations());
     return first === undefined ? [] : ["the private documents, which only a holder's backup has"];
   }
-  const saved = new Set(backup.manifest.documents?.uploads.map(({ id }) => id));
-  const { length } = [...new Set(listRequestedIds(view, time))].filter(
-    (id) => organisations.includes(id.slice(0, id.lastIndexOf("-"))) && !saved.has(id) && !state.findRecord(id),
-  );
+  const saved = Map.groupBy(backup.manifest.documents?.uploads ?? [], ({ id }) => id);
+  const absent = new Set<string>();
+  for (const { id, by, root } of listAwaitedFiles(view, time)) {
+    if (!organisations.includes(by)) continue;
+    const { files = [], erased = false } = state.findRecord(id) ?? {};
+    const known = [...files, ...(saved.get(id) ?? [])];
+    if (!erased && !known.some((file) => root === undefined || file.root === root)) absent.add(id);
+  }
   const undelivered = backup.manifest.documents?.undelivered?.length ?? 0;
   return [
     ...(backup.manifest.documents?.moved ?? []).map(
@@ -111,21 +114,12 @@ export function describeAbsentDocuments(backup: BackupFolder, view: StateView, t
     ...(undelivered === 0
       ? []
       : [`other organisations' files that are missing or over quota on its node (${undelivered})`]),
-    ...(length === 0
+    ...(absent.size === 0
       ? []
-      : [`the uploads of documents that waiting requests name (${length}), which its node did not give`]),
+      : [
+          `the uploads of documents that waiting requests, calls or jobs name (${absent.size}), which its node did not give`,
+        ]),
   ];
-}
-
-function* listRequestedIds(view: StateView, time: number): Generator<string, void, undefined> {
-  for (let cursor: string | undefined = ""; cursor !== undefined;) {
-    const page = readDocumentState(view).listPendingOperations(cursor, time);
-    for (const { operation } of page.entries) {
-      const input = operation.kind === "request" ? view.get(toStateKey("requestInputs", operation.name)) : undefined;
-      yield* (input && fromUtf8(input))?.split('"').filter(isDocumentId) ?? [];
-    }
-    cursor = page.next;
-  }
 }
 
 function* listNamedFiles(

@@ -2,7 +2,7 @@
  * Reads the collections of `documents()` and `accounts()` from a raw state. Any application can write collections of these
  * names, so every value is checked before a node acts on it.
  */
-import { fromUtf8 } from "../../../base/bytes.ts";
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import {
   BODY_MAX_BYTES,
   type DocumentRecord,
@@ -95,7 +95,42 @@ function listDocumentChanges(
   });
 }
 
-function listPendingOperations(view: StateView, cursor: string, blockTime: number): PendingOperationPage {
+interface AwaitedFile {
+  readonly id: string;
+  /** The organisation that has uploaded the file. */
+  readonly by: string;
+  /** Undefined if an input has only the id of the document. */
+  readonly root?: string;
+}
+
+/** Lists the files that the inputs of pending operations name by references, grants and ids. */
+export function* listAwaitedFiles(view: StateView, blockTime: number): Generator<AwaitedFile, void, undefined> {
+  for (let cursor: string | undefined = ""; cursor !== undefined;) {
+    const page = listPendingOperations(view, cursor, blockTime);
+    for (const { value } of page.entries) {
+      const { payload, input } = parseFields(value);
+      yield* listFilesInInput(typeof payload === "string" ? parseFields(utf8(payload)) : input);
+    }
+    cursor = page.next;
+  }
+}
+
+function* listFilesInInput(input: unknown): Generator<AwaitedFile, void, undefined> {
+  const values = [input];
+  for (const value of values) {
+    if (isDocumentId(value)) yield { id: value, by: value.slice(0, value.lastIndexOf("-")) };
+    const { document, id = document, by, body, key } = toFields(value);
+    for (const { root } of [body, key].map(toFields))
+      if (isDocumentId(id) && isOrganisationName(by) && isHash(root)) yield { id, by, root };
+    for (const member of Object.values(toFields(value))) values.push(member);
+  }
+}
+
+interface StoredOperationPage extends PendingOperationPage {
+  readonly entries: readonly (PendingOperationPage["entries"][number] & { readonly value: Uint8Array })[];
+}
+
+function listPendingOperations(view: StateView, cursor: string, blockTime: number): StoredOperationPage {
   const range = PENDING_RANGES.find(({ end }) => cursor < end);
   if (range === undefined) return { entries: [], next: undefined };
   const { kind, start, end } = range;
@@ -107,7 +142,7 @@ function listPendingOperations(view: StateView, cursor: string, blockTime: numbe
       kind === "request"
         ? findWaitingRequest(view, parseKey(key), blockTime)
         : { kind, name: String(parseFields(value)[kind === "call" ? "key" : "name"]) };
-    return operation === undefined ? [] : { operation, hashes };
+    return operation === undefined ? [] : { operation, hashes, value };
   });
   const last = rows[PENDING_PAGE_ROWS - 1];
   return { entries, next: last === undefined ? end : `${last.key}\0` };

@@ -168,7 +168,7 @@ test("The next run repairs lost documents and code without a check", async () =>
 });
 
 test.each([
-  ["documents/uploads", /lacks the uploads of documents that waiting requests name \(1\).*\n$/],
+  ["documents/uploads", /lacks the uploads of documents that waiting requests, calls or jobs name \(1\).*\n$/],
   ["documents", /lacks the private documents.*\n$/],
 ])("The last line says what the backup of a node without %s lacks", async (name, words) => {
   cpSync(at(HOLDER), at("bare"), { recursive: true });

@@ -4,12 +4,12 @@ import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { State } from "../../../chain/state/state.ts";
 import { attachDocument, documents as withDocuments } from "../../../src/accounts/documents/index.ts";
-import { accounts, allow } from "../../../src/accounts/v2/index.ts";
+import { accounts, allow, approvedBy } from "../../../src/accounts/v2/index.ts";
 import { readDocumentState } from "../../../src/application/documents/documentState.ts";
-import { application } from "../../../src/application/index.ts";
+import { application, onlyScheduled } from "../../../src/application/index.ts";
 import { generateNodeKey, writeNodeKey } from "../../../src/directory/keys.ts";
 import { keyOf, testChain } from "../../../tools/sim/testChain.ts";
-import { testDocument } from "../../../tools/sim/testDocument.ts";
+import { testDocument, testGrant } from "../../../tools/sim/testDocument.ts";
 import { checkDocuments, describeAbsentDocuments } from "../../../src/backup/checkDocuments.ts";
 import { requestFullScrub } from "../../../src/backup/scrubFiles.ts";
 import { openSavedUploads, saveDocuments } from "../../../src/backup/backupDocuments.ts";
@@ -211,6 +211,9 @@ const input = z.object({ file: z.any() });
 const papers = application("papers", {})
   .use(accounts())
   .use(withDocuments())
+  .operation("ask", input, approvedBy({ role: "admin", count: 2 }), () => undefined)
+  .operation("due", input, onlyScheduled, () => undefined)
+  .operation("plan", input, allow(), (given, _, { schedule, time }) => schedule("key", time + 1e9, "due", given))
   .operation("send", input, allow(), ({ file }, state) => attachDocument(state, file, file));
 
 function openChain() {
@@ -252,3 +255,25 @@ test.for([
   expect([run.problems.length, damaged.length]).toEqual(passes ? [0, 0] : [1, 2]);
   if (passes) expect(named).toEqual([expect.stringContaining("documents of south")]);
 });
+
+test.for(["ask", "plan"])(
+  "A check names each upload that the operation %s awaits and the backup lacks",
+  (operation) => {
+    const { chain, view } = openChain();
+    const [attached, fresh] = ["a", "b"].map((about) => testDocument({ by: "north", about }));
+    const grant = testGrant({ document: attached.id, by: "north", to: ["south"] });
+    chain.as("north").send({ file: attached });
+    chain.as("north")[operation]({ file: [attached, fresh, grant, testDocument({ by: "south", about: "c" })] });
+    const describe = (uploads: object[]) =>
+      describeAbsentDocuments({ manifest: { documents: { organisations: ["north"], uploads } } }, view, chain.time);
+    const uploads = [
+      { id: attached.id, ...grant.key },
+      ...[fresh.key, fresh.body].map((file) => ({ id: fresh.id, ...file })),
+    ];
+    expect([[], uploads.slice(0, 2), uploads].map(describe)).toEqual([
+      [expect.stringContaining("(2)")],
+      [expect.stringContaining("(1)")],
+      [],
+    ]);
+  },
+);
