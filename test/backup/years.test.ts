@@ -278,6 +278,12 @@ describe("A nightly run", () => {
     );
   });
 
+  test("The last line of a check names the blocks before a backup's first, and those after --to", async () => {
+    await cairn(`backup create ${prune("node12", 5)} headless`);
+    await cairn(`backup create ${prune("node28", 5)} headless`);
+    expect((await cairn("backup verify headless --to 20")).out).toMatch(/before 5; .* left out the blocks after 20\n$/);
+  });
+
   test("An audit says what it leaves out, and reads the parts that fill a gap or that a restore executes", async () => {
     const audit = (folder: string) => cairn(`backup verify ${folder} --audit thorough`);
     await audit("gapped");

@@ -113,12 +113,15 @@ export function backupVerifyCommand(folder: string, flags: Flags["verify"]): Pro
         audit,
         backup.manifest.parts.filter(({ height }) => height <= replayed.blocks),
       );
-    return printReplayReport({ ...log, ...plan.last }, replayed, flags, formatVerdict(replayed, place?.height));
+    return printReplayReport({ ...log, ...plan.last }, replayed, flags, formatVerdict(backup, replayed, place?.height));
   });
 }
 
 /** Formats the last line of a verification, which names all that the backup lacks, or that this run has left out. */
-function formatVerdict({ spoiled, gaps = [], lacks = [] }: RestoreOutcome, audited: number | undefined): string {
+function formatVerdict({ manifest }: Backup, outcome: RestoreOutcome, audited: number | undefined): string {
+  const { spoiled, blocks, gaps = [] } = outcome;
+  const first = listBlockRanges(manifest)[0]?.from ?? 1;
+  const lacks = [...(first > 1 ? [`the blocks before ${first}`] : []), ...(outcome.lacks ?? [])];
   const verdict = spoiled === undefined ? "everything checked is right" : "the backup can be restored";
   const line = [
     `ok: ${verdict}${gaps.length === 0 ? "" : ", but blocks are missing"}`,
@@ -126,6 +129,7 @@ function formatVerdict({ spoiled, gaps = [], lacks = [] }: RestoreOutcome, audit
     ...(audited === undefined
       ? []
       : [`this run left out the blocks up to ${audited}, which earlier runs have checked`]),
+    ...(blocks < (getLastManifestEntry(manifest)?.height ?? 0) ? [`this run left out the blocks after ${blocks}`] : []),
   ].join("; ");
   return gaps.length + lacks.length === 0 ? colourize("green", line) : line;
 }
