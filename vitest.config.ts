@@ -11,6 +11,10 @@ export default defineConfig(({ mode }) => ({
   test: {
     reporters: ["default", new SlowestFiles()],
     sequence: { sequencer: LongFilesFirst },
+    tags: [
+      { name: "slow", description: "A test of the unit tier that `npm test` leaves to CI and to runs of its file." },
+    ],
+    tagsFilter: mode === "quick" ? ["!slow"] : undefined,
     pool: "forks",
     maxWorkers: 2,
     // Node itself loads the sources, as it does outside of tests: there is no `vi.mock`.

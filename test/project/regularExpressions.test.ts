@@ -45,7 +45,7 @@ function superLinear(code: string): string[] {
   });
 }
 
-test("No regular expression in the source needs more than linear time", () => {
+test("No regular expression in the source needs more than linear time", { tags: ["slow"] }, () => {
   const files = FOLDERS.flatMap((folder) =>
     readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" }).map((name) => join(folder, name)),
   ).filter((file) => /\.(?:ts|m?js)$/.test(file) && !file.includes("node_modules"));
