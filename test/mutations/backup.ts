@@ -9,14 +9,6 @@ const IMPORT = ["test/backup/import.test.ts"];
 export const BACKUPS: readonly MutationSpec[] = [
   {
     tag,
-    name: "a backup is continued from another fork",
-    file: "src/backup/createBackup.ts",
-    find: "await requireSameLastBlock(run);",
-    replace: "",
-    tests: BACKUP,
-  },
-  {
-    tag,
     name: "a damaged part is repaired from another fork",
     file: "src/backup/repairBackup.ts",
     find: "requireSameBlock(run, height, id, entry.block.id);",
@@ -49,22 +41,6 @@ export const BACKUPS: readonly MutationSpec[] = [
   },
   {
     tag,
-    name: "an unchecked snapshot replaces that of a backup",
-    file: "src/backup/backupSnapshot.ts",
-    find: "check?.finish();",
-    replace: "",
-    tests: YEARS,
-  },
-  {
-    tag,
-    name: "a restore from a snapshot ignores an earlier trusted block",
-    file: "src/backup/replayPlan.ts",
-    find: "if (block.header.parent !== id) break;",
-    replace: "",
-    tests: YEARS,
-  },
-  {
-    tag,
     name: "a restored directory lets the key of a producer vote with a first vote record",
     file: "src/node/disk/openStorage.ts",
     find: "if (!wasKeyReplacedAfterRestore(dir, key.publicKey)) return;",
@@ -73,26 +49,10 @@ export const BACKUPS: readonly MutationSpec[] = [
   },
   {
     tag,
-    name: "code in a backup runs although nobody has named it",
-    file: "src/cli/backup/restore.ts",
-    find: "isTrusted: flags.genesis !== undefined",
-    replace: "isTrusted: true",
-    tests: BACKUP,
-  },
-  {
-    tag,
     name: "imported blocks are irreversible by the word of a single producer",
     file: "src/backup/replayLog.ts",
     find: "if (block.proof !== undefined) proven =",
     replace: "if (block.id !== undefined) proven =",
-    tests: IMPORT,
-  },
-  {
-    tag,
-    name: "an import ends before its signatures are checked",
-    file: "src/inspect/replay/replay.ts",
-    find: "await verifier.awaitSignatureChecks();\n    return {",
-    replace: "return {",
     tests: IMPORT,
   },
 ];

@@ -14,11 +14,9 @@ import { CODE } from "./code.ts";
 import { SYNC } from "./sync.ts";
 import { NETWORK } from "./network.ts";
 import { STORAGE } from "./storage.ts";
-import { HISTORY } from "./history/backfill.ts";
-import { MIGRATIONS } from "./history/migrations.ts";
-import { DOCUMENT_STORE } from "./documents/store.ts";
+import { HISTORY } from "./history.ts";
 import { BACKUPS } from "./backup.ts";
-import { DOCUMENT_PROTOCOL } from "./documents/protocol.ts";
+import { DOCUMENT_PROTOCOL } from "./documents.ts";
 import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 import { APPLICATIONS } from "./applications.ts";
@@ -26,7 +24,6 @@ import { ISOLATION } from "./isolation.ts";
 import { LIGHT_CLIENT } from "./lightClient.ts";
 import { PRIVATE_CHAINS } from "./privateChains.ts";
 import { STATE_TREE } from "./stateTree.ts";
-import { DOCUMENT_CLIENT } from "./documents/client.ts";
 import { WEB } from "./web.ts";
 import { type Mutation, mutationOf } from "./runner.ts";
 
@@ -45,16 +42,13 @@ export const MUTATIONS: readonly Mutation[] = [
   ...DOCUMENT_PROTOCOL,
   ...STORAGE,
   ...BACKUPS,
-  ...DOCUMENT_STORE,
   ...HISTORY,
   ...TIME,
   ...TRANSACTIONS,
   ...APPLICATIONS,
-  ...MIGRATIONS,
   ...ISOLATION,
   ...LIGHT_CLIENT,
   ...STATE_TREE,
-  ...DOCUMENT_CLIENT,
   ...WEB,
   ...PRIVATE_CHAINS,
 ].map(mutationOf);

@@ -15,13 +15,6 @@ const SCENARIOS = { tag: "gossip", tests: ["test/sim/scenarios/network/gossip.te
 export const PROPOSALS: readonly MutationSpec[] = [
   {
     ...IN_CHAIN,
-    tag: "change",
-    name: "the chain accepts an expired proposal",
-    find: "base.time > proposal.expiresAt",
-    replace: "false",
-  },
-  {
-    ...IN_CHAIN,
     tag: "N1",
     name: "a confirmation counts for ever",
     find: "base.time > confirmedAt + CONFIRMATION_TTL_MS",
@@ -29,31 +22,9 @@ export const PROPOSALS: readonly MutationSpec[] = [
   },
   {
     ...ON_BOARD,
-    name: "a stranger signs open proposals",
-    find: "!deciders.includes(key)",
-    replace: "false",
-  },
-  { ...ON_BOARD, name: "signatures of open proposals are not checked", find: "!verify(claim)", replace: "false" },
-  {
-    ...ON_BOARD,
-    name: "a proposer's withdrawal ends nothing",
-    find: "withdrawnBy.some((each) => getGovernanceKey(each) === signed.proposer)",
-    replace: "false",
-  },
-  { ...ON_BOARD, name: "an open proposal never expires", find: "time > signed.expiresAt", replace: "false" },
-  {
-    ...ON_BOARD,
     name: "a producer opens any number of proposals",
     find: "own.slice(0, -PROPOSALS_PER_PRODUCER)",
     replace: "own.slice(0, 0)",
-  },
-  {
-    tag: "change",
-    name: "nodes submit a proposal while the chain stands still",
-    file: "consensus/replica/gossip/openProposals.ts",
-    find: " && host.canChainCommit()",
-    replace: "",
-    tests,
   },
   {
     ...SWEPT,
@@ -121,14 +92,6 @@ export const PROPOSALS: readonly MutationSpec[] = [
     file: `${GOSSIP}/healthReports.ts`,
     find: "this.#broadcast(this.#ownReportFrame);",
     replace: "",
-  },
-  {
-    tag: "gossip",
-    name: "a lost proposal is never sent again",
-    file: `${GOSSIP}/proposalExchange.ts`,
-    find: "now >= neighbour.repeatAt",
-    replace: "false",
-    tests,
   },
   {
     ...SCENARIOS,

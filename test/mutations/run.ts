@@ -17,10 +17,7 @@ const command = new Command("npm run mutations --")
     `only the mutations that this hash chooses, as in CI. A mutation that needs more than ${SHARE_SEEDS} seeds stays undecided`,
   )
   .option("--count <n>", "number of mutations in the share", integer(1, 1_000), 10)
-  .addHelpText(
-    "after",
-    '\nExamples:\n  npm run mutations -- S5\n  npm run mutations -- --share "$(node .ci/core-hash.mjs)"',
-  )
+  .addHelpText("after", "\nExamples:\n  npm run mutations -- S5\n  npm run mutations -- --share 0123456789ab")
   .parse();
 const [text] = command.processedArgs as [string];
 const { share, count } = command.opts<{ share?: string; count: number }>();

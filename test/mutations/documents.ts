@@ -1,5 +1,5 @@
 /** Deliberate faults in the protocol of private documents (docs/design/network.md, "Documents"). */
-import type { MutationSpec } from "../runner.ts";
+import type { MutationSpec } from "./runner.ts";
 
 const SCENARIOS = { tag: "documents", tests: ["test/sim/scenarios/network/documents.test.ts"] };
 const HOLDER = { ...SCENARIOS, file: "consensus/replica/documents/documentStorageManager.ts" };

@@ -1,5 +1,5 @@
 /** Deliberate faults in the backfill (docs/design/protocol.md, section 8, "History"). */
-import type { MutationSpec } from "../runner.ts";
+import type { MutationSpec } from "./runner.ts";
 
 const tag = "T7";
 const SCENARIOS = ["test/sim/scenarios/sync/backfill.test.ts"];
