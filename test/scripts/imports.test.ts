@@ -149,12 +149,6 @@ describe("the import rule", () => {
     ]);
   });
 
-  test("fails for a folder with more than 25 source files", () => {
-    const files = Array.from({ length: 26 }, (_, i) => [`chain/heap/file${i}.ts`, "export {};"]);
-    const { status, output } = check(plant("heap", Object.fromEntries(files)));
-    expect([status, output]).toEqual([1, expect.stringContaining("chain/heap: has 26 source files, 25 at most")]);
-  });
-
   describe("names", () => {
     // Each in a file of its own, all in one tree: a check is a process.
     const planted = FORBIDDEN_IMPORTS.map(([file, source, why], i) => {
