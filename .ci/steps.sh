@@ -8,18 +8,16 @@ passed=0 failed=0 skipped=0 cpu=0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# Some tests drive a browser, some ask Prometheus, nginx or Tinyproxy, some write into PostgreSQL: Debian's packages, installed
-# where that can be done. The tests start a PostgreSQL of their own: the package shall not.
+# Installs the programs that tests use, from Debian's packages. Tests start a PostgreSQL of their own, so its package must not.
 packages() {
-  [ -x "${CHROMIUM:-/usr/bin/chromium}" ] && command -v promtool >/dev/null && command -v nginx >/dev/null &&
-    command -v ssh-agent >/dev/null && command -v softhsm2-util >/dev/null && command -v pkcs11-tool >/dev/null &&
-    command -v restic >/dev/null && command -v age >/dev/null && command -v tinyproxy >/dev/null &&
-    /usr/bin/python3 -c "import cryptography" 2>/dev/null &&
-    compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null && return
-  [ "$(id -u)" -eq 0 ] || { echo "only root can install it"; return 1; }
+  local names="chromium prometheus nginx-light openssh-client softhsm2 opensc restic age python3-cryptography tinyproxy-bin"
+  names+=" sqlite3 systemd postgresql-common"
+  [ -x "${CHROMIUM:-/usr/bin/chromium}" ] &&
+    type promtool nginx ssh-agent softhsm2-util pkcs11-tool restic age tinyproxy sqlite3 systemd-analyze &&
+    /usr/bin/python3 -c "import cryptography" && compgen -G "/usr/lib/postgresql/*/bin/initdb" && return
+  [ "$(id -u)" -eq 0 ] || { echo "tests need more programs. As root, run: apt-get install $names postgresql"; return 1; }
   export DEBIAN_FRONTEND=noninteractive
-  apt-get -qq update && apt-get -qq install --no-install-recommends chromium prometheus nginx-light postgresql-common &&
-    apt-get -qq install --no-install-recommends openssh-client softhsm2 opensc restic age python3-cryptography tinyproxy-bin &&
+  apt-get -qq update && apt-get -qq install --no-install-recommends --no-upgrade $names &&
     sed -i 's/^#* *create_main_cluster.*/create_main_cluster = false/' /etc/postgresql-common/createcluster.conf &&
     apt-get -qq install --no-install-recommends postgresql
 }

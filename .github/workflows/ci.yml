@@ -12,7 +12,11 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [checks, unit, sweeps, sim, io, built-1, built-2, built-3]
     # Some tests mount a small disk and need Debian's packages, so they run as root in Debian.
     container:
       image: node:24-trixie
@@ -23,4 +27,4 @@ jobs:
           # A test builds the previous release from the history.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.shard }}
