@@ -5,6 +5,8 @@ import { REPEATING_GUARD_SOURCE } from "../scheduling.ts";
 import { getExecutionContext, failTransaction } from "./operations.ts";
 
 const INTERVAL_MIN_MS = 1_000;
+/** Number of left-out times that one run computes. It bounds the work, and covers every month since 1970. */
+const SKIPPED_TIMES_MAX = 1_000;
 
 /** Returns the time of the first run after `after`, in ms; or null to stop repeating. */
 type NextTime<Input> = (after: number, input: Input) => number | null;
@@ -34,13 +36,10 @@ export function repeating<Input = unknown>(
   if (typeof every !== "function" && !(Number.isSafeInteger(every) && every >= INTERVAL_MIN_MS))
     throw new TypeError(`repeating takes a function, or a whole number of at least ${INTERVAL_MIN_MS} ms`);
   const findNextTime = (plannedAt: number, after: number, input: Input): number | null => {
-    if (typeof every === "number") return after - ((after - plannedAt) % every) + every;
-    const next = every(after, input);
-    if (next === null || (Number.isFinite(next) && next > after)) return next;
-    return failTransaction(
-      "INVALID_SCHEDULE",
-      `a repeating call: its function must return null, or a time in ms after ${after}`,
-    );
+    if (typeof every === "number") return skipIntervals(every, plannedAt, after);
+    const step = (time: number): number | null => requireLater(every(time, input), time);
+    // Following the function through a long outage could exceed the steps of the call, which would end the repetition.
+    return skipMissed ? step(after) : skipTimes(step, plannedAt, after);
   };
   return {
     ...onlyScheduled,
@@ -61,4 +60,32 @@ export function repeating<Input = unknown>(
         return next({ scheduledFor: plannedAt });
       }),
   };
+}
+
+function requireLater(next: number | null, after: number): number | null {
+  if (next === null || (Number.isFinite(next) && next > after)) return next;
+  return failTransaction(
+    "INVALID_SCHEDULE",
+    `a repeating call: its function must return null, or a time in ms after ${after}`,
+  );
+}
+
+function skipIntervals(intervalMs: number, plannedAt: number, after: number): number {
+  return after - ((after - plannedAt) % intervalMs) + intervalMs;
+}
+
+/**
+ * Finds the first time after `after` among those that follow from `plannedAt`. A calendar gives that time whenever it is
+ * asked. A function that adds to its argument would move the time of day, so it is followed from `plannedAt` on.
+ */
+function skipTimes(step: (time: number) => number | null, plannedAt: number, after: number): number | null {
+  let [last, next] = [plannedAt, step(plannedAt)];
+  if (next === null || next > after) return next;
+  const isCalendar = step(next - 1) === next;
+  if (isCalendar) return step(after);
+  for (let skipped = 0; next !== null && next <= after; skipped++) {
+    if (skipped === SKIPPED_TIMES_MAX) return skipIntervals(next - last, next, after);
+    [last, next] = [next, step(next)];
+  }
+  return next;
 }

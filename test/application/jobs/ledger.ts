@@ -105,4 +105,16 @@ export const ledger = application("ledger", parts)
   .operation("retry", z.object({ id }), ({ id }, _, { retry }) => retry(id))
   .operation("tick", z.object({ id }), repeating(2_000), noteRun)
   .operation("poll", z.object({ id }), repeating(2_000, { skipMissed: true }), noteRun)
+  .operation(
+    "daily",
+    z.object({ id }),
+    repeating((after) => after + 86_400_000),
+    noteRun,
+  )
+  .operation(
+    "rent",
+    z.object({ id }),
+    repeating((after) => new Date(after).setUTCMonth(new Date(after).getUTCMonth() + 1)),
+    noteRun,
+  )
   .operation("bill", z.object({ id }), repeating(monthly), noteRun);

@@ -8,6 +8,7 @@ import { findNextCallTime } from "../../../chain/execution/calls/nextCalls.ts";
 import { BlockExecution } from "../../../chain/execution/execution.ts";
 import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { application, fail, repeating } from "../../../src/application/index.ts";
+import { cases } from "../../fixtures/cases.ts";
 import { makeSetting } from "../../fixtures/memoryLedger.ts";
 import { makeTransaction, testGenesis } from "../../fixtures/naiveChain.ts";
 
@@ -55,6 +56,8 @@ function openChain(guard, { rules = 8, isOld = false } = {}) {
 }
 
 const nextMonth = (after: number) => Date.UTC(new Date(after).getUTCFullYear(), new Date(after).getUTCMonth() + 1);
+const addDay = (after: number) => after + DAY_MS;
+const addMonth = (after: number) => new Date(after).setUTCMonth(new Date(after).getUTCMonth() + 1);
 const firstTimes = fc.oneof(
   fc.constantFrom(0, Math.floor(START_TIME / 1000), START_TIME - DAY_MS, START_TIME - 1, START_TIME),
   fc.integer({ min: START_TIME - 70 * DAY_MS, max: START_TIME + DAY_MS }),
@@ -65,6 +68,8 @@ it.each([
   ["an interval", DAY_MS, false],
   ["an interval in code of 0.5.0", DAY_MS, true],
   ["a function", nextMonth, false],
+  ["a function that adds a day", addDay, false],
+  ["a function that adds a month", addMonth, false],
 ])(
   "With %s, the first time gets a run, and so does each time after the scheduling, and no other",
   (_, every, isOld) => {
@@ -78,7 +83,7 @@ it.each([
         for (let at = step(first); at <= next; at = step(at)) if (at > START_TIME) expected.push(at);
         expect([...runs, next]).toEqual(expected);
       }),
-      { numRuns: 40 },
+      { numRuns: cases(40) },
     );
   },
 );
@@ -95,6 +100,13 @@ it("With skipMissed, one run stands for all that an outage has missed", () => {
   makeBlock(START_TIME, { begin: START_TIME + DAY_MS });
   resumeAt(START_TIME + 5.5 * DAY_MS);
   expect([...runs, findNext()]).toEqual([START_TIME + DAY_MS, START_TIME + 6 * DAY_MS]);
+});
+
+it("With skipMissed, a function gets the time of the late run", () => {
+  const { makeBlock, resumeAt, findNext } = openChain(repeating(addDay, { skipMissed: true }));
+  makeBlock(START_TIME, { begin: START_TIME + DAY_MS });
+  resumeAt(START_TIME + 5.5 * DAY_MS);
+  expect(findNext()).toBe(START_TIME + 6.5 * DAY_MS);
 });
 
 it("A first run that is retried still leaves out the times before the scheduling", () => {

@@ -34,6 +34,19 @@ describe.each([false, true])("trusted: %s", (trusted) => {
     expect(listRuns()).toEqual([-30_500, 1_500, 3_500]);
   });
 
+  it.each([
+    ["daily", Date.UTC(2028, 0, 1, 6)],
+    ["rent", Date.UTC(2028, 0, 21, 6)],
+  ])(
+    "The function of %s, which adds to a time, keeps its day and hour since 1970 within the steps of a call",
+    (name, at) => {
+      collectWarnings();
+      const { chain } = open(name, Date.UTC(1970, 0, 21, 6) - T);
+      chain.time += 1_000;
+      expect([chain.failed, chain.scheduled]).toMatchObject([[], [{ at }]]);
+    },
+  );
+
   it("A function gives the first of each month, and a run can end the others", () => {
     const { chain, listRuns } = open("bill", 0, "thrice");
     chain.time = Date.UTC(2029, 0);
