@@ -10,8 +10,7 @@ import {
   moveFile,
   removePath,
 } from "../storage/documents/encryptedFileStore.ts";
-import { getDocumentsDir } from "../storage/documents/folder.ts";
-import { getUploadPath } from "../storage/documents/pendingFiles.ts";
+import { getDocumentsDir, getUploadPath } from "../storage/documents/folder.ts";
 import { formatFileName, openSavedUploads } from "./backupDocuments.ts";
 import type { Backup } from "./backupFolder.ts";
 

@@ -7,10 +7,9 @@ import { readPublicKey } from "../directory/keys.ts";
 import { NODE_FILES } from "../directory/nodeDirectory.ts";
 import { type StateReader, toCoreStateReader } from "../storage/derived/stateDatabase.ts";
 import { DocumentFileIndex, areFeedsAppliedUpTo, type SettledPage } from "../storage/documents/documentFileIndex.ts";
-import { getDocumentsDir } from "../storage/documents/folder.ts";
+import { getDocumentsDir, getUploadPath } from "../storage/documents/folder.ts";
 import { type DocumentFile, EncryptedFileStore } from "../storage/documents/encryptedFileStore.ts";
 import {
-  getUploadPath,
   listPendingFiles,
   listRequestedHashes,
   omitMovedOrganisations,

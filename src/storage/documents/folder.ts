@@ -1,11 +1,32 @@
 /**
- * The folder path and error class of private documents, separate from the store, which only nodes with documents load.
+ * The paths and error class of private documents, separate from the store, which only nodes with documents load.
  */
 import { join } from "node:path";
 
 /** Returns the path of the documents folder in a node's directory or in a backup. */
 export function getDocumentsDir(dir: string): string {
   return join(dir, "documents");
+}
+
+/** What the file name of a finished upload says. */
+interface UploadName {
+  readonly id: string;
+  readonly organisation: string;
+  readonly root: string;
+}
+
+export function getUploadsDir(documentsDir: string): string {
+  return join(documentsDir, "uploads");
+}
+
+export function getUploadPath(documentsDir: string, { id, organisation, root }: UploadName): string {
+  return join(getUploadsDir(documentsDir), `${id}.${organisation}.${root}`);
+}
+
+/** Returns undefined for another file among the uploads, such as a list of hashes. */
+export function parseUploadName(name: string): UploadName | undefined {
+  const [id = "", organisation = "", root, suffix] = name.split(".");
+  return root === undefined || suffix !== undefined ? undefined : { id, organisation, root };
 }
 
 type RefusalCode =

@@ -1,10 +1,10 @@
 /** Tells a backup about the files that a holder needs, and that are not among its stored files. */
 import { statSync } from "node:fs";
-import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import type { DocumentState, PendingOperationPage } from "../../../chain/documents/records.ts";
 import type { DocumentFileIndex } from "./documentFileIndex.ts";
 import { type DocumentFile, listNames } from "./encryptedFileStore.ts";
+import { getUploadPath, getUploadsDir, parseUploadName } from "./folder.ts";
 
 /** Maximum number of lacking files that are listed for one payer. */
 const LACKING_MAX = 500;
@@ -56,11 +56,11 @@ export function listPendingFiles(
       const { state, isAbsent } = index.findFile(id, root) ?? {};
       return { id, root, bytes, ...(state !== "fetching" && isAbsent === 1 && { undeliveredBy: payer }) };
     });
-  const uploads = listNames(join(folder, "uploads")).flatMap((name) => {
-    const [id = "", organisation = "", root, suffix] = name.split(".");
-    if (root === undefined || suffix !== undefined || !isRequested(requested, { id, root })) return [];
-    const bytes = statSync(join(folder, "uploads", name), { throwIfNoEntry: false })?.size;
-    return bytes === undefined ? [] : { id, organisation, root, bytes };
+  const uploads = listNames(getUploadsDir(folder)).flatMap((name) => {
+    const upload = parseUploadName(name);
+    if (upload === undefined || !isRequested(requested, upload)) return [];
+    const bytes = statSync(getUploadPath(folder, upload), { throwIfNoEntry: false })?.size;
+    return bytes === undefined ? [] : { ...upload, bytes };
   });
   return { lacking, requested: [...requested], uploads };
 }
@@ -82,8 +82,4 @@ export function omitMovedOrganisations(
     ({ id }) => state.findRecord(id)?.recipients.some(({ organisation }) => isServed(organisation)) ?? true,
   );
   return { ...pending, lacking, moved };
-}
-
-export function getUploadPath(folder: string, { id, organisation, root }: UploadedFile): string {
-  return join(folder, "uploads", `${id}.${organisation}.${root}`);
 }

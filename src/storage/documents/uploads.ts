@@ -12,7 +12,7 @@ import { RecentMap } from "../../../base/recentMap.ts";
 import { countFileParts, isValidFileChunk } from "../../../chain/documents/fileChunks.ts";
 import { BODY_MAX_BYTES, PART_BYTES } from "../../../chain/documents/records.ts";
 import { syncDirectoryInBackground } from "../../system/diskSync.ts";
-import { DocumentRefusal } from "./folder.ts";
+import { DocumentRefusal, getUploadPath, getUploadsDir, parseUploadName } from "./folder.ts";
 import {
   type DocumentFile,
   type EncryptedFileStore,
@@ -72,7 +72,7 @@ export class Uploads {
 
   constructor(files: EncryptedFileStore, quotaBytes: number) {
     this.#files = files;
-    this.#folder = join(files.folder, "uploads");
+    this.#folder = getUploadsDir(files.folder);
     this.#quotaBytes = quotaBytes;
   }
 
@@ -83,10 +83,10 @@ export class Uploads {
       const path = join(this.#folder, name);
       if (name.endsWith(HASH_LIST_SUFFIX) && !names.has(name.slice(0, -HASH_LIST_SUFFIX.length)))
         await removePath(path);
-      const [id = "", organisation = "", root, suffix] = name.split(".");
-      if (root === undefined || suffix !== undefined) continue;
+      const upload = parseUploadName(name);
+      if (upload === undefined) continue;
       const { size, mtimeMs } = await stat(path);
-      found.push({ id, organisation, root, bytes: size, expiresAt: Math.ceil(mtimeMs) + UPLOAD_LIFETIME_MS });
+      found.push({ ...upload, bytes: size, expiresAt: Math.ceil(mtimeMs) + UPLOAD_LIFETIME_MS });
     }
     for (const upload of found) this.#add(upload);
   }
@@ -175,8 +175,8 @@ export class Uploads {
     return this.list(id).find((each) => each.root === root && each.bytes === bytes);
   }
 
-  getUploadPath({ id, organisation, root }: Upload): string {
-    return join(this.#folder, `${id}.${organisation}.${root}`);
+  getUploadPath(upload: Upload): string {
+    return getUploadPath(this.#files.folder, upload);
   }
 
   get unfinished(): ReadonlyMap<string, Readonly<UnfinishedUpload>> {
