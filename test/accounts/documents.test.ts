@@ -78,7 +78,7 @@ test("Each change moves a document to the end of its recipients' feeds, and an e
   expect(chain.query.findDocument({ id })).toMatchObject({ files: [], erased: true, change: 3 });
 });
 
-test("Recipients and renewals are bounded, and the largest record can be erased", () => {
+test("Recipients and renewals are bounded, and the largest record can be erased", { tags: ["slow"] }, () => {
   const { chain, north } = startChain();
   north.share(grant("north", ...OTHERS));
   expectFailure(() => north.share(grant("north", "west")), "TOO_MANY_GRANTS");

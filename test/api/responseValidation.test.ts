@@ -49,7 +49,7 @@ test.each([
   expect(changesRoute.isValidResponse({ entries: [entry], height: 2, next: null })).toBe(false);
 });
 
-test("The check of the forks covers every level of a tree of any depth", () => {
+test("The check of the forks covers every level of a tree of any depth", { tags: ["slow"] }, () => {
   const chainTo = (leaf: object) =>
     Array.from({ length: 20_000 }).reduce((child) => ({ ...forksRoute.example, children: [child] }), leaf);
   expect(forksRoute.isValidResponse(chainTo(forksRoute.example))).toBe(true);

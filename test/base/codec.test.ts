@@ -95,7 +95,7 @@ describe("the codec", () => {
       fc.property(everythingValue, (value) => {
         expect(plain(decoded(everything, everything.encode(value)))).toEqual(plain(value));
       }),
-      { numRuns: 300 },
+      { numRuns: cases(300) },
     );
   });
 
@@ -184,7 +184,7 @@ describe("strictness of the codec", () => {
         isStrict(loose, encoding);
         isStrict(everything, encoding);
       }),
-      { numRuns: 5_000 },
+      { numRuns: cases(5_000) },
     );
   });
 

@@ -53,6 +53,7 @@ const countTo = (length: number): number[] => Array.from({ length }, (_, n) => n
 
 test.each(["concurrent calls", "submitMany"])(
   "A backlog of minutes finishes, in order and once each: %s",
+  { tags: ["slow"] },
   async (way) => {
     const { nodes, seen, submit, submitMany } = makeBusyNode(100);
     const all = countTo(3_000);
@@ -103,18 +104,22 @@ test("An explicit expiry counts from the call, however long the node has no room
   expect(new Set(nodes.asked.flatMap(readBatch).map(({ expiresAt }) => expiresAt))).toEqual(new Set([START + 7_000]));
 });
 
-test("An explicit timeout and an abort end a waiting call, whose transaction is never sent", async () => {
-  const { nodes, submit } = makeBusyNode(400);
-  const backlog = Promise.all(countTo(2_000).map((n) => submit(n)));
-  const abort = new AbortController();
-  void nodes.time.sleep(2_000).then(() => abort.abort());
-  const ended = [{ timeoutMs: 7_000 }, { signal: abort.signal }].map((options) =>
-    submit(9_999, options).catch(({ code }) => [code, Math.floor((nodes.time.now - START) / 1_000)]),
-  );
-  await nodes.run(backlog);
-  expect((await Promise.all(ended)).flat()).toEqual(["TIMEOUT", 7, "ABORTED", 2]);
-  expect(nodes.asked.flatMap(readBatch).map(({ n }) => n)).not.toContain(9_999);
-});
+test(
+  "An explicit timeout and an abort end a waiting call, whose transaction is never sent",
+  { tags: ["slow"] },
+  async () => {
+    const { nodes, submit } = makeBusyNode(400);
+    const backlog = Promise.all(countTo(2_000).map((n) => submit(n)));
+    const abort = new AbortController();
+    void nodes.time.sleep(2_000).then(() => abort.abort());
+    const ended = [{ timeoutMs: 7_000 }, { signal: abort.signal }].map((options) =>
+      submit(9_999, options).catch(({ code }) => [code, Math.floor((nodes.time.now - START) / 1_000)]),
+    );
+    await nodes.run(backlog);
+    expect((await Promise.all(ended)).flat()).toEqual(["TIMEOUT", 7, "ABORTED", 2]);
+    expect(nodes.asked.flatMap(readBatch).map(({ n }) => n)).not.toContain(9_999);
+  },
+);
 
 test("All waiting calls end after a minute without any outcome", async () => {
   const { nodes, submit } = makeBusyNode(0);
@@ -122,7 +127,7 @@ test("All waiting calls end after a minute without any outcome", async () => {
   expect(Math.floor((nodes.time.now - START) / 1_000)).toBe(60);
 });
 
-test("An author does not wait behind the backlog of another", async () => {
+test("An author does not wait behind the backlog of another", { tags: ["slow"] }, async () => {
   const { nodes, seen, submit } = makeBusyNode(500);
   const backlog = countTo(3_000).map((n) => submit(n));
   await nodes.run(Promise.all([...backlog, ...countTo(5).map((n) => submit(9_000 + n, {}, "b"))]));

@@ -6,6 +6,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { CairnClient, type StreamOptions } from "../../src/client/index.ts";
 import { block, event, events, holds, idOf, streamed } from "./streamedBlocks.ts";
 import { failure, type Handler, VirtualNodes } from "./virtual.ts";
+import { cases } from "../fixtures/cases.ts";
 
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, i) => from + i);
 const streamsOf = (nodes: VirtualNodes) => nodes.asked.filter(({ path }) => path === "/v1/stream");
@@ -146,7 +147,7 @@ test("Any set of streams in a web page sees all blocks in order, with a bounded 
       // One may begin while another one closes.
       expect(most).toBeLessThanOrEqual(4);
     }),
-    { numRuns: 20, seed: 7 },
+    { numRuns: cases(20), seed: 7 },
   );
 });
 

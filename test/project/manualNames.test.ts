@@ -41,7 +41,7 @@ function found(pattern: RegExp): readonly { readonly file: string; readonly name
 
 const shown = ({ file, name }: { file: string; name: string }): string => `${file}: ${name}`;
 
-test("commands and their flags", async () => {
+test("commands and their flags", { tags: ["slow"] }, async () => {
   const { out } = await answerOf(["completion", "bash"], REPOSITORY);
   const wordsAfter = new Map(
     [...out.matchAll(/^ {4}"(.*)"\) words="(.*)" ;;$/gm)].map(([, path = "", words = ""]) => [path, words.split(" ")]),
@@ -75,7 +75,7 @@ test("settings", () => {
   expect(settings.filter(({ name }) => !names.has(name) && !ofGenesis.includes(name)).map(shown)).toEqual([]);
 });
 
-test("routes", async () => {
+test("routes", { tags: ["slow"] }, async () => {
   const own = new FakeNode(testGenesis({ application: { name: "tickets" } }));
   own.description = { operations: {}, queries: { list: {} }, collections: ["tickets"] };
   const documents = [new FakeNode(), own].map(async (node) =>

@@ -42,7 +42,7 @@ test.each([
   expect(avoidedWords(line)).toEqual(faults);
 });
 
-test("The code says commit and Byzantine, as the manual does", () => {
+test("The code says commit and Byzantine, as the manual does", { tags: ["slow"] }, () => {
   // The checks in test/project quote the avoided words.
   const files = globSync(SOURCES, { cwd: ROOT, exclude: ["**/node_modules", "test/project/*"] });
   expect(files).toContain("consensus/bft/voting.ts");

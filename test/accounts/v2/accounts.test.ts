@@ -272,47 +272,59 @@ describe("an organisation with many accounts", () => {
     return ids;
   }
 
-  it("An organisation has at most 100 waiting requests to each other organisation, until they end or expire", () => {
-    const begun = begin();
-    const { chain, as } = begun;
-    const ids = flood(begun, (clerk) => clerk.transfer({ to: "south" }));
-    expect(ids).toHaveLength(100);
-    as("ann").transfer({ to: "west" });
-    as("wes").ofSouth();
-    as("sam").decline({ request: ids[0]! });
-    as("ann").transfer({ to: "south" });
-    expect(() => as("ann").transfer({ to: "south" })).toThrow("100 requests of north to south wait");
-    chain.time += 7 * 86_400_000;
-    as("cat").transfer({ to: "south" });
-  });
+  it(
+    "An organisation has at most 100 waiting requests to each other organisation, until they end or expire",
+    { tags: ["slow"] },
+    () => {
+      const begun = begin();
+      const { chain, as } = begun;
+      const ids = flood(begun, (clerk) => clerk.transfer({ to: "south" }));
+      expect(ids).toHaveLength(100);
+      as("ann").transfer({ to: "west" });
+      as("wes").ofSouth();
+      as("sam").decline({ request: ids[0]! });
+      as("ann").transfer({ to: "south" });
+      expect(() => as("ann").transfer({ to: "south" })).toThrow("100 requests of north to south wait");
+      chain.time += 7 * 86_400_000;
+      as("cat").transfer({ to: "south" });
+    },
+  );
 
-  it("An organisation has at most 1,000 waiting requests among its own accounts, which keep off no change of an account", () => {
-    const begun = begin();
-    const { operationRequests } = begun.chain.state;
-    const stored = operationRequests.get(begun.as("bob").ofTwo().result.request)!;
-    for (let copy = 1; copy < 995; copy++) operationRequests.set(`${copy}`, { ...stored, requester: "north/copy" });
-    expect(flood(begun, (clerk) => clerk.ofClerks())).toHaveLength(5);
-    expect(begun.approve(begun.as("ann").removeAccount({ account: "north/cat" }), "bob")?.status).toBe("executed");
-  });
+  it(
+    "An organisation has at most 1,000 waiting requests among its own accounts, which keep off no change of an account",
+    { tags: ["slow"] },
+    () => {
+      const begun = begin();
+      const { operationRequests } = begun.chain.state;
+      const stored = operationRequests.get(begun.as("bob").ofTwo().result.request)!;
+      for (let copy = 1; copy < 995; copy++) operationRequests.set(`${copy}`, { ...stored, requester: "north/copy" });
+      expect(flood(begun, (clerk) => clerk.ofClerks())).toHaveLength(5);
+      expect(begun.approve(begun.as("ann").removeAccount({ account: "north/cat" }), "bob")?.status).toBe("executed");
+    },
+  );
 
-  it("An organisation hides no other request by large inputs, nor by ending the request at which a page ends", () => {
-    const begun = begin();
-    const { chain, as } = begun;
-    const ids = flood(begun, (clerk) => clerk.transfer({ to: "south", note: "a".repeat(16_000) }));
-    chain.time++;
-    ids.push(as("wes").ofSouth().result.request);
-    const found: string[] = [];
-    let after: string | undefined;
-    do {
-      const { requests, next } = chain.query.pendingApprovals({ account: "south/sam", after });
-      expect(requests.length).toBeLessThanOrEqual(4);
-      found.push(...requests.map(({ request }) => request));
-      const { requester, request } = requests.at(-1)!;
-      as(requester.split("/")[1]!).withdrawApproval({ request });
-      after = next;
-    } while (after !== undefined);
-    expect(found.sort()).toEqual(ids.sort());
-  });
+  it(
+    "An organisation hides no other request by large inputs, nor by ending the request at which a page ends",
+    { tags: ["slow"] },
+    () => {
+      const begun = begin();
+      const { chain, as } = begun;
+      const ids = flood(begun, (clerk) => clerk.transfer({ to: "south", note: "a".repeat(16_000) }));
+      chain.time++;
+      ids.push(as("wes").ofSouth().result.request);
+      const found: string[] = [];
+      let after: string | undefined;
+      do {
+        const { requests, next } = chain.query.pendingApprovals({ account: "south/sam", after });
+        expect(requests.length).toBeLessThanOrEqual(4);
+        found.push(...requests.map(({ request }) => request));
+        const { requester, request } = requests.at(-1)!;
+        as(requester.split("/")[1]!).withdrawApproval({ request });
+        after = next;
+      } while (after !== undefined);
+      expect(found.sort()).toEqual(ids.sort());
+    },
+  );
 
   it("A page also ends after requests that wait for somebody else", () => {
     const begun = begin();

@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { isPartyMember, countApprovals } from "../../../src/accounts/v2/approvalParties.ts";
 import type { Caller, NamedParty } from "../../../src/accounts/v2/state.ts";
+import { cases } from "../../fixtures/cases.ts";
 
 /** Tries every way to give these seats to the signers. */
 function countByTrial([seat, ...seats]: readonly NamedParty[], signers: readonly Caller[]): number {
@@ -29,7 +30,7 @@ it("The approvals that count are the most that any assignment of the seats gives
     const seats = parties.flatMap((each) => Array.from({ length: each.count }, () => each));
     expect(countApprovals(parties, signers)).toBe(1 + countByTrial(seats.slice(1), signers.slice(1)));
   });
-  fc.assert(property, { numRuns: 3_000 });
+  fc.assert(property, { numRuns: cases(3_000) });
 });
 
 const NAMES = Array.from({ length: 100 }, (_, index) => `o${index}`);

@@ -41,34 +41,38 @@ test("A list for a misspelt organisation or account names the cause, and one for
   expect(pendingApprovals({ organisation: "west" }).requests).toEqual([]);
 });
 
-test("One signature approves a hundred requests, and those that fail leave no entry, version, event or call", () => {
-  const chain = begin();
-  const requests = open(
-    chain,
-    100,
-    (at) => ({ 0: { note: "fail" }, 50: { note: "throw" }, 60: { count: 3 } })[at] ?? {},
-  );
-  expect(listInbox(chain)).toHaveLength(100);
-  chain.as("eve").dispute({ id: "70" });
-  expect(chain.dryRun({ approveEach: { requests } }, "bob").scheduled).toHaveLength(96);
-  const { result, events } = chain.as("bob").approveEach({ requests });
-  expect(result.map(({ request }) => request)).toEqual(requests);
-  expect(result.filter(({ status }) => status !== "executed")).toMatchObject([
-    { status: "failed", error: { code: "NO_BUDGET", message: "the budget is used up" } },
-    { status: "failed", error: { code: "TRANSACTION_FAILED", message: "RangeError" } },
-    { status: "waiting", missing: 1 },
-    { status: "void", reason: "NOT_OPEN" },
-  ]);
-  expect(events.filter((each) => "accepted" in each)).toHaveLength(96);
-  expect(chain.state.invoices.by("status", "accepted").count()).toBe(96);
-  expect(chain.scheduled).toHaveLength(96);
-  expect([...chain.state.invoices.history("0")]).toEqual([]);
-  const versions = [...chain.state.invoices.history("last")].sort((a, b) => a.number - b.number);
-  expect(versions).toMatchObject(
-    result.filter(({ status }) => status === "executed").map(({ request }, at) => ({ number: at + 1, request })),
-  );
-  expect(new Set(listInbox(chain))).toEqual(new Set([requests[0], requests[50]]));
-});
+test(
+  "One signature approves a hundred requests, and those that fail leave no entry, version, event or call",
+  { tags: ["slow"] },
+  () => {
+    const chain = begin();
+    const requests = open(
+      chain,
+      100,
+      (at) => ({ 0: { note: "fail" }, 50: { note: "throw" }, 60: { count: 3 } })[at] ?? {},
+    );
+    expect(listInbox(chain)).toHaveLength(100);
+    chain.as("eve").dispute({ id: "70" });
+    expect(chain.dryRun({ approveEach: { requests } }, "bob").scheduled).toHaveLength(96);
+    const { result, events } = chain.as("bob").approveEach({ requests });
+    expect(result.map(({ request }) => request)).toEqual(requests);
+    expect(result.filter(({ status }) => status !== "executed")).toMatchObject([
+      { status: "failed", error: { code: "NO_BUDGET", message: "the budget is used up" } },
+      { status: "failed", error: { code: "TRANSACTION_FAILED", message: "RangeError" } },
+      { status: "waiting", missing: 1 },
+      { status: "void", reason: "NOT_OPEN" },
+    ]);
+    expect(events.filter((each) => "accepted" in each)).toHaveLength(96);
+    expect(chain.state.invoices.by("status", "accepted").count()).toBe(96);
+    expect(chain.scheduled).toHaveLength(96);
+    expect([...chain.state.invoices.history("0")]).toEqual([]);
+    const versions = [...chain.state.invoices.history("last")].sort((a, b) => a.number - b.number);
+    expect(versions).toMatchObject(
+      result.filter(({ status }) => status === "executed").map(({ request }, at) => ({ number: at + 1, request })),
+    );
+    expect(new Set(listInbox(chain))).toEqual(new Set([requests[0], requests[50]]));
+  },
+);
 
 test("Each request of a transaction leaves a version with its approvers, which no later operation replaces", () => {
   const chain = begin();
@@ -82,24 +86,28 @@ test("Each request of a transaction leaves a version with its approvers, which n
   ]);
 });
 
-test("A failed approval during a migration does not keep the later ones out of a changed index", () => {
-  const first = defineOffice(true);
-  const before = begin(first);
-  for (let at = 0; at < 1_500; at++) before.state.invoices.set(`z${at}`, "old");
-  const requests = open(before, 2, (at) => (at === 0 ? { note: "fail" } : {}));
-  const invoices = collection<string>()
-    .index("status", (status) => (status === "accepted" ? "payable" : status))
-    .counted()
-    .versioned();
-  const chain = before.upgrade(first.nextVersion({ invoices }), { finish: false });
-  chain.runPieces(1);
-  expect(chain.as("bob").approveEach({ requests }).result).toMatchObject([
-    { status: "failed" },
-    { status: "executed" },
-  ]);
-  chain.runPieces();
-  expect([...chain.state.invoices.by("status", "payable").keys()]).toEqual(["1"]);
-});
+test(
+  "A failed approval during a migration does not keep the later ones out of a changed index",
+  { tags: ["slow"] },
+  () => {
+    const first = defineOffice(true);
+    const before = begin(first);
+    for (let at = 0; at < 1_500; at++) before.state.invoices.set(`z${at}`, "old");
+    const requests = open(before, 2, (at) => (at === 0 ? { note: "fail" } : {}));
+    const invoices = collection<string>()
+      .index("status", (status) => (status === "accepted" ? "payable" : status))
+      .counted()
+      .versioned();
+    const chain = before.upgrade(first.nextVersion({ invoices }), { finish: false });
+    chain.runPieces(1);
+    expect(chain.as("bob").approveEach({ requests }).result).toMatchObject([
+      { status: "failed" },
+      { status: "executed" },
+    ]);
+    chain.runPieces();
+    expect([...chain.state.invoices.by("status", "payable").keys()]).toEqual(["1"]);
+  },
+);
 
 test("Approvals for which a receipt has no room are skipped, and succeed when they are sent again", () => {
   const chain = begin();

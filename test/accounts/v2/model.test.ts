@@ -240,7 +240,7 @@ const OWNER_RETURNS: Step[] = [["buy", "b/x"], APPROVAL, ["setOwner", "b"], APPR
 
 it(
   "Requests, approvals and changes of parties, roles, keys and organisations have the results of the model",
-  { timeout: 120_000 },
+  { tags: ["slow"] },
   () => {
     const seen = new Set<string>();
     let changesFound = 0;

@@ -38,25 +38,29 @@ const forecast = ({ query }: { query: object }) =>
     1,
   );
 
-test("An upgrade records the end of every request once, in several pieces, also if another upgrade interrupts that", () => {
-  const { before } = begin();
-  for (const asker of ASKERS)
-    before.submit(
-      Array.from({ length: 15 }, (_, amount) => ({ pay: { amount } })),
-      asker,
-    );
-  const second = before.upgrade(first.nextVersion(), { finish: false });
-  expect(forecast(second)).toEqual({ ending: { buy: 1, pay: 151 }, outlasting: {}, arePartiesChecked: true });
-  expect(second.runPieces(1)).toBe(true);
-  const third = second.upgrade(first.nextVersion().nextVersion().use(keepRequests()), { finish: false });
-  const { request } = third.as("cat").pay({ amount: 1 }).result;
-  third.runPieces();
-  expect([...listEnds(second), ...listEnds(third)].sort()).toEqual([
-    "buy expired",
-    ...Array<string>(151).fill("pay expired"),
-  ]);
-  expect([...third.state.operationRequests.by("requester").keys()]).toEqual([["north/cat", request]]);
-});
+test(
+  "An upgrade records the end of every request once, in several pieces, also if another upgrade interrupts that",
+  { tags: ["slow"] },
+  () => {
+    const { before } = begin();
+    for (const asker of ASKERS)
+      before.submit(
+        Array.from({ length: 15 }, (_, amount) => ({ pay: { amount } })),
+        asker,
+      );
+    const second = before.upgrade(first.nextVersion(), { finish: false });
+    expect(forecast(second)).toEqual({ ending: { buy: 1, pay: 151 }, outlasting: {}, arePartiesChecked: true });
+    expect(second.runPieces(1)).toBe(true);
+    const third = second.upgrade(first.nextVersion().nextVersion().use(keepRequests()), { finish: false });
+    const { request } = third.as("cat").pay({ amount: 1 }).result;
+    third.runPieces();
+    expect([...listEnds(second), ...listEnds(third)].sort()).toEqual([
+      "buy expired",
+      ...Array<string>(151).fill("pay expired"),
+    ]);
+    expect([...third.state.operationRequests.by("requester").keys()]).toEqual([["north/cat", request]]);
+  },
+);
 
 test.each([true, false])("A kept request has its approvals, and others expire (the job has run: %s)", (finish) => {
   const { before, buy, pay } = begin();

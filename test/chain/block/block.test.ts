@@ -165,7 +165,7 @@ describe("block encoding", () => {
 });
 
 describe("block headers", () => {
-  it("A header with a changed byte is refused or has another id", () => {
+  it("A header with a changed byte is refused or has another id", { tags: ["slow"] }, () => {
     const { header } = naiveChild(genesis, parent, {
       wrong: { closing: true },
     }).block;

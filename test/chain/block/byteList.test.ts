@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { decodeList, getElement, encodeList, scanList } from "../../../chain/block/byteList.ts";
 import { concatBytes } from "../../../base/bytes.ts";
 import { bytes, message, repeated } from "../../../base/codec.ts";
+import { cases } from "../../fixtures/cases.ts";
 
 const BOUNDS = { maxCount: 300, maxElementBytes: 200 };
 const elements = fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 300, size: "max" });
@@ -21,7 +22,7 @@ describe("lists of byte strings (docs/design/protocol.md, section 1)", () => {
         expect(decoded.value.offsets).toEqual(encoded.offsets);
         expect(list.map((_, i) => getElement(decoded.value, i))).toEqual(list);
       }),
-      { numRuns: 50 },
+      { numRuns: cases(50) },
     );
   });
 
@@ -33,7 +34,7 @@ describe("lists of byte strings (docs/design/protocol.md, section 1)", () => {
       fc.property(near, (input) => {
         expect(decodeList(input, BOUNDS).ok).toBe(reference.decode(input).ok);
       }),
-      { numRuns: 2_000 },
+      { numRuns: cases(2_000) },
     );
   });
 

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { cases } from "../../fixtures/cases.ts";
 import { bytes, fixedBytes, message, optional, uint } from "../../../base/codec.ts";
 import { concatBytes, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
@@ -92,7 +93,7 @@ describe("transaction encoding", () => {
         const decoded = decodeTransaction(input);
         if (decoded.ok) expect(encodeTransaction(decoded.value)).toEqual(input);
       }),
-      { numRuns: 2_000 },
+      { numRuns: cases(2_000) },
     );
   });
 

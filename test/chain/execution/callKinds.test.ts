@@ -89,17 +89,21 @@ function jam(): never {
   throw new TransactionFailed("JAMMED", "it is: stuck");
 }
 
-it("Ten thousand calls of one midnight run once and in order, and another party's calls run between them", () => {
-  const chain = openChain();
-  const [many, few] = [listKeys("a", 10_000), listKeys("b", 50)];
-  for (let from = 0; from < many.length; from += 500) chain.addAll(many.slice(from, from + 500), "flexible");
-  chain.addAll(few, "flexible");
-  chain.runUntil(MIDNIGHT + DAY_MS);
-  expect(["a", "b"].map((party) => chain.ran.filter((key) => key[0] === party))).toEqual([many, few]);
-  expect(chain.ran.indexOf("b49")).toBeLessThan(120);
-  const left = chain.state.range(SCHEDULE_PREFIX, `${SCHEDULE_PREFIX}\xff`, 99);
-  expect(left.filter(({ key }) => !key.startsWith(`${SCHEDULE_PREFIX}r`))).toEqual([]);
-});
+it(
+  "Ten thousand calls of one midnight run once and in order, and another party's calls run between them",
+  { tags: ["slow"] },
+  () => {
+    const chain = openChain();
+    const [many, few] = [listKeys("a", 10_000), listKeys("b", 50)];
+    for (let from = 0; from < many.length; from += 500) chain.addAll(many.slice(from, from + 500), "flexible");
+    chain.addAll(few, "flexible");
+    chain.runUntil(MIDNIGHT + DAY_MS);
+    expect(["a", "b"].map((party) => chain.ran.filter((key) => key[0] === party))).toEqual([many, few]);
+    expect(chain.ran.indexOf("b49")).toBeLessThan(120);
+    const left = chain.state.range(SCHEDULE_PREFIX, `${SCHEDULE_PREFIX}\xff`, 99);
+    expect(left.filter(({ key }) => !key.startsWith(`${SCHEDULE_PREFIX}r`))).toEqual([]);
+  },
+);
 
 it("A turn has ten light calls, or one heavy call", () => {
   const chain = openChain();

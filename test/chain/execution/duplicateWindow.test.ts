@@ -269,31 +269,35 @@ describe("the duplicate window", () => {
     expect(window.find(idOf(11), 0)).toEqual({ height: 10, index: 1 });
   });
 
-  it("The window finds 300,000 ids, with 40 to 80 bytes for each, and frees the memory again", () => {
-    const total = 300_000;
-    const perBlock = 1_000;
-    const all = new Uint8Array(32 * total);
-    for (let n = 0; n < total; n++) all.set(idOf(n), 32 * n);
-    const window = new DuplicateWindow(99);
-    const empty = window.bytes;
-    for (let block = 0; block < total / perBlock; block++) {
-      const ids = all.subarray(32 * block * perBlock, 32 * (block + 1) * perBlock);
-      window.push({ height: block + 1, time: 10 * block, ids });
-    }
-    expect(window.size).toBe(total);
-    expect(window.bytes / total).toBeGreaterThanOrEqual(40);
-    expect(window.bytes / total).toBeLessThanOrEqual(80);
-    let wrong = 0;
-    for (let n = 0; n < total; n++) {
-      const found = window.find(all, 32 * n);
-      if (found?.height !== 1 + Math.floor(n / perBlock) || found.index !== n % perBlock) wrong++;
-    }
-    expect(wrong).toBe(0);
-    expect(window.countSince(10 * 100)).toBe(total - 100 * perBlock);
-    for (let height = 1; height <= 300; height++) window.expireBelow(10 * height, height);
-    expect(window.size).toBe(0);
-    expect(window.bytes).toBeLessThanOrEqual(4 * empty);
-  });
+  it(
+    "The window finds 300,000 ids, with 40 to 80 bytes for each, and frees the memory again",
+    { tags: ["slow"] },
+    () => {
+      const total = 300_000;
+      const perBlock = 1_000;
+      const all = new Uint8Array(32 * total);
+      for (let n = 0; n < total; n++) all.set(idOf(n), 32 * n);
+      const window = new DuplicateWindow(99);
+      const empty = window.bytes;
+      for (let block = 0; block < total / perBlock; block++) {
+        const ids = all.subarray(32 * block * perBlock, 32 * (block + 1) * perBlock);
+        window.push({ height: block + 1, time: 10 * block, ids });
+      }
+      expect(window.size).toBe(total);
+      expect(window.bytes / total).toBeGreaterThanOrEqual(40);
+      expect(window.bytes / total).toBeLessThanOrEqual(80);
+      let wrong = 0;
+      for (let n = 0; n < total; n++) {
+        const found = window.find(all, 32 * n);
+        if (found?.height !== 1 + Math.floor(n / perBlock) || found.index !== n % perBlock) wrong++;
+      }
+      expect(wrong).toBe(0);
+      expect(window.countSince(10 * 100)).toBe(total - 100 * perBlock);
+      for (let height = 1; height <= 300; height++) window.expireBelow(10 * height, height);
+      expect(window.size).toBe(0);
+      expect(window.bytes).toBeLessThanOrEqual(4 * empty);
+    },
+  );
 
   it("Memory and answers stay the same in a long run with one block in and one out", () => {
     const window = new DuplicateWindow(3);

@@ -18,7 +18,7 @@ function flood(pausesMs: readonly number[]): number[] {
   });
 }
 
-it("Every block has room and the window never overflows, whatever times the leaders choose", () => {
+it("Every block has room and the window never overflows, whatever times the leaders choose", { tags: ["slow"] }, () => {
   const pause = fc.oneof({ weight: 50, arbitrary: fc.integer({ min: 1, max: 12 }) }, fc.integer({ min: 1, max: 700 }));
   fc.assert(fc.property(fc.array(pause, { minLength: 300 }), (pauses) => Math.max(...flood(pauses)) <= size));
 });

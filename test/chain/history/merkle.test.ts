@@ -195,19 +195,23 @@ describe("inclusion proofs (RFC 9162, section 2.1.3)", () => {
     expect(verifyInclusion(leaf, index, size, bytesOf(proof), fromTrustedHex(ROOTS[size] as string))).toBe(true);
   });
 
-  it("Every leaf has the proof of the recursive definition, which is valid only at its index, for all sizes up to 40", () => {
-    for (let size = 1; size <= 40; size++) {
-      const { list, hashes } = someTree(size);
-      const root = computeMerkleRoot(hashes);
-      for (let index = 0; index < size; index++) {
-        const proof = buildInclusionProof(hashes, index);
-        expect(hexes(proof)).toEqual(hexes(referencePath(index, list)));
-        for (let at = -1; at <= size; at++) {
-          expect(verifyInclusion(list[index] as Uint8Array, at, size, proof, root)).toBe(at === index);
+  it(
+    "Every leaf has the proof of the recursive definition, which is valid only at its index, for all sizes up to 40",
+    { tags: ["slow"] },
+    () => {
+      for (let size = 1; size <= 40; size++) {
+        const { list, hashes } = someTree(size);
+        const root = computeMerkleRoot(hashes);
+        for (let index = 0; index < size; index++) {
+          const proof = buildInclusionProof(hashes, index);
+          expect(hexes(proof)).toEqual(hexes(referencePath(index, list)));
+          for (let at = -1; at <= size; at++) {
+            expect(verifyInclusion(list[index] as Uint8Array, at, size, proof, root)).toBe(at === index);
+          }
         }
       }
-    }
-  });
+    },
+  );
 
   it("A proof fails if any bit of the proof, the leaf or the root is changed", () => {
     for (const [size, index] of [

@@ -7,6 +7,7 @@ import { ANNOUNCED_MAX, encodeAnnouncement, type TreeMessage } from "../../../ne
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { keyOf, PRESENCE, TreeNetwork } from "./treeNetwork.ts";
+import { cases } from "../../fixtures/cases.ts";
 
 /** Time that is longer than all timers of the tree, in ms. */
 const SETTLED_MS = 2_000;
@@ -233,7 +234,7 @@ describe("any connected network with temporary losses", () => {
         settle(network, source);
         expect(copiesOf(network, source, "in the end")).toBe(nodes - 1);
       }),
-      { numRuns: 100 },
+      { numRuns: cases(100) },
     );
   });
 });

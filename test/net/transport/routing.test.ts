@@ -124,7 +124,7 @@ describe("routes to all producers", () => {
 });
 
 describe("after the last change of the network", () => {
-  it.each([0, 1, 2, 3, 4, 5, 6, 7, 8, 9])(
+  it.each([...Array(cases(10)).keys()])(
     "All routes are found again within the time limit if nothing is lost: seed %i",
     (seed) => {
       const random = createSeededRandom(seed);
@@ -157,7 +157,7 @@ describe("after the last change of the network", () => {
         for (; network.unreached.length > 0 && periods < 12; periods++) network.advance(5_000);
         expect(network.unreached).toEqual([]);
       }),
-      { numRuns: 40 },
+      { numRuns: cases(40) },
     );
   });
 });

@@ -15,6 +15,7 @@ import { LeafCache, StateReadError } from "../../../../chain/state/tree/leafCach
 import { StateTree } from "../../../../chain/state/tree/stateTree.ts";
 import { MemoryState } from "../../../fixtures/memoryLedger.ts";
 import { naiveStateHash } from "../../../fixtures/naiveTree.ts";
+import { cases } from "../../../fixtures/cases.ts";
 
 type Changes = ReadonlyMap<string, Uint8Array | null>;
 
@@ -109,7 +110,7 @@ describe("the tree over the state", () => {
             expect(changed.stateHash).toBe(naiveStateHash(state.entries));
           }
         }),
-        { numRuns: 60 },
+        { numRuns: cases(60) },
       );
     },
   );
@@ -147,7 +148,7 @@ describe("the tree over the state", () => {
     expect(model.tree.stateHash).toBe(modelOf(keys.filter((_, i) => i % 10 === 0)).tree.stateHash);
   });
 
-  it("Long keys that somebody has chosen to make a deep tree can be written and proven", () => {
+  it("Long keys that somebody has chosen to make a deep tree can be written and proven", { tags: ["slow"] }, () => {
     const long = "\x55".repeat(1_024);
     const keys = Array.from({ length: 4_096 }, (_, depth) => {
       const at = depth >> 2;
@@ -226,7 +227,7 @@ describe("proofs of the state", () => {
         expect(found?.filter((key) => key !== "")).toEqual(wanted);
         expect(shown.entries.filter((entry) => entry !== undefined).length).toBeLessThanOrEqual(wanted.length + 2);
       }),
-      { numRuns: 100 },
+      { numRuns: cases(100) },
     );
   });
 

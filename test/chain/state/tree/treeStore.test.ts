@@ -9,6 +9,7 @@ import { TreeBuilder } from "../../../../chain/state/tree/treeBuilder.ts";
 import { applyStateTreeRows } from "../../../../tools/sim/world/disk.ts";
 import { MemoryState } from "../../../fixtures/memoryLedger.ts";
 import { naiveStateHash } from "../../../fixtures/naiveTree.ts";
+import { cases } from "../../../fixtures/cases.ts";
 
 const listKeys = (count: number, prefix = "k"): string[] => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 
@@ -100,7 +101,7 @@ it("After any blocks, forks, flushes and crashes, the rows are exactly the tree 
     }
     expect(model.readAll()).toEqual({ rows: model.rows.size, missing: 0, entries: 0 });
   });
-  fc.assert(property, { numRuns: 30 });
+  fc.assert(property, { numRuns: cases(30) });
 });
 
 it.each(["missing", "stale"])("A %s row is built again from its entries, and stored with the next flush", (damage) => {
@@ -149,7 +150,7 @@ it("The builder gives the root of any entries in order, and none for entries out
     for (const entry of entries) builder.add(...entry);
     expect(StateTree.fromRoot(builder.end()!, new LeafCache()).stateHash).toBe(naiveStateHash(entries));
   });
-  fc.assert(property, { numRuns: 50 });
+  fc.assert(property, { numRuns: cases(50) });
   const builder = new TreeBuilder(new LeafCache());
   for (const each of ["a", "a"]) builder.add(each, utf8("1"));
   expect(builder.end()).toBeUndefined();

@@ -290,18 +290,22 @@ describe("Open proposals", () => {
     ]);
   });
 
-  it("A producer that opens proposals without end costs few log lines, and loses no proposal by it", () => {
-    const line = new Line();
-    line.pass();
-    line.publish(0, open(1_000));
-    line.lose();
-    for (let at = 0; at < 500; at++) line.say(0, 1, open(at));
-    expect(line.logged).toBeLessThan(20);
-    line.pass(5);
-    expect(line.nodes.map((node) => node.listProposals(line.time).at(-1).signed.openedAt)).toEqual(
-      KEYS.map(() => 1_000),
-    );
-  });
+  it(
+    "A producer that opens proposals without end costs few log lines, and loses no proposal by it",
+    { tags: ["slow"] },
+    () => {
+      const line = new Line();
+      line.pass();
+      line.publish(0, open(1_000));
+      line.lose();
+      for (let at = 0; at < 500; at++) line.say(0, 1, open(at));
+      expect(line.logged).toBeLessThan(20);
+      line.pass(5);
+      expect(line.nodes.map((node) => node.listProposals(line.time).at(-1).signed.openedAt)).toEqual(
+        KEYS.map(() => 1_000),
+      );
+    },
+  );
 
   it("A producer that opens a large proposal every second keeps no other proposal from crossing a link", () => {
     const line = new Line();

@@ -983,7 +983,7 @@ describe("A full queue of checks", () => {
   const large = Array.from({ length: 4 }, (_, n) => signedTransaction(n, STRANGER, new Uint8Array(1_040_000)));
   const fill = Math.floor(SIGNATURE_QUEUE_LIMITS.maxBytes / 4_160_000);
 
-  it("A block of empty transactions takes as much of the queue as of the memory", () => {
+  it("A block of empty transactions takes as much of the queue as of the memory", { tags: ["slow"] }, () => {
     const { block } = child(root, Array(HARD_LIMITS.blockTransactions).fill(EMPTY_BYTES));
     const most = Math.floor(SIGNATURE_QUEUE_LIMITS.maxBytes / block.transactionIds.length);
     const node = new Node();
@@ -991,23 +991,27 @@ describe("A full queue of checks", () => {
     expect(node.disconnected).toEqual([[A, "overloaded"]]);
   });
 
-  it("A block that finds the queue full closes the link, because a stream that lacks a block is useless", () => {
-    const bytes = blockFrame(child(root, large).block);
-    const node = new Node();
-    for (let i = 0; i < fill; i++) node.sync(A, bytes);
-    expect([node.inbox.waiting, node.disconnected]).toEqual([fill, []]);
-    node.sync(A, bytes);
-    expect([node.inbox.waiting, node.disconnected]).toEqual([fill, [[A, "overloaded"]]]);
-    // Each peer has a bound of its own, which ends with its link.
-    node.sync(B, blockFrame(first.block));
-    expect(node.disconnected).toHaveLength(1);
-    node.inbox.onPeerDown(A);
-    expect(node.inbox.waiting).toBe(1);
-    node.check();
-    expect(node.delivered.map(({ from }) => from)).toEqual([B]);
-  });
+  it(
+    "A block that finds the queue full closes the link, because a stream that lacks a block is useless",
+    { tags: ["slow"] },
+    () => {
+      const bytes = blockFrame(child(root, large).block);
+      const node = new Node();
+      for (let i = 0; i < fill; i++) node.sync(A, bytes);
+      expect([node.inbox.waiting, node.disconnected]).toEqual([fill, []]);
+      node.sync(A, bytes);
+      expect([node.inbox.waiting, node.disconnected]).toEqual([fill, [[A, "overloaded"]]]);
+      // Each peer has a bound of its own, which ends with its link.
+      node.sync(B, blockFrame(first.block));
+      expect(node.disconnected).toHaveLength(1);
+      node.inbox.onPeerDown(A);
+      expect(node.inbox.waiting).toBe(1);
+      node.check();
+      expect(node.delivered.map(({ from }) => from)).toEqual([B]);
+    },
+  );
 
-  it.each(LANES)("A message of the %s lane that finds the queue full is dropped", (lane) => {
+  it.each(LANES)("A message of the %s lane that finds the queue full is dropped", { tags: ["slow"] }, (lane) => {
     const bytes = forwardOf(...large);
     const node = new Node();
     for (let i = 0; i <= fill; i++) node.unicast(A, bytes, lane);

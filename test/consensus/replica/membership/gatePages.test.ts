@@ -61,14 +61,18 @@ function shakeHands(gates, { maxFrames = Infinity, hasPages = true } = {}) {
   return { events, frames: queue.map(([, frame]) => gateFrameMessage.decode(frame).value) };
 }
 
-it("A node that knows only the genesis links after 10,000 changes, although no handshake has time for all", () => {
-  const { gates, counts } = makeGates(10_000);
-  const events = [1, 2, 3].map(() => shakeHands(gates, { maxFrames: 4_000 }).events);
-  expect(events).toEqual([[], [], ["pass", "pass"]]);
-  expect(gates[1].members.isAdmitted(KEYS[0])).toBe(false);
-  expect(counts.checks).toBeLessThan(10_010);
-  expect(counts.writes).toBeLessThan(5);
-});
+it(
+  "A node that knows only the genesis links after 10,000 changes, although no handshake has time for all",
+  { tags: ["slow"] },
+  () => {
+    const { gates, counts } = makeGates(10_000);
+    const events = [1, 2, 3].map(() => shakeHands(gates, { maxFrames: 4_000 }).events);
+    expect(events).toEqual([[], [], ["pass", "pass"]]);
+    expect(gates[1].members.isAdmitted(KEYS[0])).toBe(false);
+    expect(counts.checks).toBeLessThan(10_010);
+    expect(counts.writes).toBeLessThan(5);
+  },
+);
 
 it("Nodes that have all changes send each other none", () => {
   const { events, frames } = shakeHands(makeGates(500, 500).gates);

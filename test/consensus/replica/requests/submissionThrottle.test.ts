@@ -32,17 +32,21 @@ function open() {
   return { workload, submit, fill, finish };
 }
 
-it.each([30, 300, 3_000])("At %i transactions a second, an overloaded node keeps about 4 s of work", (perSecond) => {
-  for (const isOneAuthor of [true, false]) {
-    const { fill, finish } = open();
-    let [authors, waitedMs] = [0, 0];
-    for (let second = 0; second < 40; second++) {
-      fill(() => (isOneAuthor ? "loop" : `author ${authors++}`));
-      waitedMs = finish(perSecond);
+it.each([30, 300, 3_000])(
+  "At %i transactions a second, an overloaded node keeps about 4 s of work",
+  { tags: ["slow"] },
+  (perSecond) => {
+    for (const isOneAuthor of [true, false]) {
+      const { fill, finish } = open();
+      let [authors, waitedMs] = [0, 0];
+      for (let second = 0; second < 40; second++) {
+        fill(() => (isOneAuthor ? "loop" : `author ${authors++}`));
+        waitedMs = finish(perSecond);
+      }
+      expect(waitedMs).toBe(4_000);
     }
-    expect(waitedMs).toBe(4_000);
-  }
-});
+  },
+);
 
 it("A node with one transaction of any cost accepts another one", () => {
   const { workload, submit } = open();

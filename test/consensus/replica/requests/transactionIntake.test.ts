@@ -324,17 +324,21 @@ describe("Forwarding to the leader", () => {
     expect(submissions.submit([soon(count)])).toMatchObject([{ status: "accepted" }]);
   });
 
-  it("Transactions that a dispute leaves out are no backlog that keeps other submitters out", () => {
-    const { submissions, mempool, genesis, naive } = makeNode({}, { maxBytes: 1e8, maxCount: 1e6 }, true);
-    const soon = (n: number) => put(n, START_TIME + 100);
-    let count = 0;
-    while (submissions.submit([soon(count)])[0].status === "accepted") count++;
-    for (const { bytes } of mempool.listLocalTransactions())
-      mempool.onResultDispute("refused", naiveChild(genesis, naive[0], { view: 1, transactions: [bytes] }));
-    expect(mempool.pendingCount).toBe(0);
-    submissions.forward();
-    expect(submissions.submit([soon(count)])).toMatchObject([{ status: "accepted" }]);
-  });
+  it(
+    "Transactions that a dispute leaves out are no backlog that keeps other submitters out",
+    { tags: ["slow"] },
+    () => {
+      const { submissions, mempool, genesis, naive } = makeNode({}, { maxBytes: 1e8, maxCount: 1e6 }, true);
+      const soon = (n: number) => put(n, START_TIME + 100);
+      let count = 0;
+      while (submissions.submit([soon(count)])[0].status === "accepted") count++;
+      for (const { bytes } of mempool.listLocalTransactions())
+        mempool.onResultDispute("refused", naiveChild(genesis, naive[0], { view: 1, transactions: [bytes] }));
+      expect(mempool.pendingCount).toBe(0);
+      submissions.forward();
+      expect(submissions.submit([soon(count)])).toMatchObject([{ status: "accepted" }]);
+    },
+  );
 
   it("Under BFT a node keeps no forwarded transaction that is far too early, and its own is not work", () => {
     const { submissions, mempool, genesis } = makeNode({}, undefined, true);
