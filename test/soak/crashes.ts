@@ -17,22 +17,25 @@ export interface Blow {
 /** Strikes the leader again and again, then kills all nodes at once. */
 export function strikeLeaders(
   { signal, others = false }: Blow,
-  { engine, producers, times, port, note }: SoakOptions,
+  { engine, producers, times, port, isLight, note }: SoakOptions,
 ): Promise<SoakReport> {
-  return crashUnderLoad({ engine, producers, followers: 1, basePort: port }, async ({ network, load, figures }) => {
+  // On a busy machine a consortium puts only one or two orders into a block.
+  const batch = isLight && engine === "bft" ? 5 : BATCH;
+  const size = { engine, producers, followers: 1, basePort: port, load: { isLight, batch } };
+  return crashUnderLoad(size, async ({ network, load, figures }) => {
     const downtimesMs: number[] = [];
     for (let i = 0; i < times; i++) {
       const leader = await network.awaitLeader();
       const rest = network.nodes.filter(({ node }) => node.role === "producer" && node !== leader.node);
       const victim = (others && i % 2 === 1 ? rest[(i >> 1) % rest.length] : undefined) ?? leader;
-      await load.someAcknowledged(5 * BATCH);
+      await load.someAcknowledged(5 * load.batch);
       if (signal === "SIGTERM") await load.acceptAt(victim);
       const downtimeMs = Math.round(await strike(victim, signal, load));
       downtimesMs.push(downtimeMs);
       const name = `${victim.node.name}${victim === leader ? ", the leader" : ""}`;
       note(`${signal} ${i + 1} of ${times}: ${name}, ${downtimeMs} ms to the next irreversible block`);
     }
-    await load.someAcknowledged(5 * BATCH);
+    await load.someAcknowledged(5 * load.batch);
     note("kills all nodes at once");
     await network.stopAll("SIGKILL");
     await network.startAll();

@@ -179,6 +179,7 @@ const NOTHING: Omit<SoakOptions, "port"> = {
   transactions: 0,
   entries: 0,
   dir: "",
+  isLight: false,
   note: () => undefined,
 };
 

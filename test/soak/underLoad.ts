@@ -10,10 +10,10 @@ import {
   type NetworkOptions,
   type NetworkProcesses,
   type NodeProcess,
-  poll,
   withNetwork,
 } from "../../tools/network/processes.ts";
 import { listDifferences, readStoppedNode } from "../../tools/network/compareStoppedNodes.ts";
+import { Pacer } from "./pacer.ts";
 
 /** Options of all soaks. Each uses some of them. */
 export interface SoakOptions {
@@ -33,6 +33,8 @@ export interface SoakOptions {
   readonly dir: string;
   /** The first of the ports that the nodes listen on. */
   readonly port: number;
+  /** Whether the clients rest while the soak awaits no transactions: see pacer.ts. */
+  readonly isLight: boolean;
   /** Tells how far the soak is. */
   readonly note: (text: string) => void;
 }
@@ -52,7 +54,7 @@ const LOOK_EVERY_MS = 10;
 /** A network that commits nothing for this long is stuck, also on a busy machine. */
 const STUCK_AFTER_MS = 180_000;
 
-export interface LoadOptions {
+export interface LoadOptions extends Partial<Pick<SoakOptions, "isLight">> {
   /** Number of transactions in a request; default {@link BATCH}. */
   readonly batch?: number;
   /** Pause of each client between two requests, ms. */
@@ -72,14 +74,20 @@ export class Load {
   /** Ids of the transactions that will never be in the chain, as a node has said. */
   readonly expired = new Set<string>();
   readonly #options: Required<LoadOptions>;
+  readonly #pacer: Pacer;
   readonly #workers: readonly Promise<void>[];
   #isRunning = true;
   #newest = { submittedAt: 0, answeredAt: 0 };
 
   constructor(nodes: readonly NodeProcess[], options: LoadOptions = {}) {
     const transaction = (): LoadTransaction => makeTransaction({ bytes: 256, keys: "random" }, Date.now());
-    this.#options = { batch: BATCH, restMs: 0, transaction, ...options };
+    this.#options = { batch: BATCH, restMs: 0, isLight: false, transaction, ...options };
+    this.#pacer = new Pacer(this.#options.isLight);
     this.#workers = nodes.map((node) => this.#work(node));
+  }
+
+  get batch(): number {
+    return this.#options.batch;
   }
 
   /** Submits to a node that is about to be stopped, and waits only until it has accepted. */
@@ -93,12 +101,13 @@ export class Load {
 
   async stop(): Promise<void> {
     this.#isRunning = false;
+    this.#pacer.stop();
     await Promise.all(this.#workers);
   }
 
   async someAcknowledged(count: number): Promise<void> {
     const target = this.acknowledged.size + count;
-    await poll(
+    await this.#pacer.pollAtFullLoad(
       `${count} more irreversible transactions`,
       STUCK_AFTER_MS,
       async () => this.acknowledged.size >= target || undefined,
@@ -107,7 +116,7 @@ export class Load {
 
   /** Waits for the first answer to a request that was sent after a time. Returns when it came. */
   nextAnswerSubmittedAfter(time: number): Promise<number> {
-    return poll("an irreversible transaction", STUCK_AFTER_MS, async () =>
+    return this.#pacer.pollAtFullLoad("an irreversible transaction", STUCK_AFTER_MS, async () =>
       this.#newest.submittedAt > time ? this.#newest.answeredAt : undefined,
     );
   }
@@ -133,7 +142,7 @@ export class Load {
   }
 
   #newBatch(): LoadTransaction[] {
-    return Array.from({ length: this.#options.batch }, this.#options.transaction);
+    return Array.from({ length: this.#pacer.isResting ? 1 : this.batch }, this.#options.transaction);
   }
 
   async #work(node: NodeProcess): Promise<void> {
@@ -154,6 +163,7 @@ export class Load {
       if (results === undefined) {
         begunAt = undefined;
         await new Promise((resolve) => setTimeout(resolve, Math.max(LOOK_EVERY_MS, this.#options.restMs)));
+        await this.#pacer.rest(0);
         continue;
       }
       const answeredAt = performance.now();
@@ -166,6 +176,7 @@ export class Load {
       batch = batch.filter(({ id }) => !this.acknowledged.has(id));
       if (batch.length === 0 && begunAt !== undefined) this.waitsMs.push(answeredAt - begunAt);
       if (this.#options.restMs > 0) await new Promise((resolve) => setTimeout(resolve, this.#options.restMs));
+      await this.#pacer.rest(answeredAt - submittedAt);
     }
     client.close();
   }
@@ -187,7 +198,7 @@ interface LoadedNetwork extends Omit<NetworkOptions, "dir"> {
   readonly load?: LoadOptions;
 }
 
-type CrashNetwork = Pick<LoadedNetwork, "engine" | "producers" | "followers" | "basePort" | "start">;
+type CrashNetwork = Pick<LoadedNetwork, "engine" | "producers" | "followers" | "basePort" | "start" | "load">;
 
 /** The harm of a soak. It can return a further check of the stopped nodes' files. */
 type Harm = (scene: Scene) => Promise<void | (() => Promise<void>)>;
@@ -203,8 +214,8 @@ export function withCrashNetwork<T>(size: CrashNetwork, work: (network: NetworkP
 }
 
 /** Works like {@link underLoad}, on the network of {@link withCrashNetwork}. */
-export function crashUnderLoad({ start = startAll, ...size }: CrashNetwork, harm: Harm): Promise<SoakReport> {
-  return withCrashNetwork(size, async (network) => loadAndHarm(network, await start(network), undefined, harm));
+export function crashUnderLoad({ start = startAll, load, ...size }: CrashNetwork, harm: Harm): Promise<SoakReport> {
+  return withCrashNetwork(size, async (network) => loadAndHarm(network, await start(network), load, harm));
 }
 
 /** Does `harm` to a running network under load, waits until all nodes are equal and idle, and checks their files. */
@@ -219,9 +230,9 @@ export async function loadAndHarm(
   const load = new Load(nodes, { ...loadOptions, ...(buyers && { transaction: () => buyers.signOrder() }) });
   const scene: Scene = { network, nodes, load, figures: {}, faults: [] };
   try {
-    await load.someAcknowledged(2 * BATCH);
+    await load.someAcknowledged(2 * load.batch);
     const checkFiles = await harm(scene);
-    await load.someAcknowledged(2 * BATCH);
+    await load.someAcknowledged(2 * load.batch);
     await load.stop();
     const { height } = await network.awaitConvergence();
     Object.assign(scene.figures, { acknowledged: load.acknowledged.size, height });
