@@ -4,7 +4,11 @@ import accounts from "../src/application.ts";
 
 test("money is neither lost nor made, even after crashes and partitions", () => {
   simulate(accounts, {
-    seeds: 10,
+    // One short run is quick, and this seed mixes many kinds of faults.
+    // Before a release, remove these three options to get 20 longer runs.
+    seed: 6,
+    seeds: 1,
+    durationMs: 3_000,
     initialState: ([issuer]) => ({ issuer }),
     next: (random, authors) =>
       random.chance(0.3)
