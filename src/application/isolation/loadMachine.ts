@@ -38,8 +38,8 @@ function openImageCache(): MemoryImageCache | undefined {
  * Disables cached runtime memory snapshots in this thread, so that verifying a node does not rely on that node's cache.
  */
 export function disableImageCache(): void {
+  if (cache !== undefined) machines.clear();
   cache = undefined;
-  machines.clear();
 }
 
 /** Returns the cached QuickJS instance for the code, or loads one. Throws Stopped if the code cannot be loaded. */
