@@ -175,19 +175,23 @@ describe("The costs of history", () => {
     return { submit, costOf, view: assets.view(state) };
   }
 
-  test("An entry with 100,000 versions takes the reads and writes of a small one, and 17 reads for a search", () => {
-    const { submit, costOf, view } = counting();
-    for (let height = 1; height <= 100_000; height++) submit({ set: ["large", height] }, height);
-    for (let height = 1; height <= 40; height++) submit({ set: ["small", height] }, height);
-    for (const key of ["small", "large"]) {
-      expect(costOf(() => [...view.assets.history(key, { limit: 20 })]).reads).toBe(21);
-      expect(costOf(() => [...view.assets.history(key, { limit: 20, before: 30 })]).reads).toBe(21);
-      expect(costOf(() => submit({ set: [key, 0] }, 100_001))).toEqual({ reads: 2, writes: 4 });
-    }
-    // The count, the beginning of the history and the version itself are three more reads.
-    for (const time of [1, 31_415, 100_000])
-      expect(costOf(() => expect(view.assets.asOf("large", { time })).toBe(time)).reads).toBeLessThanOrEqual(17 + 3);
-  }, 60_000);
+  test(
+    "An entry with 100,000 versions takes the reads and writes of a small one, and 17 reads for a search",
+    { tags: ["slow"] },
+    () => {
+      const { submit, costOf, view } = counting();
+      for (let height = 1; height <= 100_000; height++) submit({ set: ["large", height] }, height);
+      for (let height = 1; height <= 40; height++) submit({ set: ["small", height] }, height);
+      for (const key of ["small", "large"]) {
+        expect(costOf(() => [...view.assets.history(key, { limit: 20 })]).reads).toBe(21);
+        expect(costOf(() => [...view.assets.history(key, { limit: 20, before: 30 })]).reads).toBe(21);
+        expect(costOf(() => submit({ set: [key, 0] }, 100_001))).toEqual({ reads: 2, writes: 4 });
+      }
+      // The count, the beginning of the history and the version itself are three more reads.
+      for (const time of [1, 31_415, 100_000])
+        expect(costOf(() => expect(view.assets.asOf("large", { time })).toBe(time)).reads).toBeLessThanOrEqual(17 + 3);
+    },
+  );
 
   test("A collection without history has no further read or write, and no such methods", () => {
     const { submit, costOf, view } = counting();

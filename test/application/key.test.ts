@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { compareBytes, utf8 } from "../../base/bytes.ts";
 import { decodeKey, encodeKey, encodeKeyParts, type Key, encodeTextPrefix } from "../../src/application/key.ts";
+import { cases } from "../fixtures/cases.ts";
 
 const part = fc.oneof(
   fc.string({ unit: "binary" }),
@@ -34,7 +35,7 @@ it("decodeKey reverses encodeKey, and encoded keys sort like their values", () =
       const [x, y] = [encodeKey(a), encodeKey(b)];
       expect(Math.sign(x < y ? -1 : x > y ? 1 : 0)).toBe(Math.sign(compare(a, b)));
     }),
-    { seed: 1, numRuns: 2_000 },
+    { seed: 1, numRuns: cases(2_000) },
   );
 });
 

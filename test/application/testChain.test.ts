@@ -54,7 +54,7 @@ it("A test chooses the state, the time and the initial state", () => {
   expect(clock.as().tick().result).toBe(7_000);
 });
 
-it("An upgrade keeps the state and converts it", () => {
+it("An upgrade keeps the state and converts it", { tags: ["slow"] }, () => {
   const before = testChain(tickets);
   before.as(ANN).open({ id: "a", title: "t" });
   const chain = before.upgrade(tickets2);

@@ -7,6 +7,7 @@ import { checkScheduledCallRunnable, listJobs } from "../../../src/application/j
 import { TestChain } from "../../../tools/sim/testChain.ts";
 import { simulate, testChain } from "../../../tools/sim/testing.ts";
 import { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
+import { cases } from "../../fixtures/cases.ts";
 import { done, type Item, ledger, range, visit } from "./ledger.ts";
 
 const open = (count: number, trusted = true) => testChain(ledger, { initialState: count, trusted });
@@ -19,7 +20,7 @@ function expectOneVisitEach({ state }: { state: Pick<Chain["state"], "visits" | 
   expect(state.sums.get("a")).toEqual([(count * (count - 1)) / 2]);
 }
 
-it("Isolated and trusted code divide a job into the same pieces", () => {
+it("Isolated and trusted code divide a job into the same pieces", { tags: ["slow"] }, () => {
   const [isolated, trusted] = [false, true].map((isTrusted) => {
     const chain = open(400, isTrusted);
     chain.as().start({ job: "byKey" });
@@ -41,17 +42,22 @@ it.each<[string, boolean, Partial<Item>, Partial<Item>]>([
   ["bytes of the state", true, { padding: "x".repeat(20_000) }, { padding: "x".repeat(10_000), reads: 6_670 }],
   ["the size of a receipt", true, { eventLength: 3_000 }, { eventLength: 32_000 }],
   ["scheduled calls", true, { calls: 5 }, { calls: 999 }],
-])("Entries that exceed the limit on %s only together do not fail a job", (_, trusted, usual, large) => {
-  const chain = open(0, trusted);
-  for (let key = 0; key < 6; key++) chain.state.items.set(key, { rank: 0, ...(key === 4 ? large : usual) });
-  chain.as().start({ job: "byKey" });
-  chain.runPieces();
-  expect(chain.ran.filter(({ ok }) => !ok)).toEqual([]);
-  expectOneVisitEach(chain, 6);
-});
+])(
+  "Entries that exceed the limit on %s only together do not fail a job",
+  { tags: ["slow"] },
+  (_, trusted, usual, large) => {
+    const chain = open(0, trusted);
+    for (let key = 0; key < 6; key++) chain.state.items.set(key, { rank: 0, ...(key === 4 ? large : usual) });
+    chain.as().start({ job: "byKey" });
+    chain.runPieces();
+    expect(chain.ran.filter(({ ok }) => !ok)).toEqual([]);
+    expectOneVisitEach(chain, 6);
+  },
+);
 
 it.each(["byKey", "byRank"] as const)(
   "The job %s stops at a failing entry, names it, and goes on from there",
+  { tags: ["slow"] },
   (job) => {
     const chain = open(12, false);
     chain.as().put({ key: 7, item: { rank: 7, isBad: true } });
@@ -77,7 +83,7 @@ it.each(["byKey", "byRank"] as const)(
   },
 );
 
-it("A job that is cancelled and started again begins anew, with its new range", () => {
+it("A job that is cancelled and started again begins anew, with its new range", { tags: ["slow"] }, () => {
   const chain = open(300);
   const job = "byRank";
   chain.as().start({ job });
@@ -171,7 +177,7 @@ describe("an upgrade during a job", () => {
     return chain;
   }
 
-  it("Each version that replaces the job converts its total once", () => {
+  it("Each version that replaces the job converts its total once", { tags: ["slow"] }, () => {
     const second = ledger.nextVersion().job("byKey", range, {
       over: (_, { items }) => items,
       total: { sum: 0 },
@@ -190,12 +196,16 @@ describe("an upgrade during a job", () => {
     expectOneVisitEach(chain, 900);
   });
 
-  it.each([200, 700])("An index of %i entries gets another order, and the job still visits each once", (count) => {
-    const items = collection<Item, number>().index("rank", ({ rank }) => -rank);
-    const chain = openHalfDone("byRank", count).upgrade(ledger.nextVersion({ items }), { finish: false });
-    chain.runPieces();
-    expectOneVisitEach(chain, count);
-  });
+  it.each([200, 700])(
+    "An index of %i entries gets another order, and the job still visits each once",
+    { tags: ["slow"] },
+    (count) => {
+      const items = collection<Item, number>().index("rank", ({ rank }) => -rank);
+      const chain = openHalfDone("byRank", count).upgrade(ledger.nextVersion({ items }), { finish: false });
+      chain.runPieces();
+      expectOneVisitEach(chain, count);
+    },
+  );
 
   it("A job whose cursor would belong to other entries fails", () => {
     const next = ledger.nextVersion().job("byKey", range, {
@@ -209,7 +219,7 @@ describe("an upgrade during a job", () => {
     expect(chain.failed).toMatchObject([{ code: "JOB_CHANGED" }]);
   });
 
-  it("The setUp of a version can start a job", () => {
+  it("The setUp of a version can start a job", { tags: ["slow"] }, () => {
     const next = ledger
       .nextVersion()
       .job("purge", z.null(), { over: (_, { items }) => items, each: ([key], { items }) => items.delete(key) })
@@ -234,7 +244,7 @@ describe("testChain with a migration in the background", () => {
     expect([...seen]).toEqual([expect.stringContaining("another version serves"), -1]);
   });
 
-  it("A failed migration throws, names its entry, and leaves the state as it was", () => {
+  it("A failed migration throws, names its entry, and leaves the state as it was", { tags: ["slow"] }, () => {
     const chain = open(600);
     chain.as().put({ key: 550, item: { rank: 0, isBad: true } });
     expect(() => chain.upgrade(next)).toThrow("550");
@@ -244,7 +254,7 @@ describe("testChain with a migration in the background", () => {
   });
 });
 
-it.each(Array.from({ length: 15 }, (_, seed) => seed))(
+it.each(Array.from({ length: cases(15) }, (_, seed) => seed))(
   "Among random writes, failures and upgrades, a job repeats no entry and skips none that stays in its range: seed %i",
   (seed) => {
     const dice = new SeededRandom(seed);
@@ -274,7 +284,7 @@ it.each(Array.from({ length: 15 }, (_, seed) => seed))(
   },
 );
 
-it("simulate runs jobs, failures and repeating calls among its faults", () => {
+it("simulate runs jobs, failures and repeating calls among its faults", { tags: ["slow"] }, () => {
   let sum: number | undefined;
   simulate(ledger, {
     seeds: 1,

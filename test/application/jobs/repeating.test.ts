@@ -13,79 +13,80 @@ function collectWarnings(): () => string[] {
   return () => spy.mock.calls.map(([text]) => String(text)).filter((text) => /1970|waiting run/.test(text));
 }
 
-describe.each([false, true])("trusted: %s", (trusted) => {
-  function open(name: string, at: number, id = "a") {
-    const chain = testChain(ledger, { time: T, trusted });
-    chain.as("ann").plan({ id, at: T + at, name });
-    return { chain, listRuns: () => chain.state.runs.get(id)?.map((time) => time - T) };
-  }
+for (const trusted of [false, true])
+  describe(`trusted: ${trusted}`, { tags: trusted ? [] : ["slow"] }, () => {
+    function open(name: string, at: number, id = "a") {
+      const chain = testChain(ledger, { time: T, trusted });
+      chain.as("ann").plan({ id, at: T + at, name });
+      return { chain, listRuns: () => chain.state.runs.get(id)?.map((time) => time - T) };
+    }
 
-  it("A first time in the past gets one run, and the others keep its rhythm until the key is cancelled", () => {
-    const { chain, listRuns } = open("tick", -30_500);
-    chain.time += 20_000;
-    expect(chain.as().cancel().result).toBe(true);
-    chain.time += 20_000;
-    expect(listRuns()).toEqual([-30_500, ...Array.from({ length: 10 }, (_, run) => 2_000 * run + 1_500)]);
+    it("A first time in the past gets one run, and the others keep its rhythm until the key is cancelled", () => {
+      const { chain, listRuns } = open("tick", -30_500);
+      chain.time += 20_000;
+      expect(chain.as().cancel().result).toBe(true);
+      chain.time += 20_000;
+      expect(listRuns()).toEqual([-30_500, ...Array.from({ length: 10 }, (_, run) => 2_000 * run + 1_500)]);
+    });
+
+    it("With skipMissed, one late run stands for all missed ones", () => {
+      const { chain, listRuns } = open("poll", -30_500);
+      chain.time += 4_000;
+      expect(listRuns()).toEqual([-30_500, 1_500, 3_500]);
+    });
+
+    it.each([
+      ["daily", Date.UTC(2028, 0, 1, 6)],
+      ["rent", Date.UTC(2028, 0, 21, 6)],
+    ])(
+      "The function of %s, which adds to a time, keeps its day and hour since 1970 within the steps of a call",
+      (name, at) => {
+        collectWarnings();
+        const { chain } = open(name, Date.UTC(1970, 0, 21, 6) - T);
+        chain.time += 1_000;
+        expect([chain.failed, chain.scheduled]).toMatchObject([[], [{ at }]]);
+      },
+    );
+
+    it("A function gives the first of each month, and a run can end the others", () => {
+      const { chain, listRuns } = open("bill", 0, "thrice");
+      chain.time = Date.UTC(2029, 0);
+      expect(listRuns()).toEqual([0, 31, 60].map((days) => days * 86_400_000));
+    });
+
+    it.each([
+      ["blocked", "BLOCKED"],
+      ["endless", "TOO_MANY_STEPS"],
+    ])("Runs go on after %s ones, each of which can be retried once for its own time", (cause, code) => {
+      const { chain, listRuns } = open("tick", 1_000);
+      chain.state.sums.set(cause, []);
+      chain.time += 4_000;
+      const id = `a@${T + 1_000}`;
+      expect(chain.failed).toMatchObject([`a@${T + 3_000}`, id].map((key) => ({ key, code })));
+      chain.as().retry({ id });
+      chain.time += 1;
+      chain.state.sums.delete(cause);
+      expect([chain.as().retry({ id }).result, chain.as().retry({ id }).result]).toEqual([true, false]);
+      chain.time += 4_000;
+      expect(listRuns()).toEqual([1_000, 5_000, 7_000]);
+      expect(chain.scheduled).toMatchObject([{ key: "a", at: T + 9_000 }]);
+    });
+
+    it.each([
+      [T / 1000, 1],
+      [60_000, 1],
+      [0, 0],
+      [T - 60_000, 0],
+    ])("The time %i gets %i warnings that it looks like seconds", (at, count) => {
+      const listWarnings = collectWarnings();
+      open("tick", at - T).chain.time += 5_000;
+      expect(listWarnings()).toEqual(Array(count).fill(expect.stringMatching(/"a" runs at once.*not in seconds/)));
+    });
+
+    it("Nobody can submit a run", () => {
+      expect(() => open("tick", 0).chain.as().tick()).toThrow(expect.objectContaining({ code: "NOT_SCHEDULED" }));
+    });
   });
-
-  it("With skipMissed, one late run stands for all missed ones", () => {
-    const { chain, listRuns } = open("poll", -30_500);
-    chain.time += 4_000;
-    expect(listRuns()).toEqual([-30_500, 1_500, 3_500]);
-  });
-
-  it.each([
-    ["daily", Date.UTC(2028, 0, 1, 6)],
-    ["rent", Date.UTC(2028, 0, 21, 6)],
-  ])(
-    "The function of %s, which adds to a time, keeps its day and hour since 1970 within the steps of a call",
-    (name, at) => {
-      collectWarnings();
-      const { chain } = open(name, Date.UTC(1970, 0, 21, 6) - T);
-      chain.time += 1_000;
-      expect([chain.failed, chain.scheduled]).toMatchObject([[], [{ at }]]);
-    },
-  );
-
-  it("A function gives the first of each month, and a run can end the others", () => {
-    const { chain, listRuns } = open("bill", 0, "thrice");
-    chain.time = Date.UTC(2029, 0);
-    expect(listRuns()).toEqual([0, 31, 60].map((days) => days * 86_400_000));
-  });
-
-  it.each([
-    ["blocked", "BLOCKED"],
-    ["endless", "TOO_MANY_STEPS"],
-  ])("Runs go on after %s ones, each of which can be retried once for its own time", (cause, code) => {
-    const { chain, listRuns } = open("tick", 1_000);
-    chain.state.sums.set(cause, []);
-    chain.time += 4_000;
-    const id = `a@${T + 1_000}`;
-    expect(chain.failed).toMatchObject([`a@${T + 3_000}`, id].map((key) => ({ key, code })));
-    chain.as().retry({ id });
-    chain.time += 1;
-    chain.state.sums.delete(cause);
-    expect([chain.as().retry({ id }).result, chain.as().retry({ id }).result]).toEqual([true, false]);
-    chain.time += 4_000;
-    expect(listRuns()).toEqual([1_000, 5_000, 7_000]);
-    expect(chain.scheduled).toMatchObject([{ key: "a", at: T + 9_000 }]);
-  });
-
-  it.each([
-    [T / 1000, 1],
-    [60_000, 1],
-    [0, 0],
-    [T - 60_000, 0],
-  ])("The time %i gets %i warnings that it looks like seconds", (at, count) => {
-    const listWarnings = collectWarnings();
-    open("tick", at - T).chain.time += 5_000;
-    expect(listWarnings()).toEqual(Array(count).fill(expect.stringMatching(/"a" runs at once.*not in seconds/)));
-  });
-
-  it("Nobody can submit a run", () => {
-    expect(() => open("tick", 0).chain.as().tick()).toThrow(expect.objectContaining({ code: "NOT_SCHEDULED" }));
-  });
-});
 
 it("A function that gives no later time stops the runs, until a repaired version retries them", () => {
   const input = z.object({ id: z.string() });

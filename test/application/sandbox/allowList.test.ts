@@ -112,35 +112,36 @@ it("A JSON file is imported as it is, and modules can import each other in a cyc
   expect(outcome(application)).toEqual([{ Date: [1] }, 1]);
 });
 
-describe.runIf(hasEscape)("chains of earlier rules", () => {
-  it.each([
-    ['return RegExp.escape(".")', "", "\\.", "TypeError", /main\.js:4: Node\.js 22\.15 lacks RegExp\.escape/],
-    ["return dot", 'const dot = RegExp.escape(".");', "\\.", "NOT_DETERMINISTIC", /escape is not a function/],
-    ["return new Float16Array(1).length", "", 1, "ReferenceError", /lacks Float16Array/],
-    ['return /(?i:a)/.test("A")', "", true, "SyntaxError", /lacks the regular expression/],
-    ["using a = null; return 1", "", 1, "NOT_DETERMINISTIC", /lacks the declaration using/],
-  ])("`%s` keeps its result there, and no new chain begins with it", (body, head, earlier, present, refusal) => {
-    const application = load(dir, body, head);
-    beginChain(application, 4);
-    expect([outcome(application, 4), outcome(application), outcome(application, 4)]).toEqual([
-      earlier,
-      present,
-      earlier,
-    ]);
-    expect(() => beginChain(application, 5)).toThrow(refusal);
-  });
+if (hasEscape)
+  describe("chains of earlier rules", () => {
+    it.each([
+      ['return RegExp.escape(".")', "", "\\.", "TypeError", /main\.js:4: Node\.js 22\.15 lacks RegExp\.escape/],
+      ["return dot", 'const dot = RegExp.escape(".");', "\\.", "NOT_DETERMINISTIC", /escape is not a function/],
+      ["return new Float16Array(1).length", "", 1, "ReferenceError", /lacks Float16Array/],
+      ['return /(?i:a)/.test("A")', "", true, "SyntaxError", /lacks the regular expression/],
+      ["using a = null; return 1", "", 1, "NOT_DETERMINISTIC", /lacks the declaration using/],
+    ])("`%s` keeps its result there, and no new chain begins with it", (body, head, earlier, present, refusal) => {
+      const application = load(dir, body, head);
+      beginChain(application, 4);
+      expect([outcome(application, 4), outcome(application), outcome(application, 4)]).toEqual([
+        earlier,
+        present,
+        earlier,
+      ]);
+      expect(() => beginChain(application, 5)).toThrow(refusal);
+    });
 
-  it.each([
-    ["return isThere", 'const isThere = typeof RegExp.escape === "function" && !!RegExp.escape("a");', true, false],
-    ["return[...[2,1]].sort()", "", "ReferenceError", [1, 2]],
-    ["return structuredClone(new Date(0)) instanceof Date", "", false, true],
-    ["return [].constructor === Array", "", false, true],
-  ])("`%s` keeps its result there, and is right from version 5 on", (body, head, earlier, present) => {
-    const application = load(dir, body, head);
-    beginChain(application, 5);
-    expect([outcome(application, 4), outcome(application)]).toEqual([earlier, present]);
+    it.each([
+      ["return isThere", 'const isThere = typeof RegExp.escape === "function" && !!RegExp.escape("a");', true, false],
+      ["return[...[2,1]].sort()", "", "ReferenceError", [1, 2]],
+      ["return structuredClone(new Date(0)) instanceof Date", "", false, true],
+      ["return [].constructor === Array", "", false, true],
+    ])("`%s` keeps its result there, and is right from version 5 on", (body, head, earlier, present) => {
+      const application = load(dir, body, head);
+      beginChain(application, 5);
+      expect([outcome(application, 4), outcome(application)]).toEqual([earlier, present]);
+    });
   });
-});
 
 it("Both editions end a loop at the same iteration", () => {
   const application = load(

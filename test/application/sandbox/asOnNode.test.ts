@@ -34,41 +34,53 @@ it("testChain rejects unsupported code, with file and line", async () => {
   expect(() => testChain(reading)).toThrow("an application has no I/O");
 });
 
-it("An application that several modules define is found, and the test can go on importing what it likes", async () => {
-  const folder = write(dir, {
-    "base.js": sourceWith("return Math.random()"),
-    "main.js": 'import base from "./base.js"; export const named = base.strict();',
-    "later.js": 'import "node:fs"; export default await Date.now();',
-  });
-  const { named } = await import(pathToFileURL(join(folder, "main.js")).href);
-  expect(() =>
-    testChain(named as typeof inTest)
-      .as()
-      .it(),
-  ).toThrow("Math.random()");
-  expect((await import(pathToFileURL(join(folder, "later.js")).href)).default).toBeGreaterThan(0);
-});
+it(
+  "An application that several modules define is found, and the test can go on importing what it likes",
+  { tags: ["slow"] },
+  async () => {
+    const folder = write(dir, {
+      "base.js": sourceWith("return Math.random()"),
+      "main.js": 'import base from "./base.js"; export const named = base.strict();',
+      "later.js": 'import "node:fs"; export default await Date.now();',
+    });
+    const { named } = await import(pathToFileURL(join(folder, "main.js")).href);
+    expect(() =>
+      testChain(named as typeof inTest)
+        .as()
+        .it(),
+    ).toThrow("Math.random()");
+    expect((await import(pathToFileURL(join(folder, "later.js")).href)).default).toBeGreaterThan(0);
+  },
+);
 
-it("Of two exports with one name and version, the runtime runs the one that the test has given", async () => {
-  const other =
-    'export const other = application("odd", {})\n  .query("it", any, it)\n  .operation("it", any, () => globalThis.process ?? 2);';
-  const folder = write(dir, { "main.js": `${sourceWith("return 1")}\n${other}` });
-  const exports = await import(pathToFileURL(join(folder, "main.js")).href);
-  expect(
-    testChain(exports.other as typeof inTest)
-      .as()
-      .it().result,
-  ).toBe(2);
-});
+it(
+  "Of two exports with one name and version, the runtime runs the one that the test has given",
+  { tags: ["slow"] },
+  async () => {
+    const other =
+      'export const other = application("odd", {})\n  .query("it", any, it)\n  .operation("it", any, () => globalThis.process ?? 2);';
+    const folder = write(dir, { "main.js": `${sourceWith("return 1")}\n${other}` });
+    const exports = await import(pathToFileURL(join(folder, "main.js")).href);
+    expect(
+      testChain(exports.other as typeof inTest)
+        .as()
+        .it().result,
+    ).toBe(2);
+  },
+);
 
-it("An error from the runtime has its class, file and line, and a code that failures() lacks is a mistake", async () => {
-  const source = sourceWith('input.code ? fail(input.code, "no") : input.a.b').replace("sha256", "fail");
-  const { it: call } = testChain(await imported({ "main.js": source.replace(/;$/, '.failures("NAMED");') })).as();
-  expect(() => call({})).toThrow(TypeError);
-  expect(() => call({})).toThrow(expect.objectContaining({ stack: expect.stringMatching(/app-\w+.main\.js:4:/) }));
-  expect(() => call({ code: "NAMED" })).toThrow(expect.objectContaining({ code: "NAMED" }));
-  expect(() => call({ code: "OTHER" })).toThrow("failures() does not name this code");
-});
+it(
+  "An error from the runtime has its class, file and line, and a code that failures() lacks is a mistake",
+  { tags: ["slow"] },
+  async () => {
+    const source = sourceWith('input.code ? fail(input.code, "no") : input.a.b').replace("sha256", "fail");
+    const { it: call } = testChain(await imported({ "main.js": source.replace(/;$/, '.failures("NAMED");') })).as();
+    expect(() => call({})).toThrow(TypeError);
+    expect(() => call({})).toThrow(expect.objectContaining({ stack: expect.stringMatching(/app-\w+.main\.js:4:/) }));
+    expect(() => call({ code: "NAMED" })).toThrow(expect.objectContaining({ code: "NAMED" }));
+    expect(() => call({ code: "OTHER" })).toThrow("failures() does not name this code");
+  },
+);
 
 it("An application that the test defines itself has the time of its chain, and no random numbers", () => {
   expect(() => testChain(inTest).as().it()).toThrow("Math.random()");
@@ -78,13 +90,13 @@ it("An application that the test defines itself has the time of its chain, and n
   expect(Date.now() + Math.random()).toBeGreaterThan(0);
 });
 
-it("A simulation fails if an operation draws a random number", async () => {
+it("A simulation fails if an operation draws a random number", { tags: ["slow"] }, async () => {
   const drawing = await imported({ "main.js": sourceWith("Math.random()") });
   const options = { seeds: 1, durationMs: 300, diagram: null, next: () => ({ it: {} }) };
   expect(() => simulate(drawing, options)).toThrow("Math.random() differs among nodes");
 });
 
-it("testChain takes an initial state beyond the memory of a call, and one in lines", async () => {
+it("testChain takes an initial state beyond the memory of a call, and one in lines", { tags: ["slow"] }, async () => {
   const source = sourceWith("")
     .replace("sha256", "collection")
     .replace(
@@ -97,4 +109,4 @@ it("testChain takes an initial state beyond the memory of a call, and one in lin
     [...(testChain(odd, { initialState }).state as unknown as { rows: Map<string, number> }).rows.keys()].length;
   expect(countRows(Array.from({ length: 2_000 }, (_, at) => String(at).padEnd(10_000)))).toBe(2_000);
   expect(countRows([["a"], ["b", "c"]].values())).toBe(3);
-}, 300_000);
+});

@@ -83,7 +83,7 @@ function programOf(choices: readonly number[]): string {
   return expand("var a=0,k='b',o={},log=[];S;S;return[log,a,o]", 3);
 }
 
-it("Generated programs mean the same", () => {
+it("Generated programs mean the same", { tags: ["slow"] }, () => {
   let ended = 0;
   fc.assert(
     fc.property(fc.noBias(fc.array(fc.nat(9_999), { minLength: 97, maxLength: 97 })), (choices) => {
@@ -112,7 +112,7 @@ it.each([
   expect(expectSame(`${output[0].code};return ${use}`).length).toBeGreaterThan(30);
 });
 
-it("A library that is published minified means the same", () => {
+it("A library that is published minified means the same", { tags: ["slow"] }, () => {
   const library = readFileSync(fileOf("prettier/plugins/meriyah").replace(/mjs$/, "js"), "utf8");
   const use = 'module.exports.parsers.meriyah.parse("for (const a of [1]) b?.(`${a}`) // c", {})';
   expect(expectSame(`${library}\nreturn ${use}`)).toContain("ForOfStatement");

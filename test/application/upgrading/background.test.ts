@@ -46,29 +46,30 @@ function actAtRandom(chains: TwinChains, below: (bound: number) => number): void
 
 describe("a migration in the background", () => {
   const seeds = [1, 2, 3].map((seed) => ({ seed, isIsolated: false }));
-  it.each([...seeds, { seed: 5, isIsolated: true }])(
-    "gives the answers and the state of one step, with seed $seed, isolated: $isIsolated",
-    ({ seed, isIsolated }) => {
-      const random = createSeededRandom(seed);
-      const below = (bound: number) => random.below(bound);
-      const chains = new TwinChains(first);
-      const seen = new Set<string>();
-      chains.upgrade(second, isIsolated ? { tested: loadSandboxedCopy(second, {}) } : {});
-      let piecesBeforeThird = isIsolated ? Infinity : below(16);
-      while (chains.migration !== undefined) {
-        const { phase, cursor, sweeps } = chains.migration;
-        seen.add(cursor === undefined && sweeps[0]?.into !== undefined ? "moving a shadow" : phase);
-        for (let count = 0; count < (isIsolated ? 2 : 6); count++) actAtRandom(chains, below);
-        if (piecesBeforeThird-- === 0) chains.upgrade(third);
-        expect(chains.runPiece(), chains.migration?.failure?.message).toBe(true);
-      }
-      chains.finish(piecesBeforeThird < 0 ? 3 : 2);
-      expect([...seen].sort()).toEqual(["building", "converting", "moving a shadow"]);
-    },
-    120_000,
-  );
+  for (const { seed, isIsolated } of [...seeds, { seed: 5, isIsolated: true }])
+    it(
+      `gives the answers and the state of one step, with seed ${seed}, isolated: ${isIsolated}`,
+      { tags: seed === 1 ? [] : ["slow"] },
+      () => {
+        const random = createSeededRandom(seed);
+        const below = (bound: number) => random.below(bound);
+        const chains = new TwinChains(first);
+        const seen = new Set<string>();
+        chains.upgrade(second, isIsolated ? { tested: loadSandboxedCopy(second, {}) } : {});
+        let piecesBeforeThird = isIsolated ? Infinity : below(16);
+        while (chains.migration !== undefined) {
+          const { phase, cursor, sweeps } = chains.migration;
+          seen.add(cursor === undefined && sweeps[0]?.into !== undefined ? "moving a shadow" : phase);
+          for (let count = 0; count < (isIsolated ? 2 : 6); count++) actAtRandom(chains, below);
+          if (piecesBeforeThird-- === 0) chains.upgrade(third);
+          expect(chains.runPiece(), chains.migration?.failure?.message).toBe(true);
+        }
+        chains.finish(piecesBeforeThird < 0 ? 3 : 2);
+        expect([...seen].sort()).toEqual(["building", "converting", "moving a shadow"]);
+      },
+    );
 
-  it("builds an index of the same name only once the rows of some entry differ", () => {
+  it("builds an index of the same name only once the rows of some entry differ", { tags: ["slow"] }, () => {
     const chains = reachPhase("building");
     const listShadows = () => chains.migration?.passes.flatMap(({ shadow }) => shadow ?? []);
     expect(listShadows()).toEqual(["amount"]);
@@ -78,7 +79,7 @@ describe("a migration in the background", () => {
     chains.finish(2);
   });
 
-  it("deletes stray rows of an index before it builds that index", () => {
+  it("deletes stray rows of an index before it builds that index", { tags: ["slow"] }, () => {
     const chains = new TwinChains(first);
     const row = `items.added\0${encodeKey([1, "gone", 1])}`;
     chains.compare((chain) => chain.edit((state) => state.put(row, Buffer.from("9"))));
@@ -92,7 +93,7 @@ describe("a migration in the background", () => {
     expect([chains.version, chains.migration]).toEqual([2, undefined]);
   });
 
-  it("is not outrun by appends", () => {
+  it("is not outrun by appends", { tags: ["slow"] }, () => {
     const chains = reachPhase("building");
     for (let round = 1; chains.migration?.passes.slice(0, 1).some(isScanUnfinished) === true; round++) {
       const writes = Array.from({ length: 150 }, (_, i) => ({ name: "items", place: 1_000 * round + i, amount: 1 }));
@@ -121,7 +122,7 @@ describe("a migration in the background", () => {
     expect(answers).toMatchObject([{ ok: true }, { error: { code: "INVALID_INPUT" } }]);
   });
 
-  it("rebuilds an index whose stored rows are not those of its function", () => {
+  it("rebuilds an index whose stored rows are not those of its function", { tags: ["slow"] }, () => {
     const chains = new TwinChains(first);
     chains.compare((chain) => chain.edit((state) => state.delete(`items.same\0${encodeKey([1, ...makeKey(400)])}`)));
     chains.upgrade(second);
@@ -143,20 +144,24 @@ describe("a conversion that fails", () => {
     { place: 400, repair: first.nextVersion(secondParts, corrected) },
     { place: 0, repair: first.nextVersion(secondParts, corrected, { version: 3 }) },
     { place: 900, repair: first.nextVersion() },
-  ])("names entry $place, lets the old version serve, and is repaired by other code", ({ place, repair }) => {
-    const chains = reachPhase("building");
-    // The last pass is under way, so it comes only to entry 400.
-    chains.runUntil(() => chains.migration?.passes.at(-1)?.cursor !== "");
-    write(chains, place, THROWS);
-    const failure = runToFailure(chains);
-    expect(failure).toContain("NEGATIVE: an amount is below zero");
-    expect(failure).toContain(`entry ${JSON.stringify(makeKey(place))} of items`);
-    write(chains, 1, 33);
-    chains.upgrade(repair);
-    expect(chains.migration?.failure).toBeUndefined();
-    write(chains, 2, 34);
-    chains.finish(repair.version);
-  });
+  ])(
+    "names entry $place, lets the old version serve, and is repaired by other code",
+    { tags: ["slow"] },
+    ({ place, repair }) => {
+      const chains = reachPhase("building");
+      // The last pass is under way, so it comes only to entry 400.
+      chains.runUntil(() => chains.migration?.passes.at(-1)?.cursor !== "");
+      write(chains, place, THROWS);
+      const failure = runToFailure(chains);
+      expect(failure).toContain("NEGATIVE: an amount is below zero");
+      expect(failure).toContain(`entry ${JSON.stringify(makeKey(place))} of items`);
+      write(chains, 1, 33);
+      chains.upgrade(repair);
+      expect(chains.migration?.failure).toBeUndefined();
+      write(chains, 2, 34);
+      chains.finish(repair.version);
+    },
+  );
 
   it("does no harm if the entry is corrected before the switch", () => {
     const chains = reachPhase("building");
@@ -166,17 +171,21 @@ describe("a conversion that fails", () => {
     chains.finish(2);
   });
 
-  it("names an entry that loops, after passing a heavy one, and spares all writes until another file comes", () => {
-    const chains = new TwinChains(first);
-    write(chains, 0, HEAVY);
-    write(chains, 1, LOOPS);
-    chains.upgrade(second, { tested: loadSandboxedCopy(second, {}) });
-    expect(runToFailure(chains)).toMatch(/^TOO_MANY_STEPS.*entry \["a",1\] of items/);
-    write(chains, 0, LOOPS);
-    for (const place of [0, 1]) write(chains, place, 1);
-    chains.upgrade(second, { tested: { ...loadSandboxedCopy(second, {}), code: "ab".repeat(32) } });
-    expect([chains.migration?.failure, chains.runPiece()]).toEqual([undefined, true]);
-  }, 120_000);
+  it(
+    "names an entry that loops, after passing a heavy one, and spares all writes until another file comes",
+    { tags: ["slow"] },
+    () => {
+      const chains = new TwinChains(first);
+      write(chains, 0, HEAVY);
+      write(chains, 1, LOOPS);
+      chains.upgrade(second, { tested: loadSandboxedCopy(second, {}) });
+      expect(runToFailure(chains)).toMatch(/^TOO_MANY_STEPS.*entry \["a",1\] of items/);
+      write(chains, 0, LOOPS);
+      for (const place of [0, 1]) write(chains, place, 1);
+      chains.upgrade(second, { tested: { ...loadSandboxedCopy(second, {}), code: "ab".repeat(32) } });
+      expect([chains.migration?.failure, chains.runPiece()]).toEqual([undefined, true]);
+    },
+  );
 
   it("leaves the old version in force if setUp throws", () => {
     const chains = new TwinChains(first);
@@ -186,7 +195,7 @@ describe("a conversion that fails", () => {
   });
 });
 
-describe.each(["building", "converting"] as const)("code that comes while %s", (phase) => {
+describe.each(["building", "converting"] as const)("code that comes while %s", { tags: ["slow"] }, (phase) => {
   it("finishes everything in one step if it has a generator", () => {
     const chains = reachPhase(phase);
     write(chains, 400, 1);
@@ -222,7 +231,7 @@ describe.each(["building", "converting"] as const)("code that comes while %s", (
 it.each([
   { remedy: "propose code that has its migration", load: () => first.nextVersion(secondParts) },
   { remedy: "pack the application with a release after 0.4.0", load: () => hostile('() => "+true"', 2) },
-])("keeps unfit code from half-converted entries, and says: $remedy", ({ remedy, load }) => {
+])("keeps unfit code from half-converted entries, and says: $remedy", { tags: ["slow"] }, ({ remedy, load }) => {
   const chains = reachPhase("converting");
   chains.upgrade(load());
   expect(chains.tested.errors[0]).toContain(remedy);
