@@ -8,9 +8,18 @@ export const CHROMIUM = [process.env["CHROMIUM"], "/usr/bin/chromium"].find(
 );
 export const WITHOUT_CHROMIUM = "skipped: there is no /usr/bin/chromium; apt install chromium, or CHROMIUM=FILE";
 
+/** Each window would render the address bar's popups and start a spare process, which costs more than most pages do. */
+const COSTLY_FEATURES = "WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,SpareRendererForSitePerProcess";
+/** Chromium heeds only the last list of disabled features, so this repeats the list of Playwright. */
+const DISABLED_BY_PLAYWRIGHT =
+  "AvoidUnnecessaryBeforeUnloadCheckSync,DestroyProfileOnBrowserClose,HttpsUpgrades,HttpsFirstBalancedModeAutoEnable," +
+  "LensOverlay,MediaRouter,PaintHolding,ThirdPartyStoragePartitioning,AvoidCorsURLLoaderRestartOnRedirect," +
+  "OptimizationHints,NetworkTimeServiceQuerying,AimEnabled,PreconnectToSearch";
+
 export function openBrowser(): Promise<Browser> {
   if (CHROMIUM === undefined) throw new Error(WITHOUT_CHROMIUM);
-  return chromium.launch({ executablePath: CHROMIUM, headless: true, args: ["--no-sandbox", "--disable-gpu"] });
+  const args = ["--no-sandbox", "--disable-gpu", `--disable-features=${DISABLED_BY_PLAYWRIGHT},${COSTLY_FEATURES}`];
+  return chromium.launch({ executablePath: CHROMIUM, headless: true, args });
 }
 
 /** Gives a page a virtual authenticator for passkeys, whose owner always agrees. */

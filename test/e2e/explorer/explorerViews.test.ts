@@ -1,6 +1,6 @@
 /** Views of the explorer page for what a small network seldom has: forks, evidence, a silent producer. */
 import type { Browser, Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import type { ForkView } from "../../../src/api/chain.ts";
 import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { fromBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
@@ -35,6 +35,29 @@ describe.skipIf(CHROMIUM === undefined)(
       return made;
     };
 
+    function addForks(): void {
+      const forkAt = (height: number, id: string, onBestChain: boolean, children: ForkView[] = []): ForkView => {
+        const rest = { parent: "", view: 1, producer: PRODUCER, time: NOW, transactions: 1, isHead: id === "d1" };
+        for (const child of children) Object.assign(child, { parent: id });
+        return { height, id, ...rest, onBestChain, children };
+      };
+      node.forks = () =>
+        forkAt(3, "a1", true, [forkAt(4, "b1", true, [forkAt(5, "d1", true)]), forkAt(4, "b2", false)]);
+      const lost = { height: 2, id: "1057".repeat(16), parent: node.chain[1]?.id ?? "", view: 1, producer: SILENT_ONE };
+      const winner = { height: 2, id: node.chain[2]?.id ?? "", view: 2, producer: PRODUCER };
+      node.lost.push({ ...lost, time: NOW, transactions: 4, reason: "laterView", winner });
+    }
+
+    function addSilenceAndEvidence(): void {
+      const seen = { view: 1, leader: PRODUCER, waiting: 0, peers: 1, stopped: [] };
+      for (let i = 0; i < 4; i++) {
+        const blocks = { [PRODUCER]: 3, [SILENT_ONE]: i === 0 ? 4 : 0 };
+        const faulty = i < 2 ? [] : [SILENT_ONE];
+        node.hour.push({ time: NOW + i * 5_000, transactions: 5, blocks, seen: { ...seen, faulty } });
+      }
+      node.evidence = () => EXAMPLE_EVIDENCE.evidence.map((each) => ({ ...each, producer: SILENT_ONE })) as never;
+    }
+
     beforeAll(async () => {
       browser = await openBrowser();
       node.producers = () => [
@@ -43,6 +66,8 @@ describe.skipIf(CHROMIUM === undefined)(
       ];
       for (let i = 0; i < 3; i++) node.add();
       node.finalize();
+      addForks();
+      addSilenceAndEvidence();
       server = await serve(node);
     });
     afterAll(async () => {
@@ -57,16 +82,6 @@ describe.skipIf(CHROMIUM === undefined)(
     }
 
     it("the view of forks is a tree with a row for each block, branches beside the chain, and lost branches below", async () => {
-      const forkAt = (height: number, id: string, onBestChain: boolean, children: ForkView[] = []): ForkView => {
-        const rest = { parent: "", view: 1, producer: PRODUCER, time: NOW, transactions: 1, isHead: id === "d1" };
-        for (const child of children) Object.assign(child, { parent: id });
-        return { height, id, ...rest, onBestChain, children };
-      };
-      node.forks = () =>
-        forkAt(3, "a1", true, [forkAt(4, "b1", true, [forkAt(5, "d1", true)]), forkAt(4, "b2", false)]);
-      const lost = { height: 2, id: "1057".repeat(16), parent: node.chain[1]?.id ?? "", view: 1, producer: SILENT_ONE };
-      const winner = { height: 2, id: node.chain[2]?.id ?? "", view: 2, producer: PRODUCER };
-      node.lost.push({ ...lost, time: NOW, transactions: 4, reason: "laterView", winner });
       const page = await open("#/forks");
       const [now, before] = [page.locator(".forks").nth(0), page.locator(".forks").nth(1)];
       await before.waitFor();
@@ -85,13 +100,6 @@ describe.skipIf(CHROMIUM === undefined)(
     });
 
     it("a silent or Byzantine producer is named in words and in the picture, and its name is shown as text", async () => {
-      const seen = { view: 1, leader: PRODUCER, waiting: 0, peers: 1, stopped: [] };
-      for (let i = 0; i < 4; i++) {
-        const blocks = { [PRODUCER]: 3, [SILENT_ONE]: i === 0 ? 4 : 0 };
-        const faulty = i < 2 ? [] : [SILENT_ONE];
-        node.hour.push({ time: NOW + i * 5_000, transactions: 5, blocks, seen: { ...seen, faulty } });
-      }
-      node.evidence = () => EXAMPLE_EVIDENCE.evidence.map((each) => ({ ...each, producer: SILENT_ONE })) as never;
       const page = await open("#/producers");
       const row = page.locator("#shown tbody tr", { hasText: MARKUP });
       await row.waitFor();
@@ -113,6 +121,8 @@ describe.skipIf(CHROMIUM === undefined)(
         signature: new Uint8Array(64),
       });
       const evidence = toBase64Url(encodeBlockEvidence(signAt(0), signAt(Number.MAX_SAFE_INTEGER)));
+      const before = node.evidence;
+      onTestFinished(() => void (node.evidence = before));
       node.evidence = () =>
         EXAMPLE_EVIDENCE.evidence.map((each) => ({ ...each, kind: "twoBlocks", evidence })) as never;
       const page = await open("#/producers");
