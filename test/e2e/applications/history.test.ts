@@ -7,21 +7,22 @@ import { newSigner } from "../../../src/client/index.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
 import type { NodeApi } from "../../../src/node/api.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
-import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
+import { runBuilt } from "../../fixtures/builtPackage.ts";
+import { packOnce } from "../../fixtures/packOnce.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { blocksOf, readGuide } from "../guides/page.ts";
-import { start } from "./startedNode.ts";
+import { start } from "./builtNode.ts";
 
 const root = scratchDirectory();
-writeProject(root, blocksOf(readGuide("history")).find(({ language }) => language === "ts")?.text ?? "");
+const SOURCE = blocksOf(readGuide("history")).find(({ language }) => language === "ts")?.text ?? "";
+writeProject(root, SOURCE);
 writeFileSync(
   join(root, "next.ts"),
   `import first from "./application.ts";
 export default first.nextVersion({}, { assets: (asset) => ({ ...asset, isInsured: true }) });`,
 );
 
-const node = (...args: readonly string[]) => runProgram(process.execPath, args, { cwd: root, withinMs: 120_000 });
-const cairn = (line: string) => node(CAIRN, ...line.split(" "));
+const cairn = (line: string) => runBuilt(line.split(" "), root);
 
 /** The first versions of the lamp, as a light client proves them with the genesis of a node's directory. */
 async function provenVersions(dir: string, url: string): Promise<readonly unknown[]> {
@@ -39,7 +40,7 @@ async function expectSameInThread(api: NodeApi): Promise<void> {
 }
 
 test("A dry run shows what an operation would do, and leaves no trace on the node", async () => {
-  await cairn("pack application.ts");
+  await packOnce(SOURCE, join(root, "assets-1.cairn"));
   await cairn(`testnet net --producers 1 --base-port ${await reservePorts()} --application assets-1.cairn`);
   const { client, url, api } = await start(join(root, "net/node0"));
   const signer = await newSigner();
@@ -78,7 +79,8 @@ test.each([
   "The history of %s code is equal on all nodes through an upgrade, comes with a snapshot and a recovery, and is proven",
   async (net, flag) => {
     const port = await reservePorts();
-    await cairn(`pack application.ts --out ${net}1.cairn${flag}`);
+    if (net === "isolated") await packOnce(SOURCE, join(root, `${net}1.cairn`));
+    else await cairn(`pack application.ts --out ${net}1.cairn${flag}`);
     await cairn(`pack next.ts --out ${net}2.cairn${flag}`);
     await cairn(`testnet ${net} --producers 2 --base-port ${port} --application ${net}1.cairn`);
     const nodes = await Promise.all([start(join(root, net, "node0")), start(join(root, net, "node1"))]);
@@ -172,7 +174,7 @@ test.each([
 );
 
 test("A history outlasts the pruning of its blocks, and its versions are still proven", async () => {
-  await cairn("pack application.ts --out kept.cairn");
+  await packOnce(SOURCE, join(root, "kept.cairn"));
   await cairn(`testnet kept --producers 1 --base-port ${await reservePorts()} --application kept.cairn`);
   const settings = { CAIRN_STORAGE_KEEP_BLOCKS: "1", CAIRN_STORAGE_SNAPSHOT_SECONDS: "1" };
   const { now } = Date;
@@ -180,7 +182,7 @@ test("A history outlasts the pruning of its blocks, and its versions are still p
   // The node keeps the function that it finds at its start.
   Date.now = () => now() + aheadMs;
   onTestFinished(() => void (Date.now = now));
-  const pruned = await start(join(root, "kept/node0"), undefined, settings);
+  const pruned = await start(join(root, "kept/node0"), settings);
   const signer = await newSigner();
   const [app, me] = [pruned.client.for("assets", { signer }), signer.publicKey];
   const first = await app.outcome({ give: { id: "lamp", to: me } });

@@ -1,10 +1,22 @@
 /** Starts the node of a directory in this process, with its HTTP server, until the test ends. */
 import { expect, onTestFinished } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
-import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
-import { SILENT, startHttp, startNode } from "../../../src/index.ts";
+import type * as Directories from "../../../src/directory/nodeDirectory.ts";
+import type * as Cairn from "../../../src/index.ts";
 
-export async function start(
+export type NodeLibrary = typeof Cairn & typeof Directories;
+
+/** Starts a node from the sources. */
+export async function start(dir: string, onProgress?: (doing: string) => void, environment?: Record<string, string>) {
+  const sources = {
+    ...(await import("../../../src/index.ts")),
+    ...(await import("../../../src/directory/nodeDirectory.ts")),
+  };
+  return startNodeOf(sources, dir, onProgress, environment);
+}
+
+export async function startNodeOf(
+  { readNodeDirectory, SILENT, startHttp, startNode }: NodeLibrary,
   dir: string,
   onProgress = (_doing: string): void => undefined,
   environment: Record<string, string> = {},
