@@ -8,7 +8,7 @@ test("money is neither lost nor made, even after crashes and partitions", () => 
     // Before a release, remove these three options to get 20 longer runs.
     seed: 6,
     seeds: 1,
-    durationMs: 3_000,
+    durationMs: 5_000,
     initialState: ([issuer]) => ({ issuer }),
     next: (random, authors) =>
       random.chance(0.3)
