@@ -1,6 +1,7 @@
 /** Vitest runs this before each test file. */
 import fc from "fast-check";
 import { afterAll } from "vitest";
+import "./fixtures/byteEquality.ts";
 import { releaseResources } from "./fixtures/resources.ts";
 
 // Property tests draw the same cases in every run. With the variable PROPERTY_SEED they draw others.

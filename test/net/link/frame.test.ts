@@ -32,8 +32,11 @@ function split(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
 
 const sizes = fc.array(fc.oneof(fc.nat(40), fc.nat(3_000), fc.nat(150_000)), { minLength: 1, maxLength: 12 });
 const cuts = fc.array(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), { maxLength: 40 });
-const payloadOf = (size: number, salt: number): Uint8Array =>
-  new Uint8Array(size).map((_, i) => (i * 31 + salt) & 0xff);
+
+function payloadOf(size: number, salt: number): Uint8Array {
+  const period = new Uint8Array(256).map((_, i) => (i * 31 + salt) & 0xff);
+  return new Uint8Array(Buffer.alloc(size, period));
+}
 
 describe("reading frames", () => {
   test("The same frames result, however the bytes are split", () => {
