@@ -13,6 +13,7 @@ It shares no line with the TypeScript implementation: that both agree on every v
 
 import argparse
 import base64
+import functools
 import hashlib
 import json
 import random
@@ -83,6 +84,7 @@ def has_small_order(point):
     return point_equal(point_multiply(8, point), (0, 1, 1, 0))
 
 
+@functools.lru_cache(maxsize=4096)  # Proofs of one chain repeat the signatures of its changes.
 def verify_signature(key, digest, signature):
     """As strict as every node: see "Signatures" in docs/proofs.md."""
     a, r = point_decompress(key), point_decompress(signature[:32])

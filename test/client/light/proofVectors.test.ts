@@ -52,13 +52,26 @@ const CHECKS: Readonly<Record<string, (value: unknown, genesis: TrustedGenesis) 
   },
 };
 
+const anchors = new Map<Vector, TrustedGenesis>();
+
+/** Returns the genesis of a vector with the changes of the producers that are known before its proof. */
+function getAnchor(vector: Vector): TrustedGenesis {
+  let trusted = anchors.get(vector);
+  if (trusted !== undefined) return trusted;
+  trusted = trustedGenesis(genesis[vector.genesis]);
+  for (const each of vector.producers ?? []) {
+    const known = checkProducersProof(each, trusted);
+    if (!known.ok) throw new Error(known.error.detail);
+    trusted = buildTrustAnchor(trusted, known.value.changes);
+  }
+  anchors.set(vector, trusted);
+  return trusted;
+}
+
 /** @returns what the proof shows; undefined if it is invalid */
-async function shown(
-  proof: unknown,
-  { genesis: of, producers = [] }: Vector,
-): Promise<Readonly<Record<string, unknown>> | undefined> {
+async function shown(proof: unknown, vector: Vector): Promise<Readonly<Record<string, unknown>> | undefined> {
   const { format } = (proof ?? {}) as { readonly format?: string };
-  let trusted = trustedGenesis(genesis[of]);
+  const trusted = trustedGenesis(genesis[vector.genesis]);
   if (format === EVIDENCE_FORMAT) {
     const verdict = await checkEvidence(proof, trusted);
     return verdict.ok ? { height: verdict.height, ids: [verdict.first.id, verdict.second.id] } : undefined;
@@ -67,13 +80,7 @@ async function shown(
     const verdict = await checkProducerEvidence(proof, trusted);
     return verdict.ok ? (verdict.evidence as unknown as Readonly<Record<string, unknown>>) : undefined;
   }
-  const check = CHECKS[format ?? ""];
-  for (const each of producers) {
-    const known = checkProducersProof(each, trusted);
-    if (!known.ok) throw new Error(known.error.detail);
-    trusted = buildTrustAnchor(trusted, known.value.changes);
-  }
-  const checked = check?.(proof, trusted);
+  const checked = CHECKS[format ?? ""]?.(proof, getAnchor(vector));
   return checked?.ok === true && checked.value.claims.every(verifySignature) ? checked.value : undefined;
 }
 

@@ -2,11 +2,9 @@
  * Answers of running nodes, saved after an upgrade. `cairn` and the verifier in Python check them with the genesis alone,
  * say what they prove, and refuse a file that says something else or answers another question.
  */
-import { execFile, spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
@@ -18,9 +16,9 @@ import { listen } from "../../fixtures/byzantineServer.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { SHOP } from "../../fixtures/shop.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
+import { usePythonVerifier, type Verdict } from "./pythonVerifier.ts";
 
-const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));
-const hasPython = spawnSync("python3", ["--version"]).status === 0;
+const runPython = usePythonVerifier();
 
 type Json = Record<string, unknown>;
 let root = "";
@@ -99,25 +97,13 @@ afterAll(async () => {
   for (const node of [kv, shop]) await node.stop();
 });
 
-interface Verdict {
-  readonly status: number;
-  readonly out: string;
-}
-
 /** Verdicts of `cairn` and of the verifier in Python. @param name of a saved file, or of the one that `file` replaces */
 async function verdicts(name: string, flags: readonly string[] = [], file = fileOf(name)): Promise<Verdict[]> {
   const path = join(root, "file.json");
   writeFileSync(path, JSON.stringify(file));
   const args = [path, "--genesis", saved.get(name)?.node.genesisFile as string, ...flags];
   const ours = await cairn("kv", "verify", ...args, "--json");
-  if (!hasPython) return [ours];
-  // The nodes of this process must go on while Python runs.
-  const python = await new Promise<Verdict>((resolve) => {
-    execFile("python3", ["-B", PYTHON, ...args], (error, out, err) =>
-      resolve({ status: err === "" ? Number(error?.code ?? 0) : -1, out: out + err }),
-    );
-  });
-  return [ours, python];
+  return runPython === undefined ? [ours] : [ours, await runPython(args)];
 }
 
 async function expectAll(status: number, ...given: Parameters<typeof verdicts>): Promise<Verdict[]> {

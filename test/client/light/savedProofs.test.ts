@@ -3,11 +3,9 @@
  * client, which the page for files uses, `cairn`, and the verifier in Python. The chain began with three producers under
  * Raft and has four under BFT, so nothing holds without the changes of the producers.
  */
-import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
 import { checkSaved, LightClient } from "../../../src/client/light/index.ts";
@@ -19,9 +17,9 @@ import { scratchDirectory } from "../../fixtures/resources.ts";
 import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
 import { createDirectorySource } from "../../../src/inspect/source/chainSource.ts";
 import { forksRoute } from "../../../src/api/chain.ts";
+import { usePythonVerifier } from "./pythonVerifier.ts";
 
-const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));
-const hasPython = spawnSync("python3", ["--version"]).status === 0;
+const runPython = usePythonVerifier();
 const root = scratchDirectory();
 const dir = join(root, "chain");
 const genesis = join(dir, "genesis.json");
@@ -100,7 +98,7 @@ async function verdicts(bytes: string | Buffer, { changes, withPython = false }:
   const command = bytes.toString().includes("cairn-producer-evidence-1") ? "audit" : "tx";
   const given = [file, "--genesis", genesis, ...(changes === undefined ? [] : ["--producers", changes])];
   const { status } = await run(command, "verify", ...given);
-  const python = withPython && hasPython ? [spawnSync("python3", [PYTHON, ...given]).status] : [];
+  const python = withPython && runPython ? [(await runPython(given)).status] : [];
   return [status, ...python].map((each) => each === 0);
 }
 
