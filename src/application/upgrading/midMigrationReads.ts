@@ -3,15 +3,9 @@
  */
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
 import { ConvertingPhaseState } from "./convertingPhase.ts";
-import { isEntryAwaitingRewrite, isScanUnfinished, readMigrationProgress } from "./migrationRecord.ts";
+import { isEntryAwaitingRewrite, readMigrationProgress } from "./migrationRecord.ts";
 
 type Readable = Pick<StateView, "get">;
-
-/** Whether the migration is still rewriting entries, so that old and new storage formats coexist. */
-export function hasMixedEntryFormats(state: Readable): boolean {
-  const migration = readMigrationProgress(state);
-  return migration?.phase === "converting" && migration.passes.some(isScanUnfinished);
-}
 
 /**
  * Returns a state view that shows rebuilt indexes under their final keys, even while they have a temporary prefix.

@@ -7,7 +7,7 @@
  */
 import type { Connection } from "../connection.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
-import { hasMixedEntryFormats } from "../../application/upgrading/midMigrationReads.ts";
+import { isScanUnfinished, readMigrationProgress } from "../../application/upgrading/migrationRecord.ts";
 import { fromBinaryString } from "../../../base/bytes.ts";
 import { packChanges } from "./derivedWritePacking.ts";
 import type { PackedChange } from "./derivedWritePacking.ts";
@@ -104,7 +104,9 @@ export class ChangedKeyLog {
     const applied = this.#statements.applied.get();
     if (applied === undefined) return undefined;
     const { height, from } = applied;
-    if (hasMixedEntryFormats({ get: (key) => this.#statements.get.get(fromBinaryString(key)) }))
+    const migration = readMigrationProgress({ get: (key) => this.#statements.get.get(fromBinaryString(key)) });
+    // While a migration rewrites entries, old and new storage formats coexist.
+    if (migration?.phase === "converting" && migration.passes.some(isScanUnfinished))
       return { height, changes: packChanges([]), next: place, isWithheld: true };
     if (place.kind === "entries") return this.#readEntriesPage(height, place.after, place.since ?? height);
     if (place.above >= height) return { height, changes: packChanges([]), next: undefined };
