@@ -23,7 +23,7 @@ let node: RunningNode;
 let ids: Record<"deleted" | "kept", string>;
 
 beforeAll(async () => {
-  await fillNode(dir, BLOCKS);
+  await fillNode(dir, BLOCKS, { "p2p.listen": "127.0.0.1:0" });
   const chain = ChainReader.open(dir);
   const idAt = (height: number) =>
     toHex(decodeStoredBlock(chain.file, chain.readBlockAt(height)!).transactionIds.subarray(0, 32));
@@ -31,6 +31,7 @@ beforeAll(async () => {
   chain.close();
   cpSync(dir, join(dir, "..", "other"), { recursive: true });
   deleteBlocks(dir, FIRST);
+  cpSync(dir, join(dir, "..", "damaged"), { recursive: true });
   node = await startIn(dir);
 });
 afterAll(() => node.stop());
@@ -62,7 +63,6 @@ it("a transaction of a deleted block may be in the chain, and one that never cam
 });
 
 it("a node without the first blocks tells which transactions are absent, also after it has deleted more", async () => {
-  await node.stop(); // the other node listens on the same port
   const other = join(dir, "..", "other");
   const first = 50;
   deleteBlocks(other, first);
@@ -86,13 +86,13 @@ it("a node without the first blocks tells which transactions are absent, also af
 });
 
 it("the summary of deleted blocks is verified", async () => {
-  await node.stop();
-  const database = new Database(join(dir, "chain.db"));
+  const damaged = join(dir, "..", "damaged");
+  const database = new Database(join(damaged, "chain.db"));
   const { height, frontier, path } = database.prepare("SELECT * FROM deleted").get() as StoredDeletedIds;
   const changed = Buffer.from(frontier);
   changed[changed.length - 1]! ^= 1;
   database.prepare("UPDATE deleted SET frontier = ?, crc = ?").run(changed, computeRowChecksum(height, changed, path));
   database.close();
-  const report = await verifyNode(dir);
+  const report = await verifyNode(damaged);
   expect(report).toMatchObject({ ok: false, fault: { kind: "history root", height: FIRST } });
 });

@@ -1,22 +1,35 @@
 import Database from "better-sqlite3";
 import { closeSync, ftruncateSync, openSync, readFileSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import type { StorageError } from "../../../src/storage/types.ts";
-import { block, blockId, CHAIN_ID, irreversible, makeChain, openChain, removeDirectory } from "../fixtures.ts";
+import {
+  block,
+  blockId,
+  CHAIN_ID,
+  copyDirectory,
+  irreversible,
+  makeChain,
+  openChain,
+  removeDirectory,
+} from "../fixtures.ts";
 
+let original: string;
 let dir: string;
 let file: string;
 const COUNT = 40;
 
-beforeEach(async () => {
-  dir = makeChain();
-  file = join(dir, "chain.db");
-  const { store } = await openChain(dir);
+beforeAll(async () => {
+  original = makeChain();
+  const { store } = await openChain(original);
   const blocks = Array.from({ length: COUNT }, (_, i) => block(i + 1, "main", 5_000));
   store.persist({ token: 1, blocks, irreversible: irreversible(COUNT - 10) });
   await store.close();
+});
+beforeEach(() => {
+  dir = copyDirectory(original);
+  file = join(dir, "chain.db");
 });
 afterEach(() => removeDirectory(dir));
 

@@ -60,6 +60,14 @@ class Opened {
   }
 }
 
+/** Reads the journal without most of its preallocated zeros, for tests that write hundreds of copies. */
+function readUsedPart(): Buffer {
+  const bytes = readFileSync(file);
+  const kept = 32 * 1024;
+  expect(bytes.subarray(kept).some((byte) => byte !== 0)).toBe(false);
+  return bytes.subarray(0, kept);
+}
+
 /** Reads a journal with these bytes, when chain.db notes a journal with this salt. */
 function found(bytes: Buffer, salt: Buffer, settled = 0): Pick<RecoveredWrites, "writes" | "lost"> {
   const at = join(dir, "found");
@@ -78,7 +86,7 @@ describe("a journal after a crash", () => {
   beforeEach(async () => {
     const opened = new Opened();
     for (let number = 1; number <= LAST; number++) await opened.append(number);
-    whole = readFileSync(file);
+    whole = readUsedPart();
     ends = Array.from({ length: LAST + 1 }, (_, number) =>
       number === 0 ? 0 : whole.indexOf(writeOf(number)) + writeOf(number).length,
     );
@@ -194,12 +202,12 @@ test("a power loss that keeps only some sectors of a write loses no confirmed wr
   for (const settled of [0, 7]) {
     if (settled > 0) opened.journal.releaseUpTo(settled); // its room is used again
     while (number < settled + 3) await opened.append(++number, writeOf(number, 700));
-    const before = readFileSync(file);
+    const before = readUsedPart();
     // The first leaves at once, the others together when it is on the disk: they are what is being written.
     const durable = number + 1;
     for (let i = 0; i < 4; i++) opened.journal.append(++number, writeOf(number, 900));
     await opened.until(() => opened.durable === number);
-    const after = readFileSync(file);
+    const after = readUsedPart();
     after.copy(before, 0, 0, after.indexOf(writeOf(durable, 900)) + 900);
     const sectors = Math.ceil(8_000 / SECTOR);
     fc.assert(
@@ -226,9 +234,9 @@ test("a torn write in reused room raises no alarm, because the newest record bef
   for (let number = 1; number <= 4; number++) await opened.append(number, writeOf(number, 3_000));
   for (let number = 5; number <= 9; number++) {
     opened.journal.releaseUpTo(number - 1);
-    const before = readFileSync(file);
+    const before = readUsedPart();
     await opened.append(number);
-    const after = readFileSync(file);
+    const after = readUsedPart();
     const begin = after.findIndex((byte, at) => byte !== before[at]);
     for (let cut = begin + 1; cut < after.indexOf(writeOf(number)) + 20; cut++) {
       const torn = Buffer.concat([after.subarray(0, cut), before.subarray(cut)]);

@@ -14,34 +14,29 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { beforeAll, beforeEach, expect, test } from "vitest";
 import { NodeDatabases } from "../../../src/node/disk/nodeDatabases.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import { getJournalPath } from "../../../src/storage/chain/journal.ts";
-import { CHAIN_ID, crashedAfter, makeChain, openChain, openDerived, removeDirectory } from "../fixtures.ts";
+import { CHAIN_ID, copyDirectory, crashedAfter, makeChain, openChain, openDerived } from "../fixtures.ts";
 import { derivedWrite } from "../sequence.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const record = (name: string) => ({ blocks: [], record: Buffer.from(name) });
 const LATEST = "vote 3";
 
-let made: string[];
+let killed: string;
+/** Directory of another node, which was killed after four votes. */
+let other: string;
 /** Directory as `kill -9` leaves it, after three votes that chain.db does not have yet. */
 let dir: string;
 
-async function killedAfter(...names: string[]): Promise<string> {
-  const chain = makeChain();
-  const copy = await crashedAfter(chain, names.map(record));
-  made.push(chain, copy);
-  return copy;
-}
-
-beforeEach(async () => {
-  made = [];
-  dir = await killedAfter("vote 1", "vote 2", LATEST);
+beforeAll(async () => {
+  killed = await crashedAfter(makeChain(), ["vote 1", "vote 2", LATEST].map(record));
+  other = await crashedAfter(makeChain(), ["other 1", "other 2", "other 3", "other 4"].map(record));
 });
-afterEach(() => made.forEach(removeDirectory));
+beforeEach(() => void (dir = copyDirectory(killed)));
 
 interface Start {
   readonly record: string;
@@ -60,7 +55,6 @@ async function start(then: readonly string[] = []): Promise<Start> {
 /** Moves files to a directory on another disk, with links in their old places. */
 function move(names: readonly string[]): void {
   const disk = scratchDirectory();
-  made.push(disk);
   for (const name of names) renameSync(join(dir, name), join(disk, name));
   symlinkSync(join(disk, "chain.db"), join(dir, "chain.db"));
 }
@@ -89,7 +83,6 @@ test("chain.db without its log knows that it needs a journal, also if another pr
   reading.pragma("schema_version");
   dir = await crashedAfter(chain, [record(LATEST)]);
   reading.close();
-  made.push(chain, dir);
   for (const name of ["chain.db-wal", "chain.db-shm", "chain.journal"]) rmSync(join(dir, name));
   expect(await start()).toEqual({ record: "missing", told: ["missing"] });
 });
@@ -122,7 +115,6 @@ test("a journal that is set aside does not replace an earlier one", async () => 
 });
 
 test.each(["another node", "an empty file"])("the votes of %s in place of the journal are not taken", async (what) => {
-  const other = await killedAfter("other 1", "other 2", "other 3", "other 4");
   if (what === "an empty file") writeFileSync(getJournalPath(dir), "");
   else copyFileSync(getJournalPath(other), getJournalPath(dir));
   expect(await start()).toEqual({ record: "missing", told: ["foreign"] });
@@ -131,7 +123,6 @@ test.each(["another node", "an empty file"])("the votes of %s in place of the jo
 });
 
 test("another node's journal is not taken by a node that was stopped in order", async () => {
-  const other = await killedAfter("other 1", "other 2", "other 3", "other 4");
   await start();
   copyFileSync(getJournalPath(other), getJournalPath(dir));
   expect(await start()).toEqual({ record: "missing", told: ["foreign"] });
@@ -139,7 +130,6 @@ test("another node's journal is not taken by a node that was stopped in order", 
 
 test("an older journal of the same run does not go with a later chain.db", async () => {
   const chain = makeChain();
-  made.push(chain);
   const { store, told } = await openChain(chain);
   const persist = async (token: number): Promise<void> => {
     store.persist({ token, ...record(`vote ${token}`) });
@@ -149,7 +139,6 @@ test("an older journal of the same run does not go with a later chain.db", async
   const older = readFileSync(getJournalPath(chain));
   for (const token of [2, 3, 4]) await persist(token);
   dir = scratchDirectory();
-  made.push(dir);
   for (const name of readdirSync(chain)) writeFileSync(join(dir, name), readFileSync(join(chain, name)));
   await store.close();
   const current = readFileSync(getJournalPath(dir));
@@ -161,17 +150,13 @@ test("an older journal of the same run does not go with a later chain.db", async
 
 test("an unneeded journal beside a link to chain.db is renamed once", async () => {
   move(["chain.db", "chain.db-wal", "chain.db-shm", "chain.journal"]);
-  copyFileSync(
-    getJournalPath(await killedAfter("other 1", "other 2", "other 3", "other 4")),
-    join(dir, "chain.journal"),
-  );
+  copyFileSync(getJournalPath(other), join(dir, "chain.journal"));
   expect(await start()).toEqual({ record: LATEST, told: [] });
   expect(await start()).toEqual({ record: LATEST, told: [] });
 });
 
 test("an older chain.db does not go with a later journal", async () => {
   const chain = makeChain();
-  made.push(chain);
   for (const name of ["chain.db-wal", "chain.db-shm"]) rmSync(join(dir, name));
   copyFileSync(join(chain, "chain.db"), join(dir, "chain.db"));
   expect(await start()).toEqual({ record: "missing", told: ["foreign"] });

@@ -6,7 +6,6 @@ import { decodePosition, sortEntries, WORDS_PER_ENTRY } from "../../../src/stora
 import { INDEX_FORMAT, getIndexDbPath } from "../../../src/storage/derived/indexSegments.ts";
 import { FLUSH_ENTRIES, TransactionIndex } from "../../../src/storage/derived/transactionIndex.ts";
 import type { Connection } from "../../../src/storage/connection.ts";
-import type { TransactionPlace } from "../../../consensus/replica/types.ts";
 import { CHAIN_ID } from "../fixtures.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -37,30 +36,33 @@ function finishUpkeep(): void {
   while (index.runMaintenance(true));
 }
 
-/** Ids added to the index and to a map from id to where it is. */
+/** Adds blocks of random ids to the index, and remembers them. */
 class Model {
-  readonly positions = new Map<string, TransactionPlace>();
+  readonly #blocks: Buffer[] = [];
   height = 0;
+  size = 0;
 
   addBlock(count: number): void {
-    this.height++;
     const ids = randomBytes(32 * count);
+    this.height = this.#blocks.push(ids);
+    this.size += count;
     index.add([{ height: this.height, transactionIds: ids }]);
-    for (let at = 0; at < count; at++) {
-      this.positions.set(ids.toString("hex", at * 32, at * 32 + 32), { height: this.height, index: at });
-    }
   }
 
   /** Looks up every `step`th id. */
   expectAllFound(step: number): void {
     let at = 0;
-    for (const [id, position] of this.positions) if (at++ % step === 0) expect(index.lookup(id)).toEqual([position]);
+    for (const [below, ids] of this.#blocks.entries()) {
+      for (; at < ids.length / 32; at += step)
+        expect(index.lookup(ids.toString("hex", at * 32, at * 32 + 32))).toEqual([{ height: below + 1, index: at }]);
+      at -= ids.length / 32;
+    }
   }
 }
 
 test("each of 300,000 random ids is found, during merges, after them and after reopening", () => {
   const model = new Model();
-  while (model.positions.size < 300_000) {
+  while (model.size < 300_000) {
     model.addBlock(997);
     if (model.height % 7 === 0) index.flush();
     index.runMaintenance(true);
