@@ -1,7 +1,7 @@
 /** `cairn recover` on the directories of five producers with one chain. The nodes that answer run in this process. */
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { buildRecoveryGenesis } from "../../src/recovery/successorChain.ts";
@@ -70,6 +70,11 @@ beforeAll(async () => {
   expect(createNetwork(join(root, "net"), { ...plan, engine: "raft", time: TIME })).toMatchObject({ ok: true });
   await fill("node3", 20, 0);
   await fill("node4", 20, 1);
+  cpSync(join(root, "net"), join(root, "filled"), { recursive: true });
+});
+beforeEach(() => {
+  rmSync(join(root, "net"), { recursive: true });
+  cpSync(join(root, "filled"), join(root, "net"), { recursive: true });
 });
 
 let running: RunningNode[] = [];
@@ -177,7 +182,8 @@ test("recover finds a producer that has moved, gives it the address at which it 
 describe("The new chain", () => {
   const flags = [...LOST, "--producer", "node4"];
 
-  test("recover makes one new chain, only with --confirm, and gives it the state", async () => {
+  /** recover makes one new chain, only with --confirm, and gives it the state. */
+  async function recoverOnce(): Promise<void> {
     await run("net/node3");
     const first = await recover("node4", ...flags);
     const found = JSON.parse((await recover("node4", ...flags, "--json")).out);
@@ -205,7 +211,8 @@ describe("The new chain", () => {
 
     const again = await recover("node4", ...flags, "--confirm", "--out", "second");
     expect([again.status, again.err]).toEqual([1, expect.stringContaining(`"newChainId":"${chainId}"`)]);
-  });
+    await running.pop()?.stop();
+  }
 
   /** Checks that a node knows the transactions in the last block of the old chain, which was not proven irreversible. */
   async function knowsEarlier(node: RunningNode): Promise<void> {
@@ -225,7 +232,8 @@ describe("The new chain", () => {
       root,
     );
 
-  test("Nodes of a recovered chain begin with the old chain's state, also after state.db was deleted", async () => {
+  /** Nodes of a recovered chain begin with the old chain's state, also after state.db was deleted. */
+  async function startWithOldState(): Promise<void> {
     const key = ["--key", "net/node4/node.key", "--vote-record", "first"];
     expect(await init("new", ...key)).toMatchObject({ status: 0, out: expect.stringContaining("a producer of chain") });
     const dir = join(root, "new");
@@ -256,9 +264,10 @@ describe("The new chain", () => {
     await isWhole(false); // by the snapshot
     for (const name of ["state.db", "snapshots"]) rmSync(join(dir, name), { recursive: true });
     await expect(run("new")).rejects.toThrow(/genesis.state is missing: this chain began with/);
-  });
+  }
 
-  test("A node of a recovered chain is refused if its first state does not match the genesis", async () => {
+  /** A node of a recovered chain is refused if its first state does not match the genesis. */
+  async function refuseOtherState(): Promise<void> {
     const file = join(root, "recovered/genesis.state");
     const bytes = readFileSync(file);
     writeFileSync(file, Buffer.from(bytes).fill(1, 400, 401));
@@ -272,6 +281,12 @@ describe("The new chain", () => {
     expect(existsSync(join(root, "other"))).toBe(false);
     rmSync(file);
     expect(await init("other")).toMatchObject({ status: 3, err: expect.stringContaining("belongs beside it") });
+  }
+
+  test("recover makes a new chain whose nodes begin with the old chain's state, and with no other", async () => {
+    await recoverOnce();
+    await startWithOldState();
+    await refuseOtherState();
   });
 
   /** Makes the genesis of a chain that continues block 5 of another one. */
@@ -339,16 +354,17 @@ test("Under BFT a new chain continues the greatest certified block, since it may
 
 test("After a change from BFT to Raft, recover keeps an uncommitted block, and the new chain uses Raft", async () => {
   const names = ["changed/node0", "changed/node1"];
+  const firstPort = BASE_PORT + 70;
   const shape = { transactionsPerBlock: 1, valueBytes: 9, blocksPerCertificate: 2, signed: false, blocks: 14 };
   const changes = [{ height: 9, producers: [0, 1, 2, 3], engine: "raft" }] as const;
   for (const [index, name] of names.entries()) {
     const dir = join(root, name);
-    await makeChain(dir, { ...shape, engine: "bft", changes, reversible: index });
+    await makeChain(dir, { ...shape, engine: "bft", changes, reversible: index, firstPort });
     const settings = {
       "p2p.listen": `127.0.0.1:${BASE_PORT + 80 + index}`,
       "p2p.peers": [`127.0.0.1:${BASE_PORT + 81}`],
     };
-    const node = { genesis: chainGenesis("bft"), key: PRODUCER_KEYS.bft[index] as NodeKey, settings };
+    const node = { genesis: chainGenesis("bft", 4, firstPort), key: PRODUCER_KEYS.bft[index] as NodeKey, settings };
     expect(createNodeDirectory(`${dir}-files`, node).ok).toBe(true);
     for (const file of ["config.toml", "node.key"]) cpSync(join(`${dir}-files`, file), join(dir, file));
   }

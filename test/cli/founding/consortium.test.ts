@@ -1,7 +1,7 @@
 /** Real nodes of a founded private BFT chain: their operators rotate keys while the chain runs. */
 import { cpSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, test, vi } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
@@ -10,7 +10,7 @@ import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 const root = scratchDirectory();
 const PATIENCE = { timeout: 30_000, interval: 10 };
 const running = new Map<string, Awaited<ReturnType<typeof open>>>();
-afterAll(() => Promise.all([...running.keys()].map(stop)));
+afterEach(() => Promise.all([...running.keys()].map(stop)));
 
 async function open(name: string) {
   const dir = join(root, name);
@@ -60,7 +60,8 @@ const isRetired = (name: string, key: string): boolean =>
   existsSync(join(root, name, `former-${key.slice(0, 12)}.key`));
 let basePort: number;
 
-test("Three founders who are all needed for a quorum can rotate a key after withdrawing a first attempt", async () => {
+/** Three founders who are all needed for a quorum can rotate a key after withdrawing a first attempt. */
+async function rotateFounderKey(): Promise<void> {
   basePort = await reservePorts();
   const names = ["a", "b", "c"];
   for (const [index, name] of names.entries())
@@ -90,9 +91,10 @@ test("Three founders who are all needed for a quorum can rotate a key after with
       .nodes.map(({ name }) => name),
   ).toEqual(names);
   expect(readdirSync(join(root, "a")).filter((file) => file.includes(".key"))).toHaveLength(2);
-});
+}
 
-test("A producer that misses the end of its key rotation switches to the new key when peers refuse the old one", async () => {
+/** A producer that misses the end of its key rotation switches to the new key when peers refuse the old one. */
+async function missEndOfRotation(): Promise<void> {
   const { key } = await cairn(`member d --address 127.0.0.1:${basePort + 6}`);
   await cairn("join d genesis.json --follower");
   await cairn(`followers admit a ${key}`);
@@ -126,10 +128,14 @@ test("A producer that misses the end of its key rotation switches to the new key
   await start("behind");
   await vi.waitUntil(() => isRetired("behind", key), PATIENCE);
   expect(keyOf("behind")).toBe(rotated);
+}
+
+test("Producers rotate their keys while the chain runs, also if one misses the end of its rotation", async () => {
+  await rotateFounderKey();
+  await missEndOfRotation();
 });
 
 test("The last approval of a producer's own removal succeeds, although the others cut that producer off", async () => {
-  await Promise.all([...running.keys()].map(stop));
   const names = ["x", "y", "z"];
   const port = await reservePorts();
   for (const [index, name] of names.entries()) await cairn(`member ${name} --address 127.0.0.1:${port + 2 * index}`);
@@ -145,4 +151,4 @@ test("The last approval of a producer's own removal succeeds, although the other
   const leaving = names.find((name) => name !== leader);
   const { proposal } = await cairn(`producers propose ${leader} --remove ${leaving} --out removal.json`);
   expect(await cairn(`producers approve ${proposal} ${leaving}`)).toMatchObject({ status: "active" });
-}, 50_000);
+});

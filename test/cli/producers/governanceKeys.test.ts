@@ -73,7 +73,8 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all(Object.keys(nodes).map(stop)));
 
-test("A member refuses a genesis from which the founder has left out its governance key", async () => {
+/** A member refuses a genesis from which the founder has left out its governance key. */
+async function joinTrueGenesis(): Promise<void> {
   const altered = genesis();
   delete altered.producers[0].governanceKey;
   writeFileSync(join(root, "altered.json"), JSON.stringify(altered));
@@ -82,9 +83,10 @@ test("A member refuses a genesis from which the founder has left out its governa
   for (const name of NAMES) await json(`join ${name} genesis.json --yes`);
   await Promise.all(NAMES.map(start));
   await allVote();
-});
+}
 
-test("A proposal changes a limit and a name, and a light client follows it", async () => {
+/** A proposal changes a limit and a name, and a light client follows it. */
+async function changeLimitAndName(): Promise<void> {
   const { difference } = await decide("--limit blockTransactions=50 --rename west=sunset");
   expect(difference.limits).toEqual([{ name: "blockTransactions", from: "20000", to: "50" }]);
   expect((await decide("--rename sunset=west")).difference.edited).toMatchObject([{ to: { name: "west" } }]);
@@ -95,18 +97,20 @@ test("A proposal changes a limit and a name, and a light client follows it", asy
   await json(`kv put greeting hello --url ${url}`);
   const light = await LightClient.open(genesis(), [url]);
   expect(Buffer.from((await light.get("greeting")).value).toString()).toBe("hello");
-});
+}
 
-test("A governance key signs only after a yes, and needs no more than the genesis beside it", async () => {
+/** A governance key signs only after a yes, and needs no more than the genesis beside it. */
+async function signAsOfficer(): Promise<void> {
   mkdirSync(join(root, "officer"));
   cpSync(join(root, "genesis.json"), join(root, "officer/genesis.json"));
   const line = `producers propose officer --key west.key --limit blockTransactions=60 --url ${nodes.north.url}`;
   expect(await cairn(line)).toMatchObject({ status: EXIT.no, err: expect.stringContaining("--yes") });
   const { proposal } = await json(`${line} --yes`);
   expect(await json(`producers withdraw ${proposal} west --key west.key`)).toMatchObject({ status: "withdrawn" });
-});
+}
 
-test("A server that misreports the set in force gets no signature from a governance key", async () => {
+/** A server that misreports the set in force gets no signature from a governance key. */
+async function refuseFalseServer(): Promise<void> {
   const thief = (await json("keys generate thief.key")).key;
   const forward = async (request, response) => {
     const answer = await fetch(nodes.west.url + request.url);
@@ -130,33 +134,37 @@ test("A server that misreports the set in force gets no signature from a governa
     });
   expect((await cairn("producers approve theft.json west")).err).toContain("decides by its governance key");
   await json(`producers withdraw ${proposal} north --key north.key`);
-});
+}
 
-test("A limit returns to the value of the genesis, and a barred key cannot be admitted", async () => {
+/** A limit returns to the value of the genesis, and a barred key cannot be admitted. */
+async function restoreLimitAndBarKey(): Promise<void> {
   const { key } = await json("keys show thief.key");
   await json(`followers admit north ${key}`);
   await decide(`--limit transactionBytes=200000 --bar ${key}`);
   await decide("--limit transactionBytes=100000");
   await vi.waitUntil(async () => (await json("followers north")).followers[0].barred, PATIENCE);
   expect((await cairn(`followers admit north ${key}`)).err).toContain("--unbar");
-});
+}
 
-test("A producer of another name does not inherit a governance key unasked", async () => {
+/** A producer of another name does not inherit a governance key unasked. */
+async function refuseInheritedKey(): Promise<void> {
   const { key } = await json("keys generate east.key");
   const { err } = await cairn(`producers propose ${as("north")} --replace west=${key},east,127.0.0.1:${basePort + 20}`);
   expect(err).toContain("--governance-key east=KEY");
-});
+}
 
-test("A rotation needs no governance key on the server", async () => {
+/** A rotation needs no governance key on the server. */
+async function proposeRotation(): Promise<void> {
   const { key, replace } = await json("keys rotate west");
   expect((await json("keys show west/next.key")).key).toBe(key);
   const { proposal } = await json(
     `producers propose officer --key west.key --yes --replace ${replace} --url ${nodes.north.url}`,
   );
   await json(`producers withdraw ${proposal} west --key west.key`);
-});
+}
 
-test("A thief of a node key can neither propose, approve nor withdraw, and the member replaces the key", async () => {
+/** A thief of a node key can neither propose, approve nor withdraw, and the member replaces the key. */
+async function replaceStolenKey(): Promise<void> {
   const stolen = readNodeKeyFromDirectory(join(root, "west"));
   const { api, url } = nodes.north;
   const { chainId } = api.genesis;
@@ -192,18 +200,20 @@ test("A thief of a node key can neither propose, approve nor withdraw, and the m
   expect(difference.governanceKeys).toBeUndefined();
   await allVote();
   expect(api.producerSet().terms.clauses).toContain(`governanceKey/${key}=${genesis().producers[2].governanceKey}`);
-});
+}
 
-test("The other producers replace a lost governance key, and require signatures", async () => {
+/** The other producers replace a lost governance key, and require signatures. */
+async function replaceLostKey(): Promise<void> {
   await json("keys generate second.key");
   await decide("--governance-key west=second.key --limit signaturesRequired=true");
   expect((await cairn(`kv put a b --url ${nodes.south.url}`)).out).toContain("requires signatures");
   const { proposal } = await json(`producers propose ${as("north")} --limit signaturesRequired=false`);
   expect((await cairn(`producers approve ${proposal} ${as("west")}`)).err).toContain("decides for no current producer");
   expect(await json(`producers approve ${proposal} west --key second.key --yes`)).toMatchObject({ status: "active" });
-});
+}
 
-test("A recovered chain keeps the governance key of a member with a new node key, and replaces a lost one", async () => {
+/** A recovered chain keeps the governance key of a member with a new node key, and replaces a lost one. */
+async function recoverChain(): Promise<void> {
   await Promise.all(NAMES.map(stop));
   const { key } = await json("keys generate fresh.key");
   const producers = `--producer north --producer ${key},south,127.0.0.1:${basePort + 10} --governance-key north=east.key`;
@@ -213,4 +223,17 @@ test("A recovered chain keeps the governance key of a member with a new node key
     (await json("keys show east.key")).key,
     genesis().producers[1].governanceKey,
   ]);
-});
+}
+
+test("Governance keys decide a chain's changes from its founding to its recovery, and a stolen node key decides none", async () => {
+  await joinTrueGenesis();
+  await changeLimitAndName();
+  await signAsOfficer();
+  await refuseFalseServer();
+  await restoreLimitAndBarKey();
+  await refuseInheritedKey();
+  await proposeRotation();
+  await replaceStolenKey();
+  await replaceLostKey();
+  await recoverChain();
+}, 600_000);

@@ -48,7 +48,8 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all(nodes.map((node) => node.stop())));
 
-test("An upgrade from the first rules survives a restart of all nodes, and its last approval names the version", async () => {
+/** An upgrade from the first rules survives a restart of all nodes, and its last approval names the version. */
+async function upgradeAcrossRestart(): Promise<void> {
   const { proposal: id } = await json("producers propose net/node0 --upgrade");
   await everywhere((api) => api.proposals().length === 1);
   await Promise.all(nodes.splice(0).map((node) => node.stop()));
@@ -62,9 +63,10 @@ test("An upgrade from the first rules survives a restart of all nodes, and its l
   expect(status).toBe(EXIT.ok);
   await everywhere((api) => api.proposals()[0]?.state === "accepted" && api.producerSet().change === null);
   expect(nodes[2]?.api.blocks(1, 100).reduce((sum, { block }) => sum + block.transactions.count, 0)).toBe(1);
-});
+}
 
-test("propose --approve FILE succeeds if the nodes have already made the change in the file", async () => {
+/** propose --approve FILE succeeds if the nodes have already made the change in the file. */
+async function submitFinishedChange(): Promise<void> {
   expect((await cairn("producers approve proposal.json net/node2")).status).toBe(EXIT.ok);
   expect(await json(`producers propose --approve proposal.json ${asked(2)}`)).toMatchObject({
     status: "active",
@@ -72,9 +74,10 @@ test("propose --approve FILE succeeds if the nodes have already made the change 
     height: expect.any(Number),
     activeFrom: expect.any(Number),
   });
-});
+}
 
-test("approve runs the safety checks, and points out that a new key takes an existing producer's name", async () => {
+/** approve runs the safety checks, and points out that a new key takes an existing producer's name. */
+async function refuseUnsafeApproval(): Promise<void> {
   const { publicKey: key } = generateNodeKey();
   writeAtomically(join(root, "new.member.json"), JSON.stringify({ name: "node2", key, address: "127.0.0.1:1" }));
   const { proposal: id } = await json("producers propose net/node0 --replace node2=new.member.json --force");
@@ -82,9 +85,10 @@ test("approve runs the safety checks, and points out that a new key takes an exi
   expect(out).toMatch(new RegExp(`new key +node2 .* another key takes its name: ${key}[^]*forced`));
   expect([status, err]).toEqual([EXIT.no, expect.stringContaining("does not answer at 127.0.0.1:1")]);
   expect(nodes[1]?.api.proposals().at(-1)?.missing).toBe(1);
-});
+}
 
-test("A withdrawn proposal can be neither approved by its id nor submitted from its file", async () => {
+/** A withdrawn proposal can be neither approved by its id nor submitted from its file. */
+async function withdrawProposal(): Promise<void> {
   const { proposal: id, dependents } = await json("producers propose net/node0 --remove node1");
   expect(dependents.proposals).toEqual([{ id: nodes[0]?.api.proposals().at(-2)?.id, summary: expect.any(String) }]);
   expect((await cairn(`producers withdraw ${id} net/node0`)).out).toContain("was withdrawn by its proposer");
@@ -92,9 +96,10 @@ test("A withdrawn proposal can be neither approved by its id nor submitted from 
   const refused = { status: EXIT.no, err: expect.stringContaining("was withdrawn") };
   expect(await cairn(`producers approve ${id} net/node2`)).toMatchObject(refused);
   expect(await cairn("producers propose net/node2 --approve proposal.json")).toMatchObject(refused);
-});
+}
 
-test("An approver is told when the signature stays valid for longer than the proposal is open", async () => {
+/** An approver is told when the signature stays valid for longer than the proposal is open. */
+async function warnOfLastingApproval(): Promise<void> {
   const read = readNodeDirectory(join(root, "net/node0"), {});
   if (!read.ok) throw new Error(read.error.messages.join());
   const { chainId, proposal } = readProposal(join(root, "proposal.json"));
@@ -104,9 +109,10 @@ test("An approver is told when the signature stays valid for longer than the pro
   expect(nodes[1]?.api.publishProposal(signed).ok).toBe(true);
   const { out } = await cairn(`producers approve ${computeProposalId(chainId, signed)} net/node1`);
   expect(out).toMatch(/expires +\S+, but an approval stays valid until the producers change/);
-});
+}
 
-test("On a terminal, a proposal is signed only if the user answers yes", async () => {
+/** On a terminal, a proposal is signed only if the user answers yes. */
+async function declineOnTerminal(): Promise<void> {
   const { proposal: id } = await json("producers propose net/node0 --remove node2 --expires 1h");
   const before = readFileSync(join(root, "proposal.json"), "utf8");
   const answering = () => Object.assign(new PassThrough().end("n\n"), { isTTY: true });
@@ -129,9 +135,10 @@ test("On a terminal, a proposal is signed only if the user answers yes", async (
     before,
     1,
   ]);
-});
+}
 
-test("An offline key signs a file, whose approval adds to those of the nodes; the history shows the difference", async () => {
+/** An offline key signs a file, whose approval adds to those of the nodes; the history shows the difference. */
+async function approveOffline(): Promise<void> {
   mkdirSync(join(root, "safe"));
   for (const file of ["genesis.json", "node.key"])
     copyFileSync(join(root, "net/node1", file), join(root, "safe", file));
@@ -146,4 +153,14 @@ test("An offline key signs a file, whose approval adds to those of the nodes; th
   expect((await cairn(`inspect ${nodes[1]?.url}`)).out).toMatch(
     /rules +version 1 -> [^]*leaves +node2 [^]*no failure among 2/,
   );
-});
+}
+
+test("Operators open, check, withdraw and approve proposals through their nodes and through files", async () => {
+  await upgradeAcrossRestart();
+  await submitFinishedChange();
+  await refuseUnsafeApproval();
+  await withdrawProposal();
+  await warnOfLastingApproval();
+  await declineOnTerminal();
+  await approveOffline();
+}, 600_000);

@@ -209,7 +209,8 @@ beforeAll(async () => {
 afterEach(() => links?.stop());
 afterAll(() => Promise.all(NAMES.map(stop)));
 
-test("Routes and commands show a member's extreme data, and the node starts again with it", async () => {
+/** Routes and commands show a member's extreme data, and the node starts again with it. */
+async function showExtremeData(): Promise<void> {
   await sendExtremeData();
   await expect.poll(countHeld).toEqual([1, 1, 1, 1]);
   // The node holds the block in memory before chain.db has it.
@@ -220,9 +221,10 @@ test("Routes and commands show a member's extreme data, and the node starts agai
   await cairn(`inspect a tx ${Buffer.from(computeTransactionId(EMPTY_BYTES)).toString("hex")}`);
   await start("a");
   expect(countHeld()).toEqual([1, 1, 1, 1]);
-});
+}
 
-test("The other members commit, and the member's invalid block can be read as a lost one", async () => {
+/** The other members commit, and the member's invalid block can be read as a lost one. */
+async function commitWithoutMember(): Promise<void> {
   const statuses = new Set<string | undefined>();
   api().onIrreversible(() => void statuses.add((api().block(invalid.id) as BlockView | undefined)?.status));
   for (const name of ["c", "d"] as const) await start(name);
@@ -232,14 +234,16 @@ test("The other members commit, and the member's invalid block can be read as a 
   await readEverything();
   await cairn(`inspect ${url} export`);
   expect([...failures]).toEqual([]);
-});
+}
 
-test("A producer keeps the member's follower, although its name is not printable", async () => {
+/** A producer keeps the member's follower, although its name is not printable. */
+async function keepUnprintableFollower(): Promise<void> {
   await cairn("followers keep a b --yes");
   expect(readFollowerDecisions(join(root, "a"))).toMatchObject({ value: [{ key: FOLLOWER, admitted: true }] });
-});
+}
 
-test("A node goes on when one producer says that its key is used twice, and a copy stops when two say so", async () => {
+/** A node goes on when one producer says that its key is used twice, and a copy stops when two say so. */
+async function claimDuplicateKey(): Promise<void> {
   await dial((link) => link.close("duplicateIdentity", "was it copied?"));
   await vi.waitUntil(
     () =>
@@ -252,9 +256,11 @@ test("A node goes on when one producer says that its key is used twice, and a co
   await start("copy");
   await expect.poll(() => failures.get("copy")).toContain("another node is running with the key");
   expect([...failures.keys()]).toEqual(["copy"]);
-});
+  await links?.stop();
+}
 
-test("A node with a link to only one honest producer stays ready when the member claims the longest chain", async () => {
+/** A node with a link to only one honest producer stays ready when the member claims the longest chain. */
+async function stayReadyDespiteClaim(): Promise<void> {
   api().setPeerOff(api("d").status().node.key, true);
   const seen = await dial((link) => link.send(gateFrameMessage.encode({ admits: true, asks: false })));
   await seen.first("up");
@@ -269,4 +275,12 @@ test("A node with a link to only one honest producer stays ready when the member
   await expect
     .poll(() => [api().status().sync.state, api().notReadyBecause(), api().staleBecause()])
     .toEqual(["synced", undefined, undefined]);
-});
+}
+
+test("Nodes go on and stay readable in spite of a member's extreme data and false claims", async () => {
+  await showExtremeData();
+  await commitWithoutMember();
+  await keepUnprintableFollower();
+  await claimDuplicateKey();
+  await stayReadyDespiteClaim();
+}, 600_000);

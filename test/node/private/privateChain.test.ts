@@ -81,7 +81,8 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all(NAMES.map(stop)));
 
-test("A follower is admitted while the chain is open and its producer is stopped", async () => {
+/** A follower is admitted while the chain is open and its producer is stopped. */
+async function admitWhileOpen(): Promise<void> {
   const answer = await cairn(`followers admit first ${keyOf("friend")} --name friend`);
   expect(answer).toMatch(/^admitted friend .*\nThis takes effect as soon as first runs.*\nThe chain is open/);
   for (const name of ["first", "friend", "outsider"] as const) await start(name);
@@ -92,9 +93,10 @@ test("A follower is admitted while the chain is open and its producer is stopped
     .map((peer) => [peer.name, peer.admitted]);
   expect(Object.fromEntries(admitted)).toEqual({ friend: true, outsider: false });
   expect(await cairn("followers outsider")).toMatch(new RegExp(`friend +${keyOf("friend")} +first`));
-});
+}
 
-test("Closing the chain cuts off the outsider, whose status says what to ask for", async () => {
+/** Closing the chain cuts off the outsider, whose status says what to ask for. */
+async function closeChain(): Promise<void> {
   const closed = await run(`producers propose first --private --url http://${httpOf("first")} --json`);
   expect([closed.status, JSON.parse(closed.out).cutOff]).toEqual([0, [{ key: keyOf("outsider"), name: "outsider" }]]);
   expect(closed.err).toContain(`outsider  ${keyOf("outsider")}`);
@@ -108,9 +110,10 @@ test("Closing the chain cuts off the outsider, whose status says what to ask for
   await stop("outsider");
   const doctor = await run("doctor outsider");
   expect([doctor.status, doctor.out]).toEqual([1, expect.stringContaining(`admit DIR ${keyOf("outsider")}`)]);
-});
+}
 
-test("A node without a gate is refused, and is not told the name of the refusing node", async () => {
+/** A node without a gate is refused, and is not told the name of the refusing node. */
+async function refuseNodeWithoutGate(): Promise<void> {
   const stranger = await startLinks({
     seed: 9,
     init: { versionMajor: PROTOCOL_VERSION.major, chainId: apiOf("first").chainId },
@@ -120,9 +123,10 @@ test("A node without a gate is refused, and is not told the name of the refusing
   expect(stranger.links.listConnectFailures()).toMatchObject([{ name: "", reason: "notAdmitted", by: "peer" }]);
   expect(stranger.seen.of("message")).toEqual([]);
   await stopAll();
-});
+}
 
-test("An outsider checks a proof of a private chain with the genesis alone", async () => {
+/** An outsider checks a proof of a private chain with the genesis alone. */
+async function proveToOutsider(): Promise<void> {
   const id = await put("first", "proven");
   writeFileSync(join(root, "proof.json"), await cairn(`tx show ${id} --proof --url http://${httpOf("first")}`));
   await cairn("tx verify proof.json --genesis outsider/genesis.json");
@@ -132,9 +136,10 @@ test("An outsider checks a proof of a private chain with the genesis alone", asy
     encoding: "utf8",
   });
   if (python.error === undefined) expect(python.status, python.stdout + python.stderr).toBe(0);
-});
+}
 
-test("A revocation closes the follower's link, and an older file of the producer does not bring it back", async () => {
+/** A revocation closes the follower's link, and an older file of the producer does not bring it back. */
+async function revokeFollower(): Promise<void> {
   const [file, backup] = [join(root, "first/followers.json"), join(root, "backup.json")];
   copyFileSync(file, backup);
   expect(await cairn("followers revoke first friend")).toMatch(/^revoked friend \(\w{12}\)\n$/);
@@ -149,9 +154,10 @@ test("A revocation closes the follower's link, and an older file of the producer
       .nodes.map(({ name }) => name),
   ).toEqual(["first"]);
   await stop("friend");
-});
+}
 
-test("The command refuses what it cannot do, and says why", async () => {
+/** The command refuses what it cannot do, and says why. */
+async function refuseWrongCommands(): Promise<void> {
   const refusal = async (words: string) => run(`followers ${words}`).then(({ status, err }) => `${status} ${err}`);
   expect(await refusal("admit first 1234")).toMatch(/^2 .*is not a public key/);
   expect(await refusal(`admit first ${keyOf("late")} --name ${"ü".repeat(33)}`)).toMatch(/^2 .*at most 64 bytes/);
@@ -159,9 +165,10 @@ test("The command refuses what it cannot do, and says why", async () => {
   expect(await refusal(`admit friend ${keyOf("late")}`)).toMatch(/^1 .*only producers admit followers.*: first/);
   expect(await refusal("revoke first nobody")).toMatch(/^1 .*is not a follower of this producer/);
   expect(await refusal("revoke first first")).toMatch(/^1 .*is a producer/);
-});
+}
 
-test("A newcomer syncs before it is proposed, and the producer that it replaces learns why it is refused", async () => {
+/** A newcomer syncs before it is proposed, and the producer that it replaces learns why it is refused. */
+async function replaceProducer(): Promise<void> {
   const member = { name: "second", key: keyOf("second"), address: addressOf("second") };
   writeFileSync(join(root, "second.member.json"), JSON.stringify(member));
   await cairn("followers admit first second.member.json");
@@ -178,9 +185,10 @@ test("A newcomer syncs before it is proposed, and the producer that it replaces 
       .nodes.map(({ name }) => name),
   ).toEqual(["second"]);
   await stop("first");
-});
+}
 
-test("A node with only the genesis links with a producer that the genesis does not name", async () => {
+/** A node with only the genesis links with a producer that the genesis does not name. */
+async function joinByGenesis(): Promise<void> {
   await cairn(`followers admit second ${keyOf("late")} --name late`);
   await start("late");
   await vi.waitUntil(() => has("late", "handed"), WAIT);
@@ -191,9 +199,10 @@ test("A node with only the genesis links with a producer that the genesis does n
   ).toEqual(["second"]);
   const { followers } = JSON.parse(await cairn("followers late --json"));
   expect(followers).toMatchObject([{ name: "late", producer: { key: keyOf("second") } }]);
-});
+}
 
-test("An admission ends when its follower becomes a producer, unless it was a producer already", async () => {
+/** An admission ends when its follower becomes a producer, unless it was a producer already. */
+async function promoteFollower(): Promise<void> {
   const signed = (): string[] =>
     apiOf("second")
       .admissions()
@@ -226,9 +235,10 @@ test("An admission ends when its follower becomes a producer, unless it was a pr
   expect((await awaitProblem("friend", "LOCKED_OUT")).message).toContain("was removed from its producers");
   expect([has("friend", "removed"), problemOf("second", "FOLLOWERS_DIFFER")]).toEqual([false, undefined]);
   await stop("friend");
-});
+}
 
-test("A follower stays admitted when its producer rotates its key, and the old key does not", async () => {
+/** A follower stays admitted when its producer rotates its key, and the old key does not. */
+async function rotateProducerKey(): Promise<void> {
   const old = keyOf("second");
   // The operator has put back a file from before the admission.
   writeFileSync(join(root, "second/followers.json"), '{"followers": []}');
@@ -246,9 +256,10 @@ test("A follower stays admitted when its producer rotates its key, and the old k
     const { followers } = JSON.parse(await cairn(`followers ${name} --json`));
     expect(followers).toMatchObject([{ name: "late", producer: { key: keyOf("second") } }]);
   }
-});
+}
 
-test("A node finds a chain whose producers have all got other keys at the addresses that it knows", async () => {
+/** A node finds a chain whose producers have all got other keys at the addresses that it knows. */
+async function findRotatedProducer(): Promise<void> {
   await stop("second");
   await start("second", addressOf("first"));
   await init("latest");
@@ -271,18 +282,20 @@ test("A node finds a chain whose producers have all got other keys at the addres
   await vi.waitUntil(() => has("latest", "rotated"), WAIT);
   await cairn(`followers revoke second ${keyOf("latest")}`);
   await stop("latest");
-});
+}
 
-test("A producer that has lost its files learns its decisions from its followers, and revokes nobody", async () => {
+/** A producer that has lost its files learns its decisions from its followers, and revokes nobody. */
+async function loseFollowerFiles(): Promise<void> {
   await stop("second");
   for (const file of ["followers.json", "followers.last.json", "admissions.json"]) rmSync(join(root, "second", file));
   await start("second");
   expect((await awaitProblem("second", "FOLLOWERS_DIFFER")).message).toContain(keyOf("late").slice(0, 12));
   await put("second", "lost");
   await vi.waitUntil(() => has("late", "lost"), WAIT);
-});
+}
 
-test("A rotation names a follower that the lost file had, and one command keeps or drops it afterwards", async () => {
+/** A rotation names a follower that the lost file had, and one command keeps or drops it afterwards. */
+async function rotateAfterLoss(): Promise<void> {
   const followersAt = async (name: Name) => JSON.parse(await cairn(`followers ${name} --json`)).followers;
   const old = keyOf("second");
   const { status, out, err } = await run("keys rotate second");
@@ -298,10 +311,28 @@ test("A rotation names a follower that the lost file had, and one command keeps 
   await cairn(`followers admit second ${keyOf("late")}`);
   await put("second", "back");
   await vi.waitUntil(() => has("late", "back"), WAIT);
-});
+}
 
-test("A chain that continues a private chain is private", async () => {
+/** A chain that continues a private chain is private. */
+async function recoverChain(): Promise<void> {
   await Promise.all(NAMES.map(stop));
   await cairn(`recover late --lost second --producer ${keyOf("late")},late,${addressOf("late")} --confirm`);
   expect(JSON.parse(readFileSync(join(root, "recovered/genesis.json"), "utf8")).private).toBe(true);
-});
+}
+
+test("A chain that has become private links only admitted nodes, through changes of its followers, producers and keys", async () => {
+  await admitWhileOpen();
+  await closeChain();
+  await refuseNodeWithoutGate();
+  await proveToOutsider();
+  await revokeFollower();
+  await refuseWrongCommands();
+  await replaceProducer();
+  await joinByGenesis();
+  await promoteFollower();
+  await rotateProducerKey();
+  await findRotatedProducer();
+  await loseFollowerFiles();
+  await rotateAfterLoss();
+  await recoverChain();
+}, 600_000);
