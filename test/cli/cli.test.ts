@@ -423,13 +423,11 @@ describe("Commands that ask a node", () => {
       expect.stringMatching(/^[0-9a-f]{64} {2}irreversible at height 5, index 0\n$/),
     ]);
     expect(node.submissions.at(-1)?.wait).toBe("included");
-    for (const none of ["", "[]", "5", "\n\n"]) {
-      const refused = await cairnProcess(["tx", "submit", "-"], none, environment);
-      expect([refused.status, refused.out, refused.err]).toEqual([
-        1,
-        "",
-        expect.stringMatching(/^cairn: standard input/),
-      ]);
+    const refusal = (source: string) => ({ status: 1, out: "", err: expect.stringMatching(`^cairn: ${source}`) });
+    expect(await cairnProcess(["tx", "submit", "-"], "", environment)).toEqual(refusal("standard input"));
+    for (const none of ["[]", "5", "\n\n"]) {
+      writeFileSync(join(root, "none"), none);
+      expect(await cairn(["tx", "submit", "none"], environment)).toEqual(refusal("none"));
     }
     writeFileSync(join(root, "lines"), `\ufeff\n${put}\r\n\n${put}`, "utf16le");
     const lines = await cairn(["tx", "submit", "lines", "--json"], environment);
@@ -597,7 +595,7 @@ describe("cairn devnet", () => {
       ["--followers", "0"],
       ["--base-port", "1"],
     ]) {
-      const refused = await cairnProcess([...base, ...flags]);
+      const refused = await cairn([...base, ...flags]);
       expect([refused.status, refused.err]).toEqual([
         2,
         expect.stringContaining(`${flags[0]} ${flags[1]}: dev was made with`),
@@ -611,9 +609,9 @@ describe("cairn devnet", () => {
     expect([second.status, second.out, second.err]).toEqual([3, "", expect.stringContaining("dev/node0 is in use by")]);
     // The chain begins with the newest rules, so values can be proven as soon as the follower has chosen its chain.
     await expect
-      .poll(() => cairnProcess(["kv", "get", "nothing", "--verify", "--url", follower]), { interval: 500 })
+      .poll(() => cairn(["kv", "get", "nothing", "--verify", "--url", follower]), { interval: 500 })
       .toMatchObject({ status: 1, err: expect.stringContaining('proven that there is no key "nothing"') });
-    const network = await cairnProcess(["inspect", "dev"]);
+    const network = await cairn(["inspect", "dev"]);
     expect([network.status, network.err]).toEqual([3, expect.stringContaining("name one, such as dev/node0")]);
     await expect
       .poll(async () => (await status(follower)).irreversible.height, { timeout: 60_000 })
@@ -623,11 +621,11 @@ describe("cairn devnet", () => {
   });
 
   test("devnet refuses a used --base-port and makes nothing; without the flag it finds free ports", async () => {
-    const base = await reservePorts();
+    const base = await reservePorts(190);
     const server = createServer().listen(base + 11, "127.0.0.1");
     await once(server, "listening");
     const size = ["--producers", "1", "--followers", "1"];
-    const given = await cairnProcess(["devnet", "--dir", "taken", ...size, "--base-port", String(base)]);
+    const given = await cairn(["devnet", "--dir", "taken", ...size, "--base-port", String(base)]);
     expect([given.status, given.err, existsSync(join(root, "taken"))]).toEqual([
       3,
       `cairn: port ${base + 11} is in use by another program; choose others with --base-port\n`,
@@ -639,7 +637,7 @@ describe("cairn devnet", () => {
 
   test("devnet refuses a directory with other files", async () => {
     writeFileSync(join(root, "file"), "");
-    expect((await cairnProcess(["devnet", "--dir", "."])).status).toBe(2);
+    expect((await cairn(["devnet", "--dir", "."])).status).toBe(2);
   });
 });
 
