@@ -7,11 +7,23 @@ import { CairnClient } from "../../src/client/index.ts";
 import { OrderWorkload } from "../../tools/consortium/orderWorkload.ts";
 import { withConsortium } from "../../tools/consortium/consortium.ts";
 import { reservePorts } from "../fixtures/resources.ts";
+import { answerOf } from "../fixtures/commandLine.ts";
 
 const command = fileURLToPath(new URL("../../src/cli/run.ts", import.meta.url));
 
+let lastCommand = Promise.resolve();
+
+/** Runs commands one after the other in this process, so that they load the sources and the runtime only once. */
+function run(cwd: string, ...words: string[]): Promise<void> {
+  lastCommand = lastCommand.then(async () => {
+    const { status, err } = await answerOf(words, cwd);
+    expect(status, err).toBe(0);
+  });
+  return lastCommand;
+}
+
 test("Two members found a consortium, both nodes execute signed orders, and both stop cleanly", async () => {
-  await withConsortium({ producers: 2, followers: 0, basePort: await reservePorts(), command }, async (consortium) => {
+  await withConsortium({ producers: 2, followers: 0, basePort: await reservePorts(), run }, async (consortium) => {
     const { nodes } = consortium;
     await Promise.all(nodes.map((node) => node.start(["--with-parent"], command)));
     const buyers = await OrderWorkload.register(consortium);

@@ -24,6 +24,8 @@ export interface ConsortiumOptions {
   readonly checkout?: string;
   /** Path of the `cairn` executable. Default: the built one in `checkout`. */
   readonly command?: string;
+  /** Runs the commands that found the chain. Default: a process of `command` for each. */
+  readonly run?: CommandRunner;
   /**
    * TypeScript source of an application with accounts. Default: the purchase-order application `ORDERS_WITH_ACCOUNTS`.
    */
@@ -54,8 +56,9 @@ export class Consortium extends NetworkProcesses {
   /** Founds the chain and creates the members' directories, without starting the nodes. */
   static async bootstrap(options: ConsortiumOptions): Promise<Consortium> {
     const { dir, producers, followers, checkout = PACKAGE, command = join(checkout, "bin", "cairn.js") } = options;
-    const run: CommandRunner = (cwd, ...words) =>
+    const runProcess: CommandRunner = (cwd, ...words) =>
       runProgram(process.execPath, [command, ...words], { cwd, withinMs: COMMAND_TIMEOUT_MS });
+    const { run = runProcess } = options;
     const nodes = await Promise.all(
       Array.from({ length: producers + followers }, (_, index) => createMember(options, index, run)),
     );
