@@ -245,6 +245,7 @@ export class Routing {
       for (const peer of this.#table.neighbours) this.#advertiseRoutes(peer, this.#changedRoutes);
       this.#changedRoutes.clear();
     }
+    if (this.#pendingReplies.size === 0) return;
     for (const [peer, producers] of this.#pendingReplies) this.#advertiseRoutes(peer, producers);
     this.#pendingReplies.clear();
   }
