@@ -9,6 +9,9 @@ import type { SignatureClaim } from "../../../chain/block/signing.ts";
 
 const WORDS = 8;
 const SIGNATURE_WORDS = 16;
+/** All signatures are computed in this memory, because reading the `buffer` of a new array costs more than signing. */
+const scratch = new Int32Array(SIGNATURE_WORDS);
+const scratchBytes = new Uint8Array(scratch.buffer);
 
 export class FakeSignatures {
   readonly #secrets = new Map<string, Int32Array>();
@@ -28,7 +31,6 @@ export class FakeSignatures {
   sign(key: string, digest: Uint8Array): Uint8Array {
     const secret = this.#secrets.get(key);
     if (secret === undefined) throw new Error(`no secret of ${key}`);
-    const signature = new Int32Array(SIGNATURE_WORDS);
     let state = 0x9e3779b9;
     for (let i = 0; i < SIGNATURE_WORDS; i++) {
       const at = 4 * (i % WORDS);
@@ -38,11 +40,11 @@ export class FakeSignatures {
         ((digest[at + 2] as number) << 16) |
         ((digest[at + 3] as number) << 24);
       state = mixHashWords(state ^ word, secret[i % WORDS] as number);
-      signature[i] = state;
+      scratch[i] = state;
     }
     // This loop runs backwards, so that every word of the signature depends on the whole digest.
-    for (let i = SIGNATURE_WORDS - 1; i >= 0; i--) signature[i] = state = mixHashWords(state, signature[i] as number);
-    return new Uint8Array(signature.buffer);
+    for (let i = SIGNATURE_WORDS - 1; i >= 0; i--) scratch[i] = state = mixHashWords(state, scratch[i] as number);
+    return scratchBytes.slice();
   }
 
   verify({ key, digest, signature }: SignatureClaim): boolean {
