@@ -291,7 +291,7 @@ function formatMs(ms: number): string {
 /** Picks one running node, if there is any. Half of the time it is a leader, whose faults have the most consequences. */
 function pickVictim({ nodes }: FaultTarget, dice: SeededRandom): SimulatedNode[] {
   const up = nodes.filter(({ isUp }) => isUp);
-  const leaders = up.filter(({ replica }) => replica.getStatus().engine.status === "leader");
+  const leaders = up.filter(({ replica }) => replica.engineStatus.status === "leader");
   return up.length === 0 ? [] : [dice.pick(leaders.length > 0 && dice.chance(0.5) ? leaders : up)];
 }
 

@@ -10,7 +10,7 @@ import { TRANSACTION_MOVES } from "./transactionMoves.ts";
 const VIEW_REQUEST = 0;
 
 function getCurrentView({ node }: Attacker): number {
-  return node.replica.getStatus().engine.view;
+  return node.replica.engineStatus.view;
 }
 
 function makeForgedSummaryMove(

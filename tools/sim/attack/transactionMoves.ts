@@ -73,7 +73,7 @@ function makeForwardMove(
 function makeProposeMove(amounts: readonly number[], payload: Uint8Array): AttackMove {
   const make = (attacker: Attacker, count: number): void => {
     const { node } = attacker;
-    if (node.replica.getStatus().engine.status !== "leader") return;
+    if (node.replica.engineStatus.status !== "leader") return;
     node.step({
       kind: "submit",
       request: 0,

@@ -358,7 +358,7 @@ const VIEW_FAR_AHEAD = 1_000_000;
  */
 export const forgeWithFormerProducerSet: BehaviourFactory = (toolkit) => ({
   tick() {
-    const { view } = toolkit.node.replica.getStatus().engine;
+    const { view } = toolkit.node.replica.engineStatus;
     const { bytes } = forgeOldCertificate(
       toolkit,
       toolkit.dice.chance(0.5),

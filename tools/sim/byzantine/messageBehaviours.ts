@@ -327,7 +327,7 @@ function decodeCertifiedBlockRef(certificate: Uint8Array): BlockRef | undefined 
 /** Sends the other producers a view change for a higher view on every tick. */
 export const spamViewChanges: BehaviourFactory = (toolkit) => ({
   tick() {
-    const { view } = toolkit.node.replica.getStatus().engine;
+    const { view } = toolkit.node.replica.engineStatus;
     const content = { view: view + toolkit.dice.integer(1, 5), highQc: toolkit.genesis };
     for (const to of toolkit.otherProducers)
       toolkit.sendPayload(to, "urgent", toolkit.signMessage({ kind: "viewChange", content }));

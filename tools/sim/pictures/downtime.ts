@@ -137,7 +137,7 @@ function measureBftLeaderCrash(network: Simulation, hint: boolean): Trial {
   }
   runUntilStable(network);
   const old = network.findLeader() as number;
-  const { view } = network.node(old).replica.getStatus().engine;
+  const { view } = network.node(old).replica.engineStatus;
   network.crash(old, !hint);
   const others = network.nodes.filter((node) => node.isUp);
   for (const node of others) network.workload.submitNewTransactions(node, 1);
@@ -145,7 +145,7 @@ function measureBftLeaderCrash(network: Simulation, hint: boolean): Trial {
   const { height } = network.oracles.finality;
   const downMs = measureMsUntil(network, began, () => network.findLeader() !== undefined);
   const uncommittedMs = measureMsUntil(network, began, () => network.oracles.finality.height > height);
-  const views = Math.max(...others.map(({ replica }) => replica.getStatus().engine.view)) - view;
+  const views = Math.max(...others.map(({ replica }) => replica.engineStatus.view)) - view;
   network.start(old);
   return { downMs, uncommittedMs, views };
 }

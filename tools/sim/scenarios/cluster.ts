@@ -72,6 +72,10 @@ export class Cluster {
   status(index: number): ReplicaStatus {
     return this.node(index).replica.getStatus();
   }
+  /** Returns the engine's part of the status, which is cheap enough for conditions that are checked after each event. */
+  engineStatus(index: number): ReplicaStatus["engine"] {
+    return this.node(index).replica.engineStatus;
+  }
   head(index: number): BlockNode {
     return this.node(index).replica.ledger.head;
   }
@@ -113,7 +117,8 @@ export class Cluster {
     const opened = (): boolean => {
       const leader = this.simulation.findLeader();
       if (leader === undefined || leader === instead) return false;
-      return this.node(leader).replica.ledger.irreversible.view === this.status(leader).engine.view;
+      const { ledger, engineStatus } = this.node(leader).replica;
+      return ledger.irreversible.view === engineStatus.view;
     };
     this.runUntil("a leader is elected", opened, boundMs);
     return this.leader;
