@@ -1,9 +1,10 @@
 /** The pages on accounts, scheduled calls and agreements. Each has an application, and a program that tries it in the runtime. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import { isSealed } from "../../../src/accounts/v2/index.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
+import { story } from "../../fixtures/story.ts";
 import { Guide } from "./guide.ts";
 import { Programmer, sampleOf } from "./project.ts";
 import { Terminal } from "./terminal.ts";
@@ -27,12 +28,15 @@ for (const [file, guide, written, tried] of PAGES) {
   programmer.write(`try-${file}`, guide.text(tried, "ts"));
 }
 
-test.each(PAGES)("The program that tries %s prints exactly what its page shows", async (file, guide, _, tried) => {
-  // The numbers matter here, and a warning would say that the results in the runtime differ.
-  expect(`$ node try-${file}\n${await guide.follow(tried)}`).toBe(guide.text(tried, "console"));
-});
+const step = story("A reader follows the pages on accounts, scheduled calls and agreements");
 
-test("An offer lapses after a day, and a bad offer is refused when it is made", async () => {
+for (const [file, guide, , tried] of PAGES)
+  step(`The program that tries ${file} prints exactly what its page shows`, async () => {
+    // The numbers matter here, and a warning would say that the results in the runtime differ.
+    expect(`$ node try-${file}\n${await guide.follow(tried)}`).toBe(guide.text(tried, "console"));
+  });
+
+step("An offer lapses after a day, and a bad offer is refused when it is made", async () => {
   const refusals = `
     const attempt = async (id: string, supplier: string, about = id) => {
       const fee = await seal(chain, 1, { by: "north", about, to: [supplier] });
@@ -50,7 +54,7 @@ test("An offer lapses after a day, and a bad offer is refused when it is made", 
   expect(await agreements.follow("Let an offer lapse")).toContain("SAME_PARTY,WRONG_SEAL,EXISTS,REQUEST_ENDED");
 });
 
-test("Two organisations agree on a development chain, and the proof names both", async () => {
+step("Two organisations agree on a development chain, and the proof names both", async () => {
   await agreements.follow("Run it on a chain", 1);
   for (const name of ["north", "south"])
     agreements.values.set(`${name.toUpperCase()}_KEY`, (await terminal.type(`age-keygen -y ${name}.agekey`)).trim());
@@ -73,12 +77,12 @@ test("Two organisations agree on a development chain, and the proof names both",
   expect(receipt.events.at(-1)).toMatchObject({ requestEnded: { status: "executed", operation: "order", input } });
 });
 
-test("A new project keeps the secret encryption keys out of git", async () => {
+step("A new project keeps the secret encryption keys out of git", async () => {
   await programmer.type("cairn new fresh");
   expect(readFileSync(join(terminal.dir, "fresh", ".gitignore"), "utf8").split("\n")).toContain("*.agekey");
 });
 
-test("The compiler accepts all these files", async () => {
+step("The compiler accepts all these files", async () => {
   const flags = "--noEmit --strict --skipLibCheck --allowImportingTsExtensions --module nodenext --types node";
   expect(await programmer.type(`node_modules/.bin/tsc ${flags} *.ts`)).toBe("");
 });

@@ -2,8 +2,9 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished } from "vitest";
 import { reservePorts } from "../../fixtures/resources.ts";
+import { story } from "../../fixtures/story.ts";
 import { Guide } from "./guide.ts";
 import { Programmer, sampleOf } from "./project.ts";
 import { Terminal } from "./terminal.ts";
@@ -56,7 +57,9 @@ async function idAtBreakpoint(port: number, cause?: () => Promise<unknown>): Pro
   return found.promise;
 }
 
-test("A reader makes a project, and calls it from the command line, a seed and a program", async () => {
+const step = story("A reader writes, tests, debugs, deploys and upgrades an application");
+
+step("A reader makes a project, and calls it from the command line, a seed and a program", async () => {
   expect(await guide.follow("Create a project")).toContain("It leaks");
   write("seed.ts", sampleOf("applications", "Initial state, seeds and key names"));
   await terminal.type("cairn console seed.ts");
@@ -65,15 +68,16 @@ test("A reader makes a project, and calls it from the command line, a seed and a
   await terminal.stop("cairn dev");
 });
 
-test("The project's tests pass, and so do the samples and their types", async () => {
-  write("test/application.test.ts", read("test/application.test.ts").replace(/seeds: \d+/, "seeds: 1"));
+step("The project's tests pass, and so do the samples and their types", async () => {
   write("test/sample.test.ts", guide.text("Test an application", "ts"));
   write("src/application1.ts", read("src/application.ts"));
   write("src/next.ts", sampleOf("applications", "Upgrade an application"));
-  expect(await guide.follow("Test an application")).toMatch(/pass 2\n.*fail 0\n/);
+  const printed = await guide.follow("Test an application");
+  expect(printed).toMatch(/pass 2\n.*fail 0\n/);
+  expect(printed).not.toContain("NEVER SUCCEEDED");
 });
 
-test("A debugger stops in an operation, in a running node and in a replay", async () => {
+step("A debugger stops in an operation, in a running node and in a replay", async () => {
   const call = () => terminal.type(`cairn call open '{"id": "d", "title": "Stop"}' --key me`);
   await debugging.follow("Set breakpoints");
   expect(await idAtBreakpoint(26605, call)).toBe("d");
@@ -84,7 +88,7 @@ test("A debugger stops in an operation, in a running node and in a replay", asyn
   await terminal.stop("--inspect-brk", "SIGKILL");
 });
 
-test("Two producers run the packed application, and upgrade it", async () => {
+step("Two producers run the packed application, and upgrade it", async () => {
   await guide.follow("Pack and deploy an application");
   await terminal.type(`cairn call open '{"id": "a", "title": "It leaks"}' --key me`);
   write("src/application.ts", read("src/next.ts"));

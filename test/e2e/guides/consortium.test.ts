@@ -2,8 +2,9 @@
 import { copyFileSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import { reservePorts } from "../../fixtures/resources.ts";
+import { story } from "../../fixtures/story.ts";
 import { Guide } from "./guide.ts";
 import { Organisations } from "./organisations.ts";
 
@@ -20,7 +21,9 @@ const guide = new Guide("consortium", organisations)
 const suspend = (suspended: boolean) =>
   of("south").type(`cairn call suspend '{"id": "south/1", "suspended": ${suspended}}' --key ann`);
 
-test("Three organisations found a private BFT chain, and see the same fingerprint", async () => {
+const step = story("Organisations found and govern a chain as the guide says");
+
+step("Three organisations found a private BFT chain, and see the same fingerprint", async () => {
   let said = "";
   for (const heading of ["Create your keys", "Found the chain", "Join and start"]) said += await guide.follow(heading);
   const fingerprints = said.match(/^fingerprint .*/gm);
@@ -32,7 +35,7 @@ test("Three organisations found a private BFT chain, and see the same fingerprin
   expect(said).toContain("send it and registry-1.cairn to every member");
 });
 
-test("A certificate is valid on another organisation's node, and an outsider checks its proof", async () => {
+step("A certificate is valid on another organisation's node, and an outsider checks its proof", async () => {
   const governing = { ...organisations.effort };
   const said = await guide.follow("Issue and verify a certificate");
   // Using the application is no part of the effort of governing.
@@ -41,20 +44,20 @@ test("A certificate is valid on another organisation's node, and an outsider che
   expect(said).toContain("south/office");
 });
 
-test("One producer admits a follower", async () => {
+step("One producer admits a follower", async () => {
   await guide.follow("Add a follower");
   await of("auditor").type("cairn wait");
   expect(await of("auditor").type(`cairn query certificate '{"id": "south/1"}'`)).toContain("Diploma in welding");
 });
 
-test("A fourth producer votes", async () => {
+step("A fourth producer votes", async () => {
   await guide.follow("Add a producer");
   expect(await of("east").type("cairn wait --until votes")).toContain("east: votes");
   // Each approver has dialed east with a key for that one use.
   expect(await of("east").type("cairn status")).not.toContain("followers admit");
 });
 
-test("All nodes change to the second version of the application", async () => {
+step("All nodes change to the second version of the application", async () => {
   const said = await guide.follow("Upgrade the application");
   await suspend(true);
   expect(said).toContain("version 2 of the application is in force");
@@ -66,13 +69,13 @@ test("All nodes change to the second version of the application", async () => {
     );
 });
 
-test("A producer votes with its new key", async () => {
+step("A producer votes with its new key", async () => {
   const [, key] = /^new key +(\w+)/m.exec(await guide.follow("Rotate a key")) ?? [];
   await of("west").type("cairn wait --until votes");
   expect((await of("west").status())?.node).toMatchObject({ key, role: "producer" });
 });
 
-test("A removed member and an outsider get no block, and have no link", async () => {
+step("A removed member and an outsider get no block, and have no link", async () => {
   const outsider = of("outsider");
   copyFileSync(join(of("north").dir, "registry-2.cairn"), join(outsider.dir, "registry-2.cairn"));
   await outsider.type("cairn member node --name $ME --address $ADDRESS");
@@ -95,12 +98,12 @@ test("A removed member and an outsider get no block, and have no link", async ()
   );
 });
 
-test("Founding and governing take at most 36 commands and 8 hand-overs in all", () => {
+step("Founding and governing take at most 36 commands and 8 hand-overs in all", () => {
   expect(organisations.effort.commands).toBeLessThanOrEqual(36);
   expect(organisations.effort.handOvers).toBeLessThanOrEqual(8);
 });
 
-test("No private key is in the folders of two organisations", async () => {
+step("No private key is in the folders of two organisations", async () => {
   await Promise.all(NAMES.map((name) => of(name).close()));
   const secrets = NAMES.flatMap((owner) =>
     [...of(owner).files("**/*.key")].map(([path, text]) => ({ owner, path, secret: secretIn(text.toString()) })),

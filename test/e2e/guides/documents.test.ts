@@ -2,13 +2,14 @@
 import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import { DocumentClient, verifyDocument } from "../../../src/client/documents/index.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { newEncryptionKey } from "../../../src/client/sealed/index.ts";
 import { keyOf } from "../../../tools/sim/testChain.ts";
 import { readKey } from "../../../tools/consortium/consortium.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
+import { story } from "../../fixtures/story.ts";
 import { Guide } from "./guide.ts";
 import { blocksOf, readGuide } from "./page.ts";
 import { Programmer } from "./project.ts";
@@ -35,7 +36,9 @@ async function makeKey(name: string): Promise<string> {
   return encryptionKey;
 }
 
-test("A file reaches its recipient, who alone may read the copy", async () => {
+const step = story("A reader follows the page on private documents");
+
+step("A file reaches its recipient, who alone may read the copy", async () => {
   const { cairn } = JSON.parse(blocksOf(readGuide("agreements")).find(({ text }) => text.includes("NORTH_KEY"))!.text);
   const { organisations } = cairn.initialState;
   organisations.audit = { title: "Audit", admins: { ada: "@ada", abe: keyOf("abe") } };
@@ -49,7 +52,7 @@ test("A file reaches its recipient, who alone may read the copy", async () => {
   expect(statSync(locate("received.pdf")).mode & 0o777).toBe(0o600);
 });
 
-test("An upload is listed and discarded, and an attached document is not", async () => {
+step("An upload is listed and discarded, and an attached document is not", async () => {
   await guide.follow("List and discard uploads");
   expect(readdirSync(locate(".cairn/node0/documents/uploads"))).toEqual([]);
   expect(await run(`discard ${guide.values.get("UPLOAD")} --key ann 2>&1; test $? = 1`)).toContain("no such upload");
@@ -58,16 +61,16 @@ test("An upload is listed and discarded, and an attached document is not", async
   expect(await run("discard ID --key ann 2>&1; test $? = 1")).toContain("only an operation can erase");
 });
 
-test("A command takes no second node for failover", async () => {
+step("A command takes no second node for failover", async () => {
   const urls = `http://127.0.0.1:${basePort + 1},http://127.0.0.1:${basePort + 2}`;
   expect(await run(`attach bill.pdf --about a --key ann --url ${urls} 2>&1; test $? = 2`)).toContain("give one --url");
 });
 
-test("A dash as the output is refused, so that no plaintext is left in a file of that name", async () => {
+step("A dash as the output is refused, so that no plaintext is left in a file of that name", async () => {
   expect(await run("open ID --out - --key sam --identity south.agekey 2>&1; test $? = 2")).toContain("name a file");
 });
 
-test("The client's sample compiles and runs", async () => {
+step("The client's sample compiles and runs", async () => {
   programmer.write("sample.ts", guide.text("Use the client", "ts"));
   const flags = "--noEmit --strict --skipLibCheck --allowImportingTsExtensions --module nodenext --types node";
   expect(await programmer.type(`node_modules/.bin/tsc ${flags} *.ts`)).toBe("");
@@ -76,7 +79,7 @@ test("The client's sample compiles and runs", async () => {
   expect(await (await receive(client, readKey(locate("sam.key")), read("south.agekey"), id)).text()).toBe("a bill");
 });
 
-test("Only a colleague of the sender opens a reference that is not attached yet", async () => {
+step("Only a colleague of the sender opens a reference that is not attached yet", async () => {
   await run("attach bill.pdf --about north/19 --to south --key ann > waiting.json");
   const open = 'open "$(cat waiting.json)" --out waiting.pdf';
   expect(await run(`${open} --key sam --identity south.agekey 2>&1; test $? = 1`)).toContain("NO_DOCUMENT");
@@ -84,7 +87,7 @@ test("Only a colleague of the sender opens a reference that is not attached yet"
   expect(content.equals(readFileSync(locate("waiting.pdf")))).toBe(true);
 });
 
-test("An auditor opens a document only after a grant", async () => {
+step("An auditor opens a document only after a grant", async () => {
   const auditor = new DocumentClient(client, { signer: readKey(locate("ada.key")), identities: read("audit.agekey") });
   const grant = JSON.parse(await run("grant ID --to audit --key sam --identity south.agekey"));
   await expect(auditor.open(grant.document)).rejects.toMatchObject({ code: "NOT_A_RECIPIENT" });
@@ -92,7 +95,7 @@ test("An auditor opens a document only after a grant", async () => {
   expect(content.equals(await new Response((await auditor.open(grant.document)).stream).bytes())).toBe(true);
 });
 
-test("A partner renews documents for a replaced key, once, and reports those that it cannot open", async () => {
+step("A partner renews documents for a replaced key, once, and reports those that it cannot open", async () => {
   const encryptionKey = await makeKey("south");
   for (const name of ["sam", "sue"]) await submitAs(name).setEncryptionKey({ encryptionKey });
   const fails = "--key sam --identity south.agekey 2>&1; test $? = 1";
@@ -103,7 +106,7 @@ test("A partner renews documents for a replaced key, once, and reports those tha
   expect(await run("renew --for south --key ann --identity north.agekey")).toContain("south: 0");
 });
 
-test("A proof fits only its own file, salt, id and chain", async () => {
+step("A proof fits only its own file, salt, id and chain", async () => {
   await guide.follow("Prove a document to an outsider");
   const [proof, genesis] = ["proof.json", ".cairn/node0/genesis.json"].map((file) => JSON.parse(read(file)));
   expect(await verifyDocument(content, proof, genesis)).toMatchObject({ by: "north", about: "north/17" });
@@ -120,7 +123,7 @@ test("A proof fits only its own file, salt, id and chain", async () => {
   );
 });
 
-test("The end of the retention period erases the document", async () => {
+step("The end of the retention period erases the document", async () => {
   await guide.follow("Erase a document");
   await terminal.stop("cairn dev");
 });

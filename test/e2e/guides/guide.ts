@@ -3,7 +3,8 @@
  *
  *     const terminal = new Terminal({ basePort: await reservePorts() });
  *     const guide = new Guide("backup", terminal);
- *     test("A backup is made", async () => expect(await guide.follow("Make a backup")).toContain("blocks"));
+ *     const step = story("An operator follows the guide to backups");
+ *     step("A backup is made", async () => expect(await guide.follow("Make a backup")).toContain("blocks"));
  *
  * In a `console` block, the lines after `$ command` are its output, and `hasLine` compares each with the real output. Write
  * `...` for words that depend on timing, such as a node's role in an election.

@@ -1,9 +1,10 @@
 /** The pages on proofs, SQL, HTTP and the client, on one node with the key-value store. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect } from "vitest";
 import { POSTGRES, PostgresServer } from "../../fixtures/postgres.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
+import { story } from "../../fixtures/story.ts";
 import { Guide } from "./guide.ts";
 import { Programmer, sampleOf } from "./project.ts";
 import { Terminal } from "./terminal.ts";
@@ -15,7 +16,9 @@ const client = new Guide("client", terminal);
 const http = new Guide("../reference/http", terminal);
 const sql = POSTGRES === undefined ? undefined : new Guide("sql", terminal);
 
-test("A reader proves a transaction and a value", async () => {
+const step = story("A reader follows the pages on proofs, SQL, HTTP and the client");
+
+step("A reader proves a transaction and a value", async () => {
   await terminal.type("cairn devnet --producers 1 --followers 0");
   await proofs.follow("Verify proofs");
   await proofs.follow("Prove a transaction");
@@ -25,18 +28,19 @@ test("A reader proves a transaction and a value", async () => {
   expect(await proofs.follow("Audit nodes")).toContain("current");
 });
 
-test.skipIf(sql === undefined)("A reader copies the chain to SQLite and PostgreSQL, and queries it", async () => {
-  const server = new PostgresServer();
-  onTestFinished(() => server.remove());
-  await server.start();
-  const host = server.url("ledger").split("host=")[1];
-  await terminal.type(`export PGHOST='${host}' PGUSER=tester PATH="${POSTGRES}:$PATH"`);
-  await sql?.follow("Copy to SQLite or PostgreSQL");
-  expect(readFileSync(join(terminal.dir, "ledger.sqlite")).includes("order/42")).toBe(true);
-  expect(await server.query("ledger", sql?.text("Tables", "sql") ?? "")).toHaveLength(1);
-});
+if (sql !== undefined)
+  step("A reader copies the chain to SQLite and PostgreSQL, and queries it", async (onStepFinished) => {
+    const server = new PostgresServer();
+    onStepFinished(() => server.remove());
+    await server.start();
+    const host = server.url("ledger").split("host=")[1];
+    await terminal.type(`export PGHOST='${host}' PGUSER=tester PATH="${POSTGRES}:$PATH"`);
+    await sql.follow("Copy to SQLite or PostgreSQL");
+    expect(readFileSync(join(terminal.dir, "ledger.sqlite")).includes("order/42")).toBe(true);
+    expect(await server.query("ledger", sql.text("Tables", "sql"))).toHaveLength(1);
+  });
 
-test("The requests of the HTTP reference succeed", async () => {
+step("The requests of the HTTP reference succeed", async () => {
   await http.follow("Submit a transaction");
   programmer.write("body.json", http.text("Key-value operations and compare-and-set", "json"));
   const url = "http://127.0.0.1:26601/v1/transactions?wait=irreversible";
@@ -45,7 +49,7 @@ test("The requests of the HTTP reference succeed", async () => {
   );
 });
 
-test("The samples of the client write, read, and embed a node", async () => {
+step("The samples of the client write, read, and embed a node", async () => {
   const headings = ["Use the TypeScript client", "Retry safely", "Submit again after a crash", "Compare-and-set"];
   programmer.write("hello.mjs", headings.map((each) => sampleOf("client", each)).join(""));
   expect(await client.follow("Use the TypeScript client")).toMatch(/^irreversible \d+\nhello\ntrue\ntrue\ntrue\n$/);

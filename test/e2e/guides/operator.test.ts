@@ -1,9 +1,10 @@
 /** The guides for operators, in the order in which they use the quick start's cluster. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import type { NodeStatus } from "../../../src/client/responseGuards.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
+import { story } from "../../fixtures/story.ts";
 import { Guide } from "./guide.ts";
 import { Terminal } from "./terminal.ts";
 
@@ -46,19 +47,21 @@ async function settled(ports: readonly number[]): Promise<void> {
   await expect.poll(differences).toEqual({ blocks: 1, problems: [] });
 }
 
-test("A local cluster takes a write, and proves it", async () => {
+const step = story("An operator follows the guides on one cluster");
+
+step("A local cluster takes a write, and proves it", async () => {
   await quickStart.follow("Start a local cluster");
   await quickStart.follow("Write and read a key");
   await terminal.stop("cairn devnet");
 });
 
-test("Three producers elect a leader", async () => {
+step("Three producers elect a leader", async () => {
   await quickStart.follow("Create your own cluster");
   expect(await quickStart.follow("On several machines")).toContain("10.0.0.3:");
   await settled(PRODUCER_PORTS);
 });
 
-test("The history of a key names its author, and a proof shows that author to outsiders", async () => {
+step("The history of a key names its author, and a proof shows that author to outsiders", async () => {
   await inspect.follow("Inspect blocks");
   const author = inspect.values.get("AUTHOR")?.slice(0, 12) ?? "no key";
   expect(await inspect.follow("Find who changed a key")).toContain(author);
@@ -77,13 +80,13 @@ test("The history of a key names its author, and a proof shows that author to ou
   await inspect.follow("Continue an audit");
 });
 
-test("A follower fetches the chain, and a producer admits it", async () => {
+step("A follower fetches the chain, and a producer admits it", async () => {
   await follower.follow("Start from the genesis");
   await expect.poll(() => valueAt(26641, "invoice/117")).toContain("paid");
   expect(await follower.follow("Join a private chain")).toContain("auditor");
 });
 
-test("A follower from a snapshot serves HTTPS, and asks for a token", async () => {
+step("A follower from a snapshot serves HTTPS, and asks for a token", async () => {
   await follower.follow("Start from a snapshot file");
   const dir = join(terminal.dir, "replica");
   operate.values.set("SECRET", "5f0c81d2ae5f0c81d2ae");
@@ -96,13 +99,13 @@ test("A follower from a snapshot serves HTTPS, and asks for a token", async () =
   await terminal.stop("start replica");
 });
 
-test("The cluster is healthy", async () => {
+step("The cluster is healthy", async () => {
   await settled(PRODUCER_PORTS);
   expect(await monitoring.follow("Check the status")).toContain("survives 1 more failure");
   await monitoring.follow("Health checks");
 });
 
-test("An operator reads the settings, passes the lead, bans a peer and rejects a block", async () => {
+step("An operator reads the settings, passes the lead, bans a peer and rejects a block", async () => {
   expect(await operate.follow("Configuration")).toContain("http.listen");
   const statuses = await Promise.all(PRODUCER_PORTS.map(statusOf));
   const leader = PRODUCER_PORTS[statuses.findIndex(({ consensus }) => consensus.status === "leader")] as number;
@@ -115,7 +118,7 @@ test("An operator reads the settings, passes the lead, bans a peer and rejects a
   await terminal.stop("start follower");
 });
 
-test("A backup and an export become nodes", async () => {
+step("A backup and an export become nodes", async () => {
   await settled(PRODUCER_PORTS);
   await backup.follow("Make a backup");
   expect(await backup.follow("Keep an encrypted copy elsewhere")).toContain("everything checked is right");
@@ -123,7 +126,7 @@ test("A backup and an export become nodes", async () => {
   await backup.follow("Export and import blocks");
 });
 
-test("A fourth producer joins, and the chain changes to BFT", async () => {
+step("A fourth producer joins, and the chain changes to BFT", async () => {
   expect(await producers.follow("Add a producer")).toContain("new set active from block");
   await settled([...PRODUCER_PORTS, 26631]);
   await producers.follow("Withdraw a proposal");
@@ -134,7 +137,7 @@ test("A fourth producer joins, and the chain changes to BFT", async () => {
   await recovery.follow("A Byzantine producer");
 });
 
-test("A producer changes its key while it runs, and again after a theft", async () => {
+step("A producer changes its key while it runs, and again after a theft", async () => {
   const keyOfNode2 = async () => (await statusOf(26621).catch(() => undefined))?.node?.key;
   await settled([...PRODUCER_PORTS, 26631]);
   const [, next] = /^new key +(\w+)/m.exec(await producers.follow("Rotate a key")) ?? [];
@@ -144,7 +147,7 @@ test("A producer changes its key while it runs, and again after a theft", async 
   expect(await keyOfNode2()).toBe(producers.values.get("KEY"));
 });
 
-test("A producer votes again after the loss of its disk", async () => {
+step("A producer votes again after the loss of its disk", async () => {
   await recovery.follow("A lost disk", 1);
   await terminal.stop("start net/node2", "SIGKILL");
   await terminal.type("rm -r net/node2");
@@ -153,7 +156,7 @@ test("A producer votes again after the loss of its disk", async () => {
   expect(await recovery.follow("A lost vote record")).toContain("node2: votes");
 });
 
-test("A new chain continues after the loss of a majority, and another one from the backup", async () => {
+step("A new chain continues after the loss of a majority, and another one from the backup", async () => {
   for (const node of ["net/node0", "net/node1", "node2"]) await terminal.stop(`start ${node}`, "SIGKILL");
   await terminal.stop("start net/node3");
   await recovery.follow("A lost majority");

@@ -1,8 +1,9 @@
 /** The guide to web pages. test/e2e/web uses the template's page in a browser. */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import { reservePorts } from "../../fixtures/resources.ts";
+import { story } from "../../fixtures/story.ts";
 import { Guide } from "./guide.ts";
 import { Programmer, sampleOf } from "./project.ts";
 import { Terminal } from "./terminal.ts";
@@ -16,7 +17,9 @@ const guide = new Guide("web", {
   },
 });
 
-test("A reader serves the template's page, and builds it for other nodes", async () => {
+const step = story("A reader follows the guide to web pages");
+
+step("A reader serves the template's page, and builds it for other nodes", async () => {
   await terminal.type('PATH="$PWD/node_modules/.bin:$PATH"');
   await guide.follow("Start from the template");
   expect(
@@ -29,7 +32,7 @@ test("A reader serves the template's page, and builds it for other nodes", async
   expect(readFileSync(script, "utf8")).toContain("https://b.example.org");
 });
 
-test("The samples have the right types", async () => {
+step("The samples have the right types", async () => {
   const samples = ["Keep a key in the browser", "Live queries", "Verify a proof"].map((each) => sampleOf("web", each));
   programmer.write("board/web/samples.ts", samples.join(""));
   expect(await terminal.type("tsc --listFiles")).toContain("web/samples.ts");
