@@ -3,13 +3,14 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { describe, expect, test } from "vitest";
+import { expect } from "vitest";
 import { getApplicationFileHashes } from "../../../src/application/packing/sourceFiles.ts";
 import { loadApplication } from "../../../src/application/loading/loadApplication.ts";
 import { parseGenesisText, toGenesis } from "../../../src/directory/genesisFile.ts";
 import { UpgradeTrials } from "../../../src/node/upgradeTrials.ts";
 import { CAIRN, NetworkProcesses, poll } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { story } from "../../fixtures/story.ts";
 
 const BASE_PORT = await reservePorts();
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
@@ -55,79 +56,77 @@ export default application("things", { things: collection<{ size?: number }>() }
 const FAULTY = 'if (id === "b") throw new Error("what now with " + id);';
 const RIGHT = "things.set(id, { size: 1 });";
 
-describe("a migration that throws", () => {
-  test(
-    "The trial refuses it; with --force the chain skips the version, and takes the next one",
-    { timeout: 300_000 },
-    async () => {
-      mkdirSync(join(root, "node_modules"));
-      mkdirSync(join(root, "src"));
-      symlinkSync(REPOSITORY, join(root, "node_modules", "cairn-ledger"));
-      symlinkSync(join(REPOSITORY, "node_modules", "zod"), join(root, "node_modules", "zod"));
-      write("package.json", `{"type":"module","cairn":{"application":"./${FILE}"}}`);
-      write("src/first.ts", FIRST);
-      write(FILE, FIRST);
-      const shape = ["--producers", "1", "--followers", "0", "--base-port", `${BASE_PORT}`];
-      expect(cairn("testnet", "net", ...shape)).toMatchObject({ status: 0 });
-      const network = NetworkProcesses.openDirectory(join(root, "net"), BASE_PORT);
-      const [node] = network.nodes as [NetworkProcesses["nodes"][number]];
-      const install = async (source: string): Promise<void> => {
-        write(FILE, source);
-        if (node.running) await node.stop("SIGTERM");
-        await node.start();
-        await network.awaitLeader();
-      };
-      const propose = (...more: readonly string[]) => cairn("producers", "propose", "net/node0", "--upgrade", ...more);
-      try {
-        await install(FIRST);
-        for (const id of ["a", "b"]) expect(cairn("call", "add", `"${id}"`)).toMatchObject({ status: 0 });
+const step = story("A chain outlasts a migration that throws, and the trial of an endless one ends");
 
-        await install(later(2, FAULTY));
-        const threw = /its migration threw Error: what now with b .*application\.ts:8:\d+/;
-        expect(propose()).toMatchObject({ status: 1, text: expect.stringMatching(threw) });
-        write(FILE, later(2, RIGHT));
-        expect(propose()).toMatchObject({
-          status: 1,
-          text: expect.stringContaining("has changed since the node started"),
-        });
-        write(FILE, later(2, FAULTY));
+step("The trial refuses the migration; with --force the chain skips the version, and takes the next one", async () => {
+  mkdirSync(join(root, "node_modules"));
+  mkdirSync(join(root, "src"));
+  symlinkSync(REPOSITORY, join(root, "node_modules", "cairn-ledger"));
+  symlinkSync(join(REPOSITORY, "node_modules", "zod"), join(root, "node_modules", "zod"));
+  write("package.json", `{"type":"module","cairn":{"application":"./${FILE}"}}`);
+  write("src/first.ts", FIRST);
+  write(FILE, FIRST);
+  const shape = ["--producers", "1", "--followers", "0", "--base-port", `${BASE_PORT}`];
+  expect(cairn("testnet", "net", ...shape)).toMatchObject({ status: 0 });
+  const network = NetworkProcesses.openDirectory(join(root, "net"), BASE_PORT);
+  const [node] = network.nodes as [NetworkProcesses["nodes"][number]];
+  const install = async (source: string): Promise<void> => {
+    write(FILE, source);
+    if (node.running) await node.stop("SIGTERM");
+    await node.start();
+    await network.awaitLeader();
+  };
+  const propose = (...more: readonly string[]) => cairn("producers", "propose", "net/node0", "--upgrade", ...more);
+  try {
+    await install(FIRST);
+    for (const id of ["a", "b"]) expect(cairn("call", "add", `"${id}"`)).toMatchObject({ status: 0 });
 
-        const forced = propose("--force");
-        expect(forced).toMatchObject({ status: 1, text: expect.stringContaining("the chain skips version 2") });
-        await poll("the log says where", 10_000, async () => threw.test(node.stderr) || undefined);
-        expect(node.stderr).toContain("{ version: 3 }");
-        expect(cairn("call", "add", '"c"')).toMatchObject({ status: 0 });
-        expect(cairn("producers", "show").text).toMatch(/skipped +version 2 of the application/);
-        expect(propose()).toMatchObject({ status: 1, text: expect.stringContaining("{ version: 3 }") });
+    await install(later(2, FAULTY));
+    const threw = /its migration threw Error: what now with b .*application\.ts:8:\d+/;
+    expect(propose()).toMatchObject({ status: 1, text: expect.stringMatching(threw) });
+    write(FILE, later(2, RIGHT));
+    expect(propose()).toMatchObject({
+      status: 1,
+      text: expect.stringContaining("has changed since the node started"),
+    });
+    write(FILE, later(2, FAULTY));
 
-        await install(later(3, RIGHT));
-        const upgraded = propose();
-        expect(upgraded).toMatchObject({ status: 0, text: expect.stringMatching(/things +0 +3 +0 +node0/) });
-        const entries = ["a", "b", "c"].map((id) => [id, { size: 1 }]);
-        expect(JSON.parse(cairn("query", "all").text)).toEqual(entries);
+    const forced = propose("--force");
+    expect(forced).toMatchObject({ status: 1, text: expect.stringContaining("the chain skips version 2") });
+    await poll("the log says where", 10_000, async () => threw.test(node.stderr) || undefined);
+    expect(node.stderr).toContain("{ version: 3 }");
+    expect(cairn("call", "add", '"c"')).toMatchObject({ status: 0 });
+    expect(cairn("producers", "show").text).toMatch(/skipped +version 2 of the application/);
+    expect(propose()).toMatchObject({ status: 1, text: expect.stringContaining("{ version: 3 }") });
 
-        // The fixed program skips version 2 again, when it executes all blocks from the first one on.
-        await node.stop("SIGTERM");
-        expect(cairn("inspect", "net/node0", "verify")).toMatchObject({ status: 0 });
-      } finally {
-        await network.stopAll("SIGKILL");
-      }
-    },
-  );
+    await install(later(3, RIGHT));
+    const upgraded = propose();
+    expect(upgraded).toMatchObject({ status: 0, text: expect.stringMatching(/things +0 +3 +0 +node0/) });
+    const entries = ["a", "b", "c"].map((id) => [id, { size: 1 }]);
+    expect(JSON.parse(cairn("query", "all").text)).toEqual(entries);
 
-  test.each([
-    ["never ends", "for (;;) yield;", "longer than 1 s"],
-    [
-      "adds entries for ever",
-      'things.set("x" + String(n++).padStart(9, "0"), { size: 1 });',
-      "more than 64 MB of memory",
-    ],
-    [
-      "writes values outside of the heap",
-      'things.set("x" + String(n++).padStart(9, "0"), { size: "x".repeat(20_000) });',
-      "more than 150 MB of memory;",
-    ],
-  ])("The trial of one that %s comes to an end", async (_, migrates, because) => {
+    // The fixed program skips version 2 again, when it executes all blocks from the first one on.
+    await node.stop("SIGTERM");
+    expect(cairn("inspect", "net/node0", "verify")).toMatchObject({ status: 0 });
+  } finally {
+    await network.stopAll("SIGKILL");
+  }
+});
+
+for (const [what, migrates, because] of [
+  ["never ends", "for (;;) yield;", "longer than 1 s"],
+  [
+    "adds entries for ever",
+    'things.set("x" + String(n++).padStart(9, "0"), { size: 1 });',
+    "more than 64 MB of memory",
+  ],
+  [
+    "writes values outside of the heap",
+    'things.set("x" + String(n++).padStart(9, "0"), { size: "x".repeat(20_000) });',
+    "more than 150 MB of memory;",
+  ],
+] as const)
+  step(`The trial of a migration that ${what} comes to an end`, async () => {
     const name = `endless${because.length}.ts`;
     write(`src/${name}`, later(4, migrates, "application.ts"));
     const dir = join(root, "net/node0");
@@ -153,4 +152,3 @@ describe("a migration that throws", () => {
     });
     expect(report).toMatchObject({ state: "fails", because: expect.stringContaining(because) });
   });
-});

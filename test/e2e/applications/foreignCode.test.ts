@@ -4,14 +4,15 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
-import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { beforeEach, expect, vi } from "vitest";
 import { makeProgram } from "../../../src/cli/program.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { HEAD } from "../../application/isolation/guests.ts";
-import { answerOf } from "../../fixtures/commandLine.ts";
+import { answerOfBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
-import { start } from "./startedNode.ts";
+import { type OnStepFinished, story } from "../../fixtures/story.ts";
+import { start } from "./builtNode.ts";
 
 const [root, port] = [scratchDirectory(), await reservePorts()];
 const TRACE = join(root, "trace");
@@ -49,17 +50,17 @@ const tried: string[][] = [];
 
 async function cairn(words: string, status = 0): Promise<string> {
   tried.push(words.split(" "));
-  const answer = await answerOf(words.split(" "), root);
+  const answer = await answerOfBuilt(words.split(" "), root);
   expect({ words, trace: takeTrace(), status: answer.status }, answer.err).toEqual({ words, trace: "", status });
   return answer.out + answer.err;
 }
 
-/** Starts a command that runs until the test ends, and waits until it is ready. @returns a function that waits for output */
-async function serve(words: string): Promise<(pattern: RegExp) => Promise<void>> {
+/** Starts a command that runs until the step ends, and waits until it is ready. @returns a function that waits for output */
+async function serve(words: string, onStepFinished: OnStepFinished): Promise<(pattern: RegExp) => Promise<void>> {
   tried.push(words.split(" "));
   const child = spawn(process.execPath, [CAIRN, ...words.split(" ")], { cwd: root });
   const closed = once(child, "close");
-  onTestFinished(async () => void (child.kill(), await closed));
+  onStepFinished(async () => void (child.kill(), await closed));
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
   const awaitOutput = (pattern: RegExp) => vi.waitFor(() => expect(output).toMatch(pattern), 60_000);
@@ -74,67 +75,77 @@ function listCommandsWithCode(command: CommandUnknownOpts, path: readonly string
   ];
 }
 
-test("A chain is founded, read, copied and upgraded without a trace, also where its sources stand in", async () => {
-  await cairn("pack --out one");
-  await cairn("pack next.ts --out two");
-  await cairn("init single --application one");
-  await cairn("testnet net --application one");
-  await cairn(`member a --address 127.0.0.1:${port} --listen 127.0.0.1:${port}`);
-  await cairn(`member b --address 127.0.0.1:${port + 6} --listen 127.0.0.1:${port + 6}`);
-  await cairn("found a/a.member.json b/b.member.json --name c --engine raft --application one");
-  await cairn(`join a genesis.json --application one --http 127.0.0.1:${port + 1}`);
-  await cairn(`join b genesis.json --http 127.0.0.1:${port + 7}`);
-  await cairn("init follower --genesis genesis.json");
-  const [{ url }] = await Promise.all([start(join(root, "a")), start(join(root, "b"))]);
-  await cairn(`call add {} --key a/node.key --url ${url}`);
-  await cairn("backup create a backup");
-  await cairn("snapshot create a --out state");
-  await cairn("inspect a export --out blocks");
-  await cairn("backup restore backup restored");
-  await cairn("snapshot restore state resumed");
-  await cairn("import blocks imported --genesis genesis.json");
-  await cairn("inspect a verify --against ./application.ts");
-  const questions = ["verify", "history a --collection rows"];
-  const readers = ["a", url].flatMap((where) => questions.map((question) => `inspect ${where} ${question}`));
-  for (const words of [...readers, "backup verify backup", "snapshot verify state"])
-    for (const flag of ["", " --application ./application.ts"]) await cairn(words + flag);
+const step = story("Only trusted code leaves a trace in Node.js");
 
-  // Where the packed file is missing, the project of the working directory is tried in its place.
-  for (const folder of ["state.code", "blocks.code"]) rmSync(join(root, folder), { recursive: true });
-  await cairn("snapshot verify state");
-  expect(await cairn("import blocks lacking --genesis genesis.json", 2)).toContain("code fetch");
+step(
+  "A chain is founded, read, copied and upgraded without a trace, also where its sources stand in",
+  async (onStepFinished) => {
+    await cairn("pack --out one");
+    await cairn("pack next.ts --out two");
+    await cairn("init single --application one");
+    await cairn("testnet net --application one");
+    await cairn(`member a --address 127.0.0.1:${port} --listen 127.0.0.1:${port}`);
+    await cairn(`member b --address 127.0.0.1:${port + 6} --listen 127.0.0.1:${port + 6}`);
+    await cairn("found a/a.member.json b/b.member.json --name c --engine raft --application one");
+    await cairn(`join a genesis.json --application one --http 127.0.0.1:${port + 1}`);
+    await cairn(`join b genesis.json --http 127.0.0.1:${port + 7}`);
+    await cairn("init follower --genesis genesis.json");
+    const nodes = await Promise.all([start(join(root, "a")), start(join(root, "b"))]);
+    for (const { stop } of nodes) onStepFinished(stop);
+    const [{ url }] = nodes;
+    await cairn(`call add {} --key a/node.key --url ${url}`);
+    await cairn("backup create a backup");
+    await cairn("snapshot create a --out state");
+    await cairn("inspect a export --out blocks");
+    await cairn("backup restore backup restored");
+    await cairn("snapshot restore state resumed");
+    await cairn("import blocks imported --genesis genesis.json");
+    await cairn("inspect a verify --against ./application.ts");
+    const questions = ["verify", "history a --collection rows"];
+    const readers = ["a", url].flatMap((where) => questions.map((question) => `inspect ${where} ${question}`));
+    for (const words of [...readers, "backup verify backup", "snapshot verify state"])
+      for (const flag of ["", " --application ./application.ts"]) await cairn(words + flag);
 
-  await cairn("code install follower two");
-  await cairn("producers propose a --application two --out proposal.json");
-  await cairn("producers approve proposal.json b --application two");
-}, 300_000);
+    // Where the packed file is missing, the project of the working directory is tried in its place.
+    for (const folder of ["state.code", "blocks.code"]) rmSync(join(root, folder), { recursive: true });
+    await cairn("snapshot verify state");
+    expect(await cairn("import blocks lacking --genesis genesis.json", 2)).toContain("code fetch");
 
-test("cairn devnet runs a packed file without a trace", async () => {
-  await serve(`devnet --application one --producers 1 --followers 0 --base-port ${port + 2}`);
+    await cairn("code install follower two");
+    await cairn("producers propose a --application two --out proposal.json");
+    await cairn("producers approve proposal.json b --application two");
+  },
+);
+
+step("cairn devnet runs a packed file without a trace", async (onStepFinished) => {
+  await serve(`devnet --application one --producers 1 --followers 0 --base-port ${port + 2}`, onStepFinished);
   await cairn(`call add {} --url http://127.0.0.1:${port + 3}`);
-}, 300_000);
+});
 
-test("cairn dev, its replay, the trial of an upgrade and commands on its directory leave no trace", async () => {
-  const awaitOutput = await serve(`dev --base-port ${port + 4}`);
-  await cairn(`call add {} --url http://127.0.0.1:${port + 5}`);
-  await awaitOutput(/^adding$/m);
-  await cairn("inspect .cairn/node0 verify");
-  write("application.ts", NEXT);
-  await awaitOutput(/replayed 1 transactions[^]*ready http/);
-  await runProgram(process.execPath, [CAIRN, "producers", "propose", ".cairn/node0", "--upgrade"], { cwd: root });
-  write("application.ts", 'import "reader";');
-  write("node_modules/reader/index.js", `${leaveTrace("reader")} require("node:fs");`);
-  await awaitOutput(/requires node:fs[^]*--trusted[^]*keeps running/);
-  await cairn(`call add {} --url http://127.0.0.1:${port + 5}`);
-  // Code with another name loads, but cannot replay the chain.
-  write("application.ts", FIRST.replace('"odd"', '"even"'));
-  await awaitOutput(/the chain is unchanged[^]*waiting until/);
-  write("application.ts", NEXT);
-  await awaitOutput(/waiting until[^]*replayed [^]*ready http/);
-  expect(takeTrace()).toBe("");
-}, 300_000);
+step(
+  "cairn dev, its replay, the trial of an upgrade and commands on its directory leave no trace",
+  async (onStepFinished) => {
+    const awaitOutput = await serve(`dev --base-port ${port + 4}`, onStepFinished);
+    await cairn(`call add {} --url http://127.0.0.1:${port + 5}`);
+    await awaitOutput(/^adding$/m);
+    await cairn("inspect .cairn/node0 verify");
+    write("application.ts", NEXT);
+    await awaitOutput(/replayed 1 transactions[^]*ready http/);
+    await runProgram(process.execPath, [CAIRN, "producers", "propose", ".cairn/node0", "--upgrade"], { cwd: root });
+    write("application.ts", 'import "reader";');
+    write("node_modules/reader/index.js", `${leaveTrace("reader")} require("node:fs");`);
+    await awaitOutput(/requires node:fs[^]*--trusted[^]*keeps running/);
+    await cairn(`call add {} --url http://127.0.0.1:${port + 5}`);
+    // Code with another name loads, but cannot replay the chain.
+    write("application.ts", FIRST.replace('"odd"', '"even"'));
+    await awaitOutput(/the chain is unchanged[^]*waiting until/);
+    write("application.ts", NEXT);
+    await awaitOutput(/waiting until[^]*replayed [^]*ready http/);
+    expect(takeTrace()).toBe("");
+  },
+);
 
-test("The tests above have tried every command that takes code", () => {
+step("The steps above have tried every command that takes code", () => {
   // The questions of inspect get their code in the same way, and a benchmark takes only the name of one of its own.
   const commands = listCommandsWithCode(makeProgram(() => undefined)).filter(
     ([first]) => first !== "inspect" && first !== "bench",
@@ -143,7 +154,7 @@ test("The tests above have tried every command that takes code", () => {
   expect(commands.filter((path) => !tried.some((words) => path.every((word, i) => words[i] === word)))).toEqual([]);
 });
 
-test("After the test's own import, testChain runs the application in Node.js only for coverage", async () => {
+step("After the test's own import, testChain runs the application in Node.js only for coverage", async () => {
   write(
     "check.js",
     `import { rmSync } from "node:fs"; import { testChain } from "cairn-ledger/testing"; import odd from "./first.ts";
@@ -154,25 +165,28 @@ test("After the test's own import, testChain runs the application in Node.js onl
   const env = { NODE_V8_COVERAGE: join(root, "coverage") };
   await once(spawn(process.execPath, ["check.js"], { cwd: root, env, stdio: "ignore" }), "close");
   expect(takeTrace()).toContain("modern");
-}, 300_000);
+});
 
-test("A chain that begins with source files has trusted code, and the command says so", async () => {
-  const { err } = await answerOf(["init", "trusting", "--application", "./first.ts"], root);
+step("A chain that begins with source files has trusted code, and the command says so", async () => {
+  const { err } = await answerOfBuilt(["init", "trusting", "--application", "./first.ts"], root);
   expect(err).toContain("first.ts is not packed, so it is trusted code");
   expect(takeTrace()).toBe("modern legacy ");
 });
 
-test("Sources that need Node.js stand in for a chain whose packed file shows that it began with trusted code", async () => {
-  write("node_modules/hasher/index.js", 'exports.hash = require("node:crypto").hash;');
-  write("hashing.ts", `${HEAD}import "hasher"; export default application("hashing", { rows: collection() });`);
-  await cairn("pack hashing.ts --trusted --out hashing.cairn");
-  await cairn("init hashing --application hashing.cairn");
-  await cairn("backup create hashing copy");
-  const verify = "backup verify copy --application ./hashing.ts";
-  renameSync(join(root, "hashing.cairn"), join(root, "hidden"));
-  await cairn(verify);
-  rmSync(join(root, "copy/code"), { recursive: true });
-  expect(await cairn(verify, 2)).toContain("cairn code fetch");
-  renameSync(join(root, "hidden"), join(root, "hashing.cairn"));
-  await cairn(verify);
-}, 300_000);
+step(
+  "Sources that need Node.js stand in for a chain whose packed file shows that it began with trusted code",
+  async () => {
+    write("node_modules/hasher/index.js", 'exports.hash = require("node:crypto").hash;');
+    write("hashing.ts", `${HEAD}import "hasher"; export default application("hashing", { rows: collection() });`);
+    await cairn("pack hashing.ts --trusted --out hashing.cairn");
+    await cairn("init hashing --application hashing.cairn");
+    await cairn("backup create hashing copy");
+    const verify = "backup verify copy --application ./hashing.ts";
+    renameSync(join(root, "hashing.cairn"), join(root, "hidden"));
+    await cairn(verify);
+    rmSync(join(root, "copy/code"), { recursive: true });
+    expect(await cairn(verify, 2)).toContain("cairn code fetch");
+    renameSync(join(root, "hidden"), join(root, "hashing.cairn"));
+    await cairn(verify);
+  },
+);

@@ -1,4 +1,4 @@
-/** The example of invoices on a consortium. The tests share one chain, and each goes on where the last has ended. */
+/** The example of invoices on a consortium. */
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -6,13 +6,14 @@ import { globSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import type { Browser, Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
 import { PACKAGE } from "../../../tools/bench/project.ts";
 import { type Consortium, readKey } from "../../../tools/consortium/consortium.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
+import { type OnStepFinished, story } from "../../fixtures/story.ts";
 import { copyInvoicesProject, foundCompanies } from "./invoicesProject.ts";
 
 const PORT = await reservePorts();
@@ -39,13 +40,17 @@ function startNodes(): Promise<unknown> {
   );
 }
 
-/** Starts a program for the rest of a test, and waits for its first output. @returns a function that kills it */
-async function startProgram(args: readonly string[], url: string): Promise<() => Promise<unknown>> {
+/** Starts a program for the rest of a step, and waits for its first output. @returns a function that kills it */
+async function startProgram(
+  args: readonly string[],
+  url: string,
+  onStepFinished: OnStepFinished,
+): Promise<() => Promise<unknown>> {
   const env = { ...process.env, CAIRN_URL: url };
   const child = spawn(process.execPath, args, { cwd: project, env, stdio: ["ignore", "pipe", "inherit"] });
   const ended = once(child, "exit");
   const kill = () => (child.kill("SIGKILL"), ended);
-  onTestFinished(kill);
+  onStepFinished(kill);
   await Promise.race([once(child.stdout, "data"), ended]);
   expect(child.exitCode).toBeNull();
   return kill;
@@ -82,7 +87,7 @@ test(
   TEST_MS,
 );
 
-describe("On four nodes", { timeout: TEST_MS }, () => {
+describe("On four nodes", () => {
   beforeAll(async () => {
     writeFileSync(join(project, "invoice.pdf"), PDF);
     consortium = await foundCompanies(project, PORT);
@@ -98,51 +103,59 @@ describe("On four nodes", { timeout: TEST_MS }, () => {
   }, TEST_MS);
   afterAll(() => consortium?.stopAll("SIGKILL"));
 
-  test("A back end that is killed issues and books each invoice once, and only the parties hold the PDFs", async () => {
-    const startBackEnd = () => startProgram(["backend.ts", "node0"], consortium.nodes[0].url);
-    let kill = await startBackEnd();
-    const db = new DatabaseSync(join(project, "node0.db"), { timeout: PATIENTLY.timeout });
-    onTestFinished(() => db.close());
-    const pollRows = (sql: string) => expect.poll(() => db.prepare(sql).all().map(Object.values), PATIENTLY);
-    const [clerk, approver] = [connect(1, "ann"), connect(1, "bob")];
-    const accept = async (id: string) =>
-      approver.submit.approve({ request: (await clerk.submit.accept({ id })).result.request });
+  const step = story("Companies issue, accept and net invoices");
 
-    // The trigger drops each outcome, so the kill always falls between a transaction and the record of its success.
-    db.exec("CREATE TRIGGER lose BEFORE UPDATE ON outbox WHEN new.status = 'issued' BEGIN SELECT RAISE(IGNORE); END");
-    const insert = db.prepare("INSERT INTO outbox (number, debtor, cents, file) VALUES (?, 'node1', ?, ?)");
-    insert.run("0", 1, "absent.pdf");
-    for (const number of [1, 2, 3, 4, 5]) insert.run(`${number}`, number * 100_000, "invoice.pdf");
-    await expect.poll(() => clerk.query.invoice({ id: "node0/2" }), PATIENTLY).not.toBeNull();
-    await kill();
-    db.exec("DROP TRIGGER lose");
-    kill = await startBackEnd();
-    await pollRows("SELECT status, problem, count(*) FROM outbox GROUP BY 1, 2").toEqual([
-      ["delivered", null, 5],
-      ["new", expect.stringContaining("absent.pdf"), 1],
-    ]);
+  step(
+    "A back end that is killed issues and books each invoice once, and only the parties hold the PDFs",
+    async (onStepFinished) => {
+      const startBackEnd = () => startProgram(["backend.ts", "node0"], consortium.nodes[0].url, onStepFinished);
+      let kill = await startBackEnd();
+      const db = new DatabaseSync(join(project, "node0.db"), { timeout: PATIENTLY.timeout });
+      onStepFinished(() => db.close());
+      const pollRows = (sql: string) => expect.poll(() => db.prepare(sql).all().map(Object.values), PATIENTLY);
+      const [clerk, approver] = [connect(1, "ann"), connect(1, "bob")];
+      const accept = async (id: string) =>
+        approver.submit.approve({ request: (await clerk.submit.accept({ id })).result.request });
 
-    await accept("node0/1");
-    await pollRows("SELECT * FROM journal").toHaveLength(1);
-    await kill();
-    await accept("node0/2");
-    await startBackEnd();
-    await pollRows("SELECT * FROM journal").toEqual([
-      ["node0/1", 100_000],
-      ["node0/2", 200_000],
-    ]);
-    // The sender may also have an upload that the kill has left behind.
-    expect(countPdfs()).toEqual([expect.toBeOneOf([5, 6]), 5, 0, 0]);
-  });
+      // The trigger drops each outcome, so the kill always falls between a transaction and the record of its success.
+      db.exec("CREATE TRIGGER lose BEFORE UPDATE ON outbox WHEN new.status = 'issued' BEGIN SELECT RAISE(IGNORE); END");
+      const insert = db.prepare("INSERT INTO outbox (number, debtor, cents, file) VALUES (?, 'node1', ?, ?)");
+      insert.run("0", 1, "absent.pdf");
+      for (const number of [1, 2, 3, 4, 5]) insert.run(`${number}`, number * 100_000, "invoice.pdf");
+      await expect.poll(() => clerk.query.invoice({ id: "node0/2" }), PATIENTLY).not.toBeNull();
+      await kill();
+      db.exec("DROP TRIGGER lose");
+      kill = await startBackEnd();
+      await pollRows("SELECT status, problem, count(*) FROM outbox GROUP BY 1, 2").toEqual([
+        ["delivered", null, 5],
+        ["new", expect.stringContaining("absent.pdf"), 1],
+      ]);
 
-  test.skipIf(CHROMIUM === undefined)(
-    "In the page, people open a PDF, approve several invoices, and issue one",
-    async () => {
+      await accept("node0/1");
+      await pollRows("SELECT * FROM journal").toHaveLength(1);
+      await kill();
+      await accept("node0/2");
+      await startBackEnd();
+      await pollRows("SELECT * FROM journal").toEqual([
+        ["node0/1", 100_000],
+        ["node0/2", 200_000],
+      ]);
+      // The sender may also have an upload that the kill has left behind.
+      expect(countPdfs()).toEqual([expect.toBeOneOf([5, 6]), 5, 0, 0]);
+    },
+  );
+
+  if (CHROMIUM !== undefined)
+    step("In the page, people open a PDF, approve several invoices, and issue one", async (onStepFinished) => {
       const { url } = consortium.nodes[1];
       await run(locateTool("vite"), ["build"], { CAIRN_URL: url });
-      await startProgram([locateTool("vite"), "preview", "--host", "127.0.0.1", "--port", `${PORT + 5}`], url);
+      await startProgram(
+        [locateTool("vite"), "preview", "--host", "127.0.0.1", "--port", `${PORT + 5}`],
+        url,
+        onStepFinished,
+      );
       const browser = await openBrowser();
-      onTestFinished(() => browser.close());
+      onStepFinished(() => browser.close());
       const [ann, bob] = [await signIn(browser, "ann"), await signIn(browser, "bob")];
       const click = (page: Page, id: string, name: string) =>
         page.locator("tr", { hasText: id }).getByRole("button", { name }).click();
@@ -164,10 +177,9 @@ describe("On four nodes", { timeout: TEST_MS }, () => {
       await ann.getByText("node2 has received node1/A-1.").waitFor();
       expect(await connect(1, "ann").query.invoice({ id: "node1/A-1" })).toMatchObject({ cents: 1_999 });
       expect(countPdfs().slice(1)).toEqual([6, 1, 0]);
-    },
-  );
+    });
 
-  test("Ten years later, the chain nets the accepted invoices, and the nodes erase the PDFs", async () => {
+  step("Ten years later, the chain nets the accepted invoices, and the nodes erase the PDFs", async () => {
     await consortium.stopAll();
     vi.stubEnv("NODE_OPTIONS", TEN_YEARS_AHEAD);
     await startNodes().finally(() => vi.unstubAllEnvs());

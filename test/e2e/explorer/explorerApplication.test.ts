@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { z } from "zod";
 import { accounts, allow, approvedBy } from "../../../src/accounts/v2/index.ts";
 import { application, collection, fail } from "../../../src/application/index.ts";
@@ -74,6 +74,8 @@ describe.skipIf(CHROMIUM === undefined)(
       await as(dee).fill({ shop: "west", from: 80_000 });
     }, 60_000);
     afterAll(() => Promise.all([browser.close(), node.stop()]));
+    // A page does not load again for the address that it already has.
+    beforeEach(async () => void (await page.goto("about:blank")));
 
     it("A table is ordered and filtered by its indexes, and saved as CSV", async () => {
       await open("#/collections/lots");
@@ -139,6 +141,7 @@ describe.skipIf(CHROMIUM === undefined)(
     });
 
     it("An organisation and an account list the requests that wait for them, and an account its transactions", async () => {
+      await open("");
       await page.getByRole("link", { name: "Requests", exact: true }).click();
       await shown(".party").toEqual(["bank (1 × any role)"]);
       await open("#/find/bank");
