@@ -11,8 +11,8 @@ import { sha256Hex } from "../../../base/hash.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { Consortium, readAdminKey } from "../../../tools/consortium/consortium.ts";
 import { startNodesWithDocumentStorage, submitWithAdminApproval } from "../../../tools/consortium/documents.ts";
-import { CAIRN, type NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
-import { answerOf } from "../../fixtures/commandLine.ts";
+import { type NodeProcess, poll } from "../../../tools/network/processes.ts";
+import { answerOfBuilt, runBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { createDocumentClient } from "../../soak/everything/documentClient.ts";
 
@@ -33,9 +33,8 @@ const timeoutMs = 120_000;
 
 const root = scratchDirectory();
 const at = (...names: string[]): string => join(root, ...names);
-const cairn = (line: string) => answerOf(line.split(" "), root);
-const run = (line: string) =>
-  runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: root, withinMs: timeoutMs });
+const cairn = (line: string) => answerOfBuilt(line.split(" "), root);
+const run = (line: string) => runBuilt(line.split(" "), root);
 const remove = (path: string): void => rmSync(path, { recursive: true, force: true });
 const isFile = (path: string): boolean => statSync(path).isFile();
 
@@ -48,7 +47,7 @@ async function fillChain(holder: NodeProcess): Promise<void> {
   const id = /producers approve (\w+)/.exec(
     await run(`producers propose ${sign("node0")} --application second.cairn`),
   )?.[1];
-  for (const name of ["node1", "node2"]) await run(`producers approve ${id} ${sign(name)}`);
+  await run(`producers approve ${id} ${sign("node1")}`);
   await poll(
     "the upgrade",
     timeoutMs,
@@ -71,7 +70,7 @@ async function fillChain(holder: NodeProcess): Promise<void> {
 }
 
 beforeAll(async () => {
-  const shape = { producers: 4, followers: 0, basePort: await reservePorts() };
+  const shape = { producers: 2, followers: 0, basePort: await reservePorts() };
   const consortium = await Consortium.bootstrap({ ...shape, dir: root, source: SOURCE });
   writeFileSync(at("application.ts"), `${SOURCE}.nextVersion({})`);
   await run("pack application.ts --out second.cairn");
