@@ -21,7 +21,7 @@ import {
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
-const view = (cluster: Cluster, index: number): number => cluster.status(index).engine.view;
+const view = (cluster: Cluster, index: number): number => cluster.engineStatus(index).view;
 
 /** Time that each message takes, in ms. Everything else takes next to nothing. */
 const DELAY_MS = 10;
@@ -259,7 +259,7 @@ describe("a producer that makes two blocks", () => {
   });
 
   it("A producer with evidence against it gets no more turns, and the others lose no time for that", () => {
-    const cluster = openBftCluster(4, { seed: 4, byzantine: 1, workload: BUSY });
+    const cluster = openBftCluster(4, { seed: 4, byzantine: 1, ...BUSY });
     const byzantine = cluster.leader;
     const [one] = cluster.listOtherNodes(byzantine) as [number];
     startByzantineBehaviour(cluster, byzantine, "bothBlocks");
@@ -409,15 +409,18 @@ it("A producer that missed all commits and the certificate of the last block get
 // Turns: a leader closes its view itself, and one that does not is replaced.
 
 const leadersView = (cluster: Cluster): number => cluster.status(cluster.leader).engine.view;
-/** Under this load some block is nearly always uncommitted. */
-const BUSY = { ...NO_WORKLOAD, transactionsPerSecond: 400 };
+/** A commit takes longer than the mean pause between transactions, so some block is nearly always uncommitted. */
+const BUSY = {
+  faults: { ...NO_FAULTS, latency: { ...NO_FAULTS.latency, lowMs: 6, highMs: 10 } },
+  workload: { ...NO_WORKLOAD, transactionsPerSecond: 50 },
+};
 
 /** Settings of a producer whose turn has no end. */
 const ENDLESS = { viewTimeoutMs: 600_000 };
 
 describe("a turn", () => {
   it("A view ends after its active time: the leader closes it and hands over, without a view change", () => {
-    const cluster = openBftCluster(4, { workload: BUSY, settings: { tenureMs: 500 } });
+    const cluster = openBftCluster(4, { ...BUSY, settings: { tenureMs: 500 } });
     const said: string[] = [];
     cluster.simulation.listeners.push({
       onStep: (_, __, effects) => {
@@ -464,7 +467,7 @@ describe("a turn", () => {
   });
 
   it("With default settings each producer leads for a second of work, and nobody asks for another view", () => {
-    const cluster = openBftCluster(4, { workload: BUSY });
+    const cluster = openBftCluster(4, BUSY);
     const viewChanges = countViewChanges(cluster);
     cluster.runUnderLoad(() => cluster.advance(8_500));
     expect([leadersView(cluster), viewChanges()]).toEqual([9, 0]);
@@ -472,7 +475,7 @@ describe("a turn", () => {
 
   it("A leader that never closes its view is replaced after one and a half seconds", () => {
     const FIRST = 1;
-    const cluster = openBftCluster(4, { workload: BUSY, getNodeSettings: (index) => (index === FIRST ? ENDLESS : {}) });
+    const cluster = openBftCluster(4, { ...BUSY, getNodeSettings: (index) => (index === FIRST ? ENDLESS : {}) });
     expect(cluster.leader).toBe(FIRST);
     cluster.runUnderLoad(() => {
       const tookMs = cluster.runUntil(
@@ -485,7 +488,7 @@ describe("a turn", () => {
   });
 
   it("A producer that alone finds a turn too long goes on voting, as beside producers of 0.3.0", () => {
-    const cluster = openBftCluster(4, { workload: BUSY, getNodeSettings: (index) => (index === 0 ? {} : ENDLESS) });
+    const cluster = openBftCluster(4, { ...BUSY, getNodeSettings: (index) => (index === 0 ? {} : ENDLESS) });
     const viewChanges = countViewChanges(cluster);
     cluster.crash(2);
     cluster.runUnderLoad(() => cluster.advance(3_000));
@@ -550,7 +553,7 @@ it.each([1, 2, 3, 4])(
     const next = (view + 1) % 4;
     cluster.crash(cluster.leader);
     for (const index of cluster.up) cluster.submit(index);
-    cluster.runUntil("the next leader asks for its view", () => cluster.status(next).engine.view > view, 10_000);
+    cluster.runUntil("the next leader asks for its view", () => cluster.engineStatus(next).view > view, 10_000);
     for (const index of cluster.up) cluster.crash(index);
     cluster.advance(100);
     cluster.startAll();
