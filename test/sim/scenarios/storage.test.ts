@@ -9,11 +9,8 @@ import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
 import { countViewChanges } from "../../fixtures/viewChanges.ts";
 
 describe("nodes that are killed at a write", () => {
-  /**
-   * Runs a small load and kills the node when its write with this number is on disk.
-   * @returns whether there was that write
-   */
-  function killedAt(write: number, all: boolean): boolean {
+  /** Runs a small load, kills the node when its write with this number is on disk, and starts it again. */
+  function killAtWrite(write: number, all: boolean): void {
     const cluster = Cluster.closed(3, { seed: 5, workload: { ...NO_WORKLOAD, transactionsPerSecond: 20 } });
     let writes = 0;
     let killed = false;
@@ -27,21 +24,20 @@ describe("nodes that are killed at a write", () => {
     });
     cluster.startAll();
     cluster.runUnderLoad(() => {
-      cluster.advance(2_500);
+      cluster.runUntil("the node is killed", () => killed, 5_000);
+      // The others have time to elect a leader and to commit.
+      cluster.advance(400);
       cluster.startAll();
-      cluster.advance(500);
+      cluster.advance(200);
     });
-    return killed;
   }
 
   it("A node that is killed after any of its writes comes back, and loses nothing that it promised", () => {
-    let last = 0;
-    for (let write = 1; write <= 60; write += write < 20 ? 1 : 5) if (killedAt(write, false)) last = write;
-    expect(last).toBeGreaterThan(40);
+    for (let write = 1; write <= 60; write += write < 20 ? 1 : 5) killAtWrite(write, false);
   });
 
   it("All nodes can be killed at a write of one of them without losing a committed block", () => {
-    for (let write = 1; write <= 40; write += 5) expect(killedAt(write, true)).toBe(true);
+    for (let write = 1; write <= 40; write += 5) killAtWrite(write, true);
   });
 });
 

@@ -72,13 +72,12 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
       next: (dice) => ({ payload: utf8(dice.chance(0.3) ? TOUCH : `+${dice.pick(LABELS)}`), author: 0 }),
       invariant: () => undefined,
     };
-    const workload = { ...DEFAULT_WORKLOAD, transactionsPerSecond: 30 };
     const cluster = Cluster.open(PRODUCERS, {
       engine,
       followers: 1,
       changes: "proposed",
       tested,
-      workload,
+      workload: DEFAULT_WORKLOAD,
       ...options,
     });
     return {
@@ -105,7 +104,7 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
     const run = open([], { rules: 1 });
     const { cluster, versionsAt } = run;
     cluster.runUnderLoad(() => {
-      cluster.advance(500);
+      cluster.commit(0, 15);
       cluster.simulation.proposeVersions(0, { rules: RULES_VERSION, application: 2 });
       crashInMigration(run);
       cluster.advance(2_000);
@@ -120,7 +119,7 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
     const { cluster, install, versionsAt } = run;
     cluster.crash(FOLLOWER);
     cluster.runUnderLoad(() => {
-      cluster.advance(500);
+      cluster.commit(0, 15);
       cluster.simulation.proposeVersions(0, { application: 2 });
       crashInMigration(run);
     });

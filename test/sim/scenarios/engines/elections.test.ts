@@ -50,6 +50,14 @@ describe("quorum", () => {
   });
 });
 
+/** Runs until the workload has had some more transactions acknowledged, and then up to a random moment. */
+function awaitSomeCommits(cluster: Cluster): void {
+  const { workload, dice } = cluster.simulation;
+  const before = workload.counts.irreversible;
+  cluster.runUntil("the chain goes on", () => workload.counts.irreversible >= before + 8, 5_000);
+  cluster.advance(dice.between(0, 200));
+}
+
 describe("crashes", () => {
   it("Random producers crash every 10 s for 5 minutes: acknowledged transactions stay, and the chain goes on", () => {
     const cluster = Cluster.open(5, { seed: 3, workload: { ...NO_WORKLOAD, transactionsPerSecond: 4 } });
@@ -92,11 +100,11 @@ describe("crashes", () => {
     });
     cluster.runUnderLoad(() => {
       for (let round = 0; round < 15; round++) {
-        cluster.advance(1_500);
+        awaitSomeCommits(cluster);
         for (const index of cluster.listOtherNodes()) cluster.crash(index, true);
         cluster.startAll();
       }
-      cluster.advance(2_000);
+      awaitSomeCommits(cluster);
     });
     expect(cluster.simulation.workload.counts.irreversible).toBeGreaterThan(100);
   });
@@ -105,7 +113,7 @@ describe("crashes", () => {
     const cluster = Cluster.open(1, { seed: 12, workload: { ...NO_WORKLOAD, transactionsPerSecond: 50 } });
     cluster.runUnderLoad(() => {
       for (let round = 0; round < 15; round++) {
-        cluster.advance(2_000);
+        awaitSomeCommits(cluster);
         cluster.crash(0);
         cluster.start(0);
       }

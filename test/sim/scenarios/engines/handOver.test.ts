@@ -11,8 +11,8 @@ import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const { electionTimeoutMs } = CONSENSUS_DEFAULTS;
 /**
- * Longest pause without a commit, in ms: far less than the wait before a graft (250 ms) or an election. With 200
- * transactions a second a block is due every few ms.
+ * Longest pause without a commit, in ms: far less than the wait before a graft (250 ms) or an election. With 100
+ * transactions a second a block is due at least every 20 ms.
  */
 const LITTLE_MS = 100;
 /**
@@ -26,8 +26,9 @@ describe("leadership transfer", () => {
     for (let seed = 1; seed <= 5; seed++) {
       const cluster = Cluster.open(producers, { seed, workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 } });
       const { simulation } = cluster;
+      cluster.advance(400);
       simulation.beginWorkload();
-      cluster.advance(500 + 7 * seed);
+      cluster.advance(100 + 7 * seed);
       const old = cluster.leader;
       const { view } = cluster.status(old).engine;
       const height = simulation.oracles.finality.height;
@@ -194,12 +195,13 @@ describe("a producer is stopped and started again under load", () => {
       const cluster = Cluster.open(producers, {
         engine,
         seed,
-        workload: { ...NO_WORKLOAD, transactionsPerSecond: 200 },
+        workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 },
       });
       const { simulation } = cluster;
       const { finality } = simulation.oracles;
+      cluster.advance(500);
       simulation.beginWorkload();
-      cluster.advance(700 + 7 * seed);
+      cluster.advance(200 + 7 * seed);
       const { leader } = cluster;
       const one = who === "leader" ? leader : (cluster.listOtherNodes(leader)[seed % (producers - 1)] as number);
       let [height, since, longestMs] = [finality.height, simulation.nowMs, 0];

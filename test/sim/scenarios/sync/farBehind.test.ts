@@ -15,6 +15,8 @@ import { calmNetwork, Cluster, type ClusterOptions } from "../../../../tools/sim
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 
 const LIMITS = { farBehindBlocks: 32, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
+/** With these limits a short chain has many more ranges than a node requests at once. */
+const SMALL_LIMITS = { ...LIMITS, farBehindBlocks: 8, rangeBlocks: 4 };
 const FOLLOWER = 3;
 
 /** Records what the follower receives and logs. */
@@ -67,7 +69,7 @@ function caughtUp(cluster: Cluster, boundMs = 30_000): void {
 
 describe("a follower that is far behind", () => {
   it("It fetches old blocks in ranges and gets new ones as a stream, and no block twice", () => {
-    const { cluster, watched } = farBehind(2_100, { syncLimits: undefined as never });
+    const { cluster, watched } = farBehind(1_100, { syncLimits: undefined as never });
     cluster.start(FOLLOWER);
     caughtUp(cluster);
     expect(watched.pulls).toBe(1);
@@ -77,11 +79,14 @@ describe("a follower that is far behind", () => {
   });
 
   it("It catches up while the chain grows, and fetches ranges again when it falls behind again", () => {
-    const { cluster, watched } = farBehind(200, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 60 } });
+    const { cluster, watched } = farBehind(50, {
+      syncLimits: SMALL_LIMITS,
+      workload: { ...NO_WORKLOAD, transactionsPerSecond: 15 },
+    });
     cluster.simulation.beginWorkload();
     cluster.start(FOLLOWER);
     cluster.advance(CHAIN_PROOF_WAIT_MS + 2_000);
-    expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
+    expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - SMALL_LIMITS.farBehindBlocks);
     // A second pull may fetch what was committed while it chose a chain.
     const { pulls } = watched;
     expect(pulls).toBeLessThanOrEqual(2);
@@ -91,7 +96,7 @@ describe("a follower that is far behind", () => {
     cluster.simulation.network.clearAllLinkFaults();
     cluster.advance(8_000);
     expect(watched.pulls).toBeGreaterThan(pulls);
-    expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
+    expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - SMALL_LIMITS.farBehindBlocks);
     cluster.simulation.endWorkload();
     cluster.simulation.run(awaitQuiescence(cluster.simulation));
   });
@@ -151,22 +156,22 @@ describe("a follower that is far behind", () => {
   });
 
   it("It goes on with other peers when one peer stalls or crashes", () => {
-    const { cluster, watched } = farBehind(600);
+    const { cluster, watched } = farBehind(150, { syncLimits: SMALL_LIMITS });
     const [stalled, dying] = cluster.listOtherNodes(cluster.leader, FOLLOWER) as [number, number];
     cluster.start(FOLLOWER);
-    cluster.runUntil("the pull is under way", () => cluster.height(FOLLOWER) >= 32, 10_000);
+    cluster.runUntil("the pull is under way", () => cluster.height(FOLLOWER) >= 8, 10_000);
     // The paused node stays connected, and nothing that it sends arrives.
     cluster.node(stalled).pause(60_000);
-    cluster.runUntil("it goes on without it", () => cluster.height(FOLLOWER) >= 300, 10_000);
+    cluster.runUntil("it goes on without it", () => cluster.height(FOLLOWER) >= 75, 10_000);
     cluster.crash(dying, true);
-    cluster.runUntil("it goes on without both", () => cluster.height(FOLLOWER) >= 560, 20_000);
+    cluster.runUntil("it goes on without both", () => cluster.height(FOLLOWER) >= 140, 20_000);
     expect(watched.pulls).toBe(1);
     cluster.start(dying);
     caughtUp(cluster);
   });
 
   it("It accepts nothing from a Byzantine peer, and does not need that peer", () => {
-    const { cluster } = farBehind(300, { followers: 2, faults: { ...NO_FAULTS, lies: true } });
+    const { cluster } = farBehind(75, { syncLimits: SMALL_LIMITS, followers: 2, faults: { ...NO_FAULTS, lies: true } });
     cluster.runUntil("the Byzantine node has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
     cluster.start(FOLLOWER);
     caughtUp(cluster);
@@ -239,9 +244,9 @@ describe("a follower that is far behind", () => {
   );
 
   it("After a crash it continues with the blocks on its disk", () => {
-    const { cluster, watched } = farBehind(600);
+    const { cluster, watched } = farBehind(150, { syncLimits: SMALL_LIMITS });
     let before = 0;
-    for (const at of [48, 150, 300, 450]) {
+    for (const at of [12, 38, 75, 112]) {
       cluster.start(FOLLOWER);
       // The follower keeps the blocks, and hears again that the last of them are irreversible.
       expect(cluster.head(FOLLOWER).height).toBeGreaterThanOrEqual(before);
@@ -257,9 +262,9 @@ describe("a follower that is far behind", () => {
 
   it("It reports that no peer has the blocks when that is so", () => {
     // The chain is longer than what is asked for at once, so that requests are under way when the node is cut off.
-    const { cluster } = farBehind(300);
+    const { cluster } = farBehind(75, { syncLimits: SMALL_LIMITS });
     cluster.start(FOLLOWER);
-    cluster.runUntil("the pull is under way", () => cluster.height(FOLLOWER) >= 16, 10_000);
+    cluster.runUntil("the pull is under way", () => cluster.height(FOLLOWER) >= 4, 10_000);
     cluster.isolate(FOLLOWER);
     cluster.advance(10_000);
     const { sync } = cluster.status(FOLLOWER);
