@@ -5,21 +5,21 @@ import Database from "better-sqlite3";
 import { expect, test } from "vitest";
 import { newSigner } from "../../../src/client/index.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
-import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
+import { runBuilt } from "../../fixtures/builtPackage.ts";
+import { packOnce } from "../../fixtures/packOnce.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { blocksOf, readGuide } from "../guides/page.ts";
-import { start } from "./startedNode.ts";
+import { start } from "./builtNode.ts";
 
 const BASE_PORT = await reservePorts();
 const root = scratchDirectory();
 const sample = (kind: string) => blocksOf(readGuide("deadlines")).find(({ language }) => language === kind)?.text ?? "";
 writeProject(root, sample("ts"));
 
-const node = (...args: readonly string[]) => runProgram(process.execPath, args, { cwd: root, withinMs: 120_000 });
-const cairn = (line: string) => node(CAIRN, ...line.split(" "));
+const cairn = (line: string) => runBuilt(line.split(" "), root);
 
 test("A call that waits during a recovery runs on the new chain, and every reader shows it", async () => {
-  await cairn("pack application.ts");
+  await packOnce(sample("ts"), join(root, "auctions-1.cairn"));
   await cairn(`testnet net --producers 2 --base-port ${BASE_PORT} --application auctions-1.cairn`);
   const [first, second] = await Promise.all([start(join(root, "net/node0")), start(join(root, "net/node1"))]);
   const signer = await newSigner();
@@ -69,7 +69,7 @@ test("A call that waits during a recovery runs on the new chain, and every reade
 
 test("Nodes from a snapshot and from a backup know the calls that wait, and execute the blocks that run them", async () => {
   const port = await reservePorts();
-  await cairn("pack application.ts --out sole.cairn");
+  await packOnce(sample("ts"), join(root, "sole.cairn"));
   await cairn(`testnet sole --producers 1 --base-port ${port} --application sole.cairn`);
   const producer = await start(join(root, "sole/node0"));
   const seller = producer.client.for("auctions", { signer: await newSigner() });

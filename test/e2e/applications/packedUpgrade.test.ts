@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test, vi } from "vitest";
 import { listCodeHashesByAge } from "../../../src/directory/codeFiles.ts";
-import { answerOf } from "../../fixtures/commandLine.ts";
+import { answerOfBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
-import { start } from "./startedNode.ts";
+import { start } from "./builtNode.ts";
 
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
 const HEAD = `import { application, collection } from "cairn-ledger/application";
@@ -35,7 +35,7 @@ test(
     mkdirSync(join(root, "node_modules"));
     symlinkSync(REPOSITORY, join(root, "node_modules", "cairn-ledger"));
     for (const [name, text] of Object.entries(SOURCES)) writeFileSync(join(root, name), text);
-    const run = (words: string) => answerOf(words.split(" "), root);
+    const run = (words: string) => answerOfBuilt(words.split(" "), root);
     const cairn = async (words: string) => {
       const { status, out, err } = await run(`${words} --json`);
       expect(status, err).toBe(0);

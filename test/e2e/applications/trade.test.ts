@@ -9,10 +9,11 @@ import { CairnClient } from "../../../src/client/index.ts";
 import type { Sealed } from "../../../src/client/sealed/index.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
+import { runBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { copyTradeProject } from "../../fixtures/tradeProject.ts";
 import { blocksOf, hasLine, readGuide } from "../guides/page.ts";
-import { start } from "./startedNode.ts";
+import { start } from "./builtNode.ts";
 
 const REPOSITORY = join(CAIRN, "..", "..");
 const ORGANISATIONS = ["seller", "buyer", "rival", "bank"];
@@ -22,7 +23,7 @@ const project = copyTradeProject(scratchDirectory());
 
 const run = (program: string, ...args: readonly string[]) =>
   runProgram(program, args, { cwd: project, withinMs: 240_000 });
-const cairn = (line: string): Promise<string> => run(process.execPath, CAIRN, ...line.split(" "));
+const cairn = (line: string): Promise<string> => runBuilt(line.split(" "), project);
 const read = (file: string): string => readFileSync(join(project, file), "utf8");
 
 test("The example has at most 200 lines, compiles, and passes its tests", async () => {
@@ -40,7 +41,8 @@ test("Four organisations sell at a sealed price and hold an auction that closes 
   const keyOf = async (name: string) => (await cairn(`keys generate ${name}.key`)).slice(0, 64);
   for (const [i, name] of ORGANISATIONS.entries()) {
     await cairn(`member ${name} --name ${name} --address 127.0.0.1:${port + 2 * i} --listen 127.0.0.1:${port + 2 * i}`);
-    const [ann, bob] = await Promise.all(["ann", "bob", "trader"].map((own) => keyOf(`${name}-${own}`)));
+    const [ann, bob] = [await keyOf(`${name}-ann`), await keyOf(`${name}-bob`)];
+    await keyOf(`${name}-trader`);
     organisations[name] = { title: name, admins: { ann, bob } };
   }
   writeFileSync(join(project, "state.json"), JSON.stringify({ organisations }));
@@ -55,8 +57,8 @@ test("Four organisations sell at a sealed price and hold an auction that closes 
   expect(JSON.parse(read("genesis.json"))).toMatchObject({ engine: "bft" });
   expect(api.producerSet()).toMatchObject({ terms: { private: true } });
 
-  await cairn(`console seed.ts --url ${url}`);
-  const told = await cairn(`console story.ts --url ${url}`);
+  await run(process.execPath, CAIRN, "console", "seed.ts", "--url", url);
+  const told = await run(process.execPath, CAIRN, "console", "story.ts", "--url", url);
   expect(told).toMatch(/the offer \w{64} is waiting/);
   expect(told).toContain(`buyer has the wheat, for ${PRICE} cents`);
   expect(told).toContain("rival has the barley, and the seller 135000 cents");

@@ -1,12 +1,11 @@
 /** The findings of `cairn producers propose` about a background migration, and about the work that waits in the state. */
-import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { writeProject } from "../../../tools/bench/project.ts";
-import { CAIRN } from "../../../tools/network/processes.ts";
+import { answerOfBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
-import { start } from "./startedNode.ts";
+import { start } from "./builtNode.ts";
 
 const root = scratchDirectory();
 const HEAD = `import { application, collection, fail, onlyScheduled, repeating } from "cairn-ledger/application";
@@ -28,12 +27,9 @@ export default application("loans", { loans: collection<number, number>() })
   });`,
 );
 
-function cairn(line: string): Promise<string> {
-  return new Promise((resolve) => {
-    execFile(process.execPath, [CAIRN, ...line.split(" ")], { cwd: root }, (error, out, err) =>
-      resolve(`${out}${err}status ${error?.code ?? 0}`),
-    );
-  });
+async function cairn(line: string): Promise<string> {
+  const { out, err, status } = await answerOfBuilt(line.split(" "), root);
+  return `${out}${err}status ${status}`;
 }
 
 async function pack(name: string, rest: string): Promise<void> {

@@ -4,8 +4,9 @@ import { join } from "node:path";
 import Database from "better-sqlite3";
 import { expect, onTestFinished, test } from "vitest";
 import { type ApplicationClient, CairnClient, newSigner } from "../../../src/client/index.ts";
-import { CAIRN, NetworkProcesses, runProgram } from "../../../tools/network/processes.ts";
+import { CAIRN, NetworkProcesses } from "../../../tools/network/processes.ts";
 import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
+import { runBuilt } from "../../fixtures/builtPackage.ts";
 import { POSTGRES, PostgresServer } from "../../fixtures/postgres.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -36,8 +37,7 @@ export default application("lots", {})
 async function startChain(write: (admins: object) => string) {
   const [dir, port] = [scratchDirectory(), await reservePorts()];
   const url = `http://127.0.0.1:${port + 1}`;
-  const cairn = (line: string) =>
-    runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir, env: { CAIRN_URL: url } });
+  const cairn = (line: string) => runBuilt(line.split(" "), dir, { CAIRN_URL: url });
   const signers = { ann: await newSigner(), bob: await newSigner() };
   mkdirSync(join(dir, "node_modules"));
   symlinkSync(REPOSITORY, join(dir, "node_modules", "cairn-ledger"));
