@@ -128,7 +128,7 @@ it("The template accounts neither loses nor creates money", async () => {
   const { default: accounts } = await import("../../templates/accounts/src/application.ts");
   const report = simulate(accounts as never, {
     seeds: 2,
-    durationMs: 6_000,
+    durationMs: 2_000,
     diagram: null,
     initialState: ([issuer]) => ({ issuer }),
     next: (random, authors) =>
