@@ -10,7 +10,6 @@ import {
   cairn,
   followerOn,
   reached,
-  root,
   running,
   signSnapshot,
   start,
@@ -21,7 +20,7 @@ import {
 
 const GAP = /blocks 7 to 21/i;
 const url = (name = "node"): string => running.get(name)!.url;
-const run = (line: string) => answerOf(line.split(" "), root);
+const run = (line: string) => answerOf(line.split(" "), at());
 const json = async (line: string) => JSON.parse((await run(`${line} --json`)).out);
 
 beforeAll(async () => {

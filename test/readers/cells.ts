@@ -46,14 +46,20 @@ export async function outcomeOf(column: Column, where: string, facts: Facts): Pr
 }
 
 /** Requires the answer of the node with all blocks, or a refusal if the node lacks something that the column needs. */
-export function judge(outcome: unknown, expected: unknown, { needs }: Column, lacks: readonly Lack[]): void {
+export function judge(
+  cell: string,
+  outcome: unknown,
+  expected: unknown,
+  { needs }: Column,
+  lacks: readonly Lack[],
+): void {
   const reasons = needs.filter((each) => lacks.includes(each));
   const said = outcome instanceof Refusal ? outcome.message : undefined;
   if (reasons.length === 0) {
-    expect(said, "The node refuses although it lacks nothing").toBeUndefined();
-    return expect(outcome).toEqual(expected);
+    expect.soft(said, `${cell}: the node refuses although it lacks nothing`).toBeUndefined();
+    return expect.soft(outcome, cell).toEqual(expected);
   }
-  expect(said, `The node answers although it lacks the ${reasons.join(" and the ")}`).toBeDefined();
+  expect.soft(said, `${cell}: the node answers although it lacks the ${reasons.join(" and the ")}`).toBeDefined();
   const isExplained = reasons.some((reason) => REFUSALS[reason].every((words) => words.test(said ?? "")));
-  expect(isExplained, `The refusal does not name a reason and a remedy: ${said?.slice(-400)}`).toBe(true);
+  expect.soft(isExplained, `${cell}: the refusal does not name a reason and a remedy: ${said?.slice(-400)}`).toBe(true);
 }

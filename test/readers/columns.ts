@@ -1,6 +1,5 @@
 /** The columns of the table: everything that reads a chain from a node. */
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import Database from "better-sqlite3";
 import { readBlocks } from "../../src/backup/readBlockFiles.ts";
 import { openBackup } from "../../src/backup/backupFolder.ts";
@@ -8,24 +7,23 @@ import { CairnClient, ClientError } from "../../src/client/index.ts";
 import { checkSaved } from "../../src/client/light/savedProof.ts";
 import { readExport } from "../../src/inspect/exportChain.ts";
 import { type Answer, answerOf } from "../fixtures/commandLine.ts";
-import { scratchDirectory } from "../fixtures/resources.ts";
 import { type Access, type Column, type Facts, type Lack, Refusal } from "./cells.ts";
+import { at } from "./nodes.ts";
 
 /** Answers are JSON of many shapes. */
 // oxlint-disable-next-line no-explicit-any
 type Json = any;
 type Reading = (answer: Json, facts: Facts, where: string) => unknown;
 
-const root = scratchDirectory();
 let files = 0;
-const newFile = (): string => join(root, String(++files));
+const newFile = (): string => at(`out${++files}`);
 
 const filled = (text: string, facts: Facts): string => text.replace(/\{(\w+)\}/g, (_, name) => String(facts[name]));
 
 /** Runs a command line with facts in braces. Throws a Refusal unless the exit status is 0 */
 async function run(line: string, facts: Facts): Promise<Answer> {
   const words = line.split(" ").map((word) => filled(word, facts));
-  const answer = await answerOf(words, root);
+  const answer = await answerOf(words, at());
   // A node without its peers still gives all that it has, and that is compared.
   const isAlone = facts["needsNewest"] === undefined && / is not current: /.test(answer.err);
   if (answer.status !== 0 && !isAlone) throw new Refusal(`${answer.out}${answer.err}`);

@@ -1,5 +1,5 @@
 /** The rows of the table: nodes that have come about in different ways, inside the test's own process. */
-import { cpSync, mkdirSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, vi } from "vitest";
 import { hashSnapshotRoot, signedRootMessage } from "../../consensus/snapshotProof.ts";
@@ -16,12 +16,17 @@ import { scratchDirectory } from "../fixtures/resources.ts";
 import { chainOf, directoryOf, startIn } from "../node/filledNode.ts";
 import type { Lack } from "./cells.ts";
 
-export const root = scratchDirectory();
-export const at = (...names: string[]): string => join(root, ...names);
+export let root = scratchDirectory();
+
+/** Returns a path in the test file's directory. A worker loads this module once, so each file makes a new one. */
+export function at(...names: string[]): string {
+  if (!existsSync(root)) root = scratchDirectory();
+  return join(root, ...names);
+}
 
 /** Runs a command that has to succeed. @returns its output */
 export async function cairn(line: string): Promise<string> {
-  const { status, out, err } = await answerOf(line.split(" "), root);
+  const { status, out, err } = await answerOf(line.split(" "), at());
   expect(status, `cairn ${line}: ${out}${err}`).toBe(0);
   return out;
 }

@@ -3,7 +3,7 @@
  * something that the column needs, the cell has a refusal that names the reason and a remedy instead.
  */
 import { cpSync } from "node:fs";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { makeProgram } from "../../src/cli/program.ts";
 import { type ChainShape, makeChain } from "../fixtures/makeChain.ts";
@@ -24,6 +24,7 @@ import {
   writeApplication,
   withholdHistory,
 } from "./nodes.ts";
+import { StateReader } from "../../src/storage/derived/stateDatabase.ts";
 
 /** The shared history. A snapshot has the blocks of the last minute, which are none of the old ones. */
 const SHAPE: Omit<ChainShape, "blocks"> = {
@@ -53,33 +54,41 @@ const AFTER_FURTHER_BLOCKS = COLUMNS.filter(
 const rows = ROWS.map((row, index) => ({ ...row, name: `row${index}` }));
 const ANY_PORT = "--listen 127.0.0.1:0";
 
-/** The facts of the present part of the table, and the answers of its node with all blocks. */
-let known: { readonly facts: Facts; readonly full: string; readonly answers: Map<Column, unknown> };
+/** The facts of a part of the table, its running node with all blocks, and the answers that this node has given. */
+interface Reference {
+  readonly facts: Facts;
+  readonly full: string;
+  readonly answers: Map<Column, unknown>;
+}
 
 const whereOf = (name: string, access: Access): string => (access === "URL" ? running.get(name)!.url : at(name));
 
-/** Declares the cells of a row. */
-function cells(name: string, access: Access, lacks: readonly Lack[], columns = COLUMNS): void {
-  const asked = columns.filter(({ accesses }) => accesses.includes(access));
-  test.for(asked.map((column) => [column.question, column] as const))(`By its ${access}: %s`, async ([, column]) => {
-    const { facts, full, answers } = known;
+/** Checks the cells of a row. The test goes on after a wrong cell, and names all of them. */
+async function checkCells(
+  { facts, full, answers }: Reference,
+  name: string,
+  access: Access,
+  lacks: readonly Lack[],
+  columns = COLUMNS,
+): Promise<void> {
+  for (const column of columns.filter(({ accesses }) => accesses.includes(access))) {
     // The URL is the reference where there is a choice, so that the two ways of reading are compared, too.
     if (!answers.has(column))
       answers.set(column, await outcomeOf(column, whereOf(full, column.accesses.at(-1)!), facts));
-    judge(await outcomeOf(column, whereOf(name, access), facts), answers.get(column), column, lacks);
-  });
+    const outcome = await outcomeOf(column, whereOf(name, access), facts);
+    judge(`${name} by its ${access}: ${column.question}`, outcome, answers.get(column), column, lacks);
+  }
 }
 
-/** Stops a node, and reads its directory. Each command would wait for 200 ms for the lock of a node that runs. */
-function stoppedCells(name: string, lacks: readonly Lack[], columns = COLUMNS): void {
-  describe("and has stopped", () => {
-    beforeAll(() => stop(name));
-    cells(name, "directory", lacks, columns);
-  });
+/** Reads a node by its URL, stops it, and reads its directory. Each command would wait for the lock of a running node. */
+async function checkAndStop(reference: Reference, name: string, lacks: readonly Lack[], columns = COLUMNS) {
+  await checkCells(reference, name, "URL", lacks, columns);
+  await stop(name);
+  await checkCells(reference, name, "directory", lacks, columns);
 }
 
-/** Takes a running node with all blocks as the reference. @param old a node that has the old transaction in its blocks */
-async function refer(full: string, old = HEIGHTS.old): Promise<void> {
+/** Takes a running node with all blocks as the reference. @param old the height of an old block */
+async function refer(full: string, answers = new Map<Column, unknown>(), old = HEIGHTS.old): Promise<Reference> {
   const block = async (where: string, ref: string | number) =>
     JSON.parse(await cairn(`inspect ${where} block ${ref} --json`));
   const writeIn = (which: string, { transactions: [first] }: Awaited<ReturnType<typeof block>>) => {
@@ -105,10 +114,17 @@ async function refer(full: string, old = HEIGHTS.old): Promise<void> {
     genesis: at(full, "genesis.json"),
     fullDir: at(full),
   };
-  known = { facts, full, answers: new Map() };
+  return { facts, full, answers };
 }
 
-let source: string;
+function readStateHeight(name: string): number {
+  const state = StateReader.open(at(name));
+  const height = state.readAppliedBlock()?.height ?? 0;
+  state.close();
+  return height;
+}
+
+const SOURCE = await reserveAddress();
 
 beforeAll(async () => {
   withholdHistory();
@@ -120,70 +136,57 @@ beforeAll(async () => {
   await signSnapshot("signed", HEIGHTS.idle, LAST_PRODUCERS);
   await signSnapshot("middle", HEIGHTS.middle, LAST_PRODUCERS);
   await signSnapshot("young", HEIGHTS.idle, LAST_PRODUCERS, 3_600_000);
-  source = await reserveAddress();
-  await followerOn("signed", "source", `--listen ${source}`);
-  for (const { name, make } of rows) await make(name, `${ANY_PORT} --peer ${source}`);
-  await start("source");
-  await refer("source");
 });
-afterAll(() => stop(...running.keys()));
+afterEach(() => stop(...running.keys()));
 
-describe("Before its start", () => {
-  describe.each(rows.filter(({ fetches }) => fetches === undefined))("a node that $kind", (row) => {
-    cells(
-      row.name,
-      "directory",
-      [row.lacks, row.lacksWhileIdle, row.lacksAtFirst].flatMap((each) => each ?? []),
-    );
-  });
-});
+/** The answers of nodes with all blocks are the same for all rows. */
+const ANSWERS = { idle: new Map<Column, unknown>(), later: new Map<Column, unknown>() };
 
-describe("On an idle chain", () => {
-  beforeAll(async () => {
-    for (const { name, fetches } of rows) await (fetches === "a snapshot" ? startJoining : start)(name);
-    for (const { name } of rows) await reached(name, HEIGHTS.idle);
-  });
-  describe.each(rows)("a node that $kind", ({ name, lacks = [], lacksWhileIdle = [], fetches, lacksAtFirst }) => {
-    cells(name, "URL", [...lacks, ...lacksWhileIdle]);
-    // The other directories have not changed since their start.
-    if ((fetches ?? lacksAtFirst) !== undefined) stoppedCells(name, [...lacks, ...lacksWhileIdle]);
-  });
-});
+// Each row has its own peers. The links among the nodes of all rows would overload the one thread that they share.
+test.for(rows.map((row) => [row.kind, row] as const))(
+  "Every reader works on a node that %s: before its start, on an idle chain, and after further blocks",
+  async ([, row]) => {
+    const { name, make, fetches, lacks = [], lacksWhileIdle = [], lacksAtFirst = [] } = row;
+    const [source, full, flags] = [`${name}-source`, `${name}-full`, `${ANY_PORT} --peer ${SOURCE}`];
+    await make(name, flags);
+    await followerOn("signed", source, `--listen ${SOURCE}`);
+    await start(source);
+    const idle = await refer(source, ANSWERS.idle);
+    const idleLacks = [...lacks, ...lacksWhileIdle];
+    if (fetches === undefined) await checkCells(idle, name, "directory", [...idleLacks, ...lacksAtFirst]);
 
-describe("After further blocks", () => {
-  beforeAll(async () => {
-    await followerOn("later", "full", `${ANY_PORT} --peer ${source}`);
-    await start("full");
-    for (const { name } of rows) if (!running.has(name)) await start(name);
-    for (const { name } of rows) await reached(name, HEIGHTS.later);
-    await refer("full");
-  });
-  afterAll(() => stop(...running.keys()));
-  describe("a node that runs", () => {
-    const { name } = rows[0]!;
-    beforeAll(() => vi.waitFor(() => cairn(`inspect ${name} proof block ${HEIGHTS.later}`), 20_000));
-    cells(name, "directory", [], AFTER_FURTHER_BLOCKS);
-  });
-  describe.each(rows)("a node that $kind", ({ name, lacks = [] }) => {
-    cells(name, "URL", lacks, AFTER_FURTHER_BLOCKS);
-    stoppedCells(name, lacks, AFTER_FURTHER_BLOCKS);
-  });
-});
+    await (fetches === "a snapshot" ? startJoining : start)(name);
+    await reached(name, HEIGHTS.idle);
+    // A node that has just caught up finds an expired transaction by its id only after the next flush.
+    if (fetches === "blocks") await vi.waitUntil(() => readStateHeight(name) >= HEIGHTS.old, 60_000);
+    const hasChangedDirectory = fetches !== undefined || lacksAtFirst.length > 0;
+    if (hasChangedDirectory) await checkAndStop(idle, name, idleLacks);
+    else await checkCells(idle, name, "URL", idleLacks);
 
-describe("A node that is cut off", () => {
-  beforeAll(async () => {
-    await followerOn("idle", "alone", ANY_PORT);
-    await start("alone");
-    await refer("alone");
-    // Every cell is a refusal, so no answer of another node is needed.
-    for (const column of CURRENT_COLUMNS) known.answers.set(column, undefined);
-  });
-  afterAll(() => stop("alone"));
-  cells("alone", "URL", ["newest blocks"], CURRENT_COLUMNS);
+    await followerOn("later", full, flags);
+    await start(full);
+    if (!running.has(name)) await start(name);
+    await reached(name, HEIGHTS.later);
+    const later = await refer(full, ANSWERS.later);
+    if (row === rows[0]) {
+      // One node is also read by its directory while it runs.
+      await vi.waitFor(() => cairn(`inspect ${name} proof block ${HEIGHTS.later}`), 20_000);
+      await checkCells(later, name, "directory", [], AFTER_FURTHER_BLOCKS);
+    }
+    await checkAndStop(later, name, lacks, AFTER_FURTHER_BLOCKS);
+  },
+);
+
+test("Readers that promise the newest blocks refuse a node that is cut off", async () => {
+  await followerOn("idle", "alone", ANY_PORT);
+  await start("alone");
+  // Every cell is a refusal, so no answer of another node is needed.
+  const reference = await refer("alone", new Map(CURRENT_COLUMNS.map((column) => [column, undefined])));
+  await checkCells(reference, "alone", "URL", ["newest blocks"], CURRENT_COLUMNS);
 });
 
 describe("After cairn recover", () => {
-  beforeAll(async () => {
+  async function recover(): Promise<void> {
     const [key, address] = [(await cairn("keys generate new.key")).trim(), await reserveAddress()];
     const lost = LAST_PRODUCERS.map((index) => `--lost node${index}`).join(" ");
     await followerOn("idle", "survivor", ANY_PORT);
@@ -193,78 +196,65 @@ describe("After cairn recover", () => {
     await cairn(`init follower ${genesis} ${ANY_PORT}`);
     await start("producer");
     await cairn(`wait --until votes --url ${running.get("producer")!.url}`);
-  });
-  afterAll(() => stop(...running.keys()));
+  }
 
-  const settle = async (): Promise<void> => {
+  async function startFollower(): Promise<Reference> {
     const { api } = running.get("producer")!;
     await start("follower");
     await vi.waitUntil(() => api.status().irreversible.height >= Math.max(1, api.status().head.height), 10_000);
     for (const name of ["producer", "follower"]) await reached(name, api.status().head.height);
-    await refer("producer", 1);
-  };
+    return refer("producer", new Map(), 1);
+  }
 
-  describe("on an idle chain, a follower", () => {
-    beforeAll(settle);
+  /** The keys and the results of the earlier chain are those of its node with all blocks, also after a restore. */
+  async function checkEarlierChain(facts: Facts): Promise<void> {
+    const { url } = running.get("producer")!;
+    await cairn("backup create follower second-backup");
+    await cairn("backup restore second-backup again");
+    const found = async (where: string) => {
+      const { height, index, receipt } = JSON.parse(await cairn(`inspect ${where} tx ${facts["oldTx"]} --json`));
+      return { height, index, receipt };
+    };
+    for (const where of [url, "follower", "again"]) expect(await found(where), where).toEqual(await found("idle"));
+    const proof = async (where: string) =>
+      JSON.parse(await cairn(`inspect ${where} proof key ${facts["oldKeyBase64"]} --encoding base64url`)).proof;
+    for (const where of [url, "again"])
+      expect((await proof(where)).entries, where).toEqual((await proof("idle")).entries);
+  }
+
+  test("Every reader works on a follower of a recovered chain, while that is idle and after further blocks", async () => {
+    await recover();
     const withoutNewWrites = COLUMNS.filter(({ question }) => !question.includes("{new"));
-    cells("follower", "URL", ["earlier chain"], withoutNewWrites);
-    stoppedCells("follower", ["earlier chain"], withoutNewWrites);
-  });
-
-  describe("after further blocks, a follower", () => {
-    beforeAll(async () => {
-      await cairn(`kv put after recovery --url ${running.get("producer")!.url}`);
-      await settle();
-    });
-    cells("follower", "URL", ["earlier chain"], AFTER_FURTHER_BLOCKS);
-    stoppedCells("follower", ["earlier chain"], AFTER_FURTHER_BLOCKS);
-
-    test("The keys and the results of the earlier chain are those of its node with all blocks, also after a restore", async () => {
-      const { url } = running.get("producer")!;
-      await cairn("backup create follower second-backup");
-      await cairn("backup restore second-backup again");
-      const found = async (where: string) => {
-        const { height, index, receipt } = JSON.parse(
-          await cairn(`inspect ${where} tx ${known.facts["oldTx"]} --json`),
-        );
-        return { height, index, receipt };
-      };
-      for (const where of [url, "follower", "again"]) expect(await found(where), where).toEqual(await found("idle"));
-      const proof = async (where: string) =>
-        JSON.parse(await cairn(`inspect ${where} proof key ${known.facts["oldKeyBase64"]} --encoding base64url`)).proof;
-      for (const where of [url, "again"])
-        expect((await proof(where)).entries, where).toEqual((await proof("idle")).entries);
-    });
+    await checkAndStop(await startFollower(), "follower", ["earlier chain"], withoutNewWrites);
+    await cairn(`kv put after recovery --url ${running.get("producer")!.url}`);
+    const later = await startFollower();
+    await checkAndStop(later, "follower", ["earlier chain"], AFTER_FURTHER_BLOCKS);
+    await checkEarlierChain(later.facts);
   });
 });
 
-describe("On a private chain with an application that is not packed", () => {
-  beforeAll(async () => {
-    const application = writeApplication();
-    await cairn(`init author --application ${application} --private --listen ${await reserveAddress()}`);
-    const { url, api } = await start("author");
-    for (const [to, value] of [
-      ["debts", 1],
-      ["gifts", 2],
-      ["debts", 3],
-    ] as const)
-      await cairn(`call set ${JSON.stringify({ to, entries: [["ann", value]] })} --url ${url}`);
-    await reached("author", api.status().head.height);
-    await stop("author");
-    await cairn("backup create author shop-backup");
-    const genesis = at("author", "genesis.json");
-    await cairn(`backup restore shop-backup restored --genesis ${genesis} --application ${application} ${ANY_PORT}`);
-    await cairn("inspect author export --out shop.jsonl");
-    await cairn(`import shop.jsonl imported --genesis ${genesis} --application ${application} ${ANY_PORT}`);
-    // The producer stays stopped, because it would make a block after its start.
-    for (const name of ["restored", "imported"]) await start(name);
-    known = { facts: { application, genesis }, full: "imported", answers: new Map() };
-  });
-  describe("the original node", () => cells("author", "directory", [], APPLICATION_COLUMNS));
-  describe("a node that was restored from a backup", () => {
-    cells("restored", "URL", [], APPLICATION_COLUMNS);
-    stoppedCells("restored", [], APPLICATION_COLUMNS);
-  });
+test("Readers work on the original and a restored node of a private chain whose application is not packed", async () => {
+  const application = writeApplication();
+  await cairn(`init author --application ${application} --private --listen ${await reserveAddress()}`);
+  const { url, api } = await start("author");
+  for (const [to, value] of [
+    ["debts", 1],
+    ["gifts", 2],
+    ["debts", 3],
+  ] as const)
+    await cairn(`call set ${JSON.stringify({ to, entries: [["ann", value]] })} --url ${url}`);
+  await reached("author", api.status().head.height);
+  await stop("author");
+  await cairn("backup create author shop-backup");
+  const genesis = at("author", "genesis.json");
+  await cairn(`backup restore shop-backup restored --genesis ${genesis} --application ${application} ${ANY_PORT}`);
+  await cairn("inspect author export --out shop.jsonl");
+  await cairn(`import shop.jsonl imported --genesis ${genesis} --application ${application} ${ANY_PORT}`);
+  // The producer stays stopped, because it would make a block after its start.
+  for (const name of ["restored", "imported"]) await start(name);
+  const reference = { facts: { application, genesis }, full: "imported", answers: new Map() };
+  await checkCells(reference, "author", "directory", [], APPLICATION_COLUMNS);
+  await checkAndStop(reference, "restored", [], APPLICATION_COLUMNS);
 });
 
 test("Every subcommand of inspect has a column, and so has every flag of each subcommand", async () => {
