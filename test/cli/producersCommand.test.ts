@@ -16,7 +16,7 @@ import { describeMissingVoteRecords } from "../../src/governance/producerReadine
 import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
-import { scratchDirectory } from "../fixtures/resources.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { FakeNode, NOW, PRODUCER, testGenesis } from "../http/fakeNode.ts";
 
 const root = scratchDirectory();
@@ -120,9 +120,9 @@ test.each([false, true])(
 test("propose names the nodes that stop while it waits, and continues when they are back", async () => {
   const node = new FakeNode();
   for (let height = 1; height < 9; height++) node.add();
-  let server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT });
+  const port = await reservePorts(1);
+  let server = await startHttp(node, { host: "127.0.0.1", port, log: SILENT });
   const { url } = server;
-  const port = Number(new URL(url).port);
   const restart = async (): Promise<void> => {
     await server.close();
     await expect.poll(() => vi.mocked(process.stderr).write.mock.calls.join()).toContain("does not answer");

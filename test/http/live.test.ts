@@ -71,6 +71,7 @@ async function serverWith(options: Partial<HttpOptions>, api = node.api): Promis
 
 test("Equal queries run once, again only when what they read has changed, and only changed answers are sent", async () => {
   await set("a", 1);
+  const listRuns = () => runs.filter((id) => id === "a" || id === "b");
   const streams = [
     await open([row("a"), row("b")]),
     await open([row("a"), row("b")]),
@@ -84,9 +85,9 @@ test("Equal queries run once, again only when what they read has changed, and on
   };
   await write("other", 1);
   await write("a\0", 1);
-  expect(runs).toEqual(["a", "b"]);
+  expect(listRuns()).toEqual(["a", "b"]);
   await write("b", 2);
-  await soon(() => runs).toEqual(["a", "b", "b"]);
+  await soon(listRuns).toEqual(["a", "b", "b"]);
   await write("a", 1);
   await write("b", 3);
   for (const stream of streams.slice(0, 2))
@@ -195,7 +196,7 @@ test("A query whose answer exceeds the memory of live queries ends its own strea
 
 test("A stream says when its node becomes stale", async () => {
   const staleBecause = vi.fn<() => string | undefined>();
-  const stream = await open([row("a")], await serverWith({}, { ...node.api, staleBecause }));
+  const stream = await open([row("stale")], await serverWith({}, { ...node.api, staleBecause }));
   await soon(stream.events).toHaveLength(1);
   staleBecause.mockReturnValue("NO_PEERS");
   await soon(() => stream.text).toMatch(/\nstale: NO_PEERS\n\n$/);

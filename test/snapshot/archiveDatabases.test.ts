@@ -13,6 +13,7 @@ import { chainOf } from "../node/filledNode.ts";
 
 const disk = { changesLeft: Number.POSITIVE_INFINITY, hasHardLinks: true };
 beforeEach(() => {
+  disk.hasHardLinks = true;
   for (const name of ["rmSync", "renameSync", "linkSync", "copyFileSync", "symlinkSync"] as const) {
     const change = fs[name] as (...given: unknown[]) => void;
     vi.spyOn(fs, name).mockImplementation((...given: unknown[]) => {

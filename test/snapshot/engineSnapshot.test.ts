@@ -11,11 +11,12 @@ import { SILENT } from "../../src/system/logging.ts";
 import { makeChain } from "../fixtures/makeChain.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { startIn } from "../node/filledNode.ts";
-import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 /** Block 6 proposes the other engine, and block 7 is the last one of the first engine. */
 const CHANGE = 6;
 const PRODUCERS = [0, 1, 2, 3];
+const firstPort = await reservePorts();
 const kv = createKvApplication();
 
 describe.each([
@@ -36,8 +37,8 @@ describe.each([
     ];
     const sizes = { transactionsPerBlock: 1, valueBytes: 9, blocksPerCertificate: 1, reversible: 0, signed: false };
     // A snapshot has the blocks of the last minute, and one more.
-    await makeChain(source, { engine, blocks, changes, ...sizes, blockIntervalMs: 61_000 });
-    const settings = { "p2p.listen": await reserveAddress(), "http.listen": await reserveAddress() };
+    await makeChain(source, { engine, blocks, changes, ...sizes, firstPort, blockIntervalMs: 61_000 });
+    const settings = { "p2p.listen": "127.0.0.1:0", "http.listen": "127.0.0.1:0" };
     const node = { key: generateNodeKey(), settings };
     const options = { node, resolveApplication: () => kv, onProgress: () => undefined };
     expect(await installSnapshot(dir, takeSnapshot(source), options)).toMatchObject({ ok: true });

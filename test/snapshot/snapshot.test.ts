@@ -19,7 +19,7 @@ import { CHAIN_WRITER_SETTINGS, getChainDbPath } from "../../src/storage/chain/c
 import { ChainTables } from "../../src/storage/chain/chainTables.ts";
 import { openWriter } from "../../src/storage/connection.ts";
 import { fillNode, startIn } from "../node/filledNode.ts";
-import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const BLOCKS = 240;
 const root = scratchDirectory();
@@ -41,7 +41,7 @@ async function* inPieces(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, un
 let made = 0;
 async function install(bytes: Uint8Array) {
   const dir = join(root, `node${made++}`);
-  const settings = { "p2p.listen": await reserveAddress(), "http.listen": await reserveAddress() };
+  const settings = { "p2p.listen": "127.0.0.1:0", "http.listen": "127.0.0.1:0" };
   const node = { key: generateNodeKey(), settings };
   const options = { node, resolveApplication: () => kv, onProgress: () => undefined };
   return { dir, result: await installSnapshot(dir, readSnapshot(inPieces(bytes)), options) };

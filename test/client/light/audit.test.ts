@@ -1,7 +1,7 @@
 /** `cairn audit` over real sockets, with nodes that agree, a Byzantine node, and nodes with two histories. */
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { appendFileSync, cpSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { once as onceEmitted } from "node:events";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -237,7 +237,6 @@ it("A restarted audit continues an incomplete log, and names a damaged proof", a
       .split("\n");
   shown = chains[0]?.proofsUpTo(8);
   expect((await once("restart", "grows")).status).toBe(0);
-  cpSync(join(root, "restart"), join(root, "young"), { recursive: true });
   appendFileSync(join(root, "restart", "heads.jsonl"), '{"height":9,"id":"ab');
   shown = undefined;
   expect((await once("restart", "grows")).status).toBe(0);
@@ -263,6 +262,8 @@ it("An audit that cannot write its files says so, continues, and prints evidence
 
 it("An audit with --from continues from the newer head, and reports two histories if the heads contradict each other", async () => {
   expect((await once("foreign", "fork")).status).toBe(0);
+  shown = chains[0]?.proofsUpTo(8);
+  expect((await once("young", "grows")).status).toBe(0);
   shown = undefined;
   const [older, alarm] = [await onceFrom("young", "old", "honest"), await onceFrom("foreign", "old", "honest")];
   expect([older.status, older.text]).toEqual([0, expect.stringContaining("current at 20")]);

@@ -230,6 +230,13 @@ describe("A node that answers with the true answer to another question", () => {
 });
 
 describe("The newest block that a client knows", () => {
+  // These tests write, so they have their own node.
+  let kv: SoleNode;
+  beforeAll(async () => {
+    kv = await startSoleNode(join(root, "seats"));
+    await kv.client.submit({ put: { key: "ann", value: "5000" } });
+    return kv.stop;
+  });
   const set = (value: string) => kv.client.submit({ put: { key: "seat", value } });
 
   it.each([

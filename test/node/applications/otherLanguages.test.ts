@@ -4,7 +4,7 @@ import { createHash, generateKeyPairSync, randomBytes, sign } from "node:crypto"
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { afterAll, expect, it } from "vitest";
+import { afterAll, expect, it, onTestFinished } from "vitest";
 import { z } from "zod";
 import { application, collection, event, fail } from "../../../src/application/index.ts";
 import { blocksOf, hasLine, readGuide } from "../../e2e/guides/page.ts";
@@ -43,6 +43,9 @@ async function post({ url }: SoleNode, body: object, path = "", type = "applicat
 }
 
 it("The Python program of the manual submits, checks a proof, and resumes from its cursor", async () => {
+  // The program prints all events of its chain, so no other test may write to that.
+  const node = await startSoleNode(join(root, "python"), tickets());
+  onTestFinished(node.stop);
   const program = blocksOf(readGuide("other-languages")).find(({ language }) => language === "python")!.text;
   expect(program.trimEnd().split("\n").length).toBeLessThanOrEqual(50);
   writeFileSync(join(root, "tickets.py"), program);

@@ -36,14 +36,15 @@ let made = 0;
 const make = (dir: string): StoredSnapshot => snapshotOf(dir, BLOCKS, join(root, `${made++}.snapshot`));
 
 it("a snapshot has the state of its block, and is the same where old blocks were deleted", () => {
-  const { root: whole } = make(source);
+  const file = join(root, "whole.snapshot");
+  const { root: whole } = snapshotOf(source, BLOCKS, file);
   expect(whole).toMatchObject({ height: BLOCKS, parts: 1 });
   const pruned = join(root, "pruned");
   cpSync(source, pruned, { recursive: true });
   deleteBlocks(pruned, 100);
   expect(make(pruned).root).toEqual(whole);
 
-  const opened = StoredSnapshot.open(join(root, "0.snapshot"));
+  const opened = StoredSnapshot.open(file);
   expect(opened.anchor.firstHeight).toBe(BLOCKS - 121);
   const reader = new SnapshotReader();
   const entries = [...opened.readParts()].flatMap((part) => {

@@ -1,7 +1,8 @@
 /** Long queries and dry runs of isolated code on a real node. */
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { rmSync } from "node:fs";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import type { Application } from "../../../chain/execution/application.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { loadIsolatedSource } from "../../../src/application/loading/isolatedSource.ts";
@@ -40,7 +41,8 @@ beforeAll(async () => {
   const reports = { warn: () => undefined, stopped: (text: string) => void stops.push(text) };
   const loaded = loadIsolatedSource({ file: writeProject(root, SOURCE) }, reports);
   if (!loaded.ok) throw new Error(loaded.error.message);
-  node = await startSoleNode(join(root, "sole"), (application = loaded.value));
+  application = loaded.value;
+  node = await startSoleNode(join(root, "sole"), application);
   // oxlint-disable-next-line typescript/unbound-method
   const { postMessage } = Worker.prototype;
   Worker.prototype.postMessage = function (this: Worker, ...given) {
@@ -51,6 +53,16 @@ beforeAll(async () => {
   return () => void (Worker.prototype.postMessage = postMessage);
 });
 afterAll(() => node.stop());
+// A sale outdates the answers that the node keeps from other tests.
+beforeEach(async () => void (await sell()));
+
+/** Replaces the node by one that has no threads, streams or knowledge of long queries. */
+async function replaceNode(): Promise<void> {
+  await node.stop();
+  rmSync(join(root, "sole"), { recursive: true });
+  node = await startSoleNode(join(root, "sole"), application);
+  threads.length = 0;
+}
 
 async function post(path: string, input: object): Promise<Record<string, unknown>> {
   const init = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(input) };
@@ -66,8 +78,10 @@ function holdTask(): Promise<() => void> {
 }
 
 test("Short calls start no thread", async () => {
+  if (threads.length > 0) await replaceNode();
+  const { result } = await post("query/count", {});
   await sell();
-  expect(await post("query/count", {})).toMatchObject({ result: 1 });
+  expect(await post("query/count", {})).toMatchObject({ result: Number(result) + 1 });
   expect(await post("dry-run", { sell: {} })).toMatchObject({ ok: true });
   expect(threads).toEqual([]);
 });
@@ -170,6 +184,7 @@ test("A dry run that takes few steps but shows large values leaves the consensus
 });
 
 test("A long live query holds back the other answers of its stream, and none of other streams", async () => {
+  onTestFinished(replaceNode);
   const watch = async (...inputs: readonly object[]) => {
     const body = JSON.stringify({ queries: inputs.map((input) => ({ name: "count", input })) });
     const init = { method: "POST", headers: { "content-type": "application/json" }, body };
@@ -199,6 +214,7 @@ test("A query whose thread dies is answered by a new one", async () => {
 });
 
 test("A stop ends all threads, and a call under way gives no answer", async () => {
+  onTestFinished(replaceNode);
   const running = node.api.pinState("head").runInThread({ name: "count", input: { loops: 1e12 } });
   await Promise.all([expect(running).rejects.toThrow("released"), node.stop()]);
   expect(threads.filter(({ threadId }) => threadId !== -1)).toEqual([]);
