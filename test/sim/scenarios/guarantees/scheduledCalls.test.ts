@@ -1,5 +1,5 @@
 /** Scheduled calls run on time under every engine, and neither a leader nor an application can stall them or the chain. */
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../../../base/bytes.ts";
 import { encodeScheduledNonce, getScheduledTime } from "../../../../chain/block/scheduledCall.ts";
 import { getElement } from "../../../../chain/block/byteList.ts";
@@ -32,6 +32,8 @@ const tested: TestedApplication = {
 };
 
 let nonces = 0;
+beforeEach(() => void (nonces = 0));
+
 function encoded(cluster: Cluster, at: number, json: unknown): Uint8Array {
   const nonce = new Uint8Array(16);
   new DataView(nonce.buffer).setUint32(12, ++nonces);

@@ -1,5 +1,5 @@
 /** A member's work outside blocks is bounded, and honest nodes do not pay for it (docs/design/network.md, "Work accounts"). */
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { concatBytes, utf8 } from "../../../../base/bytes.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import { prepareForSigning } from "../../../../chain/block/transaction.ts";
@@ -21,6 +21,7 @@ import { Cluster, openBftCluster, createByzantineToolkit } from "../../../../too
 /** Signature checks that take a tenth of a second. */
 const TENTH_CHECKS = 1_000;
 let count = 0;
+beforeEach(() => void (count = 0));
 
 function signTransactions(cluster: Cluster, length: number, expiresAt = 1, signer = 0): Uint8Array[] {
   const { keys, genesis } = cluster.simulation;
