@@ -28,9 +28,8 @@ const root = scratchDirectory();
 const key = generateNodeKey();
 
 describe("createNodeDirectory", () => {
-  const dir = join(root, "new", "node");
-
   test("A new directory has settings, genesis, key and the first vote record", () => {
+    const dir = join(root, "new", "node");
     const genesis = testGenesis();
     expect(createNodeDirectory(dir, { genesis, key, settings: { "node.name": "n" } })).toEqual({ ok: true });
     expect(readdirSync(dir).toSorted()).toEqual(["chain.db", "config.toml", "genesis.json", "node.key"]);
@@ -68,6 +67,8 @@ describe("createNodeDirectory", () => {
   });
 
   test("A directory that is not empty is refused and left as it is", () => {
+    const dir = join(root, "used");
+    createNodeDirectory(dir, { genesis: testGenesis(), key, settings: {} });
     const before = readFileSync(join(dir, "node.key"));
     const again = createNodeDirectory(dir, { genesis: testGenesis(), key: generateNodeKey(), settings: {} });
     expect(again.ok ? undefined : again.error.code).toBe("DIRECTORY_NOT_EMPTY");

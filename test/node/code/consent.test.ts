@@ -17,13 +17,14 @@ import { openInstalledCode } from "../../../src/directory/findApplication.ts";
 import { findCodeConcerns } from "../../../src/governance/codeChecks.ts";
 import { SILENT, startNode } from "../../../src/index.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { scratchDirectory } from "../../fixtures/resources.ts";
+import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 import { packedToy } from "./packedToy.ts";
 
 const FIRST = packedToy(1);
 /** A file that shows when it is evaluated. */
 const OTHER = packedToy(1, 1, 'throw new Error("it was evaluated");');
 const SECOND = packedToy(2);
+const ADDRESS = await reserveAddress();
 
 const errorOf = (result: Result<unknown, string>): string => (result.ok ? "" : result.error);
 
@@ -32,7 +33,7 @@ async function founded() {
   const root = scratchDirectory();
   for (const [name, { bytes }] of Object.entries({ FIRST, OTHER, SECOND })) writeFileSync(join(root, name), bytes);
   const cairn = (words: string) => answerOf(words.split(" "), root);
-  expect(await cairn("init a --application ./FIRST")).toMatchObject({ status: 0 });
+  expect(await cairn(`init a --application ./FIRST --listen ${ADDRESS}`)).toMatchObject({ status: 0 });
   const dir = join(root, "a");
   const replaceCode = (by: Packed): void => {
     removeCode(dir, "installed", FIRST.code);
