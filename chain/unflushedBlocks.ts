@@ -2,6 +2,8 @@
  * Irreversible blocks whose results are not in the state database yet. They are flushed in batches, one at a time.
  * Until a batch can be read from the database, its results are read from memory.
  */
+import { equalBytes } from "../base/bytes.ts";
+import { HASH_BYTES } from "../base/hash.ts";
 import { invariant } from "../base/invariant.ts";
 import type { BlockNode } from "./forkDatabase.ts";
 
@@ -36,6 +38,18 @@ export class UnflushedBlocks {
     if (first === undefined) return undefined;
     const index = height - first.height;
     return flushing[index] ?? this.#waiting[index - flushing.length];
+  }
+
+  /** Searches the blocks below a height for a transaction. */
+  findTransaction(id: Uint8Array, below: number): { height: number; index: number } | undefined {
+    for (const { height, block } of this.all) {
+      if (height >= below) break;
+      const ids = block.transactionIds;
+      for (let at = 0; at < ids.length; at += HASH_BYTES)
+        if (ids[at] === id[0] && equalBytes(ids.subarray(at, at + HASH_BYTES), id))
+          return { height, index: at / HASH_BYTES };
+    }
+    return undefined;
   }
 
   /** Adds blocks, oldest first. They must follow the newest unflushed block. */

@@ -24,7 +24,6 @@ import {
   writeApplication,
   withholdHistory,
 } from "./nodes.ts";
-import { StateReader } from "../../src/storage/derived/stateDatabase.ts";
 
 /** The shared history. A snapshot has the blocks of the last minute, which are none of the old ones. */
 const SHAPE: Omit<ChainShape, "blocks"> = {
@@ -117,13 +116,6 @@ async function refer(full: string, answers = new Map<Column, unknown>(), old = H
   return { facts, full, answers };
 }
 
-function readStateHeight(name: string): number {
-  const state = StateReader.open(at(name));
-  const height = state.readAppliedBlock()?.height ?? 0;
-  state.close();
-  return height;
-}
-
 const SOURCE = await reserveAddress();
 
 beforeAll(async () => {
@@ -157,8 +149,6 @@ test.for(rows.map((row) => [row.kind, row] as const))(
 
     await (fetches === "a snapshot" ? startJoining : start)(name);
     await reached(name, HEIGHTS.idle);
-    // A node that has just caught up finds an expired transaction by its id only after the next flush.
-    if (fetches === "blocks") await vi.waitUntil(() => readStateHeight(name) >= HEIGHTS.old, 60_000);
     const hasChangedDirectory = fetches !== undefined || lacksAtFirst.length > 0;
     if (hasChangedDirectory) await checkAndStop(idle, name, idleLacks);
     else await checkCells(idle, name, "URL", idleLacks);

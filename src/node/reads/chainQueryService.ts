@@ -211,7 +211,8 @@ export class ChainQueryService extends HistoryReader {
     const idBytes = fromHex(id);
     if (idBytes?.length !== 32) return { status: "unknown" };
     const { ledger, mempool } = this.#replica;
-    const recent = ledger.findTransaction(idBytes);
+    // On a node that catches up, a block can leave the duplicate window before a flush has brought it to the index.
+    const recent = ledger.findTransaction(idBytes) ?? ledger.unflushed.findTransaction(idBytes, ledger.duplicatesFrom);
     const found = recent && this.#findTransactionAt(recent, idBytes);
     if (found !== undefined) return found;
     const earlier = this.#earlier?.find(idBytes);
