@@ -21,6 +21,7 @@ export const LONG_FILES = [
   "readers/",
   "sim/scenarios/engines/bft",
   "sim/attack/worst",
+  "sim/scenarios/guarantees/floods",
   "playground/",
   "model/model",
   "sweeps/",

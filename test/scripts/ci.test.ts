@@ -37,7 +37,7 @@ function runCi(shards, { quick = reportOf("passed"), full = reportOf("passed"), 
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text, { mode: 0o755 });
   const env = { PATH: `${join(cwd, "bin")}:${process.env["PATH"]}`, FAILING: failing };
-  const { status, stdout, stderr } = spawnSync(".ci/run", shards, { cwd, env, encoding: "utf8" });
+  const { status, stdout, stderr } = spawnSync(join(cwd, ".ci", "run"), shards, { cwd, env, encoding: "utf8" });
   const calls = readFileSync(join(cwd, "calls"), "utf8");
   return { status, stdout, stderr, calls, lastLine: stdout.trimEnd().split("\n").at(-1) };
 }
