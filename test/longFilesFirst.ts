@@ -16,7 +16,7 @@ export const LONG_FILES = [
   "e2e/nodeReleases",
   "e2e/client/consumer",
   "e2e/applications/invoices",
-  "bench/faults",
+  "installed/benchmarks",
   "e2e/guides/",
   "readers/",
   "sim/scenarios/engines/bft",

@@ -1,9 +1,11 @@
-/** The faulty producer of `cairn bench faults` does what its rows say, and the report names the worst one. */
-import { describe, expect, it, vi } from "vitest";
+/**
+ * The faulty producer of `cairn bench faults` does what its rows say, and the report names the worst one.
+ * test/installed/benchmarks.test.ts runs it on real nodes.
+ */
+import { describe, expect, it } from "vitest";
 import type { Payload } from "../../consensus/messages.ts";
-import { type Row, run, findWorstByzantineScenario } from "../../tools/bench/faults/command.ts";
+import { findWorstByzantineScenario } from "../../tools/bench/faults/command.ts";
 import { FaultyProducer, STRATEGIES, type StrategyName } from "../../tools/bench/faults/strategies.ts";
-import { reservePorts } from "../fixtures/resources.ts";
 
 describe("A faulty producer", () => {
   /** Times of the blocks in a turn of 900 ms, in which the engine wants to close from 100 ms on. */
@@ -55,22 +57,3 @@ it("The worst row is the slowest Byzantine one", () => {
     undefined,
   ]);
 });
-
-it("On real nodes the honest producer includes transactions in its turns, and the Byzantine one none", async () => {
-  // Short turns bring the fourth producer to the lead soon, also on a busy machine.
-  vi.stubEnv("CAIRN_CONSENSUS_TENURE_MS", "200");
-  const written = vi.spyOn(process.stdout, "write").mockReturnValue(true);
-  const flags = `--rows empty --seconds 10 --warm-up 1 --inflight 6 --json --base-port ${await reservePorts()}`;
-  const status = await run(flags.split(" "));
-  const text = written.mock.calls.map(([chunk]) => String(chunk)).join("");
-  written.mockRestore();
-  vi.unstubAllEnvs();
-  const { rows, worst } = JSON.parse(text) as { rows: [Row, Row]; worst: string };
-  const [honest, empty] = rows;
-  expect([status, worst, honest.share, empty.failed]).toEqual([0, "empty", 1, 0]);
-  expect(honest.runs[0]?.turns.transactions).toBeGreaterThan(0);
-  expect(empty.runs[0]?.turns).toMatchObject({ closed: 0, transactions: 0 });
-  // Several blocks in a view show that the timer of the strategy runs.
-  expect(empty.runs[0]?.turns.blocks).toBeGreaterThan(empty.runs[0]?.turns.opened ?? 0);
-  expect(empty.longestMs).toBeGreaterThan(1_000);
-}, 300_000);

@@ -1,4 +1,4 @@
-/** The judgement of the benchmark, on ledgers in memory. test/installed/commands.test.ts runs it on real nodes. */
+/** The judgement of the benchmark, on ledgers in memory. test/installed/benchmarks.test.ts runs it on real nodes. */
 import { expect, test, vi } from "vitest";
 import { measureLoad } from "../../tools/bench/comparison/load.ts";
 import { type ComparedSystem, measureInterleaved } from "../../tools/bench/comparison/interleavedRuns.ts";

@@ -1,7 +1,6 @@
 /**
  * A global install from a tarball, and every command of it. Other tests judge what commands do. These show that all which
- * a command loads or starts is built, packed and installed. To install is expensive, so the tests share one project,
- * and depend on their order.
+ * a command loads or starts is built, packed and installed.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
@@ -23,7 +22,16 @@ const underOldest = `under Node.js ${OLDEST_NODE.major}`;
 const { tarball, bin } = await sharedInstallation();
 const installed = new Shell(installDirectory(), [bin]);
 /** The same installation under the Node.js of the tests, which saves each command a second process. */
-const direct = installed.withPath(dirname(process.execPath));
+const direct = new Shell(installDirectory(), [dirname(process.execPath), bin]);
+
+let projects: Promise<string> | undefined;
+
+/** Gives each test its own project. To install is expensive, so the copies have hard links to the packages of the first. */
+async function openProject(name: "tickets" | "changing" | "commands"): Promise<Shell> {
+  await (projects ??= installed.run(`cairn new tickets; cd tickets
+    for copy in ../changing ../commands; do mkdir $copy; cp -a src test *.json $copy; cp -al node_modules $copy; done`));
+  return installed.cd(name);
+}
 
 test("Every relative link in the packed pages leads to a packed file, and so do the paths of the proof tools", async () => {
   const files = (await installed.run(`tar -tzf '${tarball}'`)).split("\n").map((path) => path.replace("package/", ""));
@@ -56,14 +64,11 @@ test(`npx ${underOldest} makes a project that depends on the same tarball`, limi
 });
 
 test(`A global install ${underOldest} makes a project that works without the tarball`, limit, async () => {
-  await installed.run("cairn new tickets");
-  // The next test changes its project. Hard links spare it an installation of its own.
-  await installed.run("mkdir changing; cd tickets; cp -a src test *.json ../changing; cp -al node_modules ../changing");
-  await expectWorkingProject(installed.cd("tickets"), "cairn", "all");
+  await expectWorkingProject(await openProject("tickets"), "cairn", "all");
 });
 
-test("The project's own installation runs its seed and its programs, and takes changed code", limit, () =>
-  expectChangingProject(installed.cd("changing")),
+test("The project's own installation runs its seed and its programs, and takes changed code", limit, async () =>
+  expectChangingProject(await openProject("changing")),
 );
 
 /** The commands without subcommands, such as "kv put". The script for completion lists commander's whole tree. */
@@ -160,9 +165,10 @@ test("Every command runs", limit, async () => {
   expect(await cairn("producers confirm-lost-record net/node1 2>&1 || test $? = 1")).toContain("record is intact");
   await cairn("recover net/node0 --lost node1 --lost node2 --producer node0 --confirm");
 
-  // An application needs its packages, which the project of an earlier test has.
   await cairn("new bank --template accounts --no-install --package unused");
-  shell = shell.cd("tickets");
+  // An application needs its packages.
+  shell = (await openProject("commands")).withPath(dirname(process.execPath)).asking(port);
+  await cairn("keys generate writer.key");
   const { code, file } = await json("pack");
   const flags = `--dir other --producers 1 --followers 0 --base-port ${otherPort} --application ${file}`;
   const devnet = await start(`devnet ${flags}`, "ready http");
@@ -195,50 +201,4 @@ test("Every command runs", limit, async () => {
   const commands = commandsIn(await cairn("completion bash"));
   expect(commands).toContain("kv put");
   expect(commands.filter((command) => !ran.some((words) => `${words} `.startsWith(`${command} `)))).toEqual([]);
-});
-
-/** The smallest size of each benchmark, and what its report has. The one without a name is `cairn bench` itself. */
-const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegExp]>> = {
-  "": [
-    "--producers 1 --seconds 1 --repeat 1 --inflight 1 --sizes 100 --requests single --keys random PORT",
-    /\| 100 \| random \| single \| 1 \| [1-9]/,
-  ],
-  broadcast: ["--seconds 1 --followers 1", /\| \d/],
-  burst: ["--producers 1 --operations 1 --repeat 1 PORT", /\d/],
-  cost: ["--producers 1 --seconds 1 --warm-up 0 PORT", /\d/],
-  documents: ["--megabytes 1 --producers 2 --writes 1 --warm-up 0 --seconds 1 PORT", /[\d.]+ ms beside the document/],
-  faults: ["--rows late --seconds 1 --warm-up 1 --inflight 1 PORT", /worst Byzantine producer: late/],
-  floor: ["--seconds 1 PORT", /\(client [1-9]\d*, leader [1-9]\d*, follower [1-9]\d*, follower [1-9]\d*\)/],
-  idle: ["--producers 1 --starts 1 --rest 0 --seconds 1 PORT", /\d/],
-  lanes: ["--seconds 1 --repeat 1 --only idle", /idle/],
-  ledgers: [
-    "--systems isolated --repeat 1 --seconds 1 --warm-up 0 --accounts 10 --inflight 4 PORT",
-    /transfers, 4 in flight \| per second \| [\d.]*[1-9].*restart of a node \| s \| \d/s,
-  ],
-  live: ["--visitors 2 --rows 1 --writes 5 --seconds 1 PORT", /0 errors, \d+ polls, 0 visitors with an old answer/],
-  peers: ["--systems cairn --rows 64 --seconds 1 --repeat 1 --warm-up 1 PORT", /64 in flight \| writes\/s \| [1-9]/],
-  proofs: ["--keys 32 --bytes 1 --rounds 1", /\d/],
-  readers: ["--seconds 1 --streams 1 --streams-load 1 --pages-load 1 PORT", /\d/],
-  snapshots: ["--keys 1 --bytes 1", /\d/],
-  state: ["--keys 1 --bytes 1 --runs 1", /\d/],
-  tables: ["--entries 500 --versions 500 --repeat 1 PORT", /as of a random time \| [\d.]+ \| \d/],
-  votes: ["--producers 4 --blocks 1 --together 1", /\d/],
-  years: [
-    "--blocks 2000 --sizes small --rows start,restore,join --seconds 1 PORT",
-    /restore, until it has all history +\d.*join, until it has all history +\d/s,
-  ],
-};
-
-test("Every benchmark that the help lists is run here", async () => {
-  const listed = [...(await direct.run("cairn bench --help")).matchAll(/^ {2}cairn bench (\w+) /gm)];
-  expect(["", ...listed.map(([, name]) => name)]).toEqual(Object.keys(BENCHMARKS));
-});
-
-test("The installed package says that a comparison with Fabric needs a checkout", async () => {
-  expect(await direct.run("cairn bench ledgers --fabric . 2>&1 || test $? = 2")).toContain("needs a checkout");
-});
-
-test.each(Object.entries(BENCHMARKS))("cairn bench %s runs", limit, async (name, [flags, report]) => {
-  const line = `cairn bench ${name} ${flags.replace("PORT", `--base-port ${await reservePorts()}`)}`;
-  expect(await direct.run(line)).toMatch(report);
 });

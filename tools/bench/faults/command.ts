@@ -81,7 +81,7 @@ interface Run extends LoadResults {
   readonly imported: number;
 }
 
-export interface Row extends ReturnType<typeof combineRuns> {
+interface Row extends ReturnType<typeof combineRuns> {
   readonly name: RowName;
   /** Rate of this row divided by the rate of its baseline. */
   readonly share: number;
@@ -246,7 +246,7 @@ async function fetchLeaderStats(producer: string, witness: NodeProcess, first: n
   return { opened: views.size, ...counts };
 }
 
-function formatReport({ bytes, inflight, seconds, repeat }: Flags, rows: readonly Row[]): string[] {
+export function formatReport({ bytes, inflight, seconds, repeat }: Flags, rows: readonly Row[]): string[] {
   const percent = (share: number): string => `${Math.round(100 * share)} %`;
   const roundMs = (ms: number): number => round(ms, ms < 100 ? 1 : 0);
   const lines = [
