@@ -3,7 +3,7 @@ import { execFile, spawnSync } from "node:child_process";
 import { createReadStream, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
 import Database from "better-sqlite3";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { toBase64Url } from "../../base/base64url.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { CairnClient } from "../../src/client/index.ts";
@@ -17,7 +17,7 @@ import { CHROMIUM, openBrowser } from "../explorer/browser.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { POSTGRES, PostgresServer } from "../fixtures/postgres.ts";
 import { makeExtremeChain, readGenesis, type Sent } from "../readers/extremeChain.ts";
-import { at, cairn, root, start, stop } from "../readers/nodes.ts";
+import { at, cairn, root, running, start, stop } from "../readers/nodes.ts";
 
 const SEED = Number(process.env["PROPERTY_SEED"] ?? 1);
 /** Both chains have less than 3 MB. Encodings and escapes may make that ten times as much, but no more. */
@@ -75,6 +75,10 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
   beforeAll(async () => {
     sent = await makeExtremeChain(name, new SeededRandom(SEED));
     heights = [...new Set(sent.map(({ height }) => height))];
+  });
+  // One test stops the node.
+  beforeEach(async () => {
+    if (running.has(name)) return;
     ({ url } = await start(name));
     await cairn(`wait --url ${url}`);
     client = new CairnClient(url);
@@ -97,18 +101,19 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
     expect(outcomes).toEqual(new Set([true, false]));
   });
 
-  test.skipIf(isKv)("routes give indexes, versions and scheduled calls", async () => {
-    const entries = await getEntries();
-    expect(entries.length).toBeGreaterThan(5);
-    expect((await get(`${statePath}&index=kind`)).entries).toHaveLength(entries.length);
-    for (const { key, value } of entries) {
-      const { versions } = await get(`/v1/collections/notes/history?key=${encodeURIComponent(JSON.stringify(key))}`);
-      expect(JSON.stringify(versions[0].value)).toBe(JSON.stringify(value));
-    }
-    for (const collection of (await get("/v1/collections")).collections) await get(`/v1/collections/${collection}`);
-    expect((await get("/v1/scheduled")).calls).not.toEqual([]);
-    expect((await getBlocks()).some(({ transactions }) => "scheduledFor" in transactions[0])).toBe(true);
-  });
+  if (!isKv)
+    test("routes give indexes, versions and scheduled calls", async () => {
+      const entries = await getEntries();
+      expect(entries.length).toBeGreaterThan(5);
+      expect((await get(`${statePath}&index=kind`)).entries).toHaveLength(entries.length);
+      for (const { key, value } of entries) {
+        const { versions } = await get(`/v1/collections/notes/history?key=${encodeURIComponent(JSON.stringify(key))}`);
+        expect(JSON.stringify(versions[0].value)).toBe(JSON.stringify(value));
+      }
+      for (const collection of (await get("/v1/collections")).collections) await get(`/v1/collections/${collection}`);
+      expect((await get("/v1/scheduled")).calls).not.toEqual([]);
+      expect((await getBlocks()).some(({ transactions }) => "scheduledFor" in transactions[0])).toBe(true);
+    });
 
   test("streams pass all blocks, also where the client selects a topic", async () => {
     const options = { from: 1, giveUpMs: 10_000, signal: AbortSignal.timeout(60_000) };

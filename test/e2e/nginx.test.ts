@@ -6,7 +6,7 @@ import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, test } from "vitest";
 import { startHttp, type HttpServer } from "../../src/http/server.ts";
 import { PREFLIGHT_HEADERS } from "../../src/http/guards/cors.ts";
 import { SILENT } from "../../src/system/logging.ts";
@@ -23,7 +23,8 @@ const node = new FakeNode();
 let http: HttpServer;
 let end = async (): Promise<void> => undefined;
 
-beforeAll(async () => {
+// Each test has its own nginx, which would count the requests of an earlier test until it sees them end.
+beforeEach(async () => {
   if (!isThere) return;
   const tokens = [{ name: "shop", right: "write", secret: "s" }] as const;
   http = await startHttp(node, { host: "127.0.0.1", port: 0, token: undefined, tokens, log: SILENT });
@@ -41,7 +42,7 @@ beforeAll(async () => {
   await poll("nginx", 20_000, () => ask("/health/live").catch(() => undefined));
 });
 
-afterAll(async () => {
+afterEach(async () => {
   await end();
   await http?.close();
 });

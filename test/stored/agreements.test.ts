@@ -14,6 +14,8 @@ await awaitPorts(AGREEMENTS_PORT);
 describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Release %s", (release, kind) => {
   const dir = scratchDirectory();
   unpack(release, kind, dir);
+  // The source of a backup is copied before any test runs the node.
+  cpSync(join(dir, "north"), join(dir, "source"), { recursive: true });
   const cairn = commandIn(CAIRN, dir);
   const read = (file: string): string => readFileSync(join(dir, file), "utf8");
   const histories = JSON.parse(read("histories.json"));
@@ -43,7 +45,6 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
     test("The backup of format 2 is converted by its next run, although a part is damaged, and keeps its first snapshot", async () => {
       expect(JSON.parse(read("backup/backup.json"))).toMatchObject({ format: "cairn-backup/2" });
       cpSync(join(dir, "backup"), join(dir, "continued"), { recursive: true });
-      cpSync(join(dir, "north"), join(dir, "source"), { recursive: true });
       writeFileSync(join(dir, "continued/000001.blocks"), "");
       expect(await cairn("backup create source continued")).toContain("000001.blocks was damaged");
       expect(readdirSync(join(dir, "continued")).join()).not.toContain(".blocks");

@@ -16,6 +16,8 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
   const dir = scratchDirectory();
   unpack(release, kind, dir);
   linkPackage(dir, join(CAIRN, "..", ".."));
+  // The source of a backup is copied before any test runs the node.
+  cpSync(join(dir, "net/node0"), join(dir, "source"), { recursive: true });
   const isPacked = existsSync(join(dir, "notes.cairn"));
   const trusted = `${GENESIS} --application ./notes.${isPacked ? "cairn" : "js"}`;
   const network = NetworkProcesses.openDirectory(join(dir, "net"), APPLICATION_PORT);
@@ -53,9 +55,9 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
 
   if (isPacked)
     test("A continued backup gains the restore from a snapshot", async () => {
-      cpSync(join(dir, "net/node0"), join(dir, "source"), { recursive: true });
-      await cairn("backup create source backup");
-      expect(await cairn(`backup restore backup quick ${trusted}`)).toContain("after a signed snapshot");
+      cpSync(join(dir, "backup"), join(dir, "continued"), { recursive: true });
+      await cairn("backup create source continued");
+      expect(await cairn(`backup restore continued quick ${trusted}`)).toContain("after a signed snapshot");
       const report = JSON.parse(await cairn("inspect quick verify --json"));
       expect([report.firstHeight, report.firstReceiptHeight]).toEqual([undefined, undefined]);
     });

@@ -1,5 +1,5 @@
 // This release continues the consortium that each release left during a migration (`makeDocuments.ts`).
-import { readFileSync } from "node:fs";
+import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { CairnClient } from "../../src/client/index.ts";
@@ -16,6 +16,8 @@ await awaitPorts(DOCUMENTS_PORT);
 describe.each(storedArchives().filter(([, kind]) => kind === "documents"))("Release %s", (release, kind) => {
   const dir = scratchDirectory();
   unpack(release, kind, dir);
+  // The backup is copied before any test continues it.
+  cpSync(join(dir, "backup"), join(dir, "unchanged"), { recursive: true });
   const cairn = (line: string) =>
     runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir, withinMs: timeoutMs });
   const ids = JSON.parse(readFileSync(join(dir, "documents.json"), "utf8"));
@@ -25,7 +27,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "documents"))("Rele
   });
 
   test("The backup restores from its snapshot, with the document", async () => {
-    const said = await cairn("backup restore backup restored --genesis genesis.json");
+    const said = await cairn("backup restore unchanged restored --genesis genesis.json");
     expect(said).toContain("after a signed snapshot");
     expect(said).toMatch(/documents +2 files/);
   });
