@@ -215,17 +215,21 @@ function inSqlite(file: string): Tabled {
 
 async function copiesOnce(database: Tabled): Promise<void> {
   let isLoading = true;
+  let isStarting = (): boolean => false;
   const load = async (): Promise<void> => {
     for (let round = 0; isLoading; round++) {
       const write = (i: number): TransactionInput =>
         i % 7 === 0 ? { delete: { key: `key ${i + 1}` } } : { put: { key: `key ${i}`, value: `${round} ${i}` } };
       await client.submitMany(Array.from({ length: 200 }, (_, i) => write((i * 13 + round) % 500)));
+      // Writes during the start of a process would only make the chain longer.
+      await poll("the start of the copy", 60_000, async () => !isLoading || !isStarting() || undefined);
     }
   };
   const loaded = load();
   try {
     for (let kill = 0, before = 0; kill < KILLS; kill++) {
       const running = follow(database.to);
+      isStarting = () => running.text() === "";
       before = await poll("further blocks", 60_000, async () => {
         if (running.child.exitCode !== null) throw new Error(running.text());
         const height = (await database.height()) ?? 0;

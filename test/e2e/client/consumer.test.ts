@@ -6,6 +6,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, expect, test } from "vitest";
 import { RULES_VERSION } from "../../../chain/versions.ts";
+import { SYNC_LIMITS } from "../../../consensus/sync/constants.ts";
 import { CairnClient, ClientError } from "../../../src/client/index.ts";
 import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
@@ -26,7 +27,7 @@ const network = NetworkProcesses.create({
 });
 const [producer, follower, newcomer] = network.nodes as [NodeProcess, NodeProcess, NodeProcess];
 const recovered = new NodeProcess({ ...producer.node, dir: join(dir, "new") });
-const PRUNING = ["--set", "storage.snapshotSeconds=1", "--set", "storage.keepBlocks=5"];
+const PRUNING = ["--set", "storage.snapshotSeconds=4", "--set", "storage.keepBlocks=5"];
 const WAIT_MS = 90_000;
 afterAll(() => Promise.all([network.stopAll("SIGKILL"), recovered.stop("SIGKILL")]));
 
@@ -123,12 +124,20 @@ test(`A consumer misses only what errors name, and repeats nothing (seed ${seed}
       if (below(2) === 0) consumer.kill();
     }
   };
-  const pruneThrough = (height: number) =>
-    poll("pruning", WAIT_MS, async () => {
+  const pruneThrough = async (height: number): Promise<void> => {
+    // A node keeps this many blocks for its peers, whatever its settings say.
+    const client = new CairnClient(producer.url, quiet);
+    for (let left = 2 * SYNC_LIMITS.farBehindBlocks; left > 0; left--)
+      await (left % 50 === 0
+        ? write(producer)
+        : client.submit({ put: { key: "other", value: "" } }, { expiresInMs: 1_900 }));
+    const isPruned = async () => {
       await write(producer);
       const running = await Promise.all(network.nodes.filter((each) => each.running).map((each) => each.fetchStatus()));
       return running.every(({ firstHeight }) => firstHeight > height) || undefined;
-    });
+    };
+    await poll("pruning", WAIT_MS, isPruned, 500);
+  };
   const faults = [
     ...[producer, follower].map((node) => async () => {
       await node.stop("SIGKILL");
