@@ -21,7 +21,7 @@ test.for([
       ...options,
       leavesOneBehind: true,
       downgrades: engine === "raft",
-      load: { batch: 10, restMs: 1_000 },
+      load: { batch: 10, isLight: true },
     });
     if (skipped !== undefined) skip(skipped);
     expect(faults).toEqual([]);

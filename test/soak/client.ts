@@ -15,6 +15,7 @@ import { OrderWorkload } from "../../tools/consortium/orderWorkload.ts";
 import { Consortium } from "../../tools/consortium/consortium.ts";
 import { type NodeProcess, poll } from "../../tools/network/processes.ts";
 import { readIrreversibleBlocks } from "../../tools/network/compareStoppedNodes.ts";
+import { Pacer } from "./pacer.ts";
 import { type SoakOptions, type SoakReport, withCrashNetwork } from "./underLoad.ts";
 
 const STREAMS = 5;
@@ -31,7 +32,7 @@ const SHOWN_FAULTS = 20;
 
 /** Keeps about `transactions` in flight, and kills the leader `times` times. */
 export async function rideThroughKills(options: SoakOptions): Promise<SoakReport> {
-  const { engine, producers, times, transactions: inFlight, port, note } = options;
+  const { engine, producers, times, transactions: inFlight, port, isLight, note } = options;
   const stop = new AbortController();
   try {
     return await withCrashNetwork({ engine, producers, followers: 1, basePort: port }, async (network) => {
@@ -39,11 +40,12 @@ export async function rideThroughKills(options: SoakOptions): Promise<SoakReport
       const urls = network.nodes.slice(0, producers).map((node) => node.url);
       const rotated = (by: number): string[] => urls.map((_, i) => urls[(i + by) % urls.length] as string);
       const buyers = network instanceof Consortium ? await OrderWorkload.register(network) : undefined;
-      const ride = new Ride(urls, inFlight, stop.signal, buyers);
+      const pacer = new Pacer(isLight);
+      const ride = new Ride(urls, inFlight, stop.signal, buyers, pacer);
       const streams = Array.from({ length: STREAMS }, (_, i) => new StreamReader(rotated(i), stop.signal));
       for (let i = 0; i < times; i++) {
         await ride.settle(inFlight);
-        const leader = await network.awaitLeader(TIMEOUT_MS);
+        const leader = await pacer.pollAtFullLoad("a leader", TIMEOUT_MS, () => network.findLeader());
         await leader.stop("SIGKILL");
         note(`kill ${i + 1} of ${times}: ${leader.node.name}; ${JSON.stringify(ride.outcomes())}`);
         await ride.settle(inFlight);
@@ -100,6 +102,7 @@ class Ride {
   readonly latenciesMs: number[] = [];
   readonly #client: CairnClient;
   readonly #buyers: OrderWorkload | undefined;
+  readonly #pacer: Pacer;
   readonly #told = new Map<string, Outcome | Unknown | undefined>();
   readonly #workers: readonly Promise<void>[];
   #settled = 0;
@@ -107,7 +110,14 @@ class Ride {
   #keys = 0;
   #isRunning = true;
 
-  constructor(urls: readonly string[], inFlight: number, signal: AbortSignal, buyers: OrderWorkload | undefined) {
+  constructor(
+    urls: readonly string[],
+    inFlight: number,
+    signal: AbortSignal,
+    buyers: OrderWorkload | undefined,
+    pacer: Pacer,
+  ) {
+    this.#pacer = pacer;
     this.#buyers = buyers;
     this.#client = new CairnClient(urls);
     signal.addEventListener("abort", () => (this.#isRunning = false));
@@ -118,11 +128,12 @@ class Ride {
   /** Waits until this many more transactions have an outcome. */
   async settle(count: number): Promise<void> {
     const target = this.#settled + count;
-    await poll(`${count} outcomes`, TIMEOUT_MS, async () => this.#settled >= target || undefined);
+    await this.#pacer.pollAtFullLoad(`${count} outcomes`, TIMEOUT_MS, async () => this.#settled >= target || undefined);
   }
 
   async stop(): Promise<void> {
     this.#isRunning = false;
+    this.#pacer.stop();
     await Promise.all(this.#workers);
   }
 
@@ -183,6 +194,7 @@ class Ride {
       this.latenciesMs.push(performance.now() - began);
       for (const outcome of outcomes) this.#told.set(outcome.id, outcome);
       this.#settled += outcomes.length;
+      await this.#pacer.rest(performance.now() - began);
     }
   }
 

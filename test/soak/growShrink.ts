@@ -14,10 +14,17 @@ const REST_MS = 200;
 const ROLES_WITHIN_MS = 90_000;
 
 /** Grows to `producers`, and restarts the last ones `times` times. */
-export function growShrink({ engine, producers: growTo, times, port, note }: SoakOptions): Promise<SoakReport> {
+export function growShrink({
+  engine,
+  producers: growTo,
+  times,
+  port,
+  isLight,
+  note,
+}: SoakOptions): Promise<SoakReport> {
   // New producers follow at first. One more node is there to replace the producer that dies.
   const followers = growTo - FIRST_PRODUCERS + 1;
-  const size = { engine, producers: FIRST_PRODUCERS, followers, basePort: port, load: { restMs: REST_MS } };
+  const size = { engine, producers: FIRST_PRODUCERS, followers, basePort: port, load: { restMs: REST_MS, isLight } };
   return underLoad(size, async ({ network, load, figures, faults }) => {
     const { nodes } = network;
     let set: readonly NodeProcess[] = nodes.slice(0, FIRST_PRODUCERS);

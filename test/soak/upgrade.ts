@@ -11,7 +11,7 @@ import { blocksOf, commandsOf, readGuide } from "../e2e/guides/page.ts";
 import { PREVIOUS, previousRelease, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 import { verify } from "./producerChanges.ts";
-import { BATCH, loadAndHarm, type LoadOptions, type Scene, type SoakOptions, type SoakReport } from "./underLoad.ts";
+import { loadAndHarm, type LoadOptions, type Scene, type SoakOptions, type SoakReport } from "./underLoad.ts";
 
 type Shape = Pick<SoakOptions, "engine" | "producers" | "followers" | "port">;
 
@@ -140,7 +140,7 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
     options.note(`  ${name}`);
     figures[`${name}: longest pause ms`] = await load.longestPauseMs(async () => {
       await work();
-      await load.someAcknowledged(options.load?.batch ?? BATCH);
+      await load.someAcknowledged(load.batch);
     });
   };
   /** The first producer proposes, and the others approve until the change is in force. */
