@@ -81,10 +81,17 @@ function skipIntervals(intervalMs: number, plannedAt: number, after: number): nu
 function skipTimes(step: (time: number) => number | null, plannedAt: number, after: number): number | null {
   let [last, next] = [plannedAt, step(plannedAt)];
   if (next === null || next > after) return next;
-  const isCalendar = step(next - 1) === next;
-  if (isCalendar) return step(after);
+  if (step(next - 1) === next) {
+    // A function can begin with a fixed date, such as the end of a trial, and add to its argument from then on.
+    const date = step(after);
+    if (date === null || step(date - 1) === date) return date;
+  }
   for (let skipped = 0; next !== null && next <= after; skipped++) {
-    if (skipped === SKIPPED_TIMES_MAX) return skipIntervals(next - last, next, after);
+    if (skipped === SKIPPED_TIMES_MAX) {
+      const intervalMs = next - last;
+      const estimate = skipIntervals(intervalMs, next, after);
+      return step(estimate - intervalMs) === null ? null : estimate;
+    }
     [last, next] = [next, step(next)];
   }
   return next;

@@ -58,6 +58,8 @@ function openChain(guard, { rules = 8, isOld = false } = {}) {
 const nextMonth = (after: number) => Date.UTC(new Date(after).getUTCFullYear(), new Date(after).getUTCMonth() + 1);
 const addDay = (after: number) => after + DAY_MS;
 const addMonth = (after: number) => new Date(after).setUTCMonth(new Date(after).getUTCMonth() + 1);
+const TRIAL_END = START_TIME - 5.5 * DAY_MS;
+const addDayAfterTrial = (after: number) => (after < TRIAL_END ? TRIAL_END : addDay(after));
 const firstTimes = fc.oneof(
   fc.constantFrom(0, Math.floor(START_TIME / 1000), START_TIME - DAY_MS, START_TIME - 1, START_TIME),
   fc.integer({ min: START_TIME - 70 * DAY_MS, max: START_TIME + DAY_MS }),
@@ -70,6 +72,7 @@ it.each([
   ["a function", nextMonth, false],
   ["a function that adds a day", addDay, false],
   ["a function that adds a month", addMonth, false],
+  ["a function that adds a day from a fixed date on", addDayAfterTrial, false],
 ])(
   "With %s, the first time gets a run, and so does each time after the scheduling, and no other",
   (_, every, isOld) => {
@@ -87,6 +90,14 @@ it.each([
     );
   },
 );
+
+it("A function that has ended gets no further run, however many of its times are left out", () => {
+  const { runs, makeBlock, resumeAt } = openChain(repeating((after) => (after < TRIAL_END ? addDay(after) : null)));
+  const first = START_TIME - 2_000 * DAY_MS;
+  makeBlock(START_TIME, { begin: first });
+  resumeAt(START_TIME + 3 * DAY_MS);
+  expect(runs).toEqual([first]);
+});
 
 it("Under rules 7, every time since the first gets a run", () => {
   const { runs, makeBlock, resumeAt } = openChain(repeating(DAY_MS), { rules: 7 });
