@@ -184,7 +184,7 @@ it("The hashes are SHA-256 and HMAC-SHA256, and a weak salt is refused", () => {
   for (const weak of ["", "abcd", "Zoë"]) expect(() => saltedHash(weak, salt)).toThrow("newSalt()");
 });
 
-it("A simulation fails if the application admits none of its transactions", () => {
+it("A simulation fails if the application admits none of its transactions", { tags: ["slow"] }, () => {
   const closed = taking(a).admit(() => fail("CLOSED", "not today"));
   const options = { seeds: 1, durationMs: 1_000, next: () => ({ add: { a: 1 } }), invariant: () => undefined };
   expect(() => simulate(closed, options)).toThrow("nothing was tested");

@@ -70,7 +70,7 @@ describe("proofs of the history tree", () => {
     }
   });
 
-  it("Proofs of consecutive blocks read each id once", () => {
+  it("Proofs of consecutive blocks read each id once", { tags: ["slow"] }, () => {
     const read: number[] = [];
     const tree = new HistoryTree((height, count) => {
       const found = idsFrom(height, count);
@@ -117,7 +117,7 @@ describe("the history tree of a node that deletes old blocks", () => {
     expect(deleted[1_000]!.frontier).toEqual(frontiers[1_000]);
   });
 
-  it("All kept blocks can be proven, however often blocks are deleted", () => {
+  it("All kept blocks can be proven, however often blocks are deleted", { tags: ["slow"] }, () => {
     const places = sizes.chain((size) =>
       fc
         .integer({ min: 0, max: size - 1 })
