@@ -64,7 +64,7 @@ test(`npx ${underOldest} makes a project that depends on the same tarball`, limi
 });
 
 test(`A global install ${underOldest} makes a project that works without the tarball`, limit, async () => {
-  await expectWorkingProject(await openProject("tickets"), "cairn", "all");
+  await expectWorkingProject(await openProject("tickets"), "cairn");
 });
 
 test("The project's own installation runs its seed and its programs, and takes changed code", limit, async () =>

@@ -200,13 +200,8 @@ export async function installGlobally(address: string, prefix = installDirectory
 /**
  * Checks a project that `cairn new` has made: its package did not come from the registry, a devnet with its application
  * takes a write, and its tests pass.
- * @param seeds of the simulator in those tests; one is enough to show that they run
  */
-export async function expectWorkingProject(
-  project: Shell,
-  cairn: "cairn" | "npx cairn",
-  seeds: "one" | "all" = "one",
-): Promise<void> {
+export async function expectWorkingProject(project: Shell, cairn: "cairn" | "npx cairn"): Promise<void> {
   const lock = JSON.parse(readFileSync(join(project.dir, "package-lock.json"), "utf8"));
   expect(lock.packages["node_modules/cairn-ledger"].resolved).toMatch(/^(?:git\+)?file:/);
   const basePort = await reservePorts();
@@ -218,10 +213,5 @@ export async function expectWorkingProject(
     .run(`${cairn} call open '{"id": "w", "title": "Written"}' --key writer`);
   expect(written).toContain("irreversible at height");
   await devnet.stop();
-  const tests = join(project.dir, "test", "application.test.ts");
-  writeFileSync(
-    tests,
-    readFileSync(tests, "utf8").replace(/seeds: \d+/, (all) => (seeds === "one" ? "seeds: 1" : all)),
-  );
   expect(await project.run("npm test")).toMatch(/pass 1\n.*fail 0\n/);
 }

@@ -121,7 +121,7 @@ describe.skipIf(CHROMIUM === undefined)(
         signature: new Uint8Array(64),
       });
       const evidence = toBase64Url(encodeBlockEvidence(signAt(0), signAt(Number.MAX_SAFE_INTEGER)));
-      const before = node.evidence;
+      const before = node.evidence.bind(node);
       onTestFinished(() => void (node.evidence = before));
       node.evidence = () =>
         EXAMPLE_EVIDENCE.evidence.map((each) => ({ ...each, kind: "twoBlocks", evidence })) as never;
