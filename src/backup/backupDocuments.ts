@@ -137,7 +137,9 @@ async function copyUploads(
   const offered = new Set(current.uploads.map(formatFileName));
   const isOffered = (upload: UploadedFile): boolean => offered.has(formatFileName(upload));
   for (const [{ id }, why] of [...failures].filter(([each]) => isOffered(each)).slice(0, FAILURES_MAX))
-    run.problems.push(`the upload of ${id} is not saved: ${why}\nRun this command again`);
+    run.problems.push(
+      `the upload of ${id} is not saved: ${why}\nCheck that the disk has room, and run this command again`,
+    );
   return listDistinct([...earlier, ...pending.uploads.filter(isOffered)]).filter((upload) =>
     isRequested(requested, upload),
   );
@@ -187,7 +189,8 @@ async function copyStoredFiles(
     if (!isDone) await sleep(POLLING.ms);
   }
   const lines = [...failures].slice(0, FAILURES_MAX).map(([name, why]) => `${name}: ${why}`);
-  if (failures.size > 0 || hasSkipped) throw new Error([...lines, "Run this command again"].join("\n"));
+  if (failures.size > 0 || hasSkipped)
+    throw new Error([...lines, "Check that the disk has room, and run this command again"].join("\n"));
 }
 
 /** Copies a file unless the backup has it. Its size decides that, and after a failed check its hash does. */
