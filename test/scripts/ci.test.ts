@@ -15,8 +15,8 @@ report=\${@: -1}
 [[ $report == --outputFile* ]] && cp "$1.json" "\${report#*=}"
 [[ $* != *$FAILING* ]]`;
 
-function reportOf(status, tags = []) {
-  const assertionResults = [{ status, tags, fullName: "A rule", failureMessages: ["it is broken"] }];
+function reportOf(status) {
+  const assertionResults = [{ status, fullName: "A rule", failureMessages: ["it is broken"] }];
   return { testResults: [{ name: "a.test.ts", status: status === "failed" ? status : "passed", assertionResults }] };
 }
 
@@ -56,7 +56,7 @@ test("An unknown shard is refused before anything runs", () => {
   expect(runCi(["io", "nit"])).toMatchObject({ status: 2, calls: "", stderr: expect.stringContaining("no shard nit") });
 });
 
-const LEFT_OUT = reportOf("skipped", ["slow"]);
+const LEFT_OUT = reportOf("skipped");
 
 test.each([
   ["a test passes twice", {}, "4 passed, 0 failed"],
@@ -70,8 +70,8 @@ test.each([
   expect(runCi(["unit"], options)).toMatchObject({ lastLine, status: lastLine.endsWith(" 0 failed") ? 0 : 1 });
 });
 
-test("A test that cannot run on the machine is named and counted", () => {
+test("A test that cannot run on the machine is named, and fails the run", () => {
   const { stdout, lastLine } = runCi(["io"], { full: reportOf("skipped") });
-  expect(stdout).toContain("skipped a.test.ts: A rule");
-  expect(lastLine).toBe("3 passed, 0 failed, 1 skipped");
+  expect(stdout).toContain("FAILED  a.test.ts: A rule");
+  expect(lastLine).toBe("3 passed, 1 failed");
 });
