@@ -93,7 +93,7 @@ describe("a migration in the background", () => {
     expect([chains.version, chains.migration]).toEqual([2, undefined]);
   });
 
-  it("is not outrun by appends", { tags: ["slow"] }, () => {
+  it("A migration is not outrun by appends", { tags: ["slow"] }, () => {
     const chains = reachPhase("building");
     for (let round = 1; chains.migration?.passes.slice(0, 1).some(isScanUnfinished) === true; round++) {
       const writes = Array.from({ length: 150 }, (_, i) => ({ name: "items", place: 1_000 * round + i, amount: 1 }));
