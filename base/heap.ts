@@ -2,14 +2,21 @@
 import { invariant } from "./invariant.ts";
 
 export interface HeapItem {
-  /** The item with the lowest rank is the first. A rank must not change while its item is in a heap. */
+  /** By default, the item with the lowest rank is the first. The order of items must not change while they are in a heap. */
   rank: number;
   /** The item's index in the heap's array. Only the heap sets it. */
   index: number;
 }
 
+const hasLowerRank = (a: HeapItem, b: HeapItem): boolean => a.rank < b.rank;
+
 export class Heap<T extends HeapItem> {
   readonly #items: T[] = [];
+  readonly #isBefore: (a: T, b: T) => boolean;
+
+  constructor(isBefore: (a: T, b: T) => boolean = hasLowerRank) {
+    this.#isBefore = isBefore;
+  }
 
   get first(): T | undefined {
     return this.#items[0];
@@ -37,10 +44,10 @@ export class Heap<T extends HeapItem> {
   #sift(item: T, from: number): void {
     const items = this.#items;
     let at = from;
-    while (at > 0 && (items[(at - 1) >> 1] as T).rank > item.rank) at = this.#move((at - 1) >> 1, at);
+    while (at > 0 && this.#isBefore(item, items[(at - 1) >> 1] as T)) at = this.#move((at - 1) >> 1, at);
     for (let child = 2 * at + 1; child < items.length; child = 2 * at + 1) {
-      if (child + 1 < items.length && (items[child + 1] as T).rank < (items[child] as T).rank) child++;
-      if ((items[child] as T).rank >= item.rank) break;
+      if (child + 1 < items.length && this.#isBefore(items[child + 1] as T, items[child] as T)) child++;
+      if (!this.#isBefore(items[child] as T, item)) break;
       at = this.#move(child, at);
     }
     items[(item.index = at)] = item;

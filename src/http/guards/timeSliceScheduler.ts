@@ -3,7 +3,7 @@
  * thread runs all queries of unsandboxed applications, and the short queries of sandboxed ones.
  */
 import { setImmediate as eventLoop, setTimeout as sleep } from "node:timers/promises";
-import { FairQueue } from "./fairQueue.ts";
+import { FairQueue } from "../../../base/fairQueue.ts";
 
 /** Length of a time slice: no further job starts in the same event loop iteration after this time, ms. */
 const SLICE_MS = 5;
@@ -15,7 +15,7 @@ const UNTHROTTLED_MS = 10;
 
 export class TimeSliceScheduler {
   /** Each job returns whether it is done. */
-  readonly #queue = new FairQueue<() => boolean>();
+  readonly #queue = new FairQueue<{ readonly flow: unknown; run(): boolean }>();
   #isRunning = false;
 
   /**
@@ -24,7 +24,7 @@ export class TimeSliceScheduler {
    */
   run<T>(key: unknown, work: () => T, hasMore: (result: T) => boolean = () => false): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.#queue.add(key, () => {
+      const run = (): boolean => {
         try {
           const result = work();
           if (hasMore(result)) return false;
@@ -33,18 +33,18 @@ export class TimeSliceScheduler {
           reject(error as Error);
         }
         return true;
-      });
+      };
+      this.#queue.add({ flow: key, run });
       if (!this.#isRunning) void this.#runAll();
     });
   }
 
   async #runAll(): Promise<void> {
     this.#isRunning = true;
-    while (!this.#queue.isIdle) {
+    while (this.#queue.findNext() !== undefined) {
       const pauseMs = this.#runSlice() - UNTHROTTLED_MS;
       await (pauseMs > 0 ? sleep(pauseMs) : eventLoop());
     }
-    this.#queue.resetIfIdle();
     this.#isRunning = false;
   }
 
@@ -53,12 +53,12 @@ export class TimeSliceScheduler {
     const began = performance.now();
     let now = began;
     while (now - began < SLICE_MS) {
-      const turn = this.#queue.dequeue();
-      if (turn === undefined) break;
-      const isDone = turn.job();
+      const job = this.#queue.findNext();
+      if (job === undefined) break;
+      if (job.run()) this.#queue.delete(job);
       const tookMs = performance.now() - now;
       now += tookMs;
-      turn.end(tookMs, !isDone);
+      this.#queue.charge(job.flow, tookMs);
     }
     return now - began;
   }
