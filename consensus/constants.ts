@@ -85,8 +85,9 @@ export const LEADER_STALL_TIMEOUTS = 20;
 export const READ_ROUND_INTERVAL_MS = 2;
 
 /**
- * BFT: maximum increase of the timestamp between two blocks while block times are ahead of the clocks, ms. Limits how
- * far a Byzantine leader can advance the time by using voters that were offline when the last block was prepared.
+ * Maximum increase of the timestamp between two blocks while block times are ahead of the clocks, ms. A greater step
+ * could expire the transactions that have just arrived. BFT voters enforce it, because a Byzantine leader could use
+ * voters that were offline when the last block was prepared.
  */
 export const AHEAD_TIME_STEP_MAX_MS = 250;
 
