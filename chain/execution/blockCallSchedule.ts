@@ -37,6 +37,8 @@ export interface ScheduleContext extends SchedulerContext {
 export interface LeaderLoad {
   /** Whether the block has used up its execution time. */
   readonly isLate?: boolean;
+  /** Whether the block replaces one that an exception has aborted. It has only the calls that the rules require. */
+  readonly isRetry?: boolean;
   /** Whether submitted transactions are waiting for a block. */
   readonly othersWait?: boolean;
   /** Number of the block's ancestors that are not committed. */
@@ -131,6 +133,7 @@ export class BlockCallSchedule {
     const { hasShares, height, time, pace } = this.#setting;
     const allowed = this.#listAllowedCalls();
     if (load === undefined || !hasShares || allowed[0]?.tier === "priority") return allowed[0];
+    if (load.isRetry === true) return undefined;
     const { isLate = false, othersWait = false, uncommitted = 0, chainRestMs } = load;
     const { last, chainDoneAt } = pace;
     // Step counts underestimate the time on slow machines, so rate-limited calls also wait until the last block with

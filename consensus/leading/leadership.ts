@@ -91,6 +91,10 @@ export class Leadership implements EngineLeadership {
     return this.#term?.planNextBlock();
   }
 
+  onBlockFailed(): void {
+    this.#term?.onBlockFailed();
+  }
+
   onBlockProduced(node: BlockNode): void {
     this.#term?.onBlockProduced(node);
   }

@@ -13,6 +13,8 @@ export const SUSPECTS_MAX = 32_768;
 /** If a rejected block has at most this many transactions, each is retried in a block of its own. */
 const SINGLE_RETRY_MAX = 16;
 
+type BlockTransactions = Pick<Block, "transactions" | "transactionIds">;
+
 interface Suspect {
   readonly expiresAt: number;
   /** Maximum size, in transactions, of the next block that contains the suspected transaction. */
@@ -47,9 +49,9 @@ export class DisputedTransactions {
 
   /**
    * Marks the transactions of a block as suspects, because other producers reject the block although this producer's
-   * result matches its header.
+   * result matches its header, or because this producer could not finish it.
    */
-  onBlockRefused(block: Block): void {
+  onBlockRefused(block: BlockTransactions): void {
     this.#recordSuspectTransactions(block, { isRefused: true, isOwn: true });
   }
 
@@ -85,7 +87,7 @@ export class DisputedTransactions {
   }
 
   #recordSuspectTransactions(
-    { transactions, transactionIds }: Block,
+    { transactions, transactionIds }: BlockTransactions,
     { isRefused, isOwn }: { isRefused: boolean; isOwn: boolean },
   ): void {
     const { count } = transactions;

@@ -62,7 +62,9 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
     stepsBefore = getUsedApplicationSteps(core);
   }
   if (mempool.reserveForBlock(entry) === undefined) return "full";
-  const pushed = ledger.pushTransaction(entry.bytes, entry.idBytes, stepsMax, chooseVoucher(entry));
+  const pushed = ledger.tryBuilding(() =>
+    block.pushTransaction(entry.bytes, entry.idBytes, stepsMax, chooseVoucher(entry)),
+  );
   const ended = stepTime.lastedMs;
   const kind = isSlow() ? "slow" : "quick";
   if (pushed?.ok === true) {

@@ -84,7 +84,7 @@ const finishBlock: Ledger["finishBlock"] = Reflect.get(Ledger.prototype, "finish
 Ledger.prototype.finishBlock = function (this: Ledger, sign, closing) {
   if (faulty !== undefined && strategy.leads === "slow" && this.blockBuilder?.template.view === this.head.view) {
     const { bytes, id } = signBulkImport(chainId, admin, SLOW_OPERATIONS);
-    this.pushTransaction(bytes, fromTrustedHex(id));
+    this.blockBuilder.pushTransaction(bytes, fromTrustedHex(id));
   }
   return finishBlock.call(this, sign, closing);
 };
