@@ -9,6 +9,7 @@ import type { AddOutcome } from "../../chain/ledger.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { unreachable } from "../../base/result.ts";
 import { Throttle } from "../../base/throttle.ts";
+import { TokenBucket } from "../../base/tokenBucket.ts";
 import type { Certificate } from "../certificate.ts";
 import type { Hello, SyncMessage } from "../messages.ts";
 import type { BestChain, RawBlock } from "./bestChain.ts";
@@ -89,7 +90,7 @@ export type HelloGate = Pick<HelloRateLimit, "admit" | "pollDue" | "deadline">;
 
 export class BlockSync {
   readonly #host: SyncHost;
-  readonly #makeGate: (now: number) => HelloGate;
+  readonly #makeGate: () => HelloGate;
   readonly #connections = new Map<PeerKey, SyncConnection>();
   readonly #gates = new Map<PeerKey, HelloGate>();
   /** Requests by block id. */
@@ -106,7 +107,7 @@ export class BlockSync {
    * @param makeGate creates the rate limiter for a peer's Hello messages. Only the model checker replaces it, to try
    * every possible behaviour of a rate limit.
    */
-  constructor(host: SyncHost, makeGate: (now: number) => HelloGate = (now) => new HelloRateLimit(now)) {
+  constructor(host: SyncHost, makeGate: () => HelloGate = () => new HelloRateLimit(() => host.now())) {
     this.#host = host;
     this.#makeGate = makeGate;
     this.#requests = new RequestTable({
@@ -159,7 +160,7 @@ export class BlockSync {
       this.#host.now(),
     );
     this.#connections.set(peer, connection);
-    this.#gates.set(peer, this.#makeGate(this.#host.now()));
+    this.#gates.set(peer, this.#makeGate());
     connection.open();
   }
 
@@ -224,7 +225,7 @@ export class BlockSync {
   }
 
   #onHello(from: PeerKey, connection: SyncConnection, hello: Hello): void {
-    const verdict = this.#gates.get(from)?.admit(hello, this.#host.now());
+    const verdict = this.#gates.get(from)?.admit(hello);
     if (verdict === "now") connection.onHello(hello, this.#host.now());
     else if (verdict === "tooMany") this.#host.reportFault(from, "hellos", "faster than they are looked at");
   }
@@ -256,7 +257,7 @@ export class BlockSync {
     const now = this.#host.now();
     this.#announcements.tick(now);
     for (const [peer, connection] of this.#connections) {
-      const waited = this.#gates.get(peer)?.pollDue(now);
+      const waited = this.#gates.get(peer)?.pollDue();
       if (waited !== undefined) connection.onHello(waited, now);
       this.#onStall(connection.tick(now), peer, now);
     }
@@ -454,45 +455,34 @@ export class BlockSync {
  * ancestor search. Beyond the limit only the newest Hello is queued, since it supersedes earlier ones.
  */
 export class HelloRateLimit {
-  #left = HELLO_BURST;
-  /** Time up to which tokens have been refilled, ms. */
-  #refilledAt: number;
+  readonly #bucket: TokenBucket;
   #waiting: Hello | undefined;
 
-  constructor(now: number) {
-    this.#refilledAt = now;
+  constructor(now: () => number) {
+    this.#bucket = new TokenBucket(HELLO_BURST, now, HELLO_INTERVAL_MS);
   }
 
   /** Time at which the queued Hello message may be processed, ms. */
   get deadline(): number {
-    return this.#waiting === undefined ? Number.POSITIVE_INFINITY : this.#refilledAt + HELLO_INTERVAL_MS;
+    return this.#waiting === undefined ? Number.POSITIVE_INFINITY : this.#bucket.tokenAt;
   }
 
   /**
    * Applies the rate limit to a Hello message.
    * @returns "now" if it may be processed; "waits" if it is queued; "tooMany" if another Hello was already queued
    */
-  admit(hello: Hello, now: number): "now" | "waits" | "tooMany" {
+  admit(hello: Hello): "now" | "waits" | "tooMany" {
     const waited = this.#waiting;
-    if (waited === undefined && this.#trySpendToken(now)) return "now";
+    if (waited === undefined && this.#bucket.tryTake()) return "now";
     if (waited === undefined || hello.seq >= waited.seq) this.#waiting = hello;
     return waited === undefined ? "waits" : "tooMany";
   }
 
   /** Returns the queued Hello message once the rate limit allows it. */
-  pollDue(now: number): Hello | undefined {
+  pollDue(): Hello | undefined {
     const hello = this.#waiting;
-    if (hello === undefined || !this.#trySpendToken(now)) return undefined;
+    if (hello === undefined || !this.#bucket.tryTake()) return undefined;
     this.#waiting = undefined;
     return hello;
-  }
-
-  #trySpendToken(now: number): boolean {
-    const grown = Math.floor((now - this.#refilledAt) / HELLO_INTERVAL_MS);
-    this.#refilledAt += grown * HELLO_INTERVAL_MS;
-    this.#left = Math.min(HELLO_BURST, this.#left + grown);
-    if (this.#left === 0) return false;
-    this.#left--;
-    return true;
   }
 }

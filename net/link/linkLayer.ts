@@ -85,7 +85,7 @@ export class LinkLayer {
     }
     const { privateKeySeed, maxPeers } = options;
     const refusedHosts = new RefusedHostLimiter(limits);
-    const drops = (address: string): boolean => refusedHosts.isBudgetExhausted(address, performance.now());
+    const drops = (address: string): boolean => refusedHosts.isBudgetExhausted(address);
     const proxy = options.proxy && new HttpProxy(options.proxy);
     const tunnels = new ProxyTunnels();
     const host = await createHost({
@@ -518,7 +518,7 @@ export class LinkLayer {
     if (wasUp) this.#onLinkDown(session, reason, detail, by);
     else this.#onRefused(peer, reason, detail, by);
     if (reason === "notAdmitted" && by === "us" && session.direction === "inbound")
-      this.#refusedHosts.onRefused(session.address, performance.now());
+      this.#refusedHosts.onRefused(session.address);
     const target = this.#targetOf.get(session);
     this.#targetOf.delete(session);
     if (!NORMAL_CLOSE_REASONS.has(reason) && !this.#off.has(peer)) {

@@ -6,6 +6,7 @@
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { RecentMap } from "../../../base/recentMap.ts";
+import { TokenBucket } from "../../../base/tokenBucket.ts";
 import { countFileParts, isValidFileChunk } from "../../../chain/documents/fileChunks.ts";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import { RequestTable } from "../../sync/requestTable.ts";
@@ -78,8 +79,7 @@ export class DocumentFetcher {
   readonly #stallingUntil = new RecentMap<string, number>(TRACKED_HOLDERS_MAX);
   #lastPayer = "";
   #pausedUntil = 0;
-  /** State of the retry rate limiter: the time up to which the budget is spent, ms. */
-  #retriedUntil = 0;
+  readonly #retries = new TokenBucket(RETRY_POLICY.perSecond, () => this.#now(), 1_000 / RETRY_POLICY.perSecond);
 
   constructor(self: PeerKey, now: () => number, holder: DocumentStorageManager, exchange: DocumentExchange) {
     this.#self = self;
@@ -135,7 +135,7 @@ export class DocumentFetcher {
     const own = running.filter((file) => file.payer === payer);
     if (own.length >= TRANSFER_LIMITS.perPayer) return undefined;
     const mayBeLarge = own.every(({ bytes }) => bytes <= PART_BYTES);
-    const mayRetry = this.#retriedUntil < this.#now() + 1_000;
+    const mayRetry = this.#retries.hasToken;
     return this.#holder.start.index
       .listFilesDueForFetch(payer, this.#now(), DUE_FILES_SCAN_MAX)
       .filter(({ id, root }) => !running.some((file) => file.id === id && file.root === root))
@@ -147,7 +147,7 @@ export class DocumentFetcher {
   }
 
   #beginTransfer(file: StoredFile, tries: number): void {
-    if (tries > 0) this.#retriedUntil = Math.max(this.#retriedUntil, this.#now()) + 1_000 / RETRY_POLICY.perSecond;
+    if (tries > 0) this.#retries.charge(1);
     const { record, organisation = "" } = this.#holder.findAccessibleDocument(file.id) ?? {};
     const index = record?.files.findIndex(({ root }) => root === file.root) ?? -1;
     const nextPiece = file.bytes > PART_BYTES ? 0 : 1;

@@ -5,6 +5,7 @@
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
+import { TokenBucket } from "../../../base/tokenBucket.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { encodeProducerChange, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { summarizeDifference } from "../../../chain/producers/producerDifference.ts";
@@ -67,7 +68,8 @@ export class OpenProposals {
    * {@link ProposalsHost.now}.
    */
   #dueSince: number | undefined;
-  #logLinesLeft = LOG_LINES_MAX;
+  #ticks = 0;
+  readonly #logLines = new TokenBucket(LOG_LINES_MAX, () => this.#ticks);
 
   constructor(host: ProposalsHost, stored: ProposalBoard) {
     this.#host = host;
@@ -188,7 +190,7 @@ export class OpenProposals {
    * Stores and gossips changed proposals, and submits an approved proposal once this node's staggered delay has passed.
    */
   tick(): void {
-    this.#logLinesLeft = Math.min(LOG_LINES_MAX, this.#logLinesLeft + 1);
+    this.#ticks++;
     // A node that has just started may hold proposals that its chain has already superseded.
     this.closeDecidedProposals(() => []);
     this.save();
@@ -253,8 +255,7 @@ export class OpenProposals {
       if (earlier === held) continue;
       const { id, state, because, difference } = toProposalSnapshot(held, time);
       if (earlier !== undefined && toProposalSnapshot(earlier, time).state === state) continue;
-      if (state !== "accepted" && this.#logLinesLeft === 0) continue;
-      this.#logLinesLeft = Math.max(0, this.#logLinesLeft - 1);
+      if (!this.#logLines.tryTake() && state !== "accepted") continue;
       const fields = {
         id,
         state,

@@ -6,6 +6,7 @@
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { type Random, createSeededRandom } from "../../../base/random.ts";
+import { TokenBucket } from "../../../base/tokenBucket.ts";
 import { AddressBook } from "../../../net/transport/addressBook.ts";
 import {
   type AddressRecord,
@@ -38,9 +39,8 @@ import type { ProducerMonitor } from "./producerMonitor.ts";
 
 interface Neighbour {
   readonly scope: AddressScope;
-  /** Token bucket for checks of the neighbour's address records: the tokens left, and the time of the last refill. */
-  left: number;
-  at: number;
+  /** Token bucket for checks of the neighbour's address records. */
+  readonly checks: TokenBucket;
   /** True once the neighbour's own address record has been relayed to other neighbours. */
   isIntroduced: boolean;
 }
@@ -141,7 +141,8 @@ export class Discovery {
    * @param outbound whether this node dialed it
    */
   onPeerUp(peer: PeerKey, scope: AddressScope, outbound: boolean): void {
-    this.#neighbours.set(peer, { scope, left: ADDRESS_RECORD_BURST, at: this.#core.now(), isIntroduced: false });
+    const checks = new TokenBucket(ADDRESS_RECORD_BURST, this.#core.now, 1_000 / ADDRESS_RECORDS_PER_SECOND);
+    this.#neighbours.set(peer, { scope, checks, isIntroduced: false });
     this.#outbound.onPeerUp(peer, outbound);
     if (outbound) this.#markReachable(peer);
     this.#shareAddresses(peer, scope, this.#sampleRecords(peer, scope, RECORDS_MAX - 1));
@@ -165,17 +166,10 @@ export class Discovery {
   selectRecordsToVerify(from: PeerKey, records: readonly AddressRecord[]): AddressRecord[] {
     const neighbour = this.#neighbours.get(from);
     if (neighbour === undefined) return [];
-    const now = this.#core.now();
-    neighbour.left = Math.min(
-      ADDRESS_RECORD_BURST,
-      neighbour.left + ((now - neighbour.at) * ADDRESS_RECORDS_PER_SECOND) / 1000,
-    );
-    neighbour.at = now;
     const worth: AddressRecord[] = [];
     for (const record of records) {
       if (!this.#isOwnEarlierRecord(record) && !this.#book.wouldAccept(record, neighbour.scope)) continue;
-      if (neighbour.left < 1) break;
-      neighbour.left--;
+      if (!neighbour.checks.tryTake()) break;
       worth.push(record);
     }
     return worth;

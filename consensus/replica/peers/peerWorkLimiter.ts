@@ -3,7 +3,9 @@
  * member has an account, a token bucket in execution steps, which all its nodes share. A "flow" is one kind of traffic
  * from one peer. While an account is empty its flows wait, and then resume by fair queueing.
  */
+import { FairQueue } from "../../../base/fairQueue.ts";
 import type { PeerKey } from "../../../base/key.ts";
+import { TokenBucket } from "../../../base/tokenBucket.ts";
 import { VOUCHER_IDS_MAX } from "../../../chain/block/usageBill.ts";
 import { type Block, estimateBlockBytes } from "../../../chain/block/block.ts";
 import { FEES } from "../../../chain/execution/cost.ts";
@@ -78,45 +80,16 @@ export interface Flow {
    * does not delay this flow.
    */
   reserve: TokenBucket | undefined;
-  /** Virtual time of fair queueing, in steps. */
-  position: number;
+  /** The flow's entry in its account's queue, while it waits. */
+  entry: { readonly flow: Flow } | undefined;
 }
 
 interface Account {
   readonly bucket: TokenBucket;
   readonly reserves: Map<string, TokenBucket>;
-  readonly waiting: Set<Flow>;
-  /** Virtual time of the flow that was served last. */
-  position: number;
+  readonly waiting: FairQueue<{ readonly flow: Flow }>;
   /** Total steps charged to the account since the start. */
   steps: number;
-}
-
-/**
- * A token bucket that can be overdrawn. All buckets of a kind read one cumulative counter of added tokens, so none
- * needs its own refill.
- */
-class TokenBucket {
-  readonly #capacity: () => number;
-  readonly #income: { readonly steps: number };
-  /** Value of the cumulative token counter at which this bucket is full again. */
-  #fullAt = 0;
-
-  constructor(capacity: () => number, income: { readonly steps: number }) {
-    this.#capacity = capacity;
-    this.#income = income;
-  }
-
-  get debt(): number {
-    return Math.max(0, this.#fullAt - this.#income.steps);
-  }
-  get balance(): number {
-    return this.#capacity() - this.debt;
-  }
-
-  charge(steps: number): void {
-    this.#fullAt = this.#income.steps + this.debt + steps;
-  }
 }
 
 export class PeerWorkLimiter {
@@ -125,7 +98,8 @@ export class PeerWorkLimiter {
   /** Rate limit account of each member. Accounts outlive connections, so reconnecting does not reset a limit. */
   readonly #accounts = new Map<string, Account>();
   readonly #flows = new Map<PeerKey, Map<string, Flow>>();
-  readonly #income = { account: { steps: 0 }, reserve: { steps: 0 }, votes: { steps: 0 }, relayed: { steps: 0 } };
+  /** Steps that each kind of token bucket has earned since the start. These counts are the clocks of the buckets. */
+  readonly #income = { account: 0, reserve: 0, votes: 0, relayed: 0 };
   /** Separate account shared by all document transfers, because a large document would empty any member's account. */
   readonly #documentAccount = this.#makeAccount(DOCUMENT_BURST_MS);
   #incomeAt: number;
@@ -152,7 +126,7 @@ export class PeerWorkLimiter {
     return [...this.#accounts].map(([payer, { steps, waiting }]) => ({
       payer,
       ms: steps / STEPS_PER_MS,
-      isThrottled: waiting.size > 0,
+      isThrottled: waiting.count > 0,
     }));
   }
 
@@ -168,9 +142,9 @@ export class PeerWorkLimiter {
     const member = this.#findAccount(payer);
     const usual = FLOWS[kind].isRelayed ? this.#findAccount(ANONYMOUS_PAYER) : member;
     const account = kind === "documents" ? this.#documentAccount : usual;
-    const flow = known ?? { peer, kind, account, reserve: undefined, position: 0 };
+    const flow = known ?? { peer, kind, account, reserve: undefined, entry: undefined };
     if (known === undefined) this.#flows.set(peer, flows.set(kind + origin, flow));
-    if (flow.account !== account) flow.position = 0;
+    if (flow.account !== account) flow.account.waiting.forgetEmptyFlow(flow);
     flow.account = account;
     flow.reserve = this.#findReserveBucket(member, kind, origin, payer === peer);
     return flow;
@@ -184,7 +158,7 @@ export class PeerWorkLimiter {
   admitOrEnqueue(flow: Flow): boolean {
     this.#refillBuckets();
     const { account } = flow;
-    if (flow === this.#turn || hasReserveTokens(flow) || (account.waiting.size === 0 && account.bucket.balance > 0)) {
+    if (flow === this.#turn || hasReserveTokens(flow) || (account.waiting.count === 0 && account.bucket.hasToken)) {
       this.#turn = undefined;
       return true;
     }
@@ -193,16 +167,8 @@ export class PeerWorkLimiter {
   }
 
   enqueue(flow: Flow): void {
-    const { account } = flow;
-    // Clamp the flow's virtual time: an idle flow earns no credit in the fair queue, and its earlier uncontended work
-    // counts only up to a bound.
-    if (!isFlowQueued(flow))
-      flow.position = Math.min(
-        Math.max(flow.position, account.position),
-        account.position + ACCOUNT_CAPACITY_MS * STEPS_PER_MS,
-      );
-    account.waiting.add(flow);
-    this.#backlogged.add(account);
+    if (!isFlowQueued(flow)) flow.account.waiting.add((flow.entry = { flow }));
+    this.#backlogged.add(flow.account);
   }
 
   /**
@@ -211,16 +177,14 @@ export class PeerWorkLimiter {
    */
   serveNextFlow(work: (flow: Flow) => void): boolean {
     this.#refillBuckets();
-    for (const account of this.#backlogged) {
-      const isSolvent = account.bucket.balance > 0;
-      let next: Flow | undefined;
-      for (const flow of account.waiting)
-        if ((isSolvent || hasReserveTokens(flow)) && (next === undefined || flow.position < next.position)) next = flow;
-      if (next === undefined) continue;
-      if (isSolvent) account.position = Math.max(account.position, next.position);
-      this.#dequeue(next);
-      this.#turn = next;
-      work(next);
+    for (const { bucket, waiting } of this.#backlogged) {
+      const entry = bucket.hasToken
+        ? waiting.findNext()
+        : waiting.listFlowHeads().find(({ flow }) => hasReserveTokens(flow));
+      if (entry === undefined) continue;
+      this.#dequeue(entry.flow);
+      this.#turn = entry.flow;
+      work(entry.flow);
       this.#turn = undefined;
       return true;
     }
@@ -233,9 +197,9 @@ export class PeerWorkLimiter {
     account.steps += steps;
     // Overdraw the flow's reserved bucket rather than charge the shared one, which this flow could otherwise keep empty
     // for all others.
-    if (reserve !== undefined && reserve.balance > 0) return reserve.charge(steps);
+    if (reserve?.hasToken === true) return reserve.charge(steps);
     account.bucket.charge(steps);
-    flow.position += this.#isSlowed(flow.peer) ? THROTTLED_WEIGHT * steps : steps;
+    account.waiting.charge(flow, this.#isSlowed(flow.peer) ? THROTTLED_WEIGHT * steps : steps);
   }
 
   /** Charges a refundable deposit to a flow's account. @returns the function that refunds it */
@@ -296,11 +260,11 @@ export class PeerWorkLimiter {
     this.#refillBuckets();
     const { count } = block.transactions;
     if (count > 0) this.#busyUntil = this.#core.now() + BUSY_WINDOW_MS;
-    this.#income.account.steps += FEES.transaction * count + BLOCK_BYTE_INCOME * estimateBlockBytes(block);
-    if (hasUsageCaps(this.#core)) this.#income.account.steps += (count * FEES.signature) / VOUCHER_IDS_MAX;
+    this.#income.account += FEES.transaction * count + BLOCK_BYTE_INCOME * estimateBlockBytes(block);
+    if (hasUsageCaps(this.#core)) this.#income.account += (count * FEES.signature) / VOUCHER_IDS_MAX;
     // Credit two votes per producer, plus a certificate with a vote of every producer.
-    this.#income.votes.steps += (2 + this.#producers) * VOTE_STEPS;
-    this.#income.relayed.steps += 2 * VOTE_STEPS;
+    this.#income.votes += (2 + this.#producers) * VOTE_STEPS;
+    this.#income.relayed += 2 * VOTE_STEPS;
   }
 
   get #producers(): number {
@@ -309,7 +273,10 @@ export class PeerWorkLimiter {
 
   /** Forgets the flows of a link. */
   closeFlows(peer: PeerKey): void {
-    for (const flow of this.listFlows(peer)) this.#dequeue(flow);
+    for (const flow of this.listFlows(peer)) {
+      this.#dequeue(flow);
+      flow.account.waiting.forgetEmptyFlow(flow);
+    }
     this.#flows.delete(peer);
   }
 
@@ -321,9 +288,10 @@ export class PeerWorkLimiter {
 
   #dequeue(flow: Flow): void {
     const { account } = flow;
-    account.waiting.delete(flow);
+    if (flow.entry !== undefined) account.waiting.delete(flow.entry);
+    flow.entry = undefined;
     this.#backlogged.delete(account);
-    if (account.waiting.size > 0) this.#backlogged.add(account);
+    if (account.waiting.count > 0) this.#backlogged.add(account);
   }
 
   readonly #countDebt = (payer: string): number => this.#accounts.get(payer)?.bucket.debt ?? 0;
@@ -337,8 +305,12 @@ export class PeerWorkLimiter {
   }
 
   #makeAccount(capacityMs = ACCOUNT_CAPACITY_MS): Account {
-    const bucket = new TokenBucket(() => capacityMs * this.#stepsPerMs, this.#income.account);
-    return { bucket, reserves: new Map(), waiting: new Set(), position: 0, steps: 0 };
+    const bucket = new TokenBucket(
+      () => capacityMs * this.#stepsPerMs,
+      () => this.#income.account,
+    );
+    const debtMax = ACCOUNT_CAPACITY_MS * STEPS_PER_MS;
+    return { bucket, reserves: new Map(), waiting: new FairQueue({ debtMax }), steps: 0 };
   }
 
   /**
@@ -357,12 +329,10 @@ export class PeerWorkLimiter {
     if (isShared && !hasVotes) return undefined;
     const name = isShared ? "shared" : kind + origin;
     if (!reserves.has(name)) {
-      const { votes, reserve, relayed } = this.#income;
       const capacityMs = kind === "documents" ? DOCUMENT_BURST_MS : RESERVE_CAPACITY_MS;
-      if (origin === "")
-        reserves.set(name, new TokenBucket(() => capacityMs * this.#stepsPerMs, hasVotes ? votes : reserve));
-      else
-        reserves.set(name, new TokenBucket(() => (RESERVE_CAPACITY_MS * this.#stepsPerMs) / this.#producers, relayed));
+      const getCapacity = (): number => (capacityMs * this.#stepsPerMs) / (origin === "" ? 1 : this.#producers);
+      const income = origin !== "" ? "relayed" : hasVotes ? "votes" : "reserve";
+      reserves.set(name, new TokenBucket(getCapacity, () => this.#income[income]));
     }
     return reserves.get(name);
   }
@@ -372,17 +342,17 @@ export class PeerWorkLimiter {
     const steps = (now - this.#incomeAt) * this.#stepsPerMs;
     if (steps === 0) return;
     this.#incomeAt = now;
-    this.#income.account.steps += steps * (now < this.#busyUntil ? WORK_SHARES.busy : WORK_SHARES.idle);
-    this.#income.reserve.steps += steps * WORK_SHARES.reserve;
-    this.#income.votes.steps += steps * WORK_SHARES.reserve;
-    this.#income.relayed.steps += (steps * WORK_SHARES.reserve) / this.#producers;
+    this.#income.account += steps * (now < this.#busyUntil ? WORK_SHARES.busy : WORK_SHARES.idle);
+    this.#income.reserve += steps * WORK_SHARES.reserve;
+    this.#income.votes += steps * WORK_SHARES.reserve;
+    this.#income.relayed += (steps * WORK_SHARES.reserve) / this.#producers;
   }
 }
 
 export function isFlowQueued(flow: Flow): boolean {
-  return flow.account.waiting.has(flow);
+  return flow.entry !== undefined;
 }
 
 function hasReserveTokens({ reserve }: Flow): boolean {
-  return reserve !== undefined && reserve.balance > 0;
+  return reserve?.hasToken === true;
 }

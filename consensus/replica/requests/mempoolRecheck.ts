@@ -3,6 +3,7 @@
  * (docs/design/protocol.md, section 4, "Transactions"). A rejection depends on the state, so the forwarding node may be
  * honest and is not penalized.
  */
+import { TokenBucket } from "../../../base/tokenBucket.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
@@ -14,12 +15,9 @@ import { checkTransactionPayload } from "./transactionCheck.ts";
 const RECHECK_DELAY_MS = 100;
 /** Maximum number of waiting transactions that a recheck rejects in one step. */
 const REFUSALS_PER_STEP_MAX = 250;
-/**
- * Share of its time that a node may spend on rechecking waiting transactions. It may use the share of the next
- * RECHECK_RESERVE_MS in advance.
- */
+/** Share of its time that a node may spend on rechecking waiting transactions, and the burst in ms. */
 const RECHECK_TIME_SHARE = 1 / 50;
-const RECHECK_RESERVE_MS = 1_000;
+const RECHECK_BURST_MS = 20;
 
 /** Returns the execution steps that the application has used so far. */
 export function getUsedApplicationSteps({ start }: Pick<Core, "start">): number {
@@ -55,8 +53,7 @@ export class MempoolRecheck {
    * applies to it too.
    */
   #hasRefused = false;
-  /** Time at which the cost of past checks is paid off at the rate {@link RECHECK_TIME_SHARE}, ms. */
-  #budgetRestoredAt = 0;
+  readonly #budgetMs = new TokenBucket(RECHECK_BURST_MS, () => this.#core.now(), 1 / RECHECK_TIME_SHARE);
 
   constructor(core: Core) {
     this.#core = core;
@@ -92,7 +89,7 @@ export class MempoolRecheck {
         entry,
         checkAt: entry.needsCheck === true || this.#hasRefused ? now : now + RECHECK_DELAY_MS,
       };
-    if (now < this.#nextCheck.checkAt || this.#budgetRestoredAt > now + RECHECK_RESERVE_MS) return false;
+    if (now < this.#nextCheck.checkAt || !this.#budgetMs.hasToken) return false;
     const [stepsBefore, began] = [getUsedApplicationSteps(core), core.stepTime.lastedMs];
     const isRefused = runAdmissionCheck(core, entry, core.getCommonTime(), SLOW_STEPS) === "refused";
     this.#hasRefused = isRefused;
@@ -101,7 +98,7 @@ export class MempoolRecheck {
     // what the node has accepted.
     if (isRefused && entry.source === undefined) return true;
     const ms = Math.max((getUsedApplicationSteps(core) - stepsBefore) / STEPS_PER_MS, core.stepTime.lastedMs - began);
-    this.#budgetRestoredAt = Math.max(this.#budgetRestoredAt, now) + ms / RECHECK_TIME_SHARE;
+    this.#budgetMs.charge(ms);
     return isRefused;
   }
 }

@@ -1,16 +1,21 @@
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { RefusedHostLimiter } from "../../../net/link/refusedHostLimiter.ts";
 import { startNode, stopAll } from "./nodes.ts";
 
 afterEach(stopAll);
 
 test("An address earns its refusals back with time, and other addresses keep theirs", () => {
+  const clock = vi.spyOn(performance, "now").mockReturnValue(0);
+  onTestFinished(() => clock.mockRestore());
   const hosts = new RefusedHostLimiter({ refusalsPerHost: 2, refusalIntervalMs: 100 });
-  hosts.onRefused("/ip4/10.0.0.1/tcp/1", 0);
-  expect(hosts.isBudgetExhausted("/ip4/10.0.0.1/tcp/2", 0)).toBe(false);
-  hosts.onRefused("/ip4/10.0.0.1/tcp/2", 0);
-  expect([99, 100].map((now) => hosts.isBudgetExhausted("/ip4/10.0.0.1/tcp/3", now))).toEqual([true, false]);
-  expect(hosts.isBudgetExhausted("/ip4/10.0.0.2/tcp/1", 0)).toBe(false);
+  hosts.onRefused("/ip4/10.0.0.1/tcp/1");
+  expect(hosts.isBudgetExhausted("/ip4/10.0.0.1/tcp/2")).toBe(false);
+  hosts.onRefused("/ip4/10.0.0.1/tcp/2");
+  for (const now of [99, 100]) {
+    clock.mockReturnValue(now);
+    expect(hosts.isBudgetExhausted("/ip4/10.0.0.1/tcp/3")).toBe(now === 99);
+  }
+  expect(hosts.isBudgetExhausted("/ip4/10.0.0.2/tcp/1")).toBe(false);
 });
 
 test("An address that has spent its refusals gets no handshake", async () => {

@@ -8,23 +8,29 @@ const hello = (seq: number): Hello => ({ seq, echo: 0, head: REF, certified: REF
 
 describe("the rate limit for hellos", () => {
   it("Some hellos are read at once, and then only the newest one after each interval", () => {
-    const allowance = new HelloRateLimit(1_000);
-    for (let seq = 1; seq <= HELLO_BURST; seq++) expect(allowance.admit(hello(seq), 1_000)).toBe("now");
+    let now = 1_000;
+    const allowance = new HelloRateLimit(() => now);
+    for (let seq = 1; seq <= HELLO_BURST; seq++) expect(allowance.admit(hello(seq))).toBe("now");
     expect(allowance.deadline).toBe(Number.POSITIVE_INFINITY);
-    expect([20, 22, 21].map((seq) => allowance.admit(hello(seq), 1_000))).toEqual(["waits", "tooMany", "tooMany"]);
+    expect([20, 22, 21].map((seq) => allowance.admit(hello(seq)))).toEqual(["waits", "tooMany", "tooMany"]);
     expect(allowance.deadline).toBe(1_000 + HELLO_INTERVAL_MS);
-    expect(allowance.pollDue(1_000 + HELLO_INTERVAL_MS - 1)).toBeUndefined();
-    expect(allowance.pollDue(1_000 + HELLO_INTERVAL_MS)?.seq).toBe(22);
-    expect([allowance.deadline, allowance.pollDue(9_000)]).toEqual([Number.POSITIVE_INFINITY, undefined]);
+    now = 1_000 + HELLO_INTERVAL_MS - 1;
+    expect(allowance.pollDue()).toBeUndefined();
+    now = 1_000 + HELLO_INTERVAL_MS;
+    expect(allowance.pollDue()?.seq).toBe(22);
+    now = 9_000;
+    expect([allowance.deadline, allowance.pollDue()]).toEqual([Number.POSITIVE_INFINITY, undefined]);
   });
 
   it("A hello does not overtake a waiting one, and a pause earns no more than the first allowance", () => {
-    const allowance = new HelloRateLimit(0);
-    for (let seq = 1; seq <= HELLO_BURST + 1; seq++) allowance.admit(hello(seq), 0);
-    expect(allowance.admit(hello(50), 60_000)).toBe("tooMany");
-    expect(allowance.pollDue(60_000)?.seq).toBe(50);
+    let now = 0;
+    const allowance = new HelloRateLimit(() => now);
+    for (let seq = 1; seq <= HELLO_BURST + 1; seq++) allowance.admit(hello(seq));
+    now = 60_000;
+    expect(allowance.admit(hello(50))).toBe("tooMany");
+    expect(allowance.pollDue()?.seq).toBe(50);
     let admitted = 0;
-    for (let seq = 51; seq < 100; seq++) if (allowance.admit(hello(seq), 60_000) === "now") admitted++;
+    for (let seq = 51; seq < 100; seq++) if (allowance.admit(hello(seq)) === "now") admitted++;
     expect(admitted).toBe(HELLO_BURST - 1);
   });
 });
