@@ -27,6 +27,14 @@ describe.each(ENGINE_NAMES)("A sweep of %s", (engine) => {
     expect(new Set(rules).size).toBe(RULES_VERSION);
   });
 
+  it("makes about a quarter of its seeds slow runs, unless it prescribes its nodes", () => {
+    const listSlow = (given) => plan({ engine, durationMs: 20_000, ...given }).filter((run) => run.faults === "slow");
+    const slow = listSlow({});
+    expect(slow.length / runs.length).toBeCloseTo(0.25, 1);
+    expect(listSlow({ faults: "slow", firstSeed: slow[0].seed, seeds: 1 })).toEqual([slow[0]]);
+    expect(listSlow({ producers: [4, 4] })).toEqual([]);
+  });
+
   it("plans the same run again from the options that it drew", () => {
     for (const run of runs) {
       const { seed, producers, followers } = run;

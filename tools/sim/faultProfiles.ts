@@ -143,6 +143,8 @@ export interface WorkloadProfile {
   readonly valueBytes: number;
   readonly shortestExpiryMs: number;
   readonly longestExpiryMs: number;
+  /** Lifetime of a proposal. By default it is a few seconds. */
+  readonly proposalExpiryMs?: number;
   /** Probability that the last transaction is submitted again to another node, as by a client that retries. */
   readonly retry: number;
   /** Time without new transactions before the faults end. */

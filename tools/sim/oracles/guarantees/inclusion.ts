@@ -3,8 +3,6 @@ import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import type { Effect } from "../../../../consensus/replica/types.ts";
 import { RuleBroken } from "../../violation.ts";
 
-const RULE = `a valid transaction that reaches an honest node is irreversible within ${INCLUSION_MAX_MS} ms`;
-
 interface PendingTransaction {
   readonly node: number;
   readonly bytes: number;
@@ -18,11 +16,13 @@ export class InclusionOracle {
   /** Number of transactions that have become irreversible. */
   count = 0;
   readonly #nowMs: () => number;
+  readonly #boundMs: number;
   /** Transactions that are not irreversible yet, by id, the oldest first. */
   readonly #pending = new Map<string, PendingTransaction>();
 
-  constructor(nowMs: () => number) {
+  constructor(nowMs: () => number, boundMs: number = INCLUSION_MAX_MS) {
     this.#nowMs = nowMs;
+    this.#boundMs = boundMs;
   }
 
   get isIdle(): boolean {
@@ -59,13 +59,14 @@ export class InclusionOracle {
   #checkWaitTime(id: string): void {
     const waitedMs = this.#nowMs() - (this.#pending.get(id)?.sinceMs ?? Infinity);
     this.longestMs = Math.max(this.longestMs, waitedMs);
-    if (waitedMs > INCLUSION_MAX_MS) this.#fail(id, `has waited for ${Math.ceil(waitedMs)} ms`);
+    if (waitedMs > this.#boundMs) this.#fail(id, `has waited for ${Math.ceil(waitedMs)} ms`);
   }
 
   #fail(id: string, what: string): void {
     const waiting = this.#pending.get(id);
     if (waiting === undefined) return;
     const detail = `${id.slice(0, 8)} of ${waiting.bytes} bytes at node ${waiting.node} ${what}`;
-    throw new RuleBroken("liveness", RULE, detail, [waiting.node]);
+    const rule = `a valid transaction that reaches an honest node is irreversible within ${this.#boundMs} ms`;
+    throw new RuleBroken("liveness", rule, detail, [waiting.node]);
   }
 }
