@@ -2,6 +2,7 @@
 import { toHex } from "../../../base/bytes.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import type { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
+import { measureRate } from "../oracles/guarantees/throughput.ts";
 import type { Coroutine, Simulation } from "../simulation.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
@@ -61,8 +62,7 @@ export class HonestClients {
         if (queue.now < end) queue.schedule(queue.now, () => writeOn(node));
       });
     this.#loadedNodes.forEach(writeOn);
-    yield* this.#simulation.sleep(durationMs);
-    return (1000 * count) / durationMs;
+    return yield* measureRate(this.#simulation, durationMs, () => count);
   }
 
   /**

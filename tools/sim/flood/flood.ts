@@ -11,7 +11,7 @@ import { INCLUSION_MAX_MS } from "../../../consensus/bft/guarantees.ts";
 import { TIMELY_NETWORK } from "../attack/attack.ts";
 import { assertNoHonestLinkClosed } from "../oracles/guarantees/noLastingDamage.ts";
 import { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
-import { assertThroughputUnderAttack } from "../oracles/guarantees/throughput.ts";
+import { assertThroughputUnderAttack, measureRate } from "../oracles/guarantees/throughput.ts";
 import { reexecuteChain } from "../oracles/state.ts";
 import { NO_WORKLOAD } from "../faultProfiles.ts";
 import { runAndCollectResult, type SimulationResult } from "../run.ts";
@@ -42,9 +42,9 @@ export interface FloodResult extends SimulationResult {
 }
 
 const PRODUCERS = 4;
-/** Durations of the phases, ms: node startup, measuring the rate without a flood, and measuring it during the flood. */
+/** Durations of the phases, ms: node startup, one rotation without a flood, and the flood. */
 const START_MS = 2_000;
-const BASELINE_MS = 4_500;
+const BASELINE_MS = 8_500;
 const FLOOD_MS = 30_000;
 /**
  * Time limit for removing the flooder, ms: the proposal must reach the producer that submits it, and then two commits
@@ -93,11 +93,6 @@ function* runPhases(
   const honest = nodes.filter((node) => node.isProducer && node !== flooding);
   const indices = honest.map(({ index }) => index);
   const followers = nodes.slice(PRODUCERS).map(({ index }) => index);
-  function* measureRate(ms: number): Coroutine<number> {
-    const before = inclusion.count;
-    yield* simulation.sleep(ms);
-    return (1_000 * (inclusion.count - before)) / ms;
-  }
   gates?.setAdmission(flooding.index, followers, true);
   simulation.startAll();
   yield* simulation.sleep(START_MS);
@@ -112,11 +107,11 @@ function* runPhases(
   if (plan.kind === "calls")
     for (const node of honest)
       beginScheduledCallLoad(simulation, node, SeededRandom.createNamedStream(plan.seed, `calls ${node.index}`));
-  figures.calmRate = yield* measureRate(BASELINE_MS);
+  figures.calmRate = yield* measureRate(simulation, BASELINE_MS, () => inclusion.count);
 
   simulation.logEvent(`node ${flooding.index} floods: ${JSON.stringify(plan)}`);
   const { counts } = new Flooder(simulation, plan, flooding);
-  figures.rate = yield* measureRate(FLOOD_MS);
+  figures.rate = yield* measureRate(simulation, FLOOD_MS, () => inclusion.count);
   assertThroughputUnderAttack(figures.calmRate, figures.rate, indices);
   if ((plan.ways.length > 0 && counts.offered === 0) || (plan.turns !== "honest" && counts.wastedTurns === 0))
     throw new RuleBroken("conduct", "the planned flood takes place", JSON.stringify(counts), [flooding.index]);

@@ -21,10 +21,10 @@ const INTERVALS_MAX = 60;
  */
 const SLOW_BLOCK_STEPS = [[CALL_STEPS_MAX / 4], [CALL_STEPS_MAX], [BLOCK_STEPS_MAX - 1, CALL_STEPS_MAX]];
 /**
- * Delays, in block intervals, after which a late flooder sends its expensive blocks. Each ends just before a voter
- * timeout.
+ * Delays, in block intervals, after which a late flooder sends its expensive blocks. The last ends just before the
+ * deadline of a turn.
  */
-const LATE_INTERVALS = [3, 6, 7, 9, 13];
+const LATE_INTERVALS = [3, 6, 9, 13, 14];
 
 export function wasteLeaderTurns(
   attacker: Attacker,

@@ -65,15 +65,12 @@ export function drawFloodPlan(seed: number): FloodPlan {
     withholdsVotes: dice.chance(0.3),
     isQuiet: dice.chance(0.25),
   };
-  return { ...plan, calls: kind === "calls" ? drawEndlessScheduledCalls(dice, plan.turns) : [] };
+  return { ...plan, calls: kind === "calls" ? drawEndlessScheduledCalls(dice) : [] };
 }
 
 /** Draws scheduled calls that reschedule or duplicate themselves forever. */
-function drawEndlessScheduledCalls(dice: SeededRandom, turns: FloodPlan["turns"]): PlannedCall[] {
-  // Allow calls with deadline priority only if the flooder leads honestly. The guarantees do not cover a member that
-  // both fills its quota of such calls and wastes its views as leader (docs/security.md).
-  const allowed = CALL_KINDS.filter((kind) => turns === "honest" || kind === "flexible" || kind === "background");
-  const kinds = dice.shuffled(allowed).slice(0, dice.pick([1, 2, CALL_KINDS.length]));
+function drawEndlessScheduledCalls(dice: SeededRandom): PlannedCall[] {
+  const kinds = dice.shuffled(CALL_KINDS).slice(0, dice.pick([1, 2, CALL_KINDS.length]));
   return kinds.map((kind, index) => {
     return {
       key: `flood/${index}`,
