@@ -118,3 +118,6 @@ export function describeMissingVersion(who: string, { of, version }: MissingVers
     ? `${who} lacks version ${version} of the rules of the chain, which is in force: install a newer release`
     : `${who} lacks version ${version} of the application, which is in force: install a newer release of the application`;
 }
+
+/** First rules version in which a BFT leader of metered code has a turn of two view timeouts [B12]. */
+export const LONG_TURN_RULES = 8;

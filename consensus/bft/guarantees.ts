@@ -5,13 +5,13 @@
  */
 
 /** Longest time until a valid transaction that has reached an honest node is irreversible, ms. */
-export const INCLUSION_MAX_MS = 5_000;
+export const INCLUSION_MAX_MS = 10_000;
 
 /** Greatest difference between the time of a block and the honest producers' clocks when it commits, ms. */
-export const BLOCK_TIME_SKEW_MAX_MS = 4_000;
+export const BLOCK_TIME_SKEW_MAX_MS = 6_000;
 
 /** Minimum fraction of its normal throughput that a chain retains, whatever a Byzantine producer does. */
-export const RATE_SHARE_MIN = 0.5;
+export const RATE_SHARE_MIN = 1 / 3;
 
 /**
  * Maximum number and total size of the uncertified blocks that a node accepts per producer and view. An honest leader

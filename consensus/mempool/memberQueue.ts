@@ -1,12 +1,12 @@
 /**
  * Queues one member's transactions, by deficit round robin among its flows. A flow is an author at the member's
  * producer, or one of its followers. Transactions leave in order of arrival, because they may depend on each other. A
- * flow moves to the back only after it has used a quantum of time.
+ * flow moves to the back only after it has used a quantum of steps.
  */
 import { Heap, type HeapItem } from "../../base/heap.ts";
 
-/** The quantum of deficit round robin: work after which a flow moves to the back of the queue, ms. */
-export const QUANTUM_MS = 25;
+/** The quantum of deficit round robin: work after which a flow moves to the back of the queue. */
+export const QUANTUM_STEPS = 2_000_000;
 
 export interface QueueEntry {
   readonly bytes: Uint8Array;
@@ -22,7 +22,7 @@ interface Flow<T> extends HeapItem {
   readonly name: string;
   readonly entries: Heap<T & HeapItem>;
   bytes: number;
-  debtMs: number;
+  debt: number;
   /** Sequence number from the flow's last move to the back of the queue. */
   ticket: number;
   /** Whether the flow's last transaction was slow, so that the next one probably is. */
@@ -89,17 +89,17 @@ export class MemberQueue<T extends QueueEntry> implements QueueSize {
       const quick = this.#quickLine.first;
       const slow = allowsSlow ? this.#slowLine.first : undefined;
       const flow = slow !== undefined && (quick === undefined || slow.rank < quick.rank) ? slow : quick;
-      if (flow === undefined || flow.debtMs < QUANTUM_MS) return flow?.entries.first;
+      if (flow === undefined || flow.debt < QUANTUM_STEPS) return flow?.entries.first;
       this.#detachFlow(flow.name);
-      flow.debtMs -= QUANTUM_MS;
+      flow.debt -= QUANTUM_STEPS;
       flow.ticket = this.#drawTicket();
       this.#attachFlow(flow);
     }
   }
 
-  charge(name: string, ms: number, isSlow: boolean): void {
+  charge(name: string, steps: number, isSlow: boolean): void {
     const flow = this.#detachFlow(name);
-    flow.debtMs += ms;
+    flow.debt += steps;
     flow.isSlow = isSlow;
     this.#attachFlow(flow);
   }
@@ -127,7 +127,7 @@ export class MemberQueue<T extends QueueEntry> implements QueueSize {
   #detachFlow(name: string): Flow<T> {
     let flow = this.#flows.get(name);
     if (flow === undefined) {
-      flow = { name, entries: new Heap(), bytes: 0, debtMs: 0, ticket: 0, isSlow: false, rank: 0, index: 0 };
+      flow = { name, entries: new Heap(), bytes: 0, debt: 0, ticket: 0, isSlow: false, rank: 0, index: 0 };
       this.#flows.set(name, flow);
     }
     (flow.isSlow ? this.#slowLine : this.#quickLine).delete(flow);
@@ -139,7 +139,7 @@ export class MemberQueue<T extends QueueEntry> implements QueueSize {
 
   #attachFlow(flow: Flow<T>): void {
     const { first } = flow.entries;
-    if (first === undefined && flow.debtMs < QUANTUM_MS) return void this.#flows.delete(flow.name);
+    if (first === undefined && flow.debt < QUANTUM_STEPS) return void this.#flows.delete(flow.name);
     flow.rank = Math.max(flow.ticket, first?.rank ?? 0);
     (flow.isSlow ? this.#slowLine : this.#quickLine).add(flow);
     this.#count += flow.entries.items.length;

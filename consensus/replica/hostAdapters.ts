@@ -62,7 +62,7 @@ export function makeTransport(
         kit().trustsProducers && (kind === undefined || getLivenessNoticeKind(kind) === undefined),
       needsRedundantRoutes: (source) => !kit().trustsProducers && ledger.isVoter(source),
       // Report a lost route to the engine like a broken connection, because both suggest that the producer has crashed.
-      onRouteLost: (lostProducer) => later.getEngine().onLinkDown(lostProducer),
+      onRouteLost: (lostProducer) => later.getEngine().onLinkDown?.(lostProducer),
     },
     !floods,
   );
@@ -232,6 +232,7 @@ function createBftServices(core: Core, transport: Transport, later: EngineDepend
       Math.max(0, commonTime.now - block.header.time - core.ledger.nextLimits.clockToleranceMs),
     hasPendingTransactions: () => mempool.hasWork(ledger.head.block.header.time) || isCallOverdue(core),
     isApplicationMetered: () => core.start.application.usedSteps !== undefined,
+    stepTime: core.stepTime,
     isIdleBlockDue: () => computeIdleBlockDelayMs(core) <= 0,
     hasEvidenceAgainst: (producer) => later.getEvidenceStore().hasEvidenceAgainst(producer),
     reportEvidence: (evidence) => later.getEvidenceStore().onLocalEvidence(evidence),

@@ -1,11 +1,17 @@
 /**
  * Measures the duration of steps, to divide execution into steps and blocks so that consensus messages are handled in
- * between. No execution result depends on it.
+ * between, and the speed of metered code on this machine. No execution result depends on it.
  */
+import { STEPS_PER_MS } from "../../chain/execution/isolationLimits.ts";
 import { BLOCK_BUDGET_MS, HEAD_OVERDUE_MS, STEP_BUDGET_MS } from "./constants.ts";
 
 /** For `withinMs` after a new head, execution yields every `sliceMs`, so that the head's votes are handled promptly. */
 const VOTING_WINDOW = { withinMs: 15, sliceMs: 2 } as const;
+
+/** Steps of the application over which its speed is averaged: few enough that one slow transaction decides. */
+const SPEED_SPAN_STEPS = 10_000_000;
+/** Time around a call of the application that says nothing about the speed of its steps, ms. */
+const CALL_OVERHEAD_MS = 1;
 
 export class StepTimer {
   readonly #now: () => number;
@@ -13,16 +19,46 @@ export class StepTimer {
   /** Time since which execution towards the next head has been unfinished, ms; Infinity if none is. */
   #unfinishedSince = Number.POSITIVE_INFINITY;
   #headMovedAt = Number.NEGATIVE_INFINITY;
+  readonly #usedSteps: () => number | undefined;
+  /** The clock and the application's count of steps at the last reading. */
+  readonly #read = { at: 0, steps: 0 };
+  #msPerStep = 1 / STEPS_PER_MS;
 
-  /** @param now returns the step's start time @param nowWithin reads the same clock during the step */
-  constructor(now: () => number, nowWithin: () => number = now) {
+  /**
+   * @param now returns the step's start time
+   * @param nowWithin reads the same clock during the step
+   * @param usedSteps returns the application's count of steps, if it is metered
+   */
+  constructor(now: () => number, nowWithin: () => number = now, usedSteps = (): number | undefined => undefined) {
     this.#now = now;
     this.#nowWithin = nowWithin;
+    this.#usedSteps = usedSteps;
   }
 
-  /** Time that the step under way has taken so far, ms. */
+  /** Keeps what the application has done between two steps, such as queries, out of the samples. */
+  onStepBegun(): void {
+    this.#read.at = this.#now();
+    this.#read.steps = this.#usedSteps() ?? 0;
+  }
+
+  /** Time that the step under way has taken so far, ms. It is read after each transaction, which samples the speed. */
   get lastedMs(): number {
-    return Math.max(0, this.#nowWithin() - this.#now());
+    const at = this.#nowWithin();
+    this.#sampleSpeed(at);
+    return Math.max(0, at - this.#now());
+  }
+
+  /** Factor by which metered code has lately been slower on this machine than on the nominal one; at least 1. */
+  get slowness(): number {
+    return Math.max(1, this.#msPerStep * STEPS_PER_MS);
+  }
+
+  #sampleSpeed(at: number): void {
+    const steps = (this.#usedSteps() ?? 0) - this.#read.steps;
+    const ms = Math.max(0, at - this.#read.at - CALL_OVERHEAD_MS);
+    if (steps > 0) this.#msPerStep += (ms - steps * this.#msPerStep) / Math.max(steps, SPEED_SPAN_STEPS);
+    this.#read.at = at;
+    this.#read.steps += steps;
   }
 
   /** Whether this step has used its time, so that remaining work goes to the next step. */

@@ -1,13 +1,13 @@
 /**
- * Moves the next mempool transaction into the unfinished block, and charges the time spent to its payer's share of the
+ * Moves the next mempool transaction into the unfinished block, and charges its steps to its payer's share of the
  * mempool, even if it is refused.
  */
 import type { BlockBuilder } from "../../../chain/blockBuilder.ts";
 import { computeFee } from "../../../chain/execution/cost.ts";
-import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
+import { CALL_STEPS_MAX, STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import { getTermsInForce } from "../../../chain/producers/chainTerms.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
-import { LONG_STEPS, SLOW_STEPS, ANONYMOUS_PAYER, type TransactionWork } from "../../mempool/fairScheduler.ts";
+import { SLOW_STEPS, ANONYMOUS_PAYER, type TransactionWork } from "../../mempool/fairScheduler.ts";
 import { STEP_BUDGET_MS } from "../constants.ts";
 import type { Core } from "../replicaContext.ts";
 import { getUsedApplicationSteps, runAdmissionCheck } from "../requests/mempoolRecheck.ts";
@@ -19,11 +19,6 @@ import type { TransactionPlace } from "../types.ts";
  * own.
  */
 const ANONYMOUS_WEIGHT = 3;
-/**
- * Cost multiplier under BFT for a transaction that the leader had to interrupt. A flooding member is charged more
- * because it can also waste time while it leads.
- */
-const INTERRUPTED_WEIGHT = 2;
 
 /**
  * Reason why no transaction was added:
@@ -36,27 +31,28 @@ type SkipReason = "passed" | "full" | "crowded" | "aborted";
 
 /** @returns the transaction that has entered the block, or why none has */
 export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry | SkipReason {
-  const { mempool, ledger, stepTime } = core;
+  const { mempool, ledger } = core;
   const grant = mempool.selectNext();
   if (grant === undefined) return "full";
   const { entry } = grant;
-  const [stopsAt, stopped] = grant.mayBeSlow ? [LONG_STEPS, "tooLong" as const] : [SLOW_STEPS, "stopped" as const];
-  const stepsMax = grant.mayBeLong || core.start.application.usedSteps === undefined ? undefined : stopsAt;
-  const began = stepTime.lastedMs;
+  const stopped = grant.mayBeSlow ? "tooLong" : "stopped";
+  const isStoppable = grant.stepsMax < CALL_STEPS_MAX && core.start.application.usedSteps !== undefined;
+  const stepsMax = isStoppable ? grant.stepsMax : undefined;
+  const began = readMeter(core);
   let stepsBefore = getUsedApplicationSteps(core);
   let checked = began;
   const isSlow = (): boolean => grant.mayBeSlow && getUsedApplicationSteps(core) - stepsBefore >= SLOW_STEPS;
   if (entry.needsCheck === true) {
     const verdict = runAdmissionCheck(core, entry, block.template.time, stepsMax);
-    checked = stepTime.lastedMs;
-    const ms = checked - began;
+    checked = readMeter(core);
+    const steps = checked - began;
     if (verdict === "refused") {
-      chargePayer(core, entry, ms, isSlow() ? "slow" : "quick");
+      chargePayer(core, entry, steps, isSlow() ? "slow" : "quick");
       mempool.markRefused(entry);
       return "passed";
     }
     if (verdict === "stopped" || isSlow()) {
-      chargePayer(core, entry, ms, verdict === "stopped" ? stopped : "slowCheck");
+      chargePayer(core, entry, steps, verdict === "stopped" ? stopped : "slowCheck");
       return "passed";
     }
     stepsBefore = getUsedApplicationSteps(core);
@@ -65,14 +61,14 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
   const pushed = ledger.tryBuilding(() =>
     block.pushTransaction(entry.bytes, entry.idBytes, stepsMax, chooseVoucher(entry)),
   );
-  const ended = stepTime.lastedMs;
+  const ended = readMeter(core);
   const kind = isSlow() ? "slow" : "quick";
   if (pushed?.ok === true) {
-    // Execution time beyond STEP_BUDGET_MS is charged twice, because it also delays every other producer's votes.
+    // Execution beyond one time slice is charged twice, because it also delays every other producer's votes.
     chargePayer(
       core,
       entry,
-      ended - began + Math.max(0, ended - checked - STEP_BUDGET_MS),
+      ended - began + Math.max(0, ended - checked - STEP_BUDGET_MS * STEPS_PER_MS),
       kind,
       block.parent.height + 1,
     );
@@ -119,9 +115,15 @@ export function isAnonymousOnPrivateChain({ ledger, start }: Core, payer: string
   return payer === ANONYMOUS_PAYER && getTermsInForce(ledger.head.setsAfter.current, start.genesis.terms).private;
 }
 
-function chargePayer(core: Core, entry: PoolEntry, ms: number, kind: TransactionWork["kind"], height?: number): void {
+function chargePayer(
+  core: Core,
+  entry: PoolEntry,
+  steps: number,
+  kind: TransactionWork["kind"],
+  height?: number,
+): void {
   const work = {
-    ms: ms + computeFee(entry.bytes) / STEPS_PER_MS,
+    steps: steps + computeFee(entry.bytes),
     kind,
     weight: computeCostMultiplier(core, entry.payer, kind),
   };
@@ -132,6 +134,10 @@ function computeCostMultiplier(core: Core, payer: string, kind: TransactionWork[
   const weight = isAnonymousOnPrivateChain(core, payer) ? ANONYMOUS_WEIGHT : 1;
   if (kind === "quick" || core.getEngineAdapter().trustsProducers) return weight;
   // Under BFT a member's slow transactions run only while it leads, so divide their cost by the number of producers.
-  if (payer === core.start.self) return 1 / core.ledger.head.setsAfter.members.length;
-  return kind === "stopped" || kind === "tooLong" ? INTERRUPTED_WEIGHT * weight : weight;
+  return payer === core.start.self ? 1 / core.ledger.head.setsAfter.members.length : weight;
+}
+
+/** Reads the application's count of steps. For code without a meter, converts the time of the replica's step. */
+function readMeter({ start, stepTime }: Core): number {
+  return start.application.usedSteps?.() ?? stepTime.lastedMs * STEPS_PER_MS;
 }

@@ -1,14 +1,97 @@
+/** The deadline of a BFT turn (docs/design/protocol.md, section 7, "Timing"). */
 import { expect, it } from "vitest";
 import { Pacemaker } from "../../../consensus/bft/pacemaker.ts";
+import { CONSENSUS_DEFAULTS } from "../../../consensus/constants.ts";
 
-it("The next leader gets a whole timeout, however late the closing block of the view before commits", () => {
-  let now = 0;
-  const host = { settings: { viewTimeoutMs: 1_000 }, now: () => now, random: () => 0, getDiskLatencyMs: () => 0 };
-  const pacemaker = new Pacemaker(host, () => ({ current: { producers: ["a", "b", "c", "d"] } }));
-  pacemaker.updateViewTimer(true, 7, undefined);
-  now = 999;
-  pacemaker.updateViewTimer(true, 7, undefined);
-  expect(pacemaker.at).toBe(1_000);
-  pacemaker.updateViewTimer(true, 8, undefined);
-  expect(pacemaker.at).toBe(1_999);
+/** Seven producers, of which two may be Byzantine. */
+const producers = ["a", "b", "c", "d", "e", "f", "g"];
+
+function open({ isMetered = true, slowness = 1, rules = 8, isRequested = false, down = [], ...settings } = {}) {
+  let [now, view] = [0, -1];
+  const host = {
+    self: "g",
+    isSelf: (key) => key === "g",
+    canReach: (key) => !down.includes(key),
+    settings: { ...CONSENSUS_DEFAULTS, ...settings },
+    ledger: { nextVersions: { rules } },
+    stepTime: { lastedMs: 0, slowness },
+    now: () => now,
+    isApplicationMetered: () => isMetered,
+  };
+  const pacemaker = new Pacemaker(
+    host,
+    () => ({ producers }),
+    () => isRequested,
+  );
+  const pass = (ms: number): void => {
+    now += ms;
+    pacemaker.update(view, producers[view % 7]);
+    pacemaker.onStepEnd(true);
+  };
+  /** Runs the next turn, whose leader closes it after this time unless it expires first. @returns the time allowed */
+  const turn = (takesMs = Infinity): number => {
+    view++;
+    pass(0);
+    const allowedMs = pacemaker.isExpired ? 0 : pacemaker.wakeAt - now;
+    pass(Math.min(takesMs, allowedMs));
+    const header = { view, producer: producers[view % 7], closing: true };
+    if (takesMs <= allowedMs) pacemaker.onBlockArrived({ header, transactions: { count: 1 } });
+    return allowedMs;
+  };
+  return { pacemaker, host, pass, turn, round: (takesMs?: number) => producers.map(() => turn(takesMs)) };
+}
+
+it.each([
+  [3_000, {}],
+  [3_000, { rules: 7, tenureMs: 200 }],
+  [1_500, { isMetered: false }],
+  [30_000, { slowness: 10 }],
+  [30_000, { slowness: 10, viewTimeoutMs: 5_000 }],
+])("A voter waits %i ms with %j", (ms, options) => expect(open(options).turn()).toBe(ms));
+
+it.each([
+  [7, 1_000],
+  [8, 2_000],
+])("Under rules %i a leader closes its view after %i ms", (rules, ms) => {
+  const { pacemaker, turn, pass } = open({ rules });
+  turn(ms - 1);
+  expect(pacemaker.isTurnOver).toBe(false);
+  pass(1);
+  expect(pacemaker.isTurnOver).toBe(true);
+});
+
+it("Two of seven leaders that miss the deadline in every round do not move it", () => {
+  const { turn } = open();
+  const allowed = Array.from({ length: 21 }, (_, view) => turn(view % 7 < 2 ? Infinity : 2_100));
+  expect(new Set(allowed)).toEqual(new Set([3_000]));
+});
+
+it("The deadline grows until turns of ten minutes meet it, and one round of timely turns resets it", () => {
+  const { round, turn } = open();
+  expect(round(600_000)).toEqual([3_000, 3_000, 3_000, 8_000, 8_000, 8_000, 18_000]);
+  for (let i = 0; i < 2; i++) round(600_000);
+  expect(Math.min(...round(600_000), ...round(600_000))).toBeGreaterThan(600_000);
+  round(2_100);
+  expect(turn()).toBe(3_000);
+});
+
+it("Turns that fail while a producer asks for a later view do not move the deadline", () => {
+  expect(new Set(open({ isRequested: true }).round())).toEqual(new Set([3_000]));
+});
+
+it("A step that ends after the deadline counts before the next one begins", () => {
+  const { pacemaker, host, turn, pass } = open();
+  turn(2_000);
+  host.stepTime.lastedMs = 1_250;
+  pass(0);
+  expect(pacemaker.isPastDeadline).toBe(true);
+});
+
+it.each([
+  { absent: ["b"], allowed: [0, 100] },
+  { absent: ["b", "c"], allowed: [3_000, 3_000] },
+])("Beside an unreachable leader and the absent ones $absent, a voter waits $allowed ms", ({ absent, allowed }) => {
+  const { pacemaker, turn } = open({ down: ["a"] });
+  for (const key of absent) pacemaker.markAbsent(key);
+  expect([turn(), turn()]).toEqual(allowed);
 });

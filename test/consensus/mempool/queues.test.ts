@@ -1,8 +1,9 @@
 /** The order in which a leader takes transactions, and the room that each member has in the mempool. */
 import { describe, expect, it } from "vitest";
-import { QUANTUM_MS } from "../../../consensus/mempool/memberQueue.ts";
+import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
+import { QUANTUM_STEPS } from "../../../consensus/mempool/memberQueue.ts";
 import { Mempool } from "../../../consensus/mempool/mempool.ts";
-import { BURST_MS, SLOW_COOLDOWN_MS, ANONYMOUS_PAYER } from "../../../consensus/mempool/fairScheduler.ts";
+import { BURST_STEPS, SLOW_COOLDOWN_MS, ANONYMOUS_PAYER } from "../../../consensus/mempool/fairScheduler.ts";
 
 /** Reads `MEMBER` or `MEMBER/FLOW`. The member `own` submits locally. */
 function readOrigin(sender: string) {
@@ -22,7 +23,7 @@ function open(maxCount = 40) {
   const take = (count: number): string[] =>
     Array.from({ length: count }, () => {
       const entry = pool.reserveForBlock();
-      pool.shares.charge(entry, { ms: entry.ms, kind: "quick" }, 1);
+      pool.shares.charge(entry, { steps: entry.ms * STEPS_PER_MS, kind: "quick" }, 1);
       return entry.id;
     });
   return { pool, add, take };
@@ -48,7 +49,7 @@ describe("Order", () => {
     const { add, take } = open(10_000);
     for (let n = 0; n < 1_000; n++) add("a/loop", n);
     add("a/admin", 0);
-    expect(take(100).indexOf("a/admin0")).toBe(QUANTUM_MS);
+    expect(take(100).indexOf("a/admin0")).toBe(QUANTUM_STEPS / STEPS_PER_MS);
   });
 
   it("An approved proposal goes first, even from a member in debt, but a member's copies of it do not", () => {
@@ -80,7 +81,7 @@ describe("A leader's time", () => {
     const { pool, add } = open();
     const { shares } = pool;
     const used = Object.fromEntries(Object.keys(floods).map((sender) => [sender, 0]));
-    for (const payer of trickles) shares.charge({ payer, flow: "" }, { ms: 0, kind: "quick" }, 1);
+    for (const payer of trickles) shares.charge({ payer, flow: "" }, { steps: 0, kind: "quick" }, 1);
     for (const [sender, ms] of Object.entries(floods)) add(sender, 0, { ms });
     prepare?.(shares);
     for (let now = 0; now < forMs;) {
@@ -90,7 +91,7 @@ describe("A leader's time", () => {
       const ms = entry === undefined ? 1 : kind === "stopped" ? SLOW_MS : entry.ms;
       now += ms;
       if (entry === undefined) continue;
-      shares.charge(entry, { ms, kind }, 1);
+      shares.charge(entry, { steps: ms * STEPS_PER_MS, kind }, 1);
       if (kind !== "stopped") used[entry.sender] += ms;
     }
     return Object.values(used).map((ms) => Math.round((100 * ms) / forMs));
@@ -125,7 +126,7 @@ describe("A leader's time", () => {
     for (let now = 0; now < 100_000; now += 30) {
       pool.shares.refillTimeBudgets(now, true);
       const { entry } = pool.selectNext();
-      pool.shares.charge(entry, { ms: entry.ms, kind: "quick" }, 1);
+      pool.shares.charge(entry, { steps: entry.ms * STEPS_PER_MS, kind: "quick" }, 1);
       used[entry.sender] += entry.ms;
       now += entry.ms;
     }
@@ -137,15 +138,13 @@ describe("A leader's time", () => {
   });
 
   it("The debt for one author's slow transactions does not stop the member's other authors", () => {
-    const owe = (shares) => shares.chargeSlowTransaction(readOrigin("a/import"), 100_000, 4);
+    const owe = (shares) => shares.chargeSlowTransaction(readOrigin("a/import"), 100_000 * STEPS_PER_MS, 4);
     expect(lead({ "a/import": 1_000, "a/clerk": 2 }, ["b"], 10_000, owe)).toEqual([0, ...near(27)]);
   });
 
-  it("No slow transaction begins at the start of a turn, and after a stall only those of the leader's member do", () => {
-    const stall = (own) => (shares) => shares.onLeaderStall(2_000, 0, own);
+  it("No slow transaction begins at the start of a turn", () => {
     expect(lead({ a: 1_000 }, ["b"], SLOW_COOLDOWN_MS)).toEqual([0]);
-    expect(lead({ a: 1_000 }, ["b"], 2_000, stall("b"))).toEqual([0]);
-    expect(lead({ a: 1_000 }, ["b"], 1_250, stall("a"))).toEqual([80]);
+    expect(lead({ a: 1_000 }, ["b"], 1_250)).toEqual([80]);
   });
 });
 
@@ -207,7 +206,7 @@ describe("A transaction that comes again", () => {
 
   it("leaves a member in debt, but not as a relayed copy of that member's own", () => {
     const { pool, add, take } = open();
-    add("flood", 0, { ms: BURST_MS });
+    add("flood", 0, { ms: BURST_STEPS / STEPS_PER_MS });
     take(1);
     add("flood", 1);
     const entry = pool.get("flood1");

@@ -9,6 +9,7 @@ import { encodeList } from "../../../../chain/block/byteList.ts";
 import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import { hashVote } from "../../../../consensus/bft/messages.ts";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
 import {
@@ -318,8 +319,15 @@ it("A producer that alone waits for another view gives its transactions to the l
   const { leader } = cluster;
   const [alone] = cluster.listOtherNodes(leader) as [number];
   cluster.advance(1_000);
-  cluster.submit(alone);
-  cluster.simulation.network.breakLink(alone, leader);
+  // The leader's key tells this producer alone that the leader gives up its view.
+  const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(leader).disk.record).value;
+  const toolkit = createByzantineToolkit(cluster, leader);
+  cluster.simulation.corrupt(cluster.node(leader));
+  toolkit.sendPayload(
+    alone,
+    "urgent",
+    toolkit.signMessage({ kind: "viewChange", content: { view: 2, highQc } }, highQcBytes),
+  );
   cluster.runUntil("it asks for another view", () => cluster.status(alone).engine.status === "candidate", 1_000);
   cluster.advance(5_000);
   expect(cluster.listOtherNodes(alone).map((index) => view(cluster, index))).toEqual([1, 1, 1]);

@@ -3,7 +3,6 @@ import { expect, it } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
 import { computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { CALL_STEPS_MAX } from "../../../../chain/execution/isolationLimits.ts";
-import { SlowExecutionTracker } from "../../../../consensus/bft/slowExecutionTracker.ts";
 import { TIMELY_NETWORK } from "../../../../tools/sim/attack/attack.ts";
 import { Attacker } from "../../../../tools/sim/attack/attacker.ts";
 import {
@@ -58,24 +57,14 @@ function openChain(busy: number[]) {
   return { cluster, simulation, inclusion, commit, viewChanges: countViewChanges(cluster) };
 }
 
-it("A leader that sends slow blocks without end delays nobody for over 3.5 s, and misses its next turn", () => {
+it("A leader that sends slow blocks without end delays nobody beyond its deadline and one transaction", () => {
   const { cluster, simulation, inclusion } = openChain([0, 1]);
   wasteLeaderTurns(new Attacker(simulation, cluster.node(2)), "slow", () => undefined);
   const reachView = (view: number): number =>
     cluster.runUntil("the view begins", () => cluster.head(0).view >= view, 10_000);
   reachView(5);
   expect(inclusion.longestMs).toBeGreaterThan(2_000);
-  expect(inclusion.longestMs).toBeLessThan(3_500);
-  expect(reachView(7)).toBeLessThan(2_000);
-});
-
-it("A slow block earns time only for the other leaders", () => {
-  const steps = new SlowExecutionTracker();
-  steps.record({ view: 1, producer: "b" }, 3_000);
-  const producers = ["a", "b", "c", "d"];
-  expect(producers.map((leader) => steps.estimateLeaderSilenceMs(5, leader, { producers }))).toEqual([
-    3_000, 0, 3_000, 3_000,
-  ]);
+  expect(inclusion.longestMs).toBeLessThan(4_800);
 });
 
 // After ten quick transactions the turn is too old for the check, and after five only for the execution.
@@ -105,13 +94,20 @@ it("Beside other traffic, a transaction at half of the step limit causes no view
   expect(viewChanges()).toBe(0);
 });
 
-it("A lone member's long transaction never runs in the turn before its own", () => {
-  const { cluster, simulation, commit } = openChain([]);
-  const leaders = Array.from({ length: 8 }, () => {
-    const [id] = commit({ check: 0, execute: CALL_STEPS_MAX }, 1, 15_000);
-    return simulation.oracles.listCommittedBlocks(cluster.findTransactionPosition(id).height).at(-1).header.producer;
-  });
-  expect(new Set(leaders)).toEqual(new Set([0, 1, 2].map((index) => cluster.node(index).key)));
+it("On machines of a third of the speed, a transaction at the step limit causes no view change", () => {
+  const { cluster, simulation, commit, viewChanges } = openChain([1, 2]);
+  for (const node of simulation.nodes) node.slowness = 3;
+  cluster.advance(4_000);
+  commit({ check: 0, execute: CALL_STEPS_MAX }, 1, 30_000);
+  expect(viewChanges()).toBe(0);
+});
+
+it("The next leader runs the long transaction of a member whose producer is too slow to lead", () => {
+  const { cluster, simulation, commit } = openChain([1, 2]);
+  cluster.node(0).slowness = 10;
+  const [id] = commit({ check: 0, execute: CALL_STEPS_MAX / 2 }, 1, 45_000);
+  const blocks = simulation.oracles.listCommittedBlocks(cluster.findTransactionPosition(id).height);
+  expect(blocks.at(-1).header.producer).toBe(cluster.node(1).key);
 });
 
 it("A lone member commits transactions whose checks and executions are at the step limit", () => {

@@ -2,16 +2,13 @@
 import { describe, expect, it } from "vitest";
 import type { BlockRef } from "../../../../chain/block/header.ts";
 import { encodeQuorumCertificate, encodeHandoffJustification } from "../../../../consensus/bft/certificates.ts";
-import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import { type ParentBlock, forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
-import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { openBftCluster, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
-import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
-/** Time between two commits that is just short of the voters' timeout, ms. */
+/** Time between two commits of a faulty leader, ms. */
 const BEAT_MS = 900;
 
 /**
@@ -41,33 +38,7 @@ function withVoterAhead(producers: number, after: number, blocks: number) {
   return { ...faulty, ahead, view, refs, vote };
 }
 
-/** A turn in which the voters have work, on a network whose messages take this time, ms. */
-function withSlowTurn(delayMs: number) {
-  const latency = { ...NO_FAULTS.latency, lowMs: delayMs, highMs: delayMs, jitter: 0 };
-  const { cluster, honest, toolkit, timeMs, show } = withFaultyLeader({ faults: { ...NO_FAULTS, latency } });
-  for (const index of honest) cluster.write(index, "waits");
-  const make = (closing: boolean): void =>
-    show(forgeBlock(toolkit, cluster.head(honest[0]), { time: timeMs(), closing }).block);
-  // A commit restarts the timeouts, so that the turn ends first.
-  cluster.advance(500);
-  make(false);
-  return { cluster, close: () => make(true), viewChanges: countViewChanges(cluster) };
-}
-
 describe("turns under BFT", () => {
-  it("A closing block that arrives just before the end of the turn commits without a view change", () => {
-    const delayMs = 150;
-    const unclosed = withSlowTurn(delayMs);
-    // A voter asks for the next view one message after the end of the turn, when it has heard an ally.
-    const leftMs =
-      unclosed.cluster.runUntil("the turn ends", () => unclosed.viewChanges() > 0, INCLUSION_MAX_MS) - delayMs;
-    const { cluster, close, viewChanges } = withSlowTurn(delayMs);
-    cluster.advance(leftMs - delayMs / 2);
-    close();
-    cluster.advance(4 * delayMs);
-    expect(viewChanges()).toBe(0);
-  });
-
   it("The next leader opens its view after a closing block, although it has asked for that view already", () => {
     const { cluster, ahead, view, refs, vote } = withVoterAhead(4, 1, 1);
     for (const ref of refs) vote(true, ref);
@@ -79,7 +50,7 @@ describe("turns under BFT", () => {
     const { cluster, byzantine, ahead, refs, vote } = withVoterAhead(7, 2, 10);
     cluster.crash((byzantine + 1) % 7);
     const id = cluster.write(ahead, "censored");
-    for (const ref of refs.slice(0, Math.floor(INCLUSION_MAX_MS / BEAT_MS))) {
+    for (const ref of refs.slice(0, 5)) {
       cluster.advance(BEAT_MS);
       vote(true, ref);
     }
