@@ -42,7 +42,10 @@ export async function createHost(options: HostOptions): Promise<Libp2p> {
   const maxConnections = connections + limits.maxHandshakes;
   const createTcp: ReturnType<typeof tcp> = (components) => {
     // The TCP transport drops connections above the maximum before the link layer sees them.
-    const transport = tcp({ maxConnections })(components);
+    // Its own timeouts are off, because they would close all links after one very long step.
+    const transport = tcp({ maxConnections, inboundSocketInactivityTimeout: 0, outboundSocketInactivityTimeout: 0 })(
+      components,
+    );
     tunnels?.attach(transport);
     return transport;
   };

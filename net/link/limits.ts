@@ -19,9 +19,10 @@ export const DEFAULT_LIMITS: LinkLimits = {
   // Timeout for flow control credit, long enough that even a slow peer grants some. Pings detect a stopped peer
   // earlier.
   creditTimeoutMs: 30_000,
-  // A handshake needs 6 round trips, so this timeout allows 800 ms for each. It is short enough that idle connections
-  // cost little.
-  handshakeTimeoutMs: 5_000,
+  // A handshake needs 6 round trips. A first dial allows 800 ms for each, so that a dead address is reported soon. Later
+  // dials allow over 3 s, for a full line or a busy peer.
+  firstDialTimeoutMs: 5_000,
+  handshakeTimeoutMs: 20_000,
   maxHandshakes: 64,
   // Limit of new connections per host and second. Honest nodes that share a host (a devnet, a NAT) open far fewer.
   inboundPerHostPerSecond: 200,

@@ -8,6 +8,9 @@
  */
 
 import type { Connection, Libp2p, Stream } from "@libp2p/interface";
+import { computeBackoffMs } from "../../base/backoff.ts";
+import { RecentMap } from "../../base/recentMap.ts";
+import { TokenBucket } from "../../base/tokenBucket.ts";
 import { abortConnection } from "./abort.ts";
 import { toDialAddress, toPeerKey, parseAddress, resolveDnsAddress } from "./address.ts";
 import { Dialer } from "./dialer.ts";
@@ -40,6 +43,12 @@ const QUIET_REFUSALS: ReadonlySet<CloseReason> = new Set([
   "notAdmitted",
 ]);
 
+/**
+ * One transaction can block a slow node for longer than a link's timeouts, so these double for a process whose link has
+ * timed out. Four doublings outlast the longest transaction on a machine that is 100 times slower.
+ */
+const PATIENCE = { doublingsMax: 4, halvesAfterMs: 3_600_000, processes: 1_024 } as const;
+
 /** The libp2p node, and the objects that must be created before that node. */
 interface HostParts {
   readonly host: Libp2p;
@@ -70,6 +79,7 @@ export class LinkLayer {
   readonly #targetOf = new Map<Session, Target>();
   readonly #off: Set<PeerKey>;
   readonly #refusedHosts: RefusedHostLimiter;
+  readonly #recentTimeouts = new RecentMap<string, TokenBucket>(PATIENCE.processes);
   /** Events about ended links that are still to be delivered. */
   #pendingEvents: (() => void)[] = [];
   #stopped: Promise<void> | undefined;
@@ -310,7 +320,7 @@ export class LinkLayer {
     else stream.abort(new Error("the dialer opens the lanes"));
   }
 
-  #createSession(connection: Connection): Session | undefined {
+  #createSession(connection: Connection, limits = this.#limits): Session | undefined {
     const peer = toPeerKey(connection.remotePeer);
     if (peer === undefined || connection.status !== "open") {
       abortConnection(connection, new Error("closed, or not an Ed25519 identity"));
@@ -320,7 +330,7 @@ export class LinkLayer {
       connection,
       peer,
       init: this.#options.getInit(),
-      limits: this.#limits,
+      limits,
       supersedes: this.#options.getCoalescingKey,
       isLowPriority: this.#options.isLowPriority,
       gate: this.#options.gate,
@@ -342,10 +352,12 @@ export class LinkLayer {
 
   async #dial(target: Target, peer: PeerKey | undefined): Promise<void> {
     this.#counters.dials += 1;
-    const { address, isProxied } = target;
+    const { address, isProxied, failures } = target;
+    const limits = { ...this.#limits };
+    limits.handshakeTimeoutMs = computeBackoffMs(limits.firstDialTimeoutMs, limits.handshakeTimeoutMs, failures);
     try {
       const tunnel = isProxied ? await this.#proxy?.openTunnel(address, this.#stopping.signal) : undefined;
-      const timeout = AbortSignal.timeout(this.#limits.handshakeTimeoutMs);
+      const timeout = AbortSignal.timeout(limits.handshakeTimeoutMs);
       const signal = AbortSignal.any([timeout, this.#stopping.signal]);
       // `force` prevents libp2p from returning an existing connection.
       const connection = await this.#tunnels.withTunnel(address, tunnel, () =>
@@ -361,7 +373,7 @@ export class LinkLayer {
         );
         return;
       }
-      const session = this.#stopping.signal.aborted ? undefined : this.#createSession(connection);
+      const session = this.#stopping.signal.aborted ? undefined : this.#createSession(connection, limits);
       if (session === undefined) throw new Error("the connection closed at once");
       this.#targetOf.set(session, target);
       await session.openStreams();
@@ -496,7 +508,7 @@ export class LinkLayer {
 
   #activateLink(session: Session): void {
     this.#flushEvents();
-    session.activate();
+    session.activate(2 ** Math.ceil(this.#findRecentTimeouts(session).debt));
     this.#counters.linksOpened += 1;
     const target = this.#targetOf.get(session);
     if (target !== undefined) this.#dialer.onLinkUp(target, session.peer);
@@ -507,6 +519,15 @@ export class LinkLayer {
     // Treat a peer behind the proxy as public, because it is in another network even if its address looks private.
     const scope = target?.isProxied === true ? "public" : (getAddressScope(session.address) ?? "public");
     this.#events.onLinkUp(peer, theirs, { direction, address: session.address, scope });
+  }
+
+  #findRecentTimeouts({ peer, theirs }: Session): TokenBucket {
+    const key = `${peer} ${theirs?.startNonce}`;
+    const bucket =
+      this.#recentTimeouts.get(key) ??
+      new TokenBucket(PATIENCE.doublingsMax, () => performance.now(), PATIENCE.halvesAfterMs);
+    this.#recentTimeouts.set(key, bucket);
+    return bucket;
   }
 
   // Ended connections
@@ -541,6 +562,7 @@ export class LinkLayer {
     const info = session.getInfo();
     if (info !== undefined) this.#counters.addClosedLink(info);
     this.#counters.downs[reason] += 1;
+    if (reason === "pingTimeout" || reason === "overloaded") this.#findRecentTimeouts(session).tryTake();
     const isUsual = reason === "shutdown" || reason === "connectionLost" || reason === "tooManyPeers";
     this.#options.log(isUsual ? "info" : "warn", "link down", { peer, name: info?.init.name, reason, detail, by });
     this.#deferEvent(() => this.#events.onLinkDown(peer, reason, detail, by));

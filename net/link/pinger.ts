@@ -26,7 +26,7 @@ export interface PingerOptions {
   readonly timeoutsMs: readonly number[];
   readonly send: (id: number) => void;
   /** Called when the peer did not answer any of the repeated pings. */
-  readonly onUnresponsive: () => void;
+  readonly onUnresponsive: (pings: number) => void;
 }
 
 export class Pinger {
@@ -41,6 +41,8 @@ export class Pinger {
   #firstUnansweredAtMs: number | undefined;
   #waiting: ((lives: boolean) => void)[] = [];
   #stopped = false;
+  /** Number of unanswered pings after which the peer counts as unresponsive. */
+  #pingsMax = 0;
   /** Smoothed round-trip time; undefined before the first answer. */
   rttMs: number | undefined;
 
@@ -53,8 +55,9 @@ export class Pinger {
     return this.#firstUnansweredAtMs === undefined ? 0 : performance.now() - this.#firstUnansweredAtMs;
   }
 
-  /** Sends the first ping, and continues until {@link stop}. */
-  start(): void {
+  /** Sends pings until {@link stop}. @param patience multiplies the number of pings that may stay unanswered */
+  start(patience = 1): void {
+    this.#pingsMax = patience * (this.#options.timeoutsMs.length + 1);
     this.#ping(0);
   }
 
@@ -119,16 +122,16 @@ export class Pinger {
 
   #onPingTimeout(sentAtMs: number, resend: number): void {
     if (this.#stopped) return;
-    const { timeoutsMs, intervalMs, onUnresponsive: onSilent } = this.#options;
+    const { intervalMs, onUnresponsive: onSilent } = this.#options;
     if (this.#heardAtMs > sentAtMs) {
       if (resend === 0) this.#pongCount++;
       if (resend === 0 && this.#pongCount < WARMUP_PINGS) return this.#ping(0);
       const waitMs = Math.max(0, sentAtMs + intervalMs - performance.now());
       this.#timer = setTimeout(() => this.#ping(0), waitMs);
-    } else if (resend < timeoutsMs.length) {
+    } else if (resend + 1 < this.#pingsMax) {
       this.#ping(resend + 1);
     } else {
-      onSilent();
+      onSilent(resend + 1);
     }
   }
 

@@ -112,6 +112,7 @@ export class Session {
   readonly #handshakeTimer: NodeJS.Timeout;
   #lingerTimer: NodeJS.Timeout | undefined;
   #pumpScheduled = false;
+  #patience = 1;
   /** Processing time and size of the received control frames that have not been reported to `onControlFrameCost` yet. */
   #unreportedWork = { ms: 0, bytes: 0 };
 
@@ -135,8 +136,7 @@ export class Session {
         this.#closeIfPeerNotReading();
         this.#sendControlFrame(FRAME.ping, encodePing(id));
       },
-      onUnresponsive: () =>
-        this.end("pingTimeout", `"${this.theirs?.name}" did not answer ${limits.pingTimeoutsMs.length + 1} pings`),
+      onUnresponsive: (pings) => this.end("pingTimeout", `"${this.theirs?.name}" did not answer ${pings} pings`),
     });
     this.#handshakeTimer = setTimeout(() => {
       this.end("handshakeTimeout", `no link within ${limits.handshakeTimeoutMs} ms`);
@@ -217,11 +217,12 @@ export class Session {
     this.#sendControlFrame(FRAME.ready, new Uint8Array(0));
   }
 
-  /** Changes from `complete` to `up`: pings start, and data flows. */
-  activate(): void {
+  /** Changes from `complete` to `up`: pings start, and data flows. @param patience multiplies the link's timeouts */
+  activate(patience: number): void {
+    this.#patience = patience;
     this.phase = "up";
     clearTimeout(this.#handshakeTimer);
-    this.#pinger.start();
+    this.#pinger.start(patience);
   }
 
   /**
@@ -420,7 +421,7 @@ export class Session {
   #closeIfPeerNotReading(): void {
     for (const lane of PACED_LANES) {
       const waitedMs = this.#lanes[lane]?.window?.getStalledMs(performance.now()) ?? 0;
-      if (waitedMs > this.#limits.creditTimeoutMs) {
+      if (waitedMs > this.#patience * this.#limits.creditTimeoutMs) {
         this.end("overloaded", `no credit for lane ${lane} in ${Math.round(waitedMs)} ms`);
       }
     }

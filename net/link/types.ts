@@ -52,6 +52,8 @@ export interface LinkLimits {
   readonly credit: CreditLimits;
   /** Maximum time that queued data may wait for flow control credit before the link is closed. */
   readonly creditTimeoutMs: number;
+  /** Time for the handshake of a first dial. It doubles with each failure, up to `handshakeTimeoutMs`. */
+  readonly firstDialTimeoutMs: number;
   /** Maximum time from TCP connection to link, on both sides. */
   readonly handshakeTimeoutMs: number;
   /** Maximum number of connections that are not links, because they are in a handshake or closing. */

@@ -165,7 +165,7 @@ export async function tryPeerHandshakes(
 
 /** Waits until each dial has succeeded or failed. */
 async function awaitDialResults(layer: LinkLayer, linked: ReadonlySet<string | undefined>): Promise<void> {
-  const end = performance.now() + 2 * DEFAULT_LIMITS.handshakeTimeoutMs;
+  const end = performance.now() + 2 * DEFAULT_LIMITS.firstDialTimeoutMs;
   while (performance.now() < end) {
     if (layer.getStats().targets.every(({ peer, lastError }) => lastError !== undefined || linked.has(peer))) break;
     await sleep(POLL_INTERVAL_MS);

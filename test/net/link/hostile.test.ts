@@ -295,6 +295,20 @@ describe("faulty input on a link", () => {
     expect(await node.seen.first("down")).toMatchObject({ reason: "overloaded" });
   });
 
+  test("A process that has lost a link by its silence gets twice as many pings on the next one", async () => {
+    const node = await startNode({ seed: 1, limits: { pingIntervalMs: 20, pingTimeoutsMs: [20] } });
+    const raw = await RawHost.start(11);
+    const init = initOf();
+    for (const [index, pings] of [2, 4, 8].entries()) {
+      const client = await raw.dial(node.address);
+      client.answersPings = false;
+      await client.link(init);
+      expect((await node.seen.first("down", () => true, index)).detail).toContain(`${pings} pings`);
+      await client.frame(FRAME.close);
+      expect(client.frames.filter(({ type }) => type === FRAME.ping).length).toBeGreaterThan(pings / 2);
+    }
+  });
+
   test("A silent peer learns why its link ends, and the next link does not send its old messages", async () => {
     const limits = { pingIntervalMs: 100, pingTimeoutsMs: [50, 75, 110] };
     const node = await startNode({ seed: 1, limits });

@@ -1,6 +1,7 @@
 // Links between honest nodes over real sockets on loopback (docs/design/network.md, "Links").
 
-import { createServer } from "node:net";
+import { connect, createServer } from "node:net";
+import { pipeline } from "node:stream";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { LANES, LinkError, LinkLayer } from "../../../net/link/index.ts";
@@ -411,6 +412,20 @@ describe("a target address", () => {
     }
     await a.links.stop();
     await new Promise((resolve) => silent.close(resolve));
+  });
+
+  test("A peer that is too slow for the first dial's timeout gets a link by a later dial", async () => {
+    const b = await startNode({ seed: 2 });
+    const slow = createServer((socket) => {
+      const onward = connect(Number(b.address.split("/").at(-1)), "127.0.0.1");
+      for (const each of [socket, onward]) each.on("error", () => undefined);
+      setTimeout(() => pipeline(socket, onward, socket, () => undefined), 150);
+    });
+    await new Promise<void>((resolve) => slow.listen(0, "127.0.0.1", resolve));
+    const a = await startNode({ seed: 1, limits: { redialMinMs: 1, breakerOpenMs: 10, firstDialTimeoutMs: 100 } });
+    a.links.setDialTarget(`127.0.0.1:${(slow.address() as AddressInfo).port}`);
+    await a.seen.first("up").finally(() => slow.close());
+    expect(a.links.getStats().dialFailures).toBeGreaterThan(0);
   });
 
   test("A peer with two addresses gets one link when both are dialed at once", async () => {
