@@ -24,8 +24,13 @@ import {
   hashDocumentRequest,
 } from "./messages.ts";
 
-/** Time for which the requesting node and the relays wait for an answer, ms. */
-export const ANSWER_TIMEOUT_MS = 10_000;
+/**
+ * Shortest and longest wait for an answer, ms. The longest is five times what 1 Mbit/s needs for the 4 MiB that a node
+ * requests at once. A request counts towards a relay's limits for the shortest.
+ */
+const ANSWER_TIMEOUT_MS = { least: 10_000, most: 170_000 } as const;
+/** Number of ended requests whose late answers are still passed on or timed. */
+const LATE_REQUESTS = 256;
 /** Response time above which a path or a holder counts as slow, ms. */
 export const SLOW_ANSWER_MS = 2_000;
 /** Maximum difference between a request's timestamp and the common time, ms. */
@@ -91,6 +96,10 @@ export class DocumentExchange {
   readonly #peers = new Set<PeerKey>();
   readonly #asked = new Map<string, PendingRequest>();
   readonly #received = new Map<string, IncomingRequest>();
+  readonly #withdrawn = new RecentMap<string, PendingRequest>(LATE_REQUESTS);
+  readonly #expired = new RecentMap<string, IncomingRequest>(LATE_REQUESTS);
+  /** Time that each holder's last valid piece has taken, ms. */
+  readonly #answerMs = new RecentMap<PeerKey, number>(TRACKED_HOLDERS_MAX);
   /**
    * The last working path to each node that stores documents. After a slow answer, the next request tries a random
    * path.
@@ -115,6 +124,12 @@ export class DocumentExchange {
 
   get hasPeers(): boolean {
     return this.#peers.size > 0;
+  }
+
+  /** Only a valid piece extends the wait for a holder, so a silent node delays a transfer by the shortest timeout. */
+  getTimeoutMs(holder: PeerKey): number {
+    const { least, most } = ANSWER_TIMEOUT_MS;
+    return Math.min(most, Math.max(least, 2 * (this.#answerMs.get(holder) ?? 0)));
   }
 
   isNeighbour(peer: PeerKey): boolean {
@@ -161,7 +176,11 @@ export class DocumentExchange {
       this.#asked.set(request, { question, to, path, askedAt: now() });
       this.#send(to, { kind: "documentRequest", query, signature: start.sign(digest), ttl: DOCUMENT_HOPS_MAX });
     }
-    return () => void this.#asked.delete(request);
+    return () => {
+      const asked = this.#asked.get(request);
+      if (asked !== undefined && !query.isProbe) this.#withdrawn.set(request, asked);
+      this.#asked.delete(request);
+    };
   }
 
   onRequest(from: PeerKey, { query, signature, ttl }: DocumentRequest): void {
@@ -177,7 +196,7 @@ export class DocumentExchange {
     if (to === undefined || member === undefined)
       return this.#send(from, { kind: "documentAnswer", ...makeRefusal(request) });
     // A request that waits for the disk never expires, or disk reads could pile up.
-    const expiresAt = to === start.self ? Number.POSITIVE_INFINITY : now() + ANSWER_TIMEOUT_MS;
+    const expiresAt = to === start.self ? Number.POSITIVE_INFINITY : now() + ANSWER_TIMEOUT_MS.least;
     this.#received.set(request, { from, to, member, expiresAt });
     if (to !== start.self) return this.#send(to, { kind: "documentRequest", query, signature, ttl: ttl - 1 });
     this.#serve(query, request, (data, signed = EMPTY_BYTES) => {
@@ -191,17 +210,20 @@ export class DocumentExchange {
 
   onAnswer(from: PeerKey, answer: DocumentAnswer): void {
     const { request, data } = answer;
-    const received = this.#received.get(request);
+    const received = this.#received.get(request) ?? this.#expired.get(request);
     if (received?.to === from) {
       this.#received.delete(request);
+      this.#expired.delete(request);
       return this.#send(received.from, { ...answer, kind: "documentAnswer" });
     }
-    const asked = this.#asked.get(request);
+    const asked = this.#asked.get(request) ?? this.#withdrawn.get(request);
     if (asked?.to !== from) return;
-    this.#asked.delete(request);
+    this.#withdrawn.delete(request);
     const { question } = asked;
-    const { holder } = question.query;
+    const { holder, isProbe } = question.query;
     const isValid = data.length > 0 && question.isValid(answer);
+    if (isValid && !isProbe) this.#answerMs.set(holder, this.#core.now() - asked.askedAt);
+    if (!this.#asked.delete(request)) return;
     if (isValid) this.#recordWorkingRoute(asked);
     // Only the holder is penalized for a wrong answer, because a relay cannot verify it.
     else if (data.length > 0 && from === holder)
@@ -233,8 +255,10 @@ export class DocumentExchange {
     const now = this.#core.now();
     const taken: string[] = [];
     for (const [request, open] of this.#received) {
-      if (open.expiresAt <= now) this.#received.delete(request);
-      else if (open.from === from && open.to === to) taken.push(open.member);
+      if (open.expiresAt <= now) {
+        this.#received.delete(request);
+        this.#expired.set(request, open);
+      } else if (open.from === from && open.to === to) taken.push(open.member);
     }
     const countPlaces = (member: string): number => taken.filter((each) => each === member).length;
     const member = findPayer(this.#core, asker, countPlaces);

@@ -10,7 +10,7 @@ import { TokenBucket } from "../../../base/tokenBucket.ts";
 import { countFileParts, isValidFileChunk } from "../../../chain/documents/fileChunks.ts";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import { RequestTable } from "../../sync/requestTable.ts";
-import { ANSWER_TIMEOUT_MS, type DocumentExchange, TRACKED_HOLDERS_MAX, SLOW_ANSWER_MS } from "./exchange.ts";
+import { type DocumentExchange, TRACKED_HOLDERS_MAX, SLOW_ANSWER_MS } from "./exchange.ts";
 import { DISK_RETRY_MS, type DocumentStorageManager } from "./documentStorageManager.ts";
 import { type DocumentTask, FILE_OVERHEAD_BYTES, type StoredFile } from "./types.ts";
 
@@ -88,7 +88,7 @@ export class DocumentFetcher {
     this.#exchange = exchange;
     this.#requests = new RequestTable({
       now,
-      timeoutMs: ANSWER_TIMEOUT_MS,
+      timeoutMs: (source) => exchange.getTimeoutMs(source),
       listPeers: (piece) => this.#listSources(piece),
       send: (source, piece) => this.#requestChunk(source, piece),
       onTimeout: (source) => this.#slowUntil.set(source, now() + SLOW_HOLDER_POLICY.forMs),

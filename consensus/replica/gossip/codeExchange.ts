@@ -90,8 +90,13 @@ export class CodeExchange {
   }
 
   onResponse(from: PeerKey, { code, file }: GossipMessageByKind<"codeResponse">): void {
-    if (!this.#requests.awaitsResponse(code, from))
-      return this.#host.reportFault(from, "unrequested", `the code ${code}`);
+    if (!this.#requests.awaitsResponse(code, from)) {
+      if (!this.#requests.wasRequested(code, from))
+        return this.#host.reportFault(from, "unrequested", `the code ${code}`);
+      // On a slow link every large file is late. A neighbour may send one late file, and then has to be asked again.
+      if (file.length === 0 || !this.#listMissing().includes(code)) return;
+      this.#requests.onPeerDown(from);
+    }
     if (sha256Hex(file) !== code) {
       if (file.length > 0) this.#host.reportFault(from, "refusedMessage", `another file than the code ${code}`);
       return this.#requests.onRefused(code, from);

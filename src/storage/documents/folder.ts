@@ -8,7 +8,7 @@ export function getDocumentsDir(dir: string): string {
   return join(dir, "documents");
 }
 
-/** What the file name of a finished upload says. */
+/** A finished upload's file name consists of the document's id, the uploading organisation and the file's root hash. */
 interface UploadName {
   readonly id: string;
   readonly organisation: string;

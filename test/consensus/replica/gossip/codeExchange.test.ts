@@ -70,3 +70,10 @@ test("A neighbour gets no file that nothing names", () => {
   for (const code of [CODES[1], CODE]) nodes.me.onRequest("silent", { kind: "codeRequest", code });
   expect(sent).toEqual(["me>silent", "me>silent file"]);
 });
+
+test("A file that arrives after its timeout is stored, and only a second copy counts against its sender", () => {
+  const { nodes, files, faults, heldAt } = linked({ me: {}, silent: {} });
+  for (const now of [0, 15_000]) heldAt(now);
+  for (const file of [FILE, FILE]) nodes.me.onResponse("silent", { kind: "codeResponse", code: CODE, file });
+  expect([files.me, faults]).toEqual([{ [CODE]: FILE }, ["silent unrequested"]]);
+});

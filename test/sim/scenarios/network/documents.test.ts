@@ -452,3 +452,14 @@ test("A recipient that names silent nodes does not hold up the sender's document
   const id = attach(["south"]);
   cluster.runUntil("the other document is held", () => listStates(1, id).join() === "held,held", 15_000);
 });
+
+test("A document crosses a relay although each piece takes longer than the first timeout", () => {
+  const { cluster, attach, listStates } = open({ wired: linking("01 12 13") });
+  const { queue } = cluster.simulation;
+  tamper(cluster, 0, (sent) => {
+    queue.schedule(queue.now + 12e6, () => cluster.node(0).sendFrame(1, "bulk", [encodeGossip(sent).frame]));
+    return [];
+  });
+  const id = attach(["east"], LARGE);
+  cluster.runUntil("it is held", () => listStates(2, id).join() === "held,held", 90_000);
+});
