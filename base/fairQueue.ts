@@ -4,7 +4,7 @@
  */
 import { Heap, type HeapItem } from "./heap.ts";
 
-/** The queue sets `rank` and `start` only if they are undefined, so an entry that is added again regains its place. */
+/** The queue sets a missing `rank` and `start`. An entry keeps them, so it regains its place if it is added again. */
 export interface FairQueueEntry {
   readonly flow: unknown;
   /** Sequence number of arrival, which orders the entries of a flow. */
@@ -23,6 +23,8 @@ interface FairQueueOptions<T> {
   readonly quantum?: number;
   /** Greatest cost by which a flow can fall behind a new one. */
   readonly debtMax?: number;
+  /** The counter of arrivals. Queues share one if an entry of one may return to another. */
+  readonly ranks?: { last: number };
   readonly countBytes?: (entry: T) => number;
 }
 
@@ -41,6 +43,7 @@ interface Flow<T> extends HeapItem {
 
 export class FairQueue<T extends FairQueueEntry> implements QueueSize {
   readonly #options: FairQueueOptions<T>;
+  readonly #ranks: { last: number };
   /** The flows that have entries, or that have moved back and not yet reached the front. Each is in one of the heaps. */
   readonly #flows = new Map<unknown, Flow<T>>();
   readonly #quick = new Heap<Flow<T>>(startsBefore);
@@ -48,7 +51,6 @@ export class FairQueue<T extends FairQueueEntry> implements QueueSize {
   /** The latest start that has been served, and the start of an entry that arrives. */
   #servedStart = 0;
   #arrivalStart = 0;
-  #lastRank = 0;
   #nonEmptyFlows = 0;
   #count = 0;
   #quickCount = 0;
@@ -56,6 +58,7 @@ export class FairQueue<T extends FairQueueEntry> implements QueueSize {
 
   constructor(options: FairQueueOptions<T> = {}) {
     this.#options = options;
+    this.#ranks = options.ranks ?? { last: 0 };
   }
 
   get count(): number {
@@ -71,8 +74,8 @@ export class FairQueue<T extends FairQueueEntry> implements QueueSize {
 
   add(entry: T): void {
     const flow = this.#findFlow(entry.flow);
-    entry.rank ??= ++this.#lastRank;
-    entry.start ??= this.#arrivalStart;
+    entry.rank ??= ++this.#ranks.last;
+    entry.start = Math.min(entry.start ?? this.#arrivalStart, this.#arrivalStart);
     flow.entries.add(entry as T & HeapItem);
     this.#countEntry(flow, entry, 1);
     if (flow.entries.first === entry) this.#placeFlow(flow);
@@ -112,7 +115,7 @@ export class FairQueue<T extends FairQueueEntry> implements QueueSize {
         this.#arrivalStart += Math.min(cost, debtMax) / (this.#nonEmptyFlows + (flow.entries.first ? 0 : 1));
       const start = Math.max(flow.minStart, this.#servedStart) + flow.cost;
       flow.minStart = Math.min(start, this.#arrivalStart + debtMax);
-      flow.minRank = ++this.#lastRank;
+      flow.minRank = ++this.#ranks.last;
       flow.cost = 0;
     } else if (isSlow === flow.isSlow && flow.entries.first !== undefined) return;
     this.#placeFlow(flow, isSlow);

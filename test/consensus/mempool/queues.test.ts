@@ -1,9 +1,13 @@
 /** The order in which a leader takes transactions, and the room that each member has in the mempool. */
 import { describe, expect, it } from "vitest";
 import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
-import { QUANTUM_STEPS } from "../../../consensus/mempool/memberQueue.ts";
 import { Mempool } from "../../../consensus/mempool/mempool.ts";
-import { BURST_STEPS, SLOW_COOLDOWN_MS, ANONYMOUS_PAYER } from "../../../consensus/mempool/fairScheduler.ts";
+import {
+  BURST_STEPS,
+  SLOW_COOLDOWN_MS,
+  ANONYMOUS_PAYER,
+  QUANTUM_STEPS,
+} from "../../../consensus/mempool/fairScheduler.ts";
 
 /** Reads `MEMBER` or `MEMBER/FLOW`. The member `own` submits locally. */
 function readOrigin(sender: string) {
