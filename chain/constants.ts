@@ -7,7 +7,7 @@ export const FORMAT_VERSION = 1;
 
 export const HEADER_MAX_BYTES = 1024;
 
-/** Highest view number accepted from a peer. The margin ensures that later views are still safe integers. */
+/** Highest view number that decoders accept. The margin ensures that later views are still safe integers. */
 export const VIEW_MAX = 2 ** 48;
 /** Maximum timestamp, ms: the end of the year 9999. Adding any configured duration still gives a safe integer. */
 export const TIME_MAX_MS = 253_402_300_799_999;

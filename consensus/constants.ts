@@ -107,3 +107,13 @@ export const EARLY_VOTES_MAX = 1_024;
  * with it.
  */
 export const EARLY_VOTE_TTL_MS = 10_000;
+
+/**
+ * Returns the highest view or incarnation that a node takes from a single peer. The node raises these numbers, so its
+ * peers would refuse what it makes of a fixed maximum. This ceiling rises faster than nodes count, and lies between all
+ * timestamps and `VIEW_MAX` until the year 6400.
+ * @param now time in ms that no peer can influence
+ */
+export function computeCounterCeiling(now: number): number {
+  return 2 ** 47 + now;
+}

@@ -272,7 +272,8 @@ const INVALID_BLOCK_CODES = {
   OPERATOR_REJECTED: "The operator of this node has rejected the block.",
   GIVEN_UP: "Other producers refuse the block, so this node has given it up.",
   EXECUTION_DIFFERS: "This node computes another result than the header has.",
-  PROCESSING_FAILED: "This node has met an exception while it checked or executed the block. Its log has the stack.",
+  PROCESSING_FAILED:
+    "This node has met an exception while it processed the block or transaction. Its log has the stack.",
   WRONG_HEIGHT: "The height is not the one after the parent's.",
   VIEW_DECREASES: "The view is below the parent's.",
   TIME_DECREASES: "The time is not after the parent's.",

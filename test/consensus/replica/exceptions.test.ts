@@ -80,3 +80,12 @@ it("A leader commits the transactions around one that causes an exception", () =
   for (let i = 0; i < 100; i++) turn();
   expect(["a", "b", "c"].filter((key) => replica.ledger.read(key, "irreversible"))).toEqual(["a", "c"]);
 });
+
+it("A transaction whose check causes an exception is refused", () => {
+  const execution = makePoisonable();
+  const application = { ...execution.application, check: fail };
+  const replica = makeReplica(genesis, KEYS[0], START_TIME, { execution, application });
+  const effects = replica.step({ kind: "submit", request: 1, transactions: [poison], isAwaited: false }, START_TIME);
+  expect(JSON.stringify(effects.find(({ kind }) => kind === "submitted"))).toContain("PROCESSING_FAILED");
+  expect(execution.onException).toHaveBeenCalledOnce();
+});
