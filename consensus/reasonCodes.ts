@@ -33,12 +33,20 @@ export type HaltReason =
       readonly part: number | undefined;
     }
   | { readonly code: "TRUSTED_BLOCK_DIFFERS"; readonly height: number; readonly own: string; readonly other: string }
-  | { readonly code: "TWO_CHAINS"; readonly first: ProducerSetEnd; readonly second: ProducerSetEnd }
   | { readonly code: "FALSE_CHAIN"; readonly own: string; readonly end: ProducerSetEnd }
   | { readonly code: "INVARIANT_VIOLATED"; readonly invariant: string };
 
+/** Two ends of one producer set, which neighbours have proven. */
+export interface TwoChains {
+  readonly code: "TWO_CHAINS";
+  readonly first: ProducerSetEnd;
+  readonly second: ProducerSetEnd;
+}
+
 /** Why a node that is behind receives no blocks. */
-export interface StallReason {
+export type StallReason = TwoChains | PlainStallReason;
+
+interface PlainStallReason {
   readonly code:
     | "TRUSTED_BLOCK_UNSEEN"
     | "SNAPSHOT_NOT_SERVED"

@@ -200,7 +200,6 @@ const HALT_CODES: CodeMeanings<HaltReason["code"]> = {
   FINALITY_CONFLICT: "Two conflicting blocks are both irreversible.",
   PREPARE_CONFLICT: "Under BFT, quorums have prepared two conflicting blocks in one view.",
   TRUSTED_BLOCK_DIFFERS: "The chain has another block at the height of the one given with `--trust`.",
-  TWO_CHAINS: "One set of producers has signed two different successors. Choose the chain with `--trust`.",
   FALSE_CHAIN: "The node has followed a chain that former producers continued after their replacement.",
   INVARIANT_VIOLATED: "The node has found a bug in itself. Please report it.",
 };
@@ -213,6 +212,8 @@ const STALL_CODES: CodeMeanings<StallReason["code"]> = {
   SNAPSHOT_NEEDED: "Peers have pruned the next blocks, and `storage.snapshotSeconds` is 0, which forbids a snapshot.",
   SNAPSHOT_NOT_SERVED: "No connected peer serves the next part of the snapshot.",
   TRUSTED_BLOCK_UNSEEN: "No connected peer proves that its chain has the block given with `--trust`.",
+  TWO_CHAINS:
+    "Peers prove two different successors of one set of producers. Connect to a node that is up to date, or choose the chain with `--trust`.",
   STATE_WRITES_BEHIND: "Execution waits for writes to the state database.",
   BLOCK_WRITES_BEHIND: "The download waits for writes of blocks.",
 };

@@ -401,6 +401,7 @@ export class SnapshotSync {
   #install(header: Header): void {
     const { height } = header;
     const { ledger, finality, effects } = this.#core;
+    if (this.#chains.dispute !== undefined) return this.#abort();
     // Abort if the replay that ran in parallel with the download has already reached the snapshot's height.
     if (ledger.committed.height >= height) return this.#abort();
     // Installing discards local blocks that this node may have acknowledged. That is safe only if a committed block

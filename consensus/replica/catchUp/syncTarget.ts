@@ -17,7 +17,8 @@ import {
   type ProducerSetEnd,
   type ChainSummary,
 } from "../../sync/chainComparison.ts";
-import { hasCertificateBytes, type ProvenChain } from "../../sync/catchUpProof.ts";
+import type { TwoChains } from "../../reasonCodes.ts";
+import type { ProvenChain } from "../../sync/catchUpProof.ts";
 import type { OfferBase } from "../../sync/bulk/snapshotMessages.ts";
 import { countEntriesBelowHeight } from "../../proofs/signerTransitions.ts";
 import type { KnownCertificate } from "../../finalityTracker.ts";
@@ -85,10 +86,10 @@ interface Neighbour {
   /** Certified height that the neighbour last claimed while it was ahead. */
   claimed: number;
   /**
-   * Progress of a chain proof that arrives in pages: when it was first requested (ms), the height reached, and its
+   * Progress of a chain proof that arrives in pages: the height reached, and its
    * number of producer changes when chains were last compared.
    */
-  proof: { readonly askedAt: number; height: number; compared: number };
+  proof: { height: number; compared: number };
   /** The checkpoint above which the neighbour was last asked for a snapshot offer. */
   offerBase?: OfferBase | undefined;
 }
@@ -127,10 +128,10 @@ export class SyncTargetSelector {
   /** Whether a neighbour has proven a chain since chains were last compared. */
   #hasNewProof = false;
   /**
-   * Set while two chain proofs disagree on the block at which a producer set was replaced; `since` in ms. Proof pages
-   * below `height` may resolve this by showing that the set was in force twice.
+   * Two chains that disagree on the block at which a producer set was replaced. They outlast their neighbours' links,
+   * because an attacker may be able to close the honest one.
    */
-  #dispute: { readonly since: number; readonly height: number } | undefined;
+  #dispute: { readonly chains: readonly ChainSummary[]; readonly reason: TwoChains } | undefined;
   /** Time until which the choice of a chain waits for further proof pages, ms. */
   #pagesAwaitedUntil = Number.NEGATIVE_INFINITY;
 
@@ -174,12 +175,12 @@ export class SyncTargetSelector {
 
   /**
    * Whether no sync target is chosen yet, and a neighbour's chain proof has more pages to come, or more producer
-   * changes than fit in a snapshot offer.
+   * changes than fit in a snapshot offer, or is disputed.
    */
   get isProving(): boolean {
     if (this.#chosen !== undefined) return false;
     const isLong = (peer: PeerKey): boolean => this.getPeerChain(peer)?.checkpoints?.[1] !== undefined;
-    return this.#paging.length > 0 || this.#ahead.some(isLong);
+    return this.#dispute !== undefined || this.#paging.length > 0 || this.#ahead.some(isLong);
   }
 
   /** Whether no sync target is chosen yet, and another page of a neighbour's chain proof is expected. */
@@ -190,6 +191,11 @@ export class SyncTargetSelector {
   /** Neighbours whose next proof page may still arrive. */
   get #paging(): Neighbour[] {
     return this.#ahead.flatMap((peer) => this.#neighbours.get(peer) ?? []).filter(isProofPageAwaited);
+  }
+
+  /** The conflict for which this node chooses no chain, until a proof shows that the set was in force twice. */
+  get dispute(): TwoChains | undefined {
+    return this.#dispute?.reason;
   }
 
   get chosen(): ProvenChain | undefined {
@@ -227,7 +233,7 @@ export class SyncTargetSelector {
       asks: 0,
       askAt: Number.NEGATIVE_INFINITY,
       claimed: 0,
-      proof: createProofProgress(this.#core.now()),
+      proof: { height: 0, compared: 0 },
     });
   }
 
@@ -250,6 +256,7 @@ export class SyncTargetSelector {
       neighbour.chain = hasChange ? this.#trimAppliedProducerChanges(neighbour.chain as ProvenChain) : undefined;
     }
     this.#chosen &&= this.#trimAppliedProducerChanges(this.#chosen);
+    this.#reviewDispute();
   }
 
   /**
@@ -309,7 +316,6 @@ export class SyncTargetSelector {
     const now = this.#core.now();
     if (ahead.size === 0) {
       this.#aheadAt = Number.POSITIVE_INFINITY;
-      this.#dispute = undefined;
       if (this.#chosen !== undefined && this.#chosen.newest.height <= this.#core.ledger.committed.height)
         this.#chosen = undefined;
       return;
@@ -321,15 +327,14 @@ export class SyncTargetSelector {
       neighbour.claimed = height;
       const above = now < neighbour.askAt ? undefined : this.#findProofStartHeight(neighbour, planned);
       if (above === undefined) continue;
-      if (!hasNextProofPage(neighbour)) neighbour.proof = createProofProgress(now);
+      if (!hasNextProofPage(neighbour)) neighbour.proof = { height: 0, compared: 0 };
       else if (neighbour.asks > 0) this.#hasNewProof = true;
       neighbour.askAt = now + computeBackoffMs(PROOF_RETRY_MS, PROOF_RETRY_MAX_MS, neighbour.asks++);
       this.#transport.sendToNeighbour(peer, "bulk", encodeProofRequest(above));
     }
     if (now < this.#linkedAt + CHAIN_PROOF_WAIT_MS) this.#haveAllResponded ||= this.#hasAllResponses(isCompared);
     const isUsedUp = this.#chosen === undefined || this.#chosen.newest.height <= planned;
-    if ((this.#hasNewProof || isUsedUp || this.#dispute !== undefined) && this.#canChooseTarget())
-      this.#chooseTarget(planned);
+    if ((this.#hasNewProof || isUsedUp) && this.#canChooseTarget()) this.#chooseTarget(planned);
   }
 
   /** Returns the height from which to request a neighbour's chain proof; undefined if no request is needed. */
@@ -339,8 +344,8 @@ export class SyncTargetSelector {
     const shown = chain.newest.height;
     if (hasNextProofPage(neighbour)) return shown;
     const isUsedUp = shown <= planned && claimed > planned + this.#core.syncLimits.farBehindBlocks;
-    // Request a new proof if the last one ends below the trusted block, because such a chain is never chosen.
-    const isShort = shown < (this.#core.start.trusted?.height ?? 0) && claimed > shown;
+    // A longer proof may reach the trusted block, or settle a dispute.
+    const isShort = claimed > shown && (shown < (this.#core.start.trusted?.height ?? 0) || this.#dispute !== undefined);
     return isUsedUp || isShort ? this.#producersSince : undefined;
   }
 
@@ -372,10 +377,10 @@ export class SyncTargetSelector {
     if (chain === undefined) return false;
     const conflict = chosen && this.#findConflict(chosen, chain);
     if (chosen === undefined || conflict === undefined) return true;
-    if (conflict.kind === "changes" && this.#awaitsProofPagesBelow(findLastHandoverHeight(chosen, chain))) return false;
-    if (conflict.kind === "changes") this.#haltOnConflict(conflict, chosen, chain);
-    else if (conflict.wrong === "first") this.#dropRefutedChain(chosen, conflict.end);
-    return this.#chosen !== chosen;
+    if (conflict.kind === "outlived" && conflict.wrong === "first") this.#dropRefutedChain(chosen, conflict.end);
+    if (conflict.kind === "outlived") return this.#chosen !== chosen;
+    if (this.#trusted.isInChain(chain.newest) === true) this.#beginDispute(conflict, chosen, chain);
+    return false;
   }
 
   /**
@@ -417,11 +422,12 @@ export class SyncTargetSelector {
   }
 
   /**
-   * Whether the chosen chain, an unfinished proof or a hello message suggests a producer change that this node has
+   * Whether the chosen chain, an unfinished or disputed proof, or a hello suggests a producer change that this node has
    * missed. A hello cannot be verified, so it counts only briefly after the first connection, and until a block is
    * committed [J3].
    */
   get mayBeSuperseded(): boolean {
+    if (this.#dispute !== undefined) return true;
     const end = this.#chosen?.ends.at(-1);
     if (end !== undefined && end.height > this.#core.ledger.committed.height) return true;
     if (this.#paging.some((each) => getProvenHeight(each) > this.#core.ledger.committed.height)) return true;
@@ -511,10 +517,7 @@ export class SyncTargetSelector {
    * sync with ever higher chains.
    */
   #chooseTarget(planned: number): void {
-    const dispute = this.#dispute;
-    const isDue =
-      this.#hasNewProof ||
-      (dispute ? !this.#awaitsProofPagesBelow(dispute.height) : this.#findBestChain(planned) !== undefined);
+    const isDue = this.#hasNewProof || (this.#dispute === undefined && this.#findBestChain(planned) !== undefined);
     if (!isDue) return;
     const best = this.#dropRefutedChains() ? this.#findBestChain(planned) : undefined;
     if (best === undefined) return;
@@ -541,6 +544,7 @@ export class SyncTargetSelector {
    */
   #dropRefutedChains(): boolean {
     this.#hasNewProof = false;
+    this.#reviewDispute();
     const chains = [...(this.#chosen ? [this.#chosen] : []), ...this.#credibleChains];
     for (const [i, first] of chains.entries()) {
       for (const second of chains.slice(i + 1)) {
@@ -548,17 +552,11 @@ export class SyncTargetSelector {
         if (conflict?.kind === "outlived")
           this.#dropRefutedChain(conflict.wrong === "first" ? first : second, conflict.end);
         if (conflict?.kind !== "changes") continue;
-        this.#dispute = {
-          since: this.#dispute?.since ?? this.#core.now(),
-          height: findLastHandoverHeight(first, second),
-        };
-        if (!this.#awaitsProofPagesBelow(this.#dispute.height)) this.#haltOnConflict(conflict, first, second);
-        else if (first === this.#chosen) this.#chosen = undefined;
+        this.#beginDispute(conflict, first, second);
         return false;
       }
     }
-    this.#dispute = undefined;
-    return true;
+    return this.#dispute === undefined;
   }
 
   /**
@@ -579,31 +577,10 @@ export class SyncTargetSelector {
     const earned = this.#paging.map((each) =>
       Math.min(countProducerChanges(each), best.ends.length + PROOF_EXTRA_CHANGES_MAX),
     );
-    return this.#awaitsProofPagesUntil(earned.map((changes) => this.#choosesAt + changes * PROOF_WAIT_PER_CHANGE_MS))
-      ? undefined
-      : best;
-  }
-
-  /** Whether to keep waiting for unfinished proofs that are still below a height. */
-  #awaitsProofPagesBelow(height: number): boolean {
-    const below = this.#paging.filter((each) => getProvenHeight(each) < height);
-    // Count the wait from no later than shortly after the conflict was found, so that newly connected peers cannot
-    // prolong it [J5].
-    const latest = (this.#dispute?.since ?? Number.POSITIVE_INFINITY) + CHAIN_PROOF_WAIT_MS;
-    return this.#awaitsProofPagesUntil(
-      below.map(
-        (each) =>
-          Math.min(each.proof.askedAt, latest) +
-          CHAIN_PROOF_WAIT_MS +
-          countProducerChanges(each) * PROOF_WAIT_PER_CHANGE_MS,
-      ),
+    this.#pagesAwaitedUntil = Math.max(
+      ...earned.map((changes) => this.#choosesAt + changes * PROOF_WAIT_PER_CHANGE_MS),
     );
-  }
-
-  /** Waits for proof pages until the latest of the given times. @returns whether that time is in the future */
-  #awaitsProofPagesUntil(times: readonly number[]): boolean {
-    this.#pagesAwaitedUntil = Math.max(...times);
-    return this.#core.now() < this.#pagesAwaitedUntil;
+    return this.#core.now() < this.#pagesAwaitedUntil ? undefined : best;
   }
 
   /**
@@ -651,18 +628,16 @@ export class SyncTargetSelector {
     }
   }
 
-  /**
-   * Halts the node when one producer set has signed two conflicting producer changes. Only an operator can tell which
-   * is genuine.
-   */
-  #haltOnConflict({ first, second }: Extract<Conflict, { kind: "changes" }>, ...chains: readonly ChainSummary[]): void {
-    // Until this node reaches the operator's trusted block, it halts only if both conflicting chains contain that
-    // block.
-    if (this.#trusted.isAwaited && chains.some(({ newest }) => this.#trusted.isInChain(newest) !== true)) return;
-    this.#core.effects.halt(
-      { code: "TWO_CHAINS", first, second },
-      chains.flatMap(({ newest }) => (hasCertificateBytes(newest) ? [newest.bytes] : [])),
-    );
+  /** Stops syncing, because one producer set has two ends. Either it has forked, or a proof omits its return. */
+  #beginDispute({ first, second }: Omit<TwoChains, "code">, ...chains: readonly ChainSummary[]): void {
+    this.#chosen = undefined;
+    this.#dispute ??= { chains, reason: { code: "TWO_CHAINS", first, second } };
+  }
+
+  /** Ends the dispute if a proof or this node's own chain has settled it. */
+  #reviewDispute(): void {
+    const [first, second] = this.#dispute?.chains.map((chain) => this.#trimAppliedProducerChanges(chain)) ?? [];
+    if (!first || !second || this.#findConflict(first, second)?.kind !== "changes") this.#dispute = undefined;
   }
 
   /**
@@ -680,20 +655,8 @@ export class SyncTargetSelector {
   }
 }
 
-function createProofProgress(askedAt: number): Neighbour["proof"] {
-  return { askedAt, height: 0, compared: 0 };
-}
-
 function countProducerChanges({ chain }: Neighbour): number {
   return chain?.ends.length ?? 0;
-}
-
-/**
- * Returns the height of the last producer change in any of these chains. A proof that reaches it covers every change
- * that they may skip.
- */
-function findLastHandoverHeight(...chains: readonly ChainSummary[]): number {
-  return Math.max(...chains.map(({ ends }) => ends.at(-1)?.height ?? 0));
 }
 
 function getProvenHeight({ chain }: Neighbour): number {

@@ -31,11 +31,6 @@ export function describeHalt(halt: HaltReason): string {
     }
     case "TRUSTED_BLOCK_DIFFERS":
       return `block ${halt.height} of this chain is ${halt.own}, but the trusted one is ${halt.other}`;
-    case "TWO_CHAINS":
-      return (
-        `neighbours show two chains, and producers of this one have signed both: ${describeProducerHandover(halt.first)}; ` +
-        `${describeProducerHandover(halt.second)}. ${ASK_ADVICE}, and start this node with --trust HEIGHT:ID`
-      );
     case "FALSE_CHAIN":
       return (
         `this node has a false chain, which former producers continued after their end: block ${halt.end.height} is ` +
@@ -72,7 +67,16 @@ function formatKeyList(keys: readonly string[]): string {
 const CONNECT_ADVICE = "Connect to a node that has the blocks: --peer.";
 const FASTER_DISK_ADVICE = "Wait. If this persists, give the node a faster disk.";
 
-export const STALL_TEXTS: Readonly<Record<StallReason["code"], Explanation>> = {
+export function explainStall(stall: StallReason): Explanation {
+  if (stall.code !== "TWO_CHAINS") return STALL_TEXTS[stall.code];
+  const ends = [stall.first, stall.second].map(describeProducerHandover).join("; ");
+  return {
+    message: `neighbours show two chains, and producers of this one have signed both: ${ends}`,
+    action: `Connect to a node that is up to date: --peer. If that does not help, the chain has forked. ${ASK_ADVICE}, and start this node with --trust HEIGHT:ID.`,
+  };
+}
+
+const STALL_TEXTS: Readonly<Record<Exclude<StallReason["code"], "TWO_CHAINS">, Explanation>> = {
   TRUSTED_BLOCK_UNSEEN: {
     message: "no connected peer shows that the trusted block is in its chain",
     action: "Check the block given with --trust, or connect to a node that has it: --peer.",

@@ -44,7 +44,7 @@ class Bench {
       now: () => this.now,
       effects: {
         log: () => undefined,
-        halt: (reason, certificates) => this.halted.push({ why: describeHalt(reason), certificates }),
+        halt: (reason) => this.halted.push({ why: describeHalt(reason) }),
       },
     },
     { sendToNeighbour: (peer) => this.asked.push(peer) },
@@ -65,6 +65,9 @@ class Bench {
   look(planned = this.committed.height) {
     this.chains.refresh(this.ahead, planned, (peer) => this.ahead.has(peer) || this.level.has(peer));
     return this.chains.anchor?.height;
+  }
+  get isDisputed() {
+    return this.chains.dispute !== undefined;
   }
   pass(ms) {
     this.now += ms;
@@ -147,7 +150,7 @@ it("A node leaves a chain of former producers when a neighbour shows where they 
   expect(bench.chains.isCompatibleWithTarget(chainOf(950, 40))).toBe(true);
 });
 
-it("A node that has committed a change of the producers and not executed it halts for no proof of a later one", () => {
+it("A node that has committed a change of the producers and not executed it sees no conflict in the proof of a later one", () => {
   const bench = new Bench("early", "late");
   bench.chains.onChainProof("early", chainOf(800, 40, 60));
   bench.committed.setsAfter = "second";
@@ -166,7 +169,7 @@ it("Chains that were asked for before a change of the producers are compared wit
   expect(bench.chains.isCompatibleWithTarget(chainOf(700, 40, 60))).toBe(true);
   expect(bench.chains.hasReplacedProducers(chainOf(700, 40, 60))).toBe(false);
   expect(bench.chains.hasReplacedProducers(chainOf(50, 40))).toBe(true);
-  expect(bench.halted).toEqual([]);
+  expect(bench.isDisputed).toBe(false);
   const other = chainOf(900, 40, 60);
   expect(
     bench.chains.isCompatibleWithTarget({ ...other, ends: other.ends.map((end) => ({ ...end, id: "another block" })) }),
@@ -219,21 +222,24 @@ it("A node asks a silent neighbour again at growing intervals, and others when t
   expect(bench.asked).toContain("honest");
 });
 
-it("A node halts when one producer set has signed two changes, unless one chain has the trusted block", () => {
+it("A node waits when one producer set has signed two changes, unless one chain has the trusted block", () => {
   const ends = { right: 40, wrong: 50 };
   const bench = new Bench("a", "b");
   bench.chains.onChainProof("a", chainOf(800, ends.right));
   bench.chains.onChainProof("b", chainOf(900, ends.wrong));
   bench.pass(CHAIN_PROOF_WAIT_MS);
-  expect(bench.halted).toHaveLength(1);
-  for (const height of Object.values(ends)) expect(bench.halted[0].why).toContain(`block ${height}, signed by `);
-  expect(bench.halted[0].certificates).toHaveLength(2);
+  expect([bench.look(), bench.halted]).toEqual([undefined, []]);
+  expect(bench.chains.dispute).toMatchObject({ first: { height: ends.right }, second: { height: ends.wrong } });
+  // An attacker gains nothing by cutting the node off from the other chain.
+  bench.chains.onPeerDown("a");
+  bench.chains.onChainProof("b", chainOf(950, ends.wrong));
+  expect([bench.pass(60_000), bench.chains.mayBeSuperseded]).toEqual([undefined, true]);
   const trusting = new Bench("a", "b");
   trusting.trusted.set(800, true).set(900, false);
   trusting.chains.onChainProof("a", chainOf(800, ends.right));
   trusting.chains.onChainProof("b", chainOf(900, ends.wrong));
   expect(trusting.pass(CHAIN_PROOF_WAIT_MS)).toBe(800);
-  expect(trusting.halted).toEqual([]);
+  expect(trusting.isDisputed).toBe(false);
 });
 
 it("A snapshot's block is looked for on the chosen chain, below or above its newest block", () => {
@@ -267,9 +273,9 @@ it("A chain in which the first producers end later is forgotten once this node h
 });
 
 it.each([
-  ["halts", [], 1],
-  ["does not halt if a third neighbour shows that the set came back between them", ["honest"], 0],
-])("Two neighbours show different ends of one set: the node %s", (_, honest, halts) => {
+  ["waits", [], true],
+  ["goes on if a third neighbour shows that the set came back between them", ["honest"], false],
+])("Two neighbours show different ends of one set: the node %s", (_, honest, waits) => {
   const [first, third] = [makeConfiguration(KEYS.slice(0, 3)), makeConfiguration(KEYS.slice(2, 5))];
   const [away, back, last] = chainOf(0, 10, 20, 30).ends;
   const ends = [
@@ -282,7 +288,7 @@ it.each([
   bench.chains.onChainProof("omitting", { ...chainOf(900), ends: ends.slice(2) });
   for (const peer of honest) bench.chains.onChainProof(peer, { ...chainOf(900), ends });
   bench.pass(CHAIN_PROOF_WAIT_MS);
-  expect(bench.halted).toHaveLength(halts);
+  expect(bench.isDisputed).toBe(waits);
 });
 
 it("A chain whose next page does not come is chosen as far as it is proven, after one request", () => {
@@ -350,9 +356,9 @@ it.each([
 });
 
 it.each([
-  ["does not halt if they show that it returned", true, 0],
-  ["halts if they show no return", false, 1],
-])("One set has two ends while pages still come: the node %s", (_, returns, halts) => {
+  ["goes on if they show that it returned", true],
+  ["waits if they show no return", false],
+])("One set has two ends while pages still come: the node %s", (_, returns) => {
   const [first, third] = [makeConfiguration(KEYS.slice(0, 3)), makeConfiguration(KEYS.slice(2, 5))];
   const ends = pagesUpTo(80).ends.map((end, i) => ({ ...end, of: i === 0 ? first.hash : SECOND.hash }));
   const last = { ...ends[79], of: first.hash, next: third };
@@ -364,7 +370,7 @@ it.each([
     expect([bench.pass(1_000), bench.halted]).toEqual([undefined, []]);
   }
   bench.chains.onChainProof("honest", { ...chainOf(900), ends });
-  expect([bench.look(), bench.halted.length]).toEqual([returns ? 900 : undefined, halts]);
+  expect([bench.look(), bench.isDisputed]).toEqual([returns ? 900 : undefined, !returns]);
 });
 
 /** Makes a chain from ends such as "AB10", where A hands over to B in block 10. A final "j" marks a block of both sets. */
@@ -395,7 +401,7 @@ it("A chain of former producers does not refute an honest proof that is unfinish
   bench.chains.onChainProof("honest", parseChain("AB20j"));
   expect(bench.pass(CHAIN_PROOF_WAIT_MS)).toBeUndefined();
   bench.chains.onChainProof("honest", parseChain("AB20j BC30", 800));
-  expect([bench.look(), bench.halted.length]).toEqual([undefined, 1]);
+  expect([bench.look(), bench.isDisputed]).toEqual([undefined, true]);
 });
 
 it("Two neighbours that omit different returns of a set halt no node while an honest proof is unfinished", () => {
@@ -408,17 +414,14 @@ it("Two neighbours that omit different returns of a set halt no node while an ho
   expect([bench.look(), bench.halted]).toEqual([800, []]);
 });
 
-it.each([
-  ["the choice, once a whole proof explains two ends", "AB10 BA20 AC30", 800, false],
-  ["the halt for two ends", "AB10", undefined, true],
-])("Neighbours that link again and again do not put off %s [J5]", (_, whole, anchor, halts) => {
+it("Neighbours that link again and again do not put off the choice, once a whole proof explains two ends [J5]", () => {
   const bench = new Bench("omitting", "honest", "relinking 1");
   bench.chains.onChainProof("omitting", parseChain("AC30", 700));
   for (const peer of ["honest", "relinking 1"]) bench.chains.onChainProof(peer, parseChain("AB10"));
   bench.pass(CHAIN_PROOF_WAIT_MS);
-  bench.chains.onChainProof("honest", parseChain(whole, 800));
+  bench.chains.onChainProof("honest", parseChain("AB10 BA20 AC30", 800));
   relinkInTurns(bench, parseChain("AB10"));
-  expect([bench.chains.anchor?.height, bench.halted.length > 0]).toEqual([anchor, halts]);
+  expect(bench.chains.anchor?.height).toBe(800);
 });
 
 it("A chosen chain is refuted while two other chains wait for pages [J1]", () => {
@@ -441,4 +444,21 @@ it("A neighbour's offer begins at a checkpoint of its own proof, although the ch
     checkpoints: [{ height: 30 }, { height: 20 }],
   });
   expect([bench.pass(CHAIN_PROOF_WAIT_MS), bench.chains.expectSnapshotOffer("honest")]).toEqual([900, 20]);
+});
+
+it.each([
+  ["proof", (chains, chain) => chains.onChainProof("omitting", chain)],
+  ["snapshot offer", (chains, chain) => chains.isCompatibleWithTarget(chain)],
+])("After a %s that omits a set's return, a node waits until an honest neighbour has caught up", (_, show) => {
+  const bench = new Bench("omitting");
+  bench.link("honest", 15);
+  bench.chains.onChainProof("honest", parseChain("AB10", 15));
+  expect(bench.pass(CHAIN_PROOF_WAIT_MS)).toBe(15);
+  show(bench.chains, parseChain("AC30", 700));
+  expect([bench.pass(60_000), bench.isDisputed, bench.halted]).toEqual([undefined, true, []]);
+  bench.ahead.set("honest", 800);
+  bench.look();
+  expect(bench.chains.awaitsProof("honest")).toBe(true);
+  bench.chains.onChainProof("honest", parseChain("AB10 BA20 AC30", 800));
+  expect([bench.look(), bench.isDisputed]).toEqual([800, false]);
 });

@@ -4,10 +4,12 @@
  */
 import { describe, expect, it } from "vitest";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
-import { decodePayload, encodeCertificatePayload } from "../../../../consensus/messages.ts";
+import { decodePayload, encodeCertificatePayload, encodeProofResponse } from "../../../../consensus/messages.ts";
 import type { TrustedRef } from "../../../../consensus/replica/replicaOptions.ts";
 import type { Input } from "../../../../consensus/replica/types.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
+import { explainStall } from "../../../../src/node/health/reasonTexts.ts";
+import { decodeFramePayload } from "../../../../tools/sim/byzantine/messageBehaviours.ts";
 import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster, createByzantineToolkit, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -121,21 +123,17 @@ describe("a new node that is shown two chains", () => {
     expect(caughtUp()).toBe(true);
   });
 
-  it("It halts and reports both changes when the first producers have signed a change in each chain", () => {
+  it("It waits and reports both changes when the first producers have signed a change in each chain", () => {
     const { cluster, other } = twoChains({ bothChange: true });
     cluster.start(NEWCOMER);
     const key = (index) => cluster.node(index).key.slice(0, 16);
     const four = [0, 1, 2, 3].map(key).join(", ");
     const two = [FORMER, SECOND].map(key).join(", ");
-    let why = "";
-    try {
-      other.advance(20_000);
-    } catch (error) {
-      why = error.message;
-    }
+    other.advance(8_000);
+    const { message: why, action } = explainStall(cluster.status(NEWCOMER).sync.stall);
     expect(why).toMatch(new RegExp(`block \\d+ [0-9a-f]{64}, signed by ${key(FORMER)}, makes ${four} the producers`));
     expect(why).toMatch(new RegExp(`block \\d+ [0-9a-f]{64}, signed by ${key(FORMER)}, makes ${two} the producers`));
-    expect(why).toContain("--trust HEIGHT:ID");
+    expect(action).toContain("--trust HEIGHT:ID");
     expect(cluster.height(NEWCOMER)).toBe(0);
   });
 
@@ -149,6 +147,34 @@ describe("a new node that is shown two chains", () => {
     expect(caughtUp()).toBe(true);
   });
 });
+
+it.each(["raft", "bft"])(
+  "%s: A neighbour that omits a set's return holds a new node only until an honest one comes",
+  (engine) => {
+    const [lagging, omitting] = [2, 3];
+    const cluster = Cluster.open(1, { engine, followers: 4, changes: "proposed", syncLimits: LIMITS });
+    cluster.crash(NEWCOMER);
+    cluster.changeProducers(0, [1]);
+    cluster.growChain(1, 10);
+    cluster.awaitConvergence();
+    cluster.crash(lagging);
+    cluster.changeProducers(1, [0]);
+    cluster.changeProducers(0, [0, 1]);
+    cluster.growChain(0, 10);
+    const toolkit = createByzantineToolkit(cluster, omitting);
+    cluster.interceptFrames(omitting, (lane, parts) => {
+      const payload = lane === "bulk" ? decodeFramePayload(toolkit, parts) : undefined;
+      return [payload?.kind === "proofResponse" ? [parts[0], encodeProofResponse(payload.steps.slice(-2))] : parts];
+    });
+    cluster.part([lagging], [0, 1, omitting]);
+    cluster.part([NEWCOMER], [0, 1]);
+    cluster.startAll();
+    cluster.advance(10_000);
+    expect(cluster.status(NEWCOMER)).toMatchObject({ head: { height: 0 }, sync: { stall: { code: "TWO_CHAINS" } } });
+    cluster.join([NEWCOMER], [0]);
+    cluster.runUntil("it has caught up", () => cluster.height(NEWCOMER) === cluster.height(0), 30_000);
+  },
+);
 
 // A BFT producer that lost its disk. Producers 0 to 3 were replaced by 2, 4, 5 and 6, and producer 2 starts from
 // nothing. An attacker with the keys of 0, 1 and 3 shows it the chain that these have continued. No present producer
