@@ -122,19 +122,8 @@ function chargePayer(
   kind: TransactionWork["kind"],
   height?: number,
 ): void {
-  const work = {
-    steps: steps + computeFee(entry.bytes),
-    kind,
-    weight: computeCostMultiplier(core, entry.payer, kind),
-  };
-  core.mempool.shares.charge(entry, work, height);
-}
-
-function computeCostMultiplier(core: Core, payer: string, kind: TransactionWork["kind"]): number {
-  const weight = isAnonymousOnPrivateChain(core, payer) ? ANONYMOUS_WEIGHT : 1;
-  if (kind === "quick" || core.getEngineAdapter().trustsProducers) return weight;
-  // Under BFT a member's slow transactions run only while it leads, so divide their cost by the number of producers.
-  return payer === core.start.self ? 1 / core.ledger.head.setsAfter.members.length : weight;
+  const weight = isAnonymousOnPrivateChain(core, entry.payer) ? ANONYMOUS_WEIGHT : 1;
+  core.mempool.shares.charge(entry, { steps: steps + computeFee(entry.bytes), kind, weight }, height);
 }
 
 /** Reads the application's count of steps. For code without a meter, converts the time of the replica's step. */
