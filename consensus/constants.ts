@@ -8,10 +8,7 @@ export interface ConsensusSettings {
   readonly heartbeatMs: number;
   /** Minimum election timeout, ms. Each timeout is drawn at random, up to (1 + electionSpread) times the minimum. */
   readonly electionTimeoutMs: number;
-  /**
-   * BFT: time without progress after which the leader is suspected, and also the working time for which one producer
-   * leads, ms.
-   */
+  /** BFT: time of work in a leader's turn, or half of it for metered code, ms. The voters' deadline follows from it. */
   readonly viewTimeoutMs: number;
   /** BFT: a leader ends its view early after producing this many blocks, or after working for this many ms. */
   readonly tenureBlocks: number;
