@@ -54,12 +54,8 @@ export const CONSENSUS_DEFAULTS: ConsensusSettings = {
 export const TIMEOUT_GROWTH = 1.5;
 export const TIMEOUT_GROWTH_MAX = 8;
 
-/**
- * Minimum and maximum number of election timeouts after which a leader steps down if no majority answers. The timeout
- * grows when answers are late.
- */
+/** Least number of election timeouts after which a leader steps down if no majority answers. */
 export const LEADER_SILENCE_TIMEOUTS = 2;
-export const LEADER_SILENCE_TIMEOUTS_MAX = 10;
 
 /**
  * An idle leader sends only every third heartbeat, but at least one per election timeout. It counts as idle
@@ -75,7 +71,7 @@ export function computeIdleHeartbeatExtraMs({ heartbeatMs, electionTimeoutMs }: 
   return Math.max(0, Math.min(IDLE_HEARTBEATS * heartbeatMs, electionTimeoutMs) - heartbeatMs);
 }
 
-/** Number of election timeouts after which a leader steps down if none of its blocks is committed. */
+/** Least number of election timeouts after which a leader steps down if none of its blocks is committed. */
 export const LEADER_STALL_TIMEOUTS = 20;
 
 /** Minimum time between two heartbeat rounds for linearizable reads, ms. Many reads share one round. */

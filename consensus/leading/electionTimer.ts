@@ -16,6 +16,8 @@ import { AdaptiveTimeout } from "./adaptiveTimeout.ts";
  * write.
  */
 const RETRY_MIN_MS = 20;
+/** Quick attempts end after this many views without a leader, because the links may be too slow for them. */
+const QUICK_VIEWS_MAX = 3;
 
 /**
  * Factor by which the first election timeout after a start is lengthened, because other producers may be starting, too.
@@ -49,6 +51,8 @@ export class ElectionTimer {
    * faster.
    */
   #isLeaderLost = false;
+  /** Number of views that this producer has entered since a leader's last message. */
+  #leaderlessViews = 0;
   /** True if the next attempt is the first one after the link to the leader broke. */
   #isFirstAttempt = false;
 
@@ -77,9 +81,11 @@ export class ElectionTimer {
     return this.#patience.ms + this.#idleMs;
   }
 
-  /** See {@link AdaptiveTimeout.onEventLoopStall}. */
+  /** Lengthens the running timeout, too, because the leader's messages have waited while this node was blocked. */
   onEventLoopStall(ms: number): void {
+    const beforeMs = this.#patience.ms;
     this.#patience.onEventLoopStall(ms);
+    if (!this.#isLeaderLost) this.#at += this.#patience.ms - beforeMs;
   }
 
   /**
@@ -89,11 +95,15 @@ export class ElectionTimer {
    */
   reset(isAttempt = false): void {
     const { electionTimeoutMs, electionSpread, brokenLinkJitterMs } = this.#host.settings;
-    const grown = this.#isLeaderLost
-      ? Math.min(electionTimeoutMs, Math.max(RETRY_MIN_MS, 2 * brokenLinkJitterMs) * this.#growth)
-      : (isAttempt ? Math.min(this.maxSilenceMs, this.#attemptMaxMs) : this.maxSilenceMs) * this.#growth;
+    const usualMs = (isAttempt ? Math.min(this.maxSilenceMs, this.#attemptMaxMs) : this.maxSilenceMs) * this.#growth;
+    const quickMs = Math.min(electionTimeoutMs, Math.max(RETRY_MIN_MS, 2 * brokenLinkJitterMs) * this.#growth);
+    const grown = this.#isLeaderLost && this.#leaderlessViews <= QUICK_VIEWS_MAX ? quickMs : usualMs;
     this.#at = this.#host.now() + grown * (1 + electionSpread * this.#host.random());
     this.#isFirstAttempt = false;
+  }
+
+  onViewEntered(): void {
+    this.#leaderlessViews++;
   }
 
   /** Lengthens the timeout after a failed attempt. */
@@ -113,6 +123,7 @@ export class ElectionTimer {
     this.#idleMs =
       now < this.#lastActivityAt + IDLE_EXPECTED_AFTER_MS ? 0 : computeIdleHeartbeatExtraMs(this.#host.settings);
     this.#growth = 1;
+    this.#leaderlessViews = 0;
     this.#isLeaderLost = false;
   }
 

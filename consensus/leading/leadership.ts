@@ -3,9 +3,7 @@ import { invariant } from "../../base/invariant.ts";
 import type { BlockNode } from "../../chain/forkDatabase.ts";
 import type { EarlyVoteCounts } from "../earlyVotes.ts";
 import type { EngineHost, EngineLeadership, NextBlock } from "../engine.ts";
-import { LEADER_SILENCE_TIMEOUTS, LEADER_SILENCE_TIMEOUTS_MAX } from "../constants.ts";
-import { AdaptiveTimeout } from "./adaptiveTimeout.ts";
-import { LeaderTerm, type LeaderTermHooks } from "./leaderTerm.ts";
+import { createLeaderTimeouts, LeaderTerm, type LeaderTermHooks, type LeaderTimeouts } from "./leaderTerm.ts";
 
 export class Leadership implements EngineLeadership {
   readonly #host: EngineHost;
@@ -13,21 +11,12 @@ export class Leadership implements EngineLeadership {
   /** View whose leadership this node transfers to another producer. */
   #viewTransferred: number | undefined;
   #isLeaving = false;
-  /**
-   * The check-quorum timeout. Its adapted value carries over to later terms, because a busy machine would otherwise end
-   * the next term, too.
-   */
-  readonly #checkQuorumTimeout: AdaptiveTimeout;
+  /** The timeouts carry over to later terms, because a slow machine or link would otherwise end those, too. */
+  readonly #timeouts: LeaderTimeouts;
 
   constructor(host: EngineHost) {
     this.#host = host;
-    const { electionTimeoutMs } = host.settings;
-    this.#checkQuorumTimeout = new AdaptiveTimeout({
-      minMs: LEADER_SILENCE_TIMEOUTS * electionTimeoutMs,
-      maxMs: LEADER_SILENCE_TIMEOUTS_MAX * electionTimeoutMs,
-      silences: 2,
-      fade: 0.999,
-    });
+    this.#timeouts = createLeaderTimeouts(host.settings.electionTimeoutMs);
   }
 
   /** The current term; undefined while this node does not lead. */
@@ -40,20 +29,22 @@ export class Leadership implements EngineLeadership {
     return this.#isLeaving;
   }
 
-  beginTerm(hooks: LeaderTermHooks): void {
+  /** @param electionMs time that a majority took to answer in the election */
+  beginTerm(hooks: LeaderTermHooks, electionMs = 0): void {
     invariant(this.#term === undefined, "a producer leads one view at a time", { view: hooks.view });
     this.#host.log("info", "leads", { view: hooks.view });
     const transferFailed = (): void => {
       this.#viewTransferred = undefined;
       hooks.onTransferFailed?.();
     };
-    this.#term = new LeaderTerm(this.#host, { ...hooks, onTransferFailed: transferFailed }, this.#checkQuorumTimeout);
+    this.#timeouts.quorum.onMessageGap(electionMs);
+    this.#term = new LeaderTerm(this.#host, { ...hooks, onTransferFailed: transferFailed }, this.#timeouts);
     this.#term.sendHeartbeat();
   }
 
   /** See {@link Engine.onEventLoopStall}. */
   onEventLoopStall(ms: number): void {
-    this.#checkQuorumTimeout.onEventLoopStall(ms);
+    this.#timeouts.quorum.onEventLoopStall(ms);
     this.#term?.onEventLoopStall(ms);
   }
 

@@ -46,6 +46,16 @@ it("The election timeout grows up to a limit while heartbeats are late, and shri
   expect(heardEvery(...inTime, 250, ...inTime)).toBe(timeout);
 });
 
+it("One long step raises the running timeout to 10 s, and further ones raise it without a limit", () => {
+  const { timer, hear } = makeTimer();
+  timer.onLeaderActivity();
+  const raise = (): number => (timer.onEventLoopStall(100_000), timer.at);
+  expect([raise(), raise(), raise()]).toEqual([10_000, 100_000, 300_000]);
+  // The heartbeats that have waited meanwhile arrive at once.
+  hear(...Array.from({ length: 1_000 }, () => 0));
+  expect(timer.maxSilenceMs).toBe(300_000);
+});
+
 it("An idle leader may be silent for longer, until it is asked for something [S15]", () => {
   const { timer, hear } = makeTimer();
   const idleMs = computeIdleHeartbeatExtraMs(CONSENSUS_DEFAULTS);

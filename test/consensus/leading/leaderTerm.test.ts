@@ -5,16 +5,14 @@ import { isMember } from "../../../chain/producers/producerSets.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { CONSENSUS_DEFAULTS, LEADER_STALL_TIMEOUTS } from "../../../consensus/constants.ts";
 import type { EngineHost } from "../../../consensus/engine.ts";
-import { AdaptiveTimeout } from "../../../consensus/leading/adaptiveTimeout.ts";
-import { LeaderTerm } from "../../../consensus/leading/leaderTerm.ts";
+import { createLeaderTimeouts, LeaderTerm } from "../../../consensus/leading/leaderTerm.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
 import { fakeSignature, KEYS, makeTransaction, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const [SELF] = KEYS as [string];
 
 const { electionTimeoutMs } = CONSENSUS_DEFAULTS;
-const patience = () =>
-  new AdaptiveTimeout({ minMs: 2 * electionTimeoutMs, maxMs: 10 * electionTimeoutMs, silences: 2, fade: 0.999 });
+const patience = () => createLeaderTimeouts(electionTimeoutMs);
 
 /**
  * Chain in which SELF has replaced a set of three producers. The head ends the change and was certified by both sets.
@@ -88,3 +86,19 @@ it("A leader continues when everything is committed, however long chain.db takes
   expect(pass()).toBeUndefined();
   expect(ledger.oldest.height).toBe(0);
 });
+
+it.each(["no quorum answers", "own blocks do not become irreversible"])(
+  "Each term that ends because %s lasts about twice as long as the one before",
+  (why) => {
+    let now = 0;
+    const host = { ...OWN, settings: CONSENSUS_DEFAULTS, ledger: chainOf([0]), now: () => now };
+    const timeouts = patience();
+    const lengths = Array.from({ length: 5 }, () => {
+      const [began, term] = [now, new LeaderTerm(host, { view: 1, sendHeartbeat: () => undefined }, timeouts)];
+      for (; term.tick() === undefined; now += CONSENSUS_DEFAULTS.heartbeatMs)
+        if (why !== "no quorum answers") for (const key of KEYS) term.onHeartbeatReply(key, term.sendHeartbeat());
+      return now - began;
+    });
+    expect(lengths.slice(1).map((ms, i) => Math.round(ms / lengths[i]))).toEqual([2, 2, 2, 2]);
+  },
+);
