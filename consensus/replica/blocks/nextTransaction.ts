@@ -64,11 +64,13 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
   const ended = readMeter(core);
   const kind = isSlow() ? "slow" : "quick";
   if (pushed?.ok === true) {
-    // Execution beyond one time slice is charged twice, because it also delays every other producer's votes.
+    // Execution beyond one time slice is charged twice, because it also delays every other producer's votes. A
+    // lasting leader would then idle for so long after a slow transaction that the member's next one could expire.
+    const isOnce = kind === "slow" && core.getEngineAdapter().trustsProducers;
     chargePayer(
       core,
       entry,
-      ended - began + Math.max(0, ended - checked - STEP_BUDGET_MS * STEPS_PER_MS),
+      ended - began + (isOnce ? 0 : Math.max(0, ended - checked - STEP_BUDGET_MS * STEPS_PER_MS)),
       kind,
       block.parent.height + 1,
     );
