@@ -85,6 +85,9 @@ export const DEEP_LOADING_RULES = 7;
 /** First rules version in which a repeating call makes up only for runs that were missed after it was scheduled [Q9]. */
 export const MISSED_RUN_RULES = 8;
 
+/** From this version, a reminder names transactions by their ids. */
+export const REMINDER_RULES = 8;
+
 /** First rules version in which raising or removing a cap resumes the calls that it has held back [M3]. */
 export const CAP_RESUME_RULES = 8;
 

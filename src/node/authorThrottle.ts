@@ -1,6 +1,6 @@
 /**
  * Throttles submissions by author, so that no author holds up another. Each author has a bounded number of transactions
- * in the signature checks, and a cooldown after refusals, so that a retry loop takes little of the node's time. Authors
+ * in the signature checks, where refused ones keep counting for a while, so that a retry loop takes little of the node's time. Authors
  * are not verified yet, and unsigned transactions count as one author's.
  */
 import { addCount } from "../../base/counts.ts";
@@ -8,14 +8,10 @@ import { readAuthor } from "../../chain/block/transaction.ts";
 
 /** Once an author has this many transactions in flight to the replica, the author's next submission waits. */
 export const IN_FLIGHT_MAX = 500;
-/**
- * Cooldown added per refused submission, transaction, byte and signature, ms. Each is many times the CPU time spent.
- */
-const COOLDOWN_MS = { submission: 5, transaction: 0.1, byte: 0.000_05, signature: 0.5 };
-/** Cooldown allowance, so that occasional refusals cause no delay; then the minimum and maximum cooldown. All in ms. */
-const WAIVED_COOLDOWN_MS = 100;
-const COOLDOWN_MIN_MS = 20;
-const COOLDOWN_MAX_MS = 500;
+/** Time for which refused transactions keep counting, ms. */
+const REFUSAL_MS = 100;
+/** Number of transactions that a refusal counts as at least, because a request costs as much as that many. */
+const REFUSAL_COUNT_MIN = 25;
 
 interface QueuedSubmission {
   /** Number of transactions by author. */
@@ -28,10 +24,6 @@ export class AuthorThrottle {
   #waiting: QueuedSubmission[] = [];
   readonly #waitingAuthors = new Set<string>();
   readonly #passed = new Map<string, number>();
-  readonly #resting = new Set<string>();
-  /** Time at which the accumulated cooldown ends, ms. All authors share it, so that using many keys gains nothing. */
-  #cooldownEndsAt = 0;
-  #timer: NodeJS.Timeout | undefined;
   #isScheduled = false;
   #isStopped = false;
 
@@ -45,41 +37,19 @@ export class AuthorThrottle {
    * limits bound the queue. The caller calls `leave` when the replica has answered; further calls are ignored.
    */
   acquire(transactions: readonly Uint8Array[], pass: QueuedSubmission["onAdmitted"]): void {
-    const counts = new Map<string, number>();
-    for (const bytes of transactions) addCount(counts, readAuthor(bytes), 1);
-    this.#admitOrQueue({ counts, onAdmitted: pass });
+    this.#admitOrQueue({ counts: countByAuthor(transactions), onAdmitted: pass });
   }
 
-  /**
-   * Adds a cooldown for the authors of transactions that were refused because the mempool was full.
-   * @param wereChecked whether their signatures were checked
-   */
-  onMempoolFull(transactions: readonly Uint8Array[], wereChecked: boolean): void {
-    const now = performance.now();
-    const authors = transactions.map(readAuthor);
-    const checks = wereChecked ? authors.filter((author) => author !== "").length : 0;
-    const ms = transactions.reduce((sum, { length }) => sum + COOLDOWN_MS.transaction + length * COOLDOWN_MS.byte, 0);
-    const paidAt =
-      Math.max(this.#cooldownEndsAt, now - WAIVED_COOLDOWN_MS) +
-      COOLDOWN_MS.submission +
-      ms +
-      checks * COOLDOWN_MS.signature;
-    this.#cooldownEndsAt = Math.min(paidAt, now + COOLDOWN_MAX_MS);
-    if (this.#cooldownEndsAt <= now || this.#isStopped) return;
-    for (const author of authors) this.#resting.add(author);
-    this.#timer ??= setTimeout(() => this.#endCooldown(), this.#cooldownEndsAt - now + COOLDOWN_MIN_MS);
+  /** Reports transactions that were refused because the mempool was full. */
+  onMempoolFull(transactions: readonly Uint8Array[]): void {
+    const counts = countByAuthor(transactions);
+    for (const [author, count] of counts) counts.set(author, Math.max(count, REFUSAL_COUNT_MIN));
+    setTimeout(this.#occupy(counts), REFUSAL_MS).unref();
   }
 
   /** Releases all waiting submissions, and stops throttling. */
   stop(): void {
     this.#isStopped = true;
-    clearTimeout(this.#timer);
-    this.#processQueue();
-  }
-
-  #endCooldown(): void {
-    this.#timer = undefined;
-    this.#resting.clear();
     this.#processQueue();
   }
 
@@ -89,17 +59,16 @@ export class AuthorThrottle {
       for (const author of counts.keys()) this.#waitingAuthors.add(author);
       return void this.#waiting.push(submission);
     }
-    for (const [author, count] of counts) addCount(this.#passed, author, count);
-    pass(this.#createReleaseCallback(counts));
+    pass(this.#occupy(counts));
   }
 
   #mustWait(author: string): boolean {
-    return (
-      this.#waitingAuthors.has(author) || this.#resting.has(author) || (this.#passed.get(author) ?? 0) >= IN_FLIGHT_MAX
-    );
+    return this.#waitingAuthors.has(author) || (this.#passed.get(author) ?? 0) >= IN_FLIGHT_MAX;
   }
 
-  #createReleaseCallback(counts: QueuedSubmission["counts"]): () => void {
+  /** Counts transactions as in flight, until the result is called. */
+  #occupy(counts: QueuedSubmission["counts"]): () => void {
+    for (const [author, count] of counts) addCount(this.#passed, author, count);
     let hasLeft = false;
     return () => {
       if (hasLeft) return;
@@ -118,4 +87,10 @@ export class AuthorThrottle {
     this.#waitingAuthors.clear();
     for (const submission of waiting) this.#admitOrQueue(submission);
   }
+}
+
+function countByAuthor(transactions: readonly Uint8Array[]): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const bytes of transactions) addCount(counts, readAuthor(bytes), 1);
+  return counts;
 }

@@ -46,7 +46,7 @@ function makeBusyNode(room: number, instead: (asked: Asked) => ReturnType<Handle
     client.submit({ add: { n } } as never, { ...signAs(author), ...options });
   const submitMany = (all: readonly number[]) =>
     client.submitMany(all.map((n) => ({ add: { n } })) as never, signAs("a"));
-  return { nodes, seen, submit, submitMany };
+  return { nodes, client, signAs, seen, submit, submitMany };
 }
 
 const countTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
@@ -132,4 +132,16 @@ test("An author does not wait behind the backlog of another", { tags: ["slow"] }
   const backlog = countTo(3_000).map((n) => submit(n));
   await nodes.run(Promise.all([...backlog, ...countTo(5).map((n) => submit(9_000 + n, {}, "b"))]));
   expect(seen.executed.indexOf(9_004)).toBeLessThan(1_500);
+});
+
+test("Quick calls open no window for the signed calls of another operation", async () => {
+  let isFull = false;
+  const { nodes, client, signAs, seen, submitMany } = makeBusyNode(1_000, () =>
+    isFull ? failure(429, "MEMPOOL_FULL") : undefined,
+  );
+  await nodes.run(submitMany(countTo(300)));
+  isFull = true;
+  const heavy = countTo(100).map((n) => ({ sum: { n: 1_000 + n } }));
+  await nodes.run(client.submitMany(heavy as never, { ...signAs("a"), timeoutMs: 1_000 }));
+  expect(seen.signatures).toBe(300 + 32);
 });

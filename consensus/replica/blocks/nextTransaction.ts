@@ -25,16 +25,18 @@ const ANONYMOUS_WEIGHT = 3;
  * - `passed`: the transaction was skipped, and another may follow.
  * - `full`: the block accepts no more transactions.
  * - `crowded`: the duplicate window is full at this block's time.
+ * - `tooLarge`: the next transaction has more than `bytesMax`.
  * - `aborted`: an exception has ended the block.
  */
-type SkipReason = "passed" | "full" | "crowded" | "aborted";
+type SkipReason = "passed" | "full" | "crowded" | "tooLarge" | "aborted";
 
 /** @returns the transaction that has entered the block, or why none has */
-export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry | SkipReason {
+export function pushNextTransaction(core: Core, block: BlockBuilder, bytesMax = Infinity): PoolEntry | SkipReason {
   const { mempool, ledger } = core;
   const grant = mempool.selectNext();
   if (grant === undefined) return "full";
   const { entry } = grant;
+  if (entry.bytes.length > bytesMax) return "tooLarge";
   const stopped = grant.mayBeSlow ? "tooLong" : "stopped";
   const isStoppable = grant.stepsMax < CALL_STEPS_MAX && core.start.application.usedSteps !== undefined;
   const stepsMax = isStoppable ? grant.stepsMax : undefined;

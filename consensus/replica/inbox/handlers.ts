@@ -170,6 +170,7 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
       for (const voucher of vouchers) found.claims.push(toVoucherSignatureClaim(chainId, voucher));
       return { ...found, isStillDuplicate: () => findClaims().claims.length === 0, take };
     },
+    transactionIds: ({ ids }) => ({ claims: [], take: (source) => parts.reminders.onTransactionIds(source, ids) }),
     readIndex: ({ number }) => ({ claims: [], take: (source) => reads.onReadIndexRequest(source, number) }),
     // The reply is signed and identifies its recipient, so it may arrive by any route.
     readIndexReply({ kind, answer: { reader, number, height }, claim }, { source }) {

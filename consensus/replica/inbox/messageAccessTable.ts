@@ -94,6 +94,7 @@ export const ACCESS_RULES: Readonly<Record<MessageKind, AccessRule>> = {
   // Only a leader needs forwarded transactions. Others can ignore them, because the sender resends them to the next
   // leader.
   transactionForward: { from: ALL_SENDERS, while: LEADER_ONLY, by: "routes" },
+  transactionIds: { from: ALL_SENDERS, while: RUNNING_STATUSES, by: "link" },
   readIndex: { from: ALL_SENDERS, while: LEADER_ONLY, by: "routes" },
   // A read index reply counts if it comes from the leader that was asked, even if that node has stepped down since.
   readIndexReply: { from: PRODUCERS, while: RUNNING_STATUSES, by: "routes" },

@@ -63,22 +63,19 @@ export class MempoolRecheck {
    * Sets aside waiting transactions that the application rejects. The leader drops them, so under BFT they must not
    * count as pending work. One valid transaction is enough to justify a block, so checking stops at the first valid
    * one.
-   * @returns the transactions that were set aside
    */
-  recheckPending(): PoolEntry[] {
+  recheckPending(): void {
     const { mempool, start, ledger, stepTime } = this.#core;
-    const refused: PoolEntry[] = [];
-    if (mempool.pendingCount === 0 || start.application.screen === undefined) return refused;
+    let refused = 0;
+    if (mempool.pendingCount === 0 || start.application.screen === undefined) return;
     // Skip the check while blocks above the head execute. It would read their state, and a rejection would persist even
     // if they were undone.
-    if (!ledger.isIdle) return refused;
+    if (!ledger.isIdle) return;
     do {
       const first = mempool.firstPending;
       if (first === undefined || !this.#isRefused(first)) break;
       mempool.markRefused(first);
-      refused.push(first);
-    } while (refused.length < REFUSALS_PER_STEP_MAX && !stepTime.isLong());
-    return refused;
+    } while (++refused < REFUSALS_PER_STEP_MAX && !stepTime.isLong());
   }
 
   #isRefused(entry: PoolEntry): boolean {

@@ -1,5 +1,5 @@
 /** Estimates a transaction's execution steps from earlier transactions that began with the same operation. */
-import { toBinaryString } from "../../../base/bytes.ts";
+import { classifyPayload } from "../../../chain/execution/cost.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 
 /**
@@ -10,8 +10,6 @@ const DEFAULT_ESTIMATE = { steps: 250_000, stepsAByte: 1_500 };
 /** Maximum number of tracked operations, and the weight of the newest sample in their moving averages. */
 const OPERATIONS_MAX = 1_024;
 const NEW_SAMPLE_WEIGHT = 1 / 8;
-const NAME_BYTES = 64;
-const COLON = 0x3a;
 
 export class TransactionCostEstimator {
   readonly #averages = new Map<string, number>();
@@ -22,23 +20,17 @@ export class TransactionCostEstimator {
       CALL_STEPS_MAX,
       Math.max(DEFAULT_ESTIMATE.steps, DEFAULT_ESTIMATE.stepsAByte * payload.length),
     );
-    return Math.ceil(this.#averages.get(toEstimateKey(payload)) ?? untried);
+    return Math.ceil(this.#averages.get(classifyPayload(payload)) ?? untried);
   }
 
   hasNoSamples(payload: Uint8Array): boolean {
-    return !this.#averages.has(toEstimateKey(payload));
+    return !this.#averages.has(classifyPayload(payload));
   }
 
   addSample(payload: Uint8Array, steps: number): void {
-    const kind = toEstimateKey(payload);
+    const kind = classifyPayload(payload);
     const before = this.#averages.get(kind) ?? steps;
     this.#averages.set(kind, before + NEW_SAMPLE_WEIGHT * (steps - before));
     if (this.#averages.size > OPERATIONS_MAX) this.#averages.delete(this.#averages.keys().next().value as string);
   }
-}
-
-/** Returns the key for a payload's estimate: the name of its first operation in JSON, and its size class. */
-function toEstimateKey(payload: Uint8Array): string {
-  const start = payload.subarray(0, NAME_BYTES);
-  return toBinaryString(start.subarray(0, start.indexOf(COLON) + 1)) + Math.clz32(payload.length);
 }

@@ -5,7 +5,7 @@
 import { ClientError, formatShortMessage } from "../errors.ts";
 import type { ChainIdentityCache } from "../chainIdentity.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
-import { type Draft, type DraftOptions, computeExpiry, withExpiry } from "./unsentTransaction.ts";
+import { type Draft, type DraftOptions, classifyDraft, computeExpiry, withExpiry } from "./unsentTransaction.ts";
 import type { Outcome, Unknown, WaitFor } from "./outcome.ts";
 import { REQUEST_BYTES, REQUEST_TRANSACTIONS, RequestBatcher } from "./requestBatcher.ts";
 import { type QueuedItem, SendWindow } from "./sendWindow.ts";
@@ -120,9 +120,11 @@ export class Outbox {
       const entries = drafts.map((draft): Entry => ({
         call,
         draft,
-        author: draft.author,
+        flow: draft.author,
+        kind: classifyDraft(draft),
+        slot: undefined,
         bytes: computeFramedSize(draft.transaction),
-        number: this.#count++,
+        rank: this.#count++,
         transaction: draft.transaction,
         owner: undefined,
         isSealed: false,
@@ -170,7 +172,6 @@ export class Outbox {
     const { call } = entries[0] as Entry;
     const { wait = "irreversible", signal, drafting } = call.options;
     const deadline = this.#computeDeadline(call);
-    const sentAt = this.#caller.platform.now();
     try {
       if (drafting === undefined) for (const entry of entries) this.#refreshExpiry(entry);
       else await this.#signTransactions(entries, drafting, deadline);
@@ -178,12 +179,12 @@ export class Outbox {
       call.failure = { error };
       for (const entry of entries) {
         entry.settled = { status: "dropped", id: entry.transaction.id, error };
-        this.#onTransactionSettled(entry, sentAt);
+        this.#onTransactionSettled(entry);
       }
       return;
     }
     void new Submission<Entry>({ wait, deadline, signal }, this.#caller, this.#requests, {
-      onSettled: (entry) => this.#onTransactionSettled(entry, sentAt),
+      onSettled: (entry) => this.#onTransactionSettled(entry),
       onNodeFull: (entry, retryAt) => this.#window.requeue(entry, retryAt),
       requeueWithNewExpiry: (entry) => this.#requeueWithNewExpiry(entry),
       onWritesPausedByMigration: () => {
@@ -240,14 +241,14 @@ export class Outbox {
     return true;
   }
 
-  #onTransactionSettled(entry: Entry, sentAt: number): void {
+  #onTransactionSettled(entry: Entry): void {
     const { call } = entry;
     const settled = entry.settled as SubmissionResult;
     const isCertain = !UNCERTAIN_STATUSES.has(settled.status);
     if (isCertain) this.#progressAt = this.#caller.platform.now();
     if (settled.status === "irreversible" && settled.chainId === undefined)
       this.#caller.recordWriteHeight(settled.height);
-    this.#window.finish(entry, isCertain ? this.#progressAt - sentAt : undefined);
+    this.#window.finish(entry, isCertain);
     if (--call.open === 0) call.resolve();
   }
 }

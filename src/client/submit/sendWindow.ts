@@ -1,28 +1,28 @@
 /**
- * Flow control for a client's transactions. A window limits how many are in flight, and the rest wait unsigned. The
- * window grows with each outcome, and shrinks with each refusal by a full node. Authors are served round-robin, each in
+ * Flow control for a client's transactions. A window limits how many are in flight, and the rest wait unsigned. Each
+ * kind of transaction has its own, so that quick calls open none for heavy ones. Authors are served round-robin, each in
  * order.
  */
 import { addCount } from "../../../base/counts.ts";
+import { FairQueue } from "../../../base/fairQueue.ts";
+import { type Flight, FlowWindow } from "../../../base/flowWindow.ts";
+import { RecentMap } from "../../../base/recentMap.ts";
 import type { Platform } from "../request/platform.ts";
 import { REQUEST_TRANSACTIONS } from "./requestBatcher.ts";
 
 /**
- * Minimum, initial and maximum number of transactions in flight. The maximum allows 50,000 transactions a second at a
- * latency of 0.3 s.
+ * Limits of a window, in transactions. The maximum allows 50,000 a second at a latency of 0.3 s, and the target is a
+ * node's.
  */
-const WINDOW_SIZES = { least: 16, first: 2 * REQUEST_TRANSACTIONS, most: 16_000 };
+const LIMITS = { min: 16, first: 2 * REQUEST_TRANSACTIONS, max: 16_000, targetMs: 5_000, growthMax: 2 };
 /**
  * Initial in-flight limit for signed transactions. It is small because their expiry cannot be renewed, so even a slow
  * chain must finish them in time.
  */
 const INITIAL_SIGNED_WINDOW = 32;
 const WINDOW_BYTES = 32 * 1024 * 1024;
-/**
- * Growth of the in-flight limit for each outcome. A latency above `quickMs` means that the node's queue is filling, so
- * the `slow` rate applies.
- */
-const WINDOW_GROWTH = { quickMs: 2_000, quick: 1 / 2, slow: 1 / 32 };
+/** Number of kinds whose windows are remembered. */
+const KINDS_MAX = 256;
 /** Below this number of active authors, a new author's first transaction bypasses the window and any pause. */
 const BYPASS_AUTHORS_MAX = 64;
 /**
@@ -33,10 +33,14 @@ const CHECK_INTERVAL_MS = 50;
 
 export interface QueuedItem {
   /** Key of the author; empty for unsigned transactions. */
-  readonly author: string;
+  readonly flow: string;
+  /** Key of the window; empty for unsigned transactions. */
+  readonly kind: string;
   readonly bytes: number;
   /** Sequence number among all transactions of the client. */
-  readonly number: number;
+  readonly rank: number;
+  /** The place that {@link SendWindow} has given the transaction while it is in flight. */
+  slot: { readonly owner: FlowWindow; readonly flight: Flight } | undefined;
 }
 
 export interface SendWindowCallbacks<T> {
@@ -49,25 +53,14 @@ export interface SendWindowCallbacks<T> {
   endIfCancelled(item: T, now: number): boolean;
 }
 
-/** An author's queue, made of two stacks. The next transaction is at the end of `front`. */
-interface AuthorQueue<T> {
-  front: T[];
-  back: T[];
-  isSorted: boolean;
-}
-
 export class SendWindow<T extends QueuedItem> {
   readonly #host: SendWindowCallbacks<T>;
   readonly #platform: Pick<Platform, "now" | "sleep">;
-  /** Non-empty queues by author, in round-robin order. */
-  readonly #queues = new Map<string, AuthorQueue<T>>();
+  readonly #queue = new FairQueue<T>();
+  readonly #windows = new RecentMap<string, FlowWindow>(KINDS_MAX);
   /** Number of queued or in-flight transactions, by author. */
   readonly #activeByAuthor = new Map<string, number>();
-  #size = 0;
-  #underWay = 0;
   #bytes = 0;
-  /** Number of transactions in flight right after the latest send. */
-  #lastInFlight = 0;
   #pausedUntil = 0;
   #isScheduled = false;
   #isWatching = false;
@@ -78,27 +71,23 @@ export class SendWindow<T extends QueuedItem> {
   }
 
   add(items: readonly T[]): void {
-    this.#size ||= items[0]?.author === "" ? WINDOW_SIZES.first : INITIAL_SIGNED_WINDOW;
-    const isPaused = this.#pausedUntil > 0 && this.#platform.now() < this.#pausedUntil;
+    const now = this.#platform.now();
     const sent: T[] = [];
     for (const item of items) {
-      const mayPass = !this.#activeByAuthor.has(item.author) && this.#activeByAuthor.size < BYPASS_AUTHORS_MAX;
-      addCount(this.#activeByAuthor, item.author, 1);
-      if (mayPass || (!isPaused && this.#queues.size === 0 && this.#hasRoom)) sent.push(this.#addInFlight(item));
-      else this.#getAuthorQueue(item).back.push(item);
+      const mayPass = !this.#activeByAuthor.has(item.flow) && this.#activeByAuthor.size < BYPASS_AUTHORS_MAX;
+      addCount(this.#activeByAuthor, item.flow, 1);
+      if (mayPass || (this.#queue.count === 0 && this.#hasRoom(item, now))) sent.push(this.#addInFlight(item, now));
+      else this.#queue.add(item);
     }
     this.#host.send(sent);
     this.#scheduleRefill();
   }
 
-  /** Removes a finished transaction from the window. `latencyMs` is undefined if it has no certain outcome. */
-  finish(item: T, latencyMs: number | undefined): void {
-    if (latencyMs !== undefined && this.#queues.size > 0)
-      this.#size = Math.min(
-        WINDOW_SIZES.most,
-        this.#size + (latencyMs < WINDOW_GROWTH.quickMs ? WINDOW_GROWTH.quick : WINDOW_GROWTH.slow),
-      );
-    addCount(this.#activeByAuthor, item.author, -1);
+  /** Removes a finished transaction from the window. */
+  finish(item: T, hasOutcome: boolean): void {
+    if (hasOutcome) item.slot?.owner.finish(item.slot.flight, this.#platform.now());
+    else item.slot?.owner.cancel(item.slot.flight);
+    addCount(this.#activeByAuthor, item.flow, -1);
     this.#removeInFlight(item);
   }
 
@@ -107,34 +96,33 @@ export class SendWindow<T extends QueuedItem> {
    * epoch).
    */
   requeue(item: T, retryAt: number): void {
-    this.#size = Math.max(WINDOW_SIZES.least, Math.min(this.#size, this.#lastInFlight) - 1);
+    item.slot?.owner.fail(item.slot.flight, this.#platform.now());
     this.#pausedUntil = Math.max(this.#pausedUntil, retryAt);
-    const queue = this.#getAuthorQueue(item);
-    queue.front.push(item);
-    queue.isSorted = false;
+    this.#queue.add(item);
     this.#removeInFlight(item);
   }
 
-  get #hasRoom(): boolean {
-    return this.#underWay < this.#size && this.#bytes < WINDOW_BYTES;
+  #hasRoom(item: T, now: number): boolean {
+    return now >= this.#pausedUntil && this.#bytes < WINDOW_BYTES && this.#findWindow(item).hasRoom(now);
   }
 
-  #addInFlight(item: T): T {
-    this.#lastInFlight = ++this.#underWay;
+  #addInFlight(item: T, now: number): T {
+    const owner = this.#findWindow(item);
+    item.slot = { owner, flight: owner.begin(1, now) };
     this.#bytes += item.bytes;
     return item;
   }
 
   #removeInFlight(item: T): void {
-    this.#underWay--;
     this.#bytes -= item.bytes;
     this.#scheduleRefill();
   }
 
-  #getAuthorQueue({ author }: T): AuthorQueue<T> {
-    const queue = this.#queues.get(author) ?? { front: [], back: [], isSorted: true };
-    this.#queues.set(author, queue);
-    return queue;
+  #findWindow({ kind }: T): FlowWindow {
+    const found =
+      this.#windows.get(kind) ?? new FlowWindow(kind === "" ? LIMITS : { ...LIMITS, first: INITIAL_SIGNED_WINDOW });
+    this.#windows.set(kind, found);
+    return found;
   }
 
   /**
@@ -142,7 +130,7 @@ export class SendWindow<T extends QueuedItem> {
    * requeued transaction.
    */
   #scheduleRefill(): void {
-    if (this.#isScheduled || this.#queues.size === 0) return;
+    if (this.#isScheduled || this.#queue.count === 0) return;
     this.#isScheduled = true;
     void this.#platform.sleep(0).then(() => {
       this.#isScheduled = false;
@@ -153,51 +141,29 @@ export class SendWindow<T extends QueuedItem> {
 
   #refillWindow(): void {
     const now = this.#platform.now();
-    if (now < this.#pausedUntil) return;
     const sent: T[] = [];
-    // Reinserting a queue moves it to the end of the map, so the loop is round-robin.
-    for (const [author, queue] of this.#queues) {
-      if (!this.#hasRoom) break;
-      const item = dequeue(queue);
-      if (this.#retainUnlessCancelled(item, now)) sent.push(this.#addInFlight(item));
-      this.#queues.delete(author);
-      if (queue.front.length + queue.back.length > 0) this.#queues.set(author, queue);
+    for (let item = this.#queue.findNext(); item && this.#hasRoom(item, now); item = this.#queue.findNext()) {
+      this.#queue.delete(item);
+      this.#queue.charge(item.flow, 1);
+      if (this.#retainUnlessCancelled(item, now)) sent.push(this.#addInFlight(item, now));
     }
-    this.#host.send(sent.sort((a, b) => a.number - b.number));
+    this.#host.send(sent.sort((a, b) => a.rank - b.rank));
   }
 
   #retainUnlessCancelled(item: T, now: number): boolean {
     const isOver = this.#host.endIfCancelled(item, now);
-    if (isOver) addCount(this.#activeByAuthor, item.author, -1);
+    if (isOver) addCount(this.#activeByAuthor, item.flow, -1);
     return !isOver;
   }
 
   async #pollCancellations(): Promise<void> {
     this.#isWatching = true;
-    while (this.#queues.size > 0) {
+    while (this.#queue.count > 0) {
       await this.#platform.sleep(CHECK_INTERVAL_MS);
       const now = this.#platform.now();
-      const keep = (item: T): boolean => this.#retainUnlessCancelled(item, now);
-      for (const [author, queue] of this.#queues) {
-        filterInPlace(queue.front, keep);
-        filterInPlace(queue.back, keep);
-        if (queue.front.length + queue.back.length === 0) this.#queues.delete(author);
-      }
+      this.#queue.deleteWhere((item) => !this.#retainUnlessCancelled(item, now));
       this.#refillWindow();
     }
     this.#isWatching = false;
   }
-}
-
-function filterInPlace<T>(items: T[], keep: (item: T) => boolean): void {
-  let kept = 0;
-  for (const item of items) if (keep(item)) items[kept++] = item;
-  items.length = kept;
-}
-
-function dequeue<T extends QueuedItem>(queue: AuthorQueue<T>): T {
-  if (queue.front.length === 0) [queue.front, queue.back] = [queue.back.toReversed(), []];
-  else if (!queue.isSorted) queue.front.sort((a, b) => b.number - a.number);
-  queue.isSorted = true;
-  return queue.front.pop() as T;
 }

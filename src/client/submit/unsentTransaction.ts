@@ -4,6 +4,7 @@
  */
 import { decodeTransaction, encodeTransaction, readAuthor } from "../../../chain/block/transaction.ts";
 import type { JsonForm } from "../../../chain/execution/application.ts";
+import { classifyPayload } from "../../../chain/execution/cost.ts";
 import { PLAIN_FORM } from "../../application/json.ts";
 import { KV_FORM } from "../../kv/kvJson.ts";
 import { ClientError } from "../errors.ts";
@@ -81,4 +82,14 @@ export function withExpiry(unsigned: PreparedTransaction, expiresAt: number): Pr
   const decoded = decodeTransaction(unsigned.bytes);
   if (!decoded.ok) throw new Error("the transaction is invalid");
   return attachTransactionId(encodeTransaction({ ...decoded.value, expiresAt }));
+}
+
+/** Returns a key that signed transactions of similar cost share; empty for an unsigned one. */
+export function classifyDraft({ author, transaction }: Draft): string {
+  if (author === "") return "";
+  const decoded = decodeTransaction(transaction.bytes);
+  // Only JSON begins with the name of an operation. Other payloads begin with their data.
+  return decoded.ok && /[[{]/.test(String.fromCharCode(decoded.value.payload[0] ?? 0))
+    ? classifyPayload(decoded.value.payload)
+    : "binary";
 }

@@ -182,7 +182,9 @@ class Comparison {
   /** Checks that all remaining transactions are taken in order of arrival. */
   drain(): void {
     this.apply({ kind: "giveUp", n: 0, m: 0 });
-    expect([...this.pool.listLocalPending()]).toEqual(this.#pending().filter((each) => each.source === undefined));
+    expect([...this.pool.listWaiting(Infinity, true)]).toEqual(
+      this.#pending().filter((each) => each.source === undefined),
+    );
     for (const each of this.#pending()) expect(this.pool.reserveForBlock()).toBe(each);
     expect(this.pool.reserveForBlock()).toBeUndefined();
   }

@@ -172,6 +172,10 @@ export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
   certificate: makeEnvelopeFrameGenerator("urgent", (source) => wire.encodeCertificatePayload(drawCertificate(source))),
   evidence: makeEnvelopeFrameGenerator("urgent", drawEvidence),
   transactionForward: makeEnvelopeFrameGenerator("bulk", drawTransactionForward),
+  transactionIds: makeEnvelopeFrameGenerator(
+    "urgent",
+    makeBytesGenerator(wire.transactionIdsMessage, wire.encodeTransactionIds),
+  ),
   readIndex: makeEnvelopeFrameGenerator("urgent", drawReadIndex),
   readIndexReply: makeEnvelopeFrameGenerator("urgent", drawReadIndexReply),
   rangeRequest: makeEnvelopeFrameGenerator(

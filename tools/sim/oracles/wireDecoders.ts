@@ -108,6 +108,7 @@ const SIGNED_KINDS = new Map([
 /** Kinds of messages that no oracle inspects, by their first byte. */
 const UNINSPECTED_KINDS = new Map([
   [33, "transactions"],
+  [34, "transactions"],
   [35, "rangeRequest"],
   [36, "rangeResponse"],
   [37, "readIndex"],

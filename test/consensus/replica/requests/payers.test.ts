@@ -52,7 +52,7 @@ it.each([
     { forward: ({ source }) => sources.push(source) },
     {},
     {},
-    () => ({ bft: { networkMs: 1_000 } }),
+    () => ({ state: {}, bft: { networkMs: 1_000 } }),
   );
   for (now of [0, 1_000]) reminders.onStepEnd();
   expect(sources).toEqual([named]);

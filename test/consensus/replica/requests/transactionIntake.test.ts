@@ -10,9 +10,10 @@ import { Mempool, type PoolEntry } from "../../../../consensus/mempool/mempool.t
 import { decodePayload, type Payload } from "../../../../consensus/messages.ts";
 import { BlockProducer } from "../../../../consensus/replica/blocks/blockProducer.ts";
 import { EXECUTION_SLICE_TRANSACTIONS, STEP_BUDGET_MS } from "../../../../consensus/replica/constants.ts";
-import { FORWARD_BUDGET_BYTES, TransactionIntake } from "../../../../consensus/replica/requests/transactionIntake.ts";
+import { LINK_WINDOW } from "../../../../consensus/replica/peers/linkCapacity.ts";
+import { TransactionIntake } from "../../../../consensus/replica/requests/transactionIntake.ts";
 import { pushNextTransaction } from "../../../../consensus/replica/blocks/nextTransaction.ts";
-import { BATCH_STEPS_MAX } from "../../../../consensus/replica/requests/submissionThrottle.ts";
+import { BATCH_STEPS_MAX } from "../../../../consensus/replica/requests/admissionWindow.ts";
 import { StepTimer } from "../../../../consensus/replica/stepTimer.ts";
 import type { TransactionOutcome } from "../../../../consensus/replica/types.ts";
 import { getElement } from "../../../../chain/block/byteList.ts";
@@ -60,9 +61,10 @@ function makeNode(
     mempool,
     now: () => world.now,
     getCommonTime: () => world.now,
-    effects: { add: ({ outcomes }) => void told.push(...outcomes) },
+    effects: { diskMs: 0, add: ({ outcomes }) => void told.push(...outcomes) },
   };
   const transport = {
+    listRoutes: () => [],
     canReach: () => world.reachable,
     unicast: (to, _, payload) => {
       const decoded = decodePayload(CHAIN_ID, payload);
@@ -280,8 +282,6 @@ describe("Forwarding to the leader", () => {
     submissions.forward();
     expect(forwarded()).toEqual([]);
     world.reachable = true;
-    world.now = submissions.deadline;
-    submissions.tick();
     submissions.forward();
     expect(forwarded()).toEqual([[idOf(put(1))]]);
   });
@@ -360,27 +360,14 @@ describe("Forwarding to the leader", () => {
     expect(mempool.hasWork(START_TIME)).toBe(false);
   });
 
-  it("A lost transaction is forwarded again when a later one is in a block", () => {
-    const { submissions, world, forwarded, apply } = makeNode();
-    const next = (n: number): void => {
+  it("A lost transaction is forwarded again while later ones keep coming", () => {
+    const { submissions, world, forwarded } = makeNode();
+    for (let n = 1; n <= 5; n++, world.now += FORWARD_RETRY_MS / 4) {
+      submissions.tick();
       submissions.submit([put(n)]);
       submissions.forward();
-    };
-    next(1);
-    next(2);
-    apply([put(2)]);
-    submissions.forward();
-    expect(forwarded()).toEqual([[idOf(put(1))], [idOf(put(2))]]);
-    for (let n = 3; n <= 6; n++) {
-      world.now += FORWARD_RETRY_MS / 4;
-      submissions.tick();
-      next(n);
     }
-    expect(forwarded()).toEqual([3, 4, 5, 6].map((n) => [idOf(put(n))]));
-    // Transactions that wait in turn are not forwarded again.
-    apply([put(3), put(4)]);
-    submissions.forward();
-    expect(forwarded()).toEqual([[idOf(put(1))]]);
+    expect(forwarded().flat()).toEqual([1, 2, 3, 4, 1, 5].map((n) => idOf(put(n))));
   });
 
   it("A leader forwards nothing to itself", () => {
@@ -391,43 +378,26 @@ describe("Forwarding to the leader", () => {
     expect(forwarded()).toEqual([]);
   });
 
-  it("Frames with forwarded transactions have a bounded size", () => {
-    const { submissions, forwarded, sent } = makeNode({ transactionBytes: 100_000 });
-    const large = [1, 2, 3, 4, 5].map((n) => makeTransaction(`put k ${"x".repeat(90_000)}`, n));
+  it("No more is forwarded than the window holds, and after a prompt block the rest follows in bounded frames", () => {
+    const { submissions, forwarded, apply } = makeNode({ transactionBytes: 100_000 });
+    const large = [1, 2, 3, 4, 5, 6, 7].map((n) =>
+      makeTransaction(`fail LARGE;put k ${"x".repeat(FORWARD_MAX_BYTES / 3)}`, n),
+    );
+    const forward = (): number[] => (submissions.forward(), forwarded().map((frame) => frame.length));
     submissions.submit(large);
-    submissions.forward();
-    for (const { payload } of sent)
-      if (payload.kind === "transactionForward")
-        expect(payload.transactions.buffer.length).toBeLessThan(FORWARD_MAX_BYTES + 100);
-    expect(forwarded().map((frame) => frame.length)).toEqual([2, 2, 1]);
+    expect([forward(), forward()]).toEqual([[2], []]);
+    apply(large.slice(0, 1));
+    expect(forward()).toEqual([2, 2, 1]);
   });
 
-  it("No more is forwarded than the links take, and the rest follows as they drain", () => {
-    const { submissions, forwarded, world } = makeNode({ transactionBytes: 70_000 }, { maxBytes: 64e6, maxCount: 1e3 });
-    const payload = `put k ${"x".repeat(60_000)}`;
-    submissions.submit(Array.from({ length: 300 }, (_, n) => makeTransaction(payload, n)));
-    /** Forwards what the links take. @returns the number of transactions, of 60,000 bytes each */
-    const seen = new Set<string>();
-    const forward = (): number => {
-      submissions.forward();
-      const ids = forwarded().flat();
-      for (const id of ids) seen.add(id);
-      return ids.length;
-    };
-    const first = forward();
-    expect(Math.abs(first * 60_000 - FORWARD_BUDGET_BYTES)).toBeLessThan(FORWARD_MAX_BYTES);
-    expect(forward()).toBe(0);
-    submissions.onDrained(1_000_000);
-    const second = forward();
-    expect(second).toBeGreaterThan(10);
-    expect(second).toBeLessThan(25);
-    // A broken link never drains, so forwarding goes on by the timer.
-    for (let i = 0; i < 2; i++) {
-      world.now += FORWARD_RETRY_MS;
-      submissions.tick();
-      forward();
-    }
-    expect(seen.size).toBe(300);
+  it("An author's transaction is forwarded before the backlog of another", () => {
+    const { submissions, forwarded } = makeNode({ transactionBytes: 100_000 });
+    const content = { payload: Buffer.from("put k 1"), nonce: new Uint8Array(16), expiresAt: START_TIME + 9_000 };
+    const signed = encodeTransaction({ ...content, author: OTHER, signature: new Uint8Array(64) });
+    submissions.submit([1, 2, 3, 4].map((n) => makeTransaction(`put k ${"x".repeat(LINK_WINDOW.min)}`, n)));
+    submissions.submit([signed]);
+    submissions.forward();
+    expect(forwarded().flat()).toContain(idOf(signed));
   });
 
   it("A leader that reads nothing does not keep transactions from the next one", () => {
@@ -571,7 +541,7 @@ describe("The block producer and the mempool", () => {
           commonTime: { agreed: START_TIME, computeBlockTimeAheadMs: () => 0 },
           stepTime: new StepTimer(core.now),
         },
-        { links: { onOwnMessage: nothing, activateAll: nothing } },
+        { listRoutes: () => [], links: { onOwnMessage: nothing, activateAll: nothing } },
         { onBlockAdded: nothing },
         { markForImmediateBroadcast: nothing, onProduced: nothing },
         { getConnections: () => new Map() },
@@ -595,7 +565,7 @@ describe("The block producer and the mempool", () => {
     expect(ledger.isProducing).toBe(false);
     made.producer.step();
     expect(mempool.pendingCount).toBe(EXECUTION_SLICE_TRANSACTIONS + 50);
-    expect([...mempool.listLocalPending()].map((each) => each.id)).toEqual(
+    expect([...mempool.listWaiting(Infinity, true)].map((each) => each.id)).toEqual(
       many(EXECUTION_SLICE_TRANSACTIONS + 50).map(idOf),
     );
   });
@@ -610,7 +580,7 @@ describe("The block producer and the mempool", () => {
     submissions.submit(many(1));
     made.permit = undefined;
     made.producer.step();
-    expect([...mempool.listLocalPending()].map((each) => each.id)).toEqual(many(1).map(idOf));
+    expect([...mempool.listWaiting(Infinity, true)].map((each) => each.id)).toEqual(many(1).map(idOf));
   });
 
   it("Transactions that do not fit into a block are the first of the next one", () => {
@@ -638,6 +608,16 @@ describe("The block producer and the mempool", () => {
     return ledger.head;
   }
   const countOf = ({ block }: BlockNode): number => block.transactions.count;
+
+  it("A full window holds back transactions, but no closing block", () => {
+    const node = makeNode({ transactionBytes: 100_000 });
+    const made = makeProducer(node);
+    node.submissions.submit([1, 2, 3].map((n) => makeTransaction(`put k ${"x".repeat(LINK_WINDOW.min)}`, n)));
+    const step = (): number => ((node.world.now += 10), made.producer.step(), work(node).height);
+    expect([step(), step(), step()]).toEqual([1, 2, 2]);
+    made.permit = { view: 1, opening: true, closing: true };
+    expect([step(), node.mempool.pendingCount]).toEqual([3, 1]);
+  });
 
   it("A leader makes at most one block in a millisecond", () => {
     const node = makeNode();
@@ -789,7 +769,7 @@ describe("Transactions of an isolated application", () => {
     ledger.startBlock({ view: 1, time: START_TIME + 1, producer: SELF, irreversibleHeight: 0, closing: false });
     while (pushNextTransaction(core, ledger.blockBuilder) !== "full");
     expect([ledger.blockBuilder.count, core.start.application.usedSteps()]).toEqual([1, 11]);
-    expect(charge.mock.calls.find(([{ payer }]) => payer === LEADER)?.[1].ms).toBeGreaterThan(0);
+    expect(charge.mock.calls.find(([{ payer }]) => payer === LEADER)?.[1].steps).toBeGreaterThan(0);
   });
 
   it("A submitter learns that the application refuses a transaction which waits here unchecked", () => {

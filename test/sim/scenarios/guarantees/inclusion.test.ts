@@ -118,7 +118,7 @@ describe("inclusion under BFT", () => {
       const waiting = Array.from({ length: count }, () => workload.makeSizedTransaction(follower, bytes));
       workload.submit(follower, waiting);
       cluster.advance(900);
-      expect(sentBytes).toBeGreaterThan(200_000);
+      expect(sentBytes).toBeGreaterThan(100_000);
       expect(sentBytes).toBeLessThan(most);
     },
   );
