@@ -787,7 +787,7 @@ describe("Transactions of an isolated application", () => {
       submissions.forward();
       return core.start.application.usedSteps() / 20_000_000;
     };
-    expect([0, 100, 500, 10_500, 500].map(checksAfter)).toEqual([1, 2, 2, 2, 3]);
+    expect([0, 100, 500, 10_500, 600].map(checksAfter)).toEqual([1, 2, 2, 2, 3]);
   });
 
   it("A BFT leader owes a producer a block for a refused transaction only while it leads", () => {
