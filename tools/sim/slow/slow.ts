@@ -66,13 +66,7 @@ class SlowRun {
       workload: { ...NO_WORKLOAD, proposalExpiryMs: this.lifetimeMs },
       syncLimits: "default",
       limits: { ...HARD_LIMITS, expiryAheadMs: 2 * this.lifetimeMs },
-      tested: {
-        application: () => createMigratingApplication(plan.migrationSteps),
-        firstVersion: 1,
-        initialState: undefined,
-        next: () => ({ payload: encodeSchedulePayload({}), author: 0 }),
-        invariant: () => undefined,
-      },
+      application: () => createMigratingApplication(plan.migrationSteps),
       ...(print && { print }),
     });
     this.inclusion = new InclusionOracle(() => this.simulation.nowMs, this.lifetimeMs);
@@ -87,6 +81,7 @@ class SlowRun {
     const { nodes, oracles, dice, queue } = simulation;
     const { producers, clients, jobSteps, migrationSteps } = this.#plan;
     const early = nodes.slice(0, -1);
+    oracles.transactions.allowsCalls = true;
     simulation.listeners.push({
       onStep(node, _, effects) {
         inclusion.onStep(effects);
@@ -145,8 +140,8 @@ class SlowRun {
   }
 
   /** Submits a client's next transactions, at once or after a pause, until both halves of the run are over. */
-  #beginRound(client: SlowClient, author: number): void {
-    const { queue, dice } = this.simulation;
+  #beginRound(client: SlowClient, author: number, height = this.simulation.oracles.finality.height): void {
+    const { queue, dice, nodes } = this.simulation;
     let left = client.count;
     const done = (): void => {
       if (--left > 0) return;
@@ -156,7 +151,10 @@ class SlowRun {
     const pauseMs = dice.pick([0, dice.between(0, computePassMs(this.#plan))]);
     queue.schedule(queue.now + 1_000 * pauseMs, () => {
       // Large transactions cost the simulator much CPU, so their client does no spare rounds.
-      if (client.bytes !== undefined && this.#rounds[author] === ROUNDS.each) return this.#beginRound(client, author);
+      const isSpare = client.bytes !== undefined && this.#rounds[author] === ROUNDS.each;
+      // A fast quorum could take a load that leaves a slow node ever further behind, and that no lifetime fits.
+      const isEarly = nodes.slice(0, -1).some((node) => node.isUp && node.replica.ledger.head.height < height);
+      if (isSpare || isEarly) return this.#beginRound(client, author, height);
       for (let i = 0; i < client.count && this.failedViews.length < 2; i++)
         this.#submit(this.simulation.node(client.node), encodeCostPayload(client), author, done);
     });
