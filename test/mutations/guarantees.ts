@@ -40,7 +40,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     tag: "B15",
     name: "nobody runs the long transactions of a member whose turn fails",
     file: "consensus/bft/viewManager.ts",
-    find: "Math.max(this.#closedView, this.view - sets.members.length)",
+    find: "Math.max(this.#servedView, this.view - sets.members.length)",
     replace: "this.view - 1",
     tests: SLOW_BLOCKS,
   },

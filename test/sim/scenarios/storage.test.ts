@@ -292,6 +292,9 @@ function open(engine: EngineName): Cluster {
   const faults = { ...NO_FAULTS, disk: { typicalMs: 2 * WRITE_MS, capMs: WRITE_MS } };
   const cluster = Cluster.closed(engine === "bft" ? 4 : 3, { engine, faults });
   cluster.startAll();
+  // BFT producers learn their deadline from the first turns.
+  cluster.awaitLeader(undefined, (engine === "bft" ? 6 : 2) * COMMIT_MS);
+  for (let i = 0; i < 4 && engine === "bft"; i++) commit(cluster, i, 6 * COMMIT_MS);
   cluster.awaitLeader(undefined, 2 * COMMIT_MS);
   return cluster;
 }
