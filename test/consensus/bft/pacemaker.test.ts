@@ -52,9 +52,10 @@ it.each([
 it.each([
   [7, 1_000],
   [8, 2_000],
-])("Under rules %i a leader closes its view after %i ms", (rules, ms) => {
+])("Under rules %i a leader closes its view %i ms after its first block", (rules, ms) => {
   const { pacemaker, turn, pass } = open({ rules });
-  turn(ms - 1);
+  turn(300);
+  pass(ms - 1);
   expect(pacemaker.isTurnOver).toBe(false);
   pass(1);
   expect(pacemaker.isTurnOver).toBe(true);
