@@ -7,11 +7,12 @@ import { OPERATION_STEPS } from "../../tools/sim/world/cpuCosts.ts";
 function commitBatch(cluster: Cluster, count: number): number {
   const { workload } = cluster.simulation;
   const leader = cluster.node(cluster.leader);
+  const total = workload.counts.irreversible + count;
   workload.submit(
     leader,
     Array.from({ length: count }, () => workload.makeSizedTransaction(leader, 200)),
   );
-  return cluster.runUntil("all are irreversible", () => workload.counts.irreversible === count, 5_000);
+  return cluster.runUntil("all are irreversible", () => workload.counts.irreversible === total, 5_000);
 }
 
 it("With costs, a transaction takes a lone producer the time of one check and one execution", () => {
@@ -24,6 +25,8 @@ it("With costs, a transaction takes a lone producer the time of one check and on
 it("With costs, the limit of steps ends the block of a leader that executes at once", () => {
   const cluster = Cluster.open(3, { costs: true });
   cluster.node(cluster.leader).executesAtOnce = true;
+  // A first batch opens the window of the leader.
+  commitBatch(cluster, 100);
   commitBatch(cluster, 900);
   const { oracles } = cluster.simulation;
   const counts = oracles.listCommittedBlocks(oracles.finality.height).map(({ transactions }) => transactions.count);

@@ -16,6 +16,8 @@ import { recordCopy } from "./transactionRebroadcast.ts";
 
 /** Greatest window: half the capacity of a connection's `bulk` channel. */
 const WINDOW_MAX_BYTES = 8 * 1024 * 1024;
+/** Number of authors that may each have one transaction beyond the window. They share the smallest window. */
+const BYPASS_AUTHORS_MAX = 8;
 
 interface Item extends FairQueueEntry {
   readonly entry: PoolEntry;
@@ -33,6 +35,7 @@ export class TransactionForwarder {
   readonly #items = new Map<PoolEntry, Item>();
   readonly #queue = new FairQueue<Item>({ quantum: LINK_WINDOW.min });
   readonly #sent = new Set<Item>();
+  readonly #bypassing = new Map<unknown, Item>();
   #retryAt = Number.POSITIVE_INFINITY;
   #target = { leader: "", view: 0, isReachable: false };
   #mustRestart = false;
@@ -90,7 +93,13 @@ export class TransactionForwarder {
     if (now < this.#retryAt) return;
     this.#retryAt = Number.POSITIVE_INFINITY;
     for (const item of this.#sent) {
-      if (now < item.retryAt) return void (this.#retryAt = item.retryAt);
+      if (now < item.retryAt) {
+        this.#retryAt = Math.min(this.#retryAt, item.retryAt);
+        // Only a large transaction is due much later than those that follow it.
+        if (item.entry.bytes.length > LINK_WINDOW.min) continue;
+        return;
+      }
+      this.#bypassing.delete(item.flow);
       if (item.flight !== undefined) this.#window.fail(item.flight, now);
       item.flight = undefined;
       this.#sent.delete(item);
@@ -120,7 +129,17 @@ export class TransactionForwarder {
       for (const entry of mempool.listLocalTransactions())
         if (entry.state !== "included" && !this.#items.has(entry)) this.add(entry);
     }
-    return this.#queue.count > 0 && this.#window.hasRoom(now());
+    return this.#findNext() !== undefined;
+  }
+
+  /** A small transaction passes a full window, whose contents may wait at the leader for their author's share. */
+  #findNext(): Item | undefined {
+    if (this.#queue.count === 0 || this.#window.hasRoom(this.#core.now())) return this.#queue.findNext();
+    if (this.#bypassing.size < BYPASS_AUTHORS_MAX)
+      for (const item of this.#queue.listFlowHeads())
+        if (!this.#bypassing.has(item.flow) && item.entry.bytes.length <= LINK_WINDOW.min / BYPASS_AUTHORS_MAX)
+          return item;
+    return undefined;
   }
 
   /** Sends as much as the window has room for. */
@@ -128,8 +147,8 @@ export class TransactionForwarder {
     const now = this.#core.now();
     const batches: PoolEntry[][] = [];
     let [batchBytes, setAsideBytes] = [Number.POSITIVE_INFINITY, 0];
-    while (this.#queue.count > 0 && this.#window.hasRoom(now)) {
-      const item = this.#queue.findNext() as Item;
+    for (let item = this.#findNext(); item !== undefined; item = this.#findNext()) {
+      if (!this.#window.hasRoom(now)) this.#bypassing.set(item.flow, item);
       const { entry } = item;
       const { length } = entry.bytes;
       // A transaction that is set aside takes no room. A BFT leader gets it once, as it answers each copy with a block.
@@ -138,7 +157,7 @@ export class TransactionForwarder {
       this.#queue.delete(item);
       this.#sent.add(item);
       const aheadBytes = Math.min(this.#window.inFlight, LINK_WINDOW.first);
-      item.retryAt = now + FORWARD_RETRY_MS + computeCrossingMs(aheadBytes + length);
+      item.retryAt = now + FORWARD_RETRY_MS + computeCrossingMs(aheadBytes + 2 * length);
       this.#retryAt = Math.min(this.#retryAt, item.retryAt);
       entry.forwardedAt = Math.min(entry.forwardedAt ?? now, now);
       if (entry.state === "pending") item.flight = this.#window.begin(length, now);
@@ -168,6 +187,7 @@ export class TransactionForwarder {
     if (item === undefined) return;
     if (item.flight !== undefined) this.#window.cancel(item.flight);
     this.#items.delete(entry);
+    if (this.#bypassing.get(item.flow) === item) this.#bypassing.delete(item.flow);
     if (!this.#sent.delete(item)) this.#queue.delete(item);
   }
 }

@@ -390,11 +390,12 @@ describe("Forwarding to the leader", () => {
     expect(forward()).toEqual([2, 2, 1]);
   });
 
-  it("An author's transaction is forwarded before the backlog of another", () => {
+  it("An author's transaction is forwarded although another has filled the window", () => {
     const { submissions, forwarded } = makeNode({ transactionBytes: 100_000 });
     const content = { payload: Buffer.from("put k 1"), nonce: new Uint8Array(16), expiresAt: START_TIME + 9_000 };
     const signed = encodeTransaction({ ...content, author: OTHER, signature: new Uint8Array(64) });
     submissions.submit([1, 2, 3, 4].map((n) => makeTransaction(`put k ${"x".repeat(LINK_WINDOW.min)}`, n)));
+    submissions.forward();
     submissions.submit([signed]);
     submissions.forward();
     expect(forwarded().flat()).toContain(idOf(signed));
