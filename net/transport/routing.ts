@@ -42,7 +42,7 @@ export interface RoutingHost {
   isVoter(key: PeerKey): boolean;
   /** Signs an encoded seqno of this node. */
   signSeqno(seqno: Uint8Array): Uint8Array;
-  /** Called when the last route to a producer is lost, unless the cause is that the direct link to it just closed. */
+  /** Called when a producer can no longer be reached, unless the cause is that the direct link to it just closed. */
   onRouteLost(producer: PeerKey): void;
 }
 
@@ -271,7 +271,8 @@ export class Routing {
     if (after === undefined) {
       if (hadRoute) {
         this.#changedRoutes.add(producer);
-        if (producer !== broken) this.#host.onRouteLost(producer);
+        // A neighbour that is too busy to renew its route can still be reached.
+        if (producer !== broken && !this.#table.isNeighbour(producer)) this.#host.onRouteLost(producer);
       }
       if ((hadRoute || this.#table.listRoutes(producer).length > 0) && !this.#wants.has(producer))
         this.#requestRoute(producer, {

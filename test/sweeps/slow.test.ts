@@ -1,5 +1,6 @@
 /** Slow runs beyond the draws of a sweep. */
 import { expect, it } from "vitest";
+import { CALL_STEPS_MAX } from "../../chain/execution/isolationLimits.ts";
 import { drawSlowPlan, type SlowPlan } from "../../tools/sim/slow/plan.ts";
 import { runSlow } from "../../tools/sim/slow/slow.ts";
 
@@ -12,3 +13,13 @@ it.each(["raft", "vsr"] as const)(
     expect(runSlow(plan).violation).toBeUndefined();
   },
 );
+
+it.each([
+  { slowness: [24, 24, 24, 24, 24], situation: "a transaction outlasts the routes" },
+  { slowness: [1, 10, 10, 1, 1], situation: "the first leader is ten times as fast as the others" },
+])("Raft stops electing when $situation", ({ slowness }) => {
+  const clients = [0, 0, 0, CALL_STEPS_MAX].map((execute) => ({ node: 0, count: 1, check: 0, execute }));
+  const { violation, slow } = runSlow({ ...drawSlowPlan(12, "raft"), producers: 3, slowness, clients });
+  expect(violation).toBeUndefined();
+  expect(slow.failedViews[1]).toBe(0);
+});
