@@ -16,9 +16,7 @@ export const CHANGES: readonly MutationSpec[] = [
     tag: "long",
     name: "each view adds a block that no quorum gets",
     ...ALWAYS_OPENS,
-    long: "on",
-    faults: "none",
-    maxSeeds: 30,
+    tests: LONG_FAULTS,
   },
   { tag: "E1", name: "carriers are stacked under Raft", ...STACKS, tests: LONG_FAULTS },
   {

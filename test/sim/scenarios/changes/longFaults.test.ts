@@ -1,12 +1,13 @@
 /**
  * Nothing grows for as long as a fault lasts, and the chain goes on when it ends (docs/design/protocol.md, section 4).
  */
-import { describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { findCommitTarget } from "../../../../chain/forkDatabase.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { ENGINE_RULES, RULES_VERSION } from "../../../../chain/versions.ts";
 import { ANCESTOR_HEADERS_MAX } from "../../../../consensus/bft/certificates.ts";
 import { BftLeadership } from "../../../../consensus/bft/leadership.ts";
+import { AdaptiveTimeout } from "../../../../consensus/leading/adaptiveTimeout.ts";
 import { Leadership } from "../../../../consensus/leading/leadership.ts";
 import { IDLE_HELLO_MS, UNCOMMITTED_VIEWS_MAX } from "../../../../consensus/sync/constants.ts";
 import { SyncConnection } from "../../../../consensus/sync/stream/syncConnection.ts";
@@ -17,6 +18,12 @@ import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 const LONG_MS = 180_000;
 /** Short timeouts, with which many views pass soon. */
 const HASTY = { viewTimeoutMs: 100, electionTimeoutMs: 50, heartbeatMs: 20 };
+
+// Under Raft and VSR, each term without a commit lasts twice as long as the last, so many views would take hours.
+beforeEach(() => {
+  const growth = vi.spyOn(AdaptiveTimeout.prototype, "onMessageGap").mockReturnValue();
+  return () => growth.mockRestore();
+});
 
 const blocksHeld = (cluster: Cluster): number =>
   Math.max(...cluster.up.map((index) => cluster.node(index).replica.ledger.sizes.blocks));
