@@ -71,6 +71,9 @@ export class FairQueue<T extends FairQueueEntry> implements QueueSize {
   get hasQuick(): boolean {
     return this.#quickCount > 0;
   }
+  get hasSlow(): boolean {
+    return this.#count > this.#quickCount;
+  }
 
   add(entry: T): void {
     const flow = this.#findFlow(entry.flow);

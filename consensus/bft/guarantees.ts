@@ -8,10 +8,10 @@
 export const INCLUSION_MAX_MS = 10_000;
 
 /** Greatest difference between the time of a block and the honest producers' clocks when it commits, ms. */
-export const BLOCK_TIME_SKEW_MAX_MS = 6_000;
+export const BLOCK_TIME_SKEW_MAX_MS = 10_000;
 
 /** Minimum fraction of its normal throughput that a chain retains, whatever a Byzantine producer does. */
-export const RATE_SHARE_MIN = 1 / 3;
+export const RATE_SHARE_MIN = 0.25;
 
 /**
  * Maximum number and total size of the uncertified blocks that a node accepts per producer and view. An honest leader

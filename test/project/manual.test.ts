@@ -246,7 +246,7 @@ test("The security page states the figures of BFT's guarantees as the code has t
   for (const statement of [
     `irreversible within ${GUARANTEES.INCLUSION_MAX_MS / 1000} s`,
     `its time is within ${GUARANTEES.BLOCK_TIME_SKEW_MAX_MS / 1000} s`,
-    `at least ${Math.floor(100 * GUARANTEES.RATE_SHARE_MIN)} % of their rate`,
+    `at least ${100 * GUARANTEES.RATE_SHARE_MIN} % of their rate`,
     `${GUARANTEES.UNCERTIFIED_BLOCKS_MAX} uncertified blocks, or ${GUARANTEES.UNCERTIFIED_BYTES_MAX / 2 ** 20} MiB`,
     `${GUARANTEES.EMPTY_BLOCKS_MAX} empty blocks`,
   ])

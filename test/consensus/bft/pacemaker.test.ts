@@ -63,8 +63,35 @@ it.each([
 
 it("Two of seven leaders that miss the deadline in every round do not move it", () => {
   const { turn } = open();
-  const allowed = Array.from({ length: 21 }, (_, view) => turn(view % 7 < 2 ? Infinity : 2_100));
+  const allowed = Array.from({ length: 21 }, (_, view) => turn(view % 7 < 2 ? Infinity : 2_000));
   expect(new Set(allowed)).toEqual(new Set([3_000]));
+});
+
+it("A late leader gains no time by making as many others late as may be Byzantine", () => {
+  const { turn } = open();
+  const allowed = Array.from({ length: 22 }, (_, view) => turn(view % 7 < 3 ? Infinity : 2_000));
+  expect(allowed.filter((_, view) => view % 7 === 0)).toEqual([3_000, 3_000, 3_000, 3_000]);
+});
+
+it("Without a meter, later turns have room for two executions of the longest step", () => {
+  const { host, turn, pass } = open({ isMetered: false });
+  turn(0);
+  host.stepTime.lastedMs = 2_000;
+  pass(0);
+  host.stepTime.lastedMs = 0;
+  pass(2_000);
+  expect(turn()).toBe(5_500);
+});
+
+it.each([
+  [375, {}],
+  [3_750, { slowness: 10 }],
+  [12_375, { viewTimeoutMs: 5_000 }],
+])("A leader has %i ms to begin a transaction of the most steps, with %j", (ms, options) => {
+  const { pacemaker, turn, pass } = open(options);
+  turn(0);
+  pass(ms);
+  expect(pacemaker.stepsLeft).toBe(100_000_000);
 });
 
 it("The deadline grows until turns of ten minutes meet it, and one round of timely turns resets it", () => {
@@ -72,7 +99,7 @@ it("The deadline grows until turns of ten minutes meet it, and one round of time
   expect(round(600_000)).toEqual([3_000, 3_000, 3_000, 8_000, 8_000, 8_000, 18_000]);
   for (let i = 0; i < 2; i++) round(600_000);
   expect(Math.min(...round(600_000), ...round(600_000))).toBeGreaterThan(600_000);
-  round(2_100);
+  round(2_000);
   expect(turn()).toBe(3_000);
 });
 

@@ -146,6 +146,11 @@ describe("A leader's time", () => {
     expect(lead({ "a/import": 1_000, "a/clerk": 2 }, ["b"], 10_000, owe)).toEqual([0, ...near(27)]);
   });
 
+  it("In a member's own turn, its slow transaction follows the cooldown, although all members are busy", () => {
+    const ownTurn = (shares) => (shares.ownsTurn = (payer) => payer === "a");
+    expect(lead({ "a/import": 1_000, "a/clerk": 50, b: 50, c: 50 }, [], 376, ownTurn)[0]).toBeGreaterThan(0);
+  });
+
   it("No slow transaction begins at the start of a turn", () => {
     expect(lead({ a: 1_000 }, ["b"], SLOW_COOLDOWN_MS)).toEqual([0]);
     expect(lead({ a: 1_000 }, ["b"], 1_250)).toEqual([80]);
