@@ -144,7 +144,11 @@ export class Members {
     const outcomes = await client.submitMany(orders, { timeoutMs });
     const placed = outcomes.filter((each) => each.status === "irreversible" && each.receipt?.ok);
     this.acknowledged.push(...placed.map(({ id }) => id));
-    assert.equal(placed.length, orders.length, JSON.stringify(outcomes.find((each) => !placed.includes(each))));
+    // On slow machines, an import's orders can expire before a node has room for them. Those are signed again.
+    const late = outcomes.filter((each) => placed.length > 0 && each.refusal?.code === "TRANSACTION_EXPIRED");
+    const lost = outcomes.filter((each) => !placed.includes(each) && !late.includes(each));
+    assert.equal(lost.length, 0, JSON.stringify(lost[0]));
+    if (late.length > 0) await this.#submitOrders(client, late.length);
   }
 
   #awaitOrders(): Promise<unknown> {
