@@ -26,7 +26,7 @@ it("With costs, the limit of steps ends the block of a leader that executes at o
   const cluster = Cluster.open(3, { costs: true });
   cluster.node(cluster.leader).executesAtOnce = true;
   // A first batch opens the window of the leader.
-  commitBatch(cluster, 100);
+  commitBatch(cluster, 200);
   commitBatch(cluster, 900);
   const { oracles } = cluster.simulation;
   const counts = oracles.listCommittedBlocks(oracles.finality.height).map(({ transactions }) => transactions.count);

@@ -94,13 +94,19 @@ it.each([
   expect(pacemaker.stepsLeft).toBe(100_000_000);
 });
 
-it("The deadline grows until turns of ten minutes meet it, and one round of timely turns resets it", () => {
+it("The deadline grows until turns of a minute meet it, and one round of timely turns resets it", () => {
   const { round, turn } = open();
-  expect(round(600_000)).toEqual([3_000, 3_000, 3_000, 8_000, 8_000, 8_000, 18_000]);
-  for (let i = 0; i < 2; i++) round(600_000);
-  expect(Math.min(...round(600_000), ...round(600_000))).toBeGreaterThan(600_000);
+  expect(round(60_000)).toEqual([3_000, 3_000, 3_000, 8_000, 8_000, 8_000, 18_000]);
+  for (let i = 0; i < 2; i++) round(60_000);
+  expect(Math.min(...round(60_000), ...round(60_000))).toBeGreaterThan(60_000);
   round(2_000);
   expect(turn()).toBe(3_000);
+});
+
+it("After a long outage the deadline is about a minute", () => {
+  const { round, turn } = open();
+  for (let i = 0; i < 10; i++) round();
+  expect(turn()).toBe(62_000);
 });
 
 it("Turns that fail while a producer asks for a later view do not move the deadline", () => {

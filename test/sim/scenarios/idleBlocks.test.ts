@@ -31,7 +31,8 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     const { height } = cluster.head(leader);
     cluster.crash(cluster.up.find((index) => index !== leader) as number, true);
     cluster.advance(4 * INTERVAL_MS);
-    expect(cluster.head(leader).height).toBeLessThanOrEqual(height + 1);
+    // A BFT leader also closes its view at the deadline.
+    expect(cluster.head(leader).height).toBeLessThanOrEqual(height + (engine === "bft" ? 2 : 1));
   });
 
   it("Producers with the setting do not replace a leader that lacks it", () => {

@@ -326,9 +326,10 @@ describe.each(["raft", "vsr", "bft"] as const)("slow disks under %s", (engine) =
 
   it("Another producer soon takes over when the leader dies", () => {
     const cluster = open(engine);
+    commit(cluster, cluster.leader, engine === "bft" ? 2 * COMMIT_MS : COMMIT_MS);
+    cluster.advance(COMMIT_MS);
     const { leader } = cluster;
     const view = viewOf(cluster, leader);
-    commit(cluster, leader, COMMIT_MS);
     cluster.crash(leader);
     const [other] = cluster.listOtherNodes(leader) as [number];
     commit(cluster, other, 3 * COMMIT_MS);

@@ -200,7 +200,7 @@ describe("former producers under BFT", () => {
   it("A producer that has removed a false certificate repeats its view change only with a true one [B7]", () => {
     const { cluster } = grown({ settings: { tenureBlocks: 5 } });
     const { ref, bytes } = forged(cluster, false, { view: 1_000_000 });
-    while (cluster.leader !== 1) cluster.commit(1);
+    while (cluster.simulation.findLeader() !== 1) cluster.commit(1);
     // A leader that restarts requests the next view [S7].
     cluster.crash(1);
     const { view } = recordOf(cluster, 1);

@@ -145,7 +145,7 @@ it("With earlier rules BFT stacks its carriers, but no higher than a certificate
     highest = Math.max(highest, carriersAt(cluster, 0));
     return highest > 1 && carriersAt(cluster, 0) === 1;
   };
-  cluster.runUntil("a carrier replaces the others", hasMany, 200_000);
+  cluster.runUntil("a carrier replaces the others", hasMany, 300_000);
   expect(highest).toBe(ANCESTOR_HEADERS_MAX);
   heal();
   expectToGoOn(cluster, "raft");

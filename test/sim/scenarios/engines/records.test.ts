@@ -155,8 +155,9 @@ describe("a BFT producer restored from an old backup", () => {
 
   it("It votes twice when all producers that heard its votes are Byzantine or have restarted (a known limit)", () => {
     const cluster = restored();
-    // An uncommitted block would end the view before the second block arrives.
+    // An uncommitted block would end the view before the second block arrives, so the commit must reach the disks.
     cluster.awaitConvergence();
+    cluster.advance(150);
     cluster.replaceWithScriptedPeer(1);
     for (const index of [0, 3]) {
       cluster.crash(index);

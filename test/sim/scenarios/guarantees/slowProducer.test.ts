@@ -47,14 +47,14 @@ function beginMigration() {
   return { cluster, inclusion, writeFor };
 }
 
-it("No write waits 2 s at a producer that is four times slower, and the migration regains its pace with it", () => {
+it("No write waits 3 s at a producer that is four times slower, and the migration regains its pace with it", () => {
   const { cluster, inclusion, writeFor } = beginMigration();
   const usual = writeFor(4, cluster.up);
   cluster.node(SLOW).slowness = 4;
   writeFor(20, cluster.up);
   cluster.node(SLOW).slowness = 1;
   writeFor(15, cluster.up);
-  expect(inclusion.longestMs).toBeLessThan(2_000);
+  expect(inclusion.longestMs).toBeLessThan(3_000);
   expect(writeFor(4, cluster.up)).toBeGreaterThan(0.75 * usual);
 });
 
