@@ -22,6 +22,7 @@ export class StepTimer {
   readonly #usedSteps: () => number | undefined;
   /** The clock and the application's count of steps at the last reading. */
   readonly #read = { at: 0, steps: 0 };
+  #waitedMs = 0;
   #msPerStep = 1 / STEPS_PER_MS;
 
   /**
@@ -37,6 +38,7 @@ export class StepTimer {
 
   /** Keeps what the application has done between two steps, such as queries, out of the samples. */
   onStepBegun(): void {
+    this.#waitedMs = 0;
     this.#read.at = this.#now();
     this.#read.steps = this.#usedSteps() ?? 0;
   }
@@ -64,10 +66,19 @@ export class StepTimer {
   /** Whether this step has used its time, so that remaining work goes to the next step. */
   readonly isLong = (): boolean => this.lastedMs >= STEP_BUDGET_MS;
 
-  /** Whether the execution of a block must yield. Its slices are shorter while votes for the parent are expected. */
-  readonly isSliceOver = (): boolean =>
-    this.lastedMs >=
-    (this.#now() < this.#headMovedAt + VOTING_WINDOW.withinMs ? VOTING_WINDOW.sliceMs : STEP_BUDGET_MS);
+  /**
+   * Whether the execution of a block must yield. Its slices are shorter while votes for the parent are expected. They
+   * grow on a slow machine, where the other inputs between two slices would otherwise get nearly all of the time.
+   */
+  readonly isSliceOver = (): boolean => {
+    const sliceMs = this.#now() < this.#headMovedAt + VOTING_WINDOW.withinMs ? VOTING_WINDOW.sliceMs : STEP_BUDGET_MS;
+    return this.lastedMs >= Math.max(sliceMs, this.#waitedMs);
+  };
+
+  /** Lets the next slice take as long as unfinished work has waited for it, up to the time of a block. */
+  onWorkResumed(pausedAt: number): void {
+    this.#waitedMs = Math.min(this.#now() - pausedAt, BLOCK_BUDGET_MS * this.slowness);
+  }
 
   /** Records whether this step leaves block execution unfinished, to track how long the next head takes. */
   onWorkSlice(hasMore: boolean): void {
