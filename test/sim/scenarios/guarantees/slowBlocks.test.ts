@@ -102,6 +102,12 @@ it("On machines of a third of the speed, a transaction at the step limit causes 
   expect(viewChanges()).toBe(0);
 });
 
+it("A leader of half the voters' speed commits its member's longest transaction in each of its turns", () => {
+  const { cluster, commit } = openChain([1]);
+  cluster.node(0).slowness = 2;
+  expect(commit({ check: 0, execute: CALL_STEPS_MAX }, 2, 30_000)).toHaveLength(2);
+});
+
 it("The next leader runs the long transaction of a member whose producer is too slow to lead", () => {
   const { cluster, simulation, commit } = openChain([1, 2]);
   cluster.node(0).slowness = 10;
