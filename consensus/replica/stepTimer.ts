@@ -12,6 +12,8 @@ const VOTING_WINDOW = { withinMs: 15, sliceMs: 2 } as const;
 const SPEED_SPAN_STEPS = 10_000_000;
 /** Time around a call of the application that says nothing about the speed of its steps, ms. */
 const CALL_OVERHEAD_MS = 1;
+/** Greatest slowness that one call can show. Beyond it, the process was suspended. */
+const SLOWNESS_MAX = 1_000;
 
 export class StepTimer {
   readonly #now: () => number;
@@ -20,8 +22,8 @@ export class StepTimer {
   #unfinishedSince = Number.POSITIVE_INFINITY;
   #headMovedAt = Number.NEGATIVE_INFINITY;
   readonly #usedSteps: () => number | undefined;
-  /** The clock and the application's count of steps at the last reading. */
-  readonly #read = { at: 0, steps: 0 };
+  /** The clock and the application's count of steps at the last reading. Steps before the first one take no time. */
+  readonly #read = { at: Number.POSITIVE_INFINITY, steps: 0 };
   #waitedMs = 0;
   #msPerStep = 1 / STEPS_PER_MS;
 
@@ -57,7 +59,7 @@ export class StepTimer {
 
   #sampleSpeed(at: number): void {
     const steps = (this.#usedSteps() ?? 0) - this.#read.steps;
-    const ms = Math.max(0, at - this.#read.at - CALL_OVERHEAD_MS);
+    const ms = Math.min(Math.max(0, at - this.#read.at - CALL_OVERHEAD_MS), (SLOWNESS_MAX * steps) / STEPS_PER_MS);
     if (steps > 0) this.#msPerStep += (ms - steps * this.#msPerStep) / Math.max(steps, SPEED_SPAN_STEPS);
     this.#read.at = at;
     this.#read.steps += steps;
