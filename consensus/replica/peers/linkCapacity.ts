@@ -1,4 +1,4 @@
-/** What leaders and forwarders assume about their links (docs/design/protocol.md, section 4, "Windows"). */
+/** Limits of the windows of leaders and forwarders (docs/design/protocol.md, section 4, "Windows"). */
 import type { FlowWindowLimits } from "../../../base/flowWindow.ts";
 import { HOP_COST_MS, LINK_COST_MAX_MS } from "../../../net/transport/constants.ts";
 import type { Transport } from "../../../net/transport/types.ts";

@@ -85,7 +85,7 @@ describe.each(["raft", "vsr", "bft"])("%s", (engine) => {
 
   it("A leader leaves out only the transaction with which a block cannot be finished", () => {
     const { submit, awaitCommit, isCommitted } = open(engine, 1);
-    const { finish } = BlockBuilder.prototype;
+    const finish = Reflect.get(BlockBuilder.prototype, "finish");
     vi.spyOn(BlockBuilder.prototype, "finish").mockImplementation(function (...given) {
       const finished = finish.apply(this, given);
       return Buffer.from(finished.block.body).includes("poison") ? fail() : finished;

@@ -60,7 +60,11 @@ describe.each(["raft", "vsr", "bft"])("%s", (engine) => {
       for (let round = 0; round < (kinds === EXTREME_MESSAGES ? 5 : 40); round++) {
         const to = damage === undefined && round % 2 === 0 ? leader : victim;
         const source = makeChainFieldSource(toolkit, 256);
-        const [{ key }, { view }, suggest] = [cluster.node(to), cluster.engineStatus(to), source.getPlausibleValue];
+        const [{ key }, { view }, suggest] = [
+          cluster.node(to),
+          cluster.engineStatus(to),
+          source.getPlausibleValue.bind(source),
+        ];
         const addressed = { replica: key, candidate: key, primary: key, target: key, reader: key, view };
         source.getPlausibleValue = (message, field) => addressed[field] ?? suggest(message, field);
         for (const kind of Object.keys(kinds)) sendExtremeMessage(source, kind, to);
