@@ -57,7 +57,7 @@ function forgeHello(hello: Hello, dice: SeededRandom): Hello {
     case 3:
       return { ...hello, locator: locator.map(({ height }) => ({ height, id: drawId(dice) })) };
     case 4:
-      return { ...hello, echo: hello.echo + dice.integer(1, 3) };
+      return { ...hello, echo: Math.min(Number.MAX_SAFE_INTEGER, hello.echo + dice.integer(1, 3)) };
     default:
       return { ...hello, head: { ...head, ...locator.at(-1) } };
   }
