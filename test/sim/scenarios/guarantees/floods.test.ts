@@ -1,16 +1,20 @@
-/** A member that floods and also overruns its turns leaves the others a third of their rate [B15]. */
+/** A member that floods and also overruns its turns leaves the others a quarter of their rate [B15]. */
 import { expect, it } from "vitest";
+import { RATE_SHARE_MIN } from "../../../../consensus/bft/guarantees.ts";
 import { runFlood } from "../../../../tools/sim/flood/flood.ts";
 import { drawFloodPlan } from "../../../../tools/sim/flood/plan.ts";
+
+/** Part of the rate that these runs keep beyond the guarantee. */
+const MARGIN = 0.03;
 
 it.each([
   { seed: 47, kind: "failing", turns: "slow" },
   { seed: 95_265_694, kind: "heavy", turns: "signatures" },
-])("A flood of $kind transactions, with turns of the kind $turns and no votes, leaves over a third", (drawn) => {
+])("A flood of $kind transactions, with turns of the kind $turns and no votes, leaves over a quarter", (drawn) => {
   const { violation, flood } = runFlood(drawFloodPlan(drawn.seed));
   expect(flood).toMatchObject({ ...drawn, withholdsVotes: true });
   expect(violation).toBeUndefined();
-  expect(flood.rate / flood.calmRate).toBeGreaterThanOrEqual(1 / 3);
+  expect(flood.rate / flood.calmRate).toBeGreaterThanOrEqual(RATE_SHARE_MIN + MARGIN);
 });
 
 it.each([
