@@ -8,8 +8,10 @@ export interface FlowWindowLimits {
   readonly min: number;
   readonly first: number;
   readonly max: number;
-  /** Latency beyond which a completion is late, ms. */
+  /** Latency up to which a completion is prompt, ms. */
   readonly targetMs: number;
+  /** Latency up to which a completion does not shrink a window that is under half full, ms. Default: `targetMs`. */
+  readonly lateMs?: number;
   /** Greatest ratio of a new size to the work that its sample has seen finished. */
   readonly growthMax: number;
 }
@@ -71,15 +73,17 @@ export class FlowWindow {
    * @param amount the work that was done, if the flight began with an estimate
    */
   finish(flight: Flight, now: number, baseMs = 0, amount = flight.amount): void {
-    const { min, targetMs, growthMax } = this.#limits;
+    const { min, targetMs, lateMs = targetMs, growthMax } = this.#limits;
     this.#finished += amount;
     this.#progressAt = now;
     const finished = this.#finished - flight.finished;
     const ms = now - flight.since;
+    const used = Math.max(finished, this.#inFlight);
     if (now - flight.begunAt <= baseMs + targetMs)
       this.#grow((finished * targetMs) / Math.max(ms - baseMs, targetMs / growthMax));
     // Work that the smallest window holds is late for another reason, such as an election.
-    else if (Math.max(finished, this.#inFlight) > min) this.#shrink((finished * (baseMs + targetMs)) / ms, now);
+    else if (used > min && (2 * used >= this.#size || now - flight.begunAt > lateMs))
+      this.#shrink((finished * (baseMs + targetMs)) / ms, now);
     this.cancel(flight);
   }
 

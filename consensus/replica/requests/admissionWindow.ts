@@ -9,6 +9,7 @@ import type { Cost } from "../../../chain/execution/capAccounts.ts";
 import { computeFee } from "../../../chain/execution/cost.ts";
 import { BLOCK_STEPS_MAX, STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import { INCLUSION_MAX_MS } from "../../bft/guarantees.ts";
 import type { LocalOutcome, PoolEntry } from "../../mempool/mempool.ts";
 import { SLOW_STEPS } from "../../mempool/fairScheduler.ts";
 import type { Core } from "../replicaContext.ts";
@@ -17,7 +18,7 @@ import { TransactionCostEstimator } from "./transactionCostEstimator.ts";
 /** Steps of admission checks after which the rest of a batch is refused, so that votes are not delayed. */
 export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
 
-/** Wait after which a commit is late, ms. */
+/** Wait after which a commit is late, ms. A small backlog may wait as long as a Byzantine leader can delay it. */
 const TARGET_MS = 5_000;
 /** Time after which a refused submitter finds room for more, long before the window is empty, ms. */
 const RETRY_MS = TARGET_MS / 5;
@@ -55,7 +56,14 @@ export class AdmissionWindow {
     this.#estimates = core.start.application.usedSteps && new TransactionCostEstimator();
     // Metered code begins with a fifth, because it is checked and executed several times, beside other members' work.
     const first = (TARGET_MS * STEPS_PER_MS) / (this.#estimates === undefined ? 1 : 5);
-    this.#window = new FlowWindow({ min: MIN_STEPS, first, max: Infinity, targetMs: TARGET_MS, growthMax: 8 });
+    this.#window = new FlowWindow({
+      min: MIN_STEPS,
+      first,
+      max: Infinity,
+      targetMs: TARGET_MS,
+      lateMs: INCLUSION_MAX_MS,
+      growthMax: 8,
+    });
   }
 
   /** Estimates the time until a transaction would be accepted, ms; 0 if it can be accepted at once. */
