@@ -2,7 +2,7 @@
 import { invariant } from "./invariant.ts";
 
 export interface HeapItem {
-  /** By default, the item with the lowest rank is the first. The order of items must not change while they are in a heap. */
+  /** The item with the lowest rank is the first, by default. The order of items must not change while they are in a heap. */
   rank: number;
   /** The item's index in the heap's array. Only the heap sets it. */
   index: number;
