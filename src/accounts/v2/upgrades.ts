@@ -4,6 +4,7 @@
  * arrives before the job reaches its request does the same check.
  */
 import { type CallContext, collection, type DefinedApplication, type Job } from "../../application/index.ts";
+import { markRetained } from "../../application/definition/changes.ts";
 import { findOperation } from "../../application/running/operations.ts";
 import { object } from "../v1/shapes.ts";
 import { FORECAST_QUERY, type ForecastPage, type ForecastRequest } from "./upgradeForecast.ts";
@@ -28,7 +29,7 @@ import {
 
 type AnyDefinedApplication = DefinedApplication<{}, {}, {}>;
 
-const KEPT = { keptRequests: collection<KeptRequests, number>({ key: "version" }) };
+const KEPT = { keptRequests: markRetained(collection<KeptRequests, number>({ key: "version" })) };
 /**
  * Number of requests per page of the query that predicts which requests survive an upgrade. Checking each can run a
  * schema and a policy.
@@ -49,9 +50,10 @@ const keepDecisions = new WeakMap<object, KeptRequests>();
  * import { accounts, keepRequests } from "cairn-ledger/accounts/v2";
  * import { application } from "cairn-ledger/application";
  *
- * const before = application("members", {}).use(accounts());
+ * const previous = application("members", {}).use(accounts());
+ * const members = application("members", {}).use(accounts({ roles: ["clerk"] }));
  *
- * export default before.nextVersion().use(keepRequests(["addOrganisation", "replaceKeys"]));
+ * export default members.upgradeFrom(previous, {}).use(keepRequests(["addOrganisation", "replaceKeys"]));
  */
 export function keepRequests(operations?: readonly string[]): <A>(application: A) => A {
   if (operations !== undefined && !Array.isArray(operations))
@@ -59,7 +61,7 @@ export function keepRequests(operations?: readonly string[]): <A>(application: A
   return ((application: AnyDefinedApplication) => {
     const from = application.previous?.version;
     if (from === undefined || keepDecisions.has(application))
-      throw new TypeError("keepRequests belongs to the version that nextVersion makes, once");
+      throw new TypeError("keepRequests belongs after upgradeFrom or nextVersion, once");
     const kept = { from, ...(operations && { operations }) };
     keepDecisions.set(application, kept);
     return application.parts(KEPT).setUp((state) => {

@@ -42,7 +42,7 @@ export function initializeState(
   for (const name of listVersionedCollections(definition.parts)) states.recorder.beginHistory(access, name, true);
   const state = states.getState(access, 1);
   for (const each of definition.listVersions((later) => later.inherited !== undefined))
-    for (const run of each.setUps) run(state, initialState);
+    for (const run of each.genesisSetUps ?? each.setUps) run(state, initialState);
   if (genesis === undefined) return;
   const read = validate(genesis.schema, initialState);
   if ("problem" in read) throw new Error(`genesis initialState: ${read.problem}`);

@@ -29,12 +29,13 @@ export type FormChangesByCollection = ReadonlyMap<string, readonly FormChange[]>
 export function appendUpgradeConverters(
   forms: FormChangesByCollection,
   versioned: readonly string[],
-  { version, converters, isGenerator }: { version: number; converters: Converters; isGenerator: boolean },
+  { version, converters, migrated }: { version: number; converters: Converters; migrated: readonly string[] },
 ): FormChangesByCollection {
   const extended = new Map(forms);
   for (const name of versioned) {
     const convert = Object.hasOwn(converters, name) ? converters[name] : undefined;
-    if (convert !== undefined || isGenerator) extended.set(name, [...(forms.get(name) ?? []), { version, convert }]);
+    if (convert !== undefined || migrated.includes(name))
+      extended.set(name, [...(forms.get(name) ?? []), { version, convert }]);
   }
   return extended;
 }

@@ -8,6 +8,7 @@ import { getErrorMessage } from "../../system/systemError.ts";
 import { RuntimeCallCache } from "../isolation/runtimeCallCache.ts";
 import { loadIsolatedApplication } from "../isolation/isolatedApplication.ts";
 import { createConsolePrinter } from "../isolation/consolePrinter.ts";
+import { findSupersededEntry } from "../packing/frozenVersions.ts";
 import { explainPackFailure, type PackResponse } from "../packing/packIsolated.ts";
 import { removeRecordedFiles, recordFileHashes } from "../packing/sourceFiles.ts";
 import { loadTrustedPacked, loadTrustedSource } from "../trusted/loadTrusted.ts";
@@ -56,6 +57,8 @@ export function loadApplication(name: string, from: string, kind: SourceKind = "
   }
   const file = resolveSource(name, from);
   if (!file.ok) return file;
+  const superseded = findSupersededEntry(file.value);
+  if (superseded !== undefined) return err(`application ${name}: ${superseded}`);
   const loaded =
     kind === "trusted" && sourceListeners === undefined ? loadTrustedSource(file.value) : loadIsolatedFile(file.value);
   const why = loaded.ok ? findNameConflict(loaded.value.name) : loaded.error;

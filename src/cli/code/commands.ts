@@ -1,4 +1,4 @@
-/** Declares the commands for packed applications: `pack`, `code fetch` and `code install`. */
+/** Declares the commands for packed applications: `pack`, `freeze`, `code fetch` and `code install`. */
 import type { Command } from "@commander-js/extra-typings";
 import { DEFAULT_URL, formatExamples, type ActionFactory, type InferFlags } from "../flags.ts";
 
@@ -18,6 +18,13 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn pack", "cairn pack ./src/application.ts --out tickets.cairn"));
   pack.action(runs(() => import("./pack.ts"), "packCommand"));
+  const freeze = program
+    .command("freeze")
+    .description("keep a copy of the application's version that is in force, and start the next one")
+    .option("--trusted", "load the application as trusted code, as cairn pack --trusted does")
+    .option("--json", "print JSON")
+    .addHelpText(...formatExamples("cairn freeze"));
+  freeze.action(runs(() => import("./freeze.ts"), "freezeCommand"));
   const code = program.command("code").description("fetch and install packed applications");
   const fetch = code
     .command("fetch")
@@ -41,5 +48,5 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn code install node4 tickets-2.cairn", "cairn code install node4 HASH"))
     .action(runs(commands, "codeInstallCommand"));
-  return { pack, fetch };
+  return { pack, freeze, fetch };
 }

@@ -6,6 +6,7 @@ import { APPLICATION_NAMES } from "../../application/loading/applicationByName.t
 import { loadPackedApplication, resolveSource } from "../../application/loading/loadApplication.ts";
 import type { RemovedFieldUse } from "../../application/removedFields.ts";
 import type { PackedApplication } from "../../application/packing/bundle.ts";
+import { findSupersededEntry, isWithin, listFrozenVersions } from "../../application/packing/frozenVersions.ts";
 import { explainPackFailure, type PackFailure, packIsolated } from "../../application/packing/packIsolated.ts";
 import { packTrusted } from "../../application/trusted/packTrusted.ts";
 import { isPackedFile } from "../../application/loading/packedFile.ts";
@@ -15,6 +16,7 @@ import { locateApplication } from "../setup/project.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import { toPackedJson, listPackedFileSummary, writePackedFile } from "./packedOutput.ts";
+import { assertTypesFit, assertUnedited } from "./projectChecks.ts";
 
 export async function packCommand(module: string | undefined, flags: Flags["pack"]): Promise<ExitStatus> {
   const { packed, packages, outside } = await pack(findEntryFile(module), flags.trusted !== true);
@@ -29,7 +31,7 @@ export async function packCommand(module: string | undefined, flags: Flags["pack
 }
 
 /** Finds the file that exports the application. Throws a usage error if there is none. */
-function findEntryFile(module: string | undefined): string {
+export function findEntryFile(module: string | undefined): string {
   if (/(?:^|\s)(?:-C|--conditions|--preserve-symlinks)\b/.test(process.env["NODE_OPTIONS"] ?? ""))
     throw new CliError(
       EXIT.usage,
@@ -49,11 +51,17 @@ function findEntryFile(module: string | undefined): string {
   return orThrow(resolveSource(name, folder), EXIT.usage);
 }
 
-async function pack(file: string, isIsolated: boolean): Promise<PackedApplication> {
+/** Packs and checks an application. Throws a usage error. */
+export async function pack(file: string, isIsolated: boolean): Promise<PackedApplication> {
   const explain = (failure: PackFailure): string =>
     failure.code === "notBundled" ? failure.message : explainPackFailure(failure, "--trusted");
   const refusal = (why: string | PackFailure): CliError =>
     new CliError(EXIT.usage, `application ${file}: ${typeof why === "string" ? why : explain(why)}`);
+  const frozen = listFrozenVersions(file);
+  assertUnedited(frozen);
+  const superseded = findSupersededEntry(file);
+  if (superseded !== undefined) throw refusal(superseded);
+  if (frozen.length > 0 && !frozen.some((each) => isWithin(file, each))) assertTypesFit(file);
   const result = isIsolated ? packIsolated({ file, findsOldForm: true }) : await packTrusted(file);
   if (!result.ok) throw refusal(result.error);
   const made = result.value;

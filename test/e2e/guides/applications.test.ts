@@ -70,8 +70,6 @@ step("A reader makes a project, and calls it from the command line, a seed and a
 
 step("The project's tests pass, and so do the samples and their types", async () => {
   write("test/sample.test.ts", guide.text("Test an application", "ts"));
-  write("src/application1.ts", read("src/application.ts"));
-  write("src/next.ts", sampleOf("applications", "Upgrade an application"));
   const printed = await guide.follow("Test an application");
   expect(printed).toMatch(/pass 2\n.*fail 0\n/);
   expect(printed).not.toContain("NEVER SUCCEEDED");
@@ -91,8 +89,17 @@ step("A debugger stops in an operation, in a running node and in a replay", asyn
 step("Two producers run the packed application, and upgrade it", async () => {
   await guide.follow("Pack and deploy an application");
   await terminal.type(`cairn call open '{"id": "a", "title": "It leaks"}' --key me`);
-  write("src/application.ts", read("src/next.ts"));
-  expect(await guide.follow("Upgrade an application")).toContain("nextVersion");
+  await guide.follow("Upgrade an application");
+  const edited = read("src/application.ts")
+    .replace("owner: string;", "$& priority: number;")
+    .replace("title: z.string()", "$&, priority: z.int().default(1)")
+    .replace("{ id, title", "$&, priority")
+    .replace("owner: author", "$&, priority");
+  write("src/application.ts", edited);
+  write("src/upgrade.ts", sampleOf("applications", "Upgrade an application"));
+  write("test/upgrade.test.ts", sampleOf("applications", "Test a conversion"));
+  await terminal.type("node test/upgrade.test.ts && npm run typecheck");
+  expect(await guide.follow("Propose the new version")).toContain("upgradeFrom");
   await terminal.type(`cairn call open '{"id": "b", "title": "It drips", "priority": 2}' --key me`);
   expect(JSON.parse(await terminal.type("cairn query list"))).toMatchObject([
     ["a", { priority: 0 }],

@@ -1,0 +1,77 @@
+/** The types by which `upgradeFrom` demands a conversion for each collection and job whose stored form has changed. */
+import type { JobPart } from "../jobs/types.ts";
+import type { CollectionPart, Merged, Migration, ValueConverters } from "../parts.ts";
+
+type FieldsOf<T> = T extends object ? keyof T : never;
+type FieldOf<T, F> = T extends object ? T[F & keyof T] : never;
+
+/** The names of the fields within `Old` that `New` lacks. `Depth` bounds the recursion. */
+type LostFields<Old, New, Depth extends readonly unknown[] = []> = unknown extends Old | New
+  ? never
+  : Depth["length"] extends 8
+    ? never
+    : Old extends readonly (infer Element)[]
+      ? LostFields<Element, FieldOf<New, number>, [...Depth, 0]>
+      : Old extends string | number | boolean | null | undefined
+        ? never
+        : {
+            [F in keyof Old]-?: F extends FieldsOf<New> ? LostFields<Old[F], FieldOf<New, F>, [...Depth, 0]> : F;
+          }[keyof Old];
+
+/** Whether every stored `Old` is a complete `New`. Assignability alone would let an optional field be renamed. */
+type Fits<Old, New> = [Old] extends [New] ? ([LostFields<Old, New>] extends [never] ? true : false) : false;
+
+type NeedsChange<Old, New> =
+  Old extends CollectionPart<infer W, infer L, infer _J>
+    ? New extends CollectionPart<infer V, infer K, infer _I>
+      ? [Fits<W, V>, L] extends [true, K]
+        ? false
+        : true
+      : true
+    : [Old, New] extends [JobPart<infer _OldInput, infer W>, JobPart<infer _Input, infer V>]
+      ? Fits<W, V> extends true
+        ? false
+        : true
+      : false;
+
+/** `New` without the fields that only `Old` has, so that a converter cannot pass a renamed field on by a spread. */
+type Converted<Old, New> = New extends Readonly<Record<string, never>> | readonly unknown[]
+  ? New
+  : New extends object
+    ? [DroppedFields<Old, New>] extends [never]
+      ? New
+      : New & { readonly [F in DroppedFields<Old, New>]?: never }
+    : New;
+type DroppedFields<Old, New> =
+  string extends FieldsOf<Old> ? never : Exclude<FieldsOf<Exclude<Old, readonly unknown[]>>, keyof New | number>;
+
+type Change<Old, New> =
+  Old extends CollectionPart<infer W, infer L, infer _J>
+    ? New extends CollectionPart<infer V, infer K, infer _I>
+      ? ([L] extends [K] ? (value: W, key: L) => Converted<W, V> : never) | "migrated"
+      : "removed"
+    : [Old, New] extends [JobPart<infer _OldInput, infer W>, JobPart<infer _Input, infer V>]
+      ? (total: W) => Converted<W, V>
+      : never;
+
+type PartOf<P, N> = N extends keyof P ? P[N] : undefined;
+type ChangedNames<Old, New> = {
+  [N in keyof Old]: true extends NeedsChange<Old[N], PartOf<New, N>> ? N : never;
+}[keyof Old];
+
+/**
+ * What becomes of the stored data, by the name of a collection or job: a function converts a value or a job's total,
+ * `"migrated"` leaves a collection to the option `migrate`, and `"removed"` confirms that it is gone.
+ */
+export type Changes<Old, New> = { readonly [N in ChangedNames<Old, New>]: Change<Old[N], PartOf<New, N>> } & {
+  readonly [N in Exclude<keyof Old, ChangedNames<Old, New>>]?: Change<Old[N], PartOf<New, N>>;
+};
+
+export interface UpgradeOptions<Old, New> {
+  /** Number of the version. Default: the previous version plus 1. */
+  readonly version?: number;
+  /** Changes keys, or moves entries between collections. Writes wait for this generator, which yields after each entry. */
+  readonly migrate?: Extract<Migration<Old, Merged<Old, New>>, (state: never) => unknown>;
+  /** Converts the earlier values of `versioned()` collections that `migrate` changes. */
+  readonly history?: ValueConverters<Old, New>;
+}

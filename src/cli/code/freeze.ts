@@ -1,0 +1,113 @@
+/** `cairn freeze`: copies an application's files to `frozen/VERSION`, and writes the upgrade to the next version. */
+import { existsSync, mkdirSync, rmSync } from "node:fs";
+import { basename, dirname, extname, join, relative, sep } from "node:path";
+import {
+  FROZEN_FOLDER,
+  hashSource,
+  isWithin,
+  listFrozenVersions,
+  type Seal,
+  SEAL_FILE,
+  UPGRADE_NAME,
+} from "../../application/packing/frozenVersions.ts";
+import { findProjectFolder } from "../../application/packing/sourceFiles.ts";
+import { readTypedSources, type TypedSource } from "../../application/packing/typedSources.ts";
+import { writeAtomically } from "../../system/atomicFile.ts";
+import { describeWriteError } from "../../system/systemError.ts";
+import { readLossyText, readPackageJson } from "../../system/textFile.ts";
+import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { readProject } from "../setup/project.ts";
+import { formatFields, printResult } from "../terminal.ts";
+import type { Flags } from "./commands.ts";
+import { findEntryFile, pack } from "./pack.ts";
+
+export async function freezeCommand(flags: Flags["freeze"]): Promise<ExitStatus> {
+  const project = readProject();
+  const entry = project && findEntryFile(undefined);
+  if (project === undefined || entry === undefined || relative(project.folder, findProjectFolder(entry)) !== "")
+    throw new CliError(
+      EXIT.usage,
+      `run this in the application's project, whose package.json has "cairn": {"application": "./src/application.ts"}`,
+    );
+  const { folder } = project;
+  const { name, version } = (await pack(entry, flags.trusted !== true)).packed;
+  const frozen = listFrozenVersions(entry);
+  const last = frozen.at(-1);
+  const dir = join(folder, FROZEN_FOLDER, `${version}`);
+  if (last !== undefined && version <= last.version)
+    throw new CliError(EXIT.usage, `this is version ${version}, but version ${last.version} is frozen already`);
+  if (existsSync(dir)) throw new CliError(EXIT.usage, `${relative("", dir)} exists already; move it away`);
+  const application = last?.seal ? join(folder, last.seal.application) : entry;
+  const upgrade = last ? entry : join(dirname(entry), UPGRADE_NAME + extname(entry));
+  if (last === undefined && existsSync(upgrade))
+    throw new CliError(EXIT.usage, `${relative("", upgrade)} would be overwritten; give that file another name`);
+
+  const sources = (await readTypedSources(entry)).filter(({ file }) => !frozen.some((each) => isWithin(file, each)));
+  if (last && !sources.some(({ file }) => file === application))
+    throw new CliError(
+      EXIT.usage,
+      `${relative("", entry)} does not import ${relative("", application)}. If that file has moved, ` +
+        `correct "application" in ${relative("", join(last.dir, SEAL_FILE))}`,
+    );
+  const places = new Map(sources.map(({ file }) => [file, join(dir, relative(folder, file))]));
+  const copies = sources.map((source) => [toPath(folder, source.file), moveSource(source, places)] as const);
+  const files = Object.fromEntries(copies.map(([path, text]) => [path, hashSource(text)]));
+  const seal: Seal = { application: toPath(folder, application), upgrade: toPath(folder, upgrade), files };
+  const manifest = join(folder, "package.json");
+  try {
+    for (const [path, text] of [...copies, [SEAL_FILE, `${JSON.stringify(seal, null, 2)}\n`] as const]) {
+      mkdirSync(dirname(join(dir, path)), { recursive: true });
+      writeAtomically(join(dir, path), text);
+    }
+    writeAtomically(upgrade, formatUpgrade(upgrade, application, places.get(entry) as string, version));
+    if (upgrade !== entry) writeAtomically(manifest, replaceApplication(manifest, `./${seal.upgrade}`));
+  } catch (error) {
+    for (const made of upgrade === entry ? [dir] : [dir, upgrade])
+      if (existsSync(made)) rmSync(made, { recursive: true });
+    throw new CliError(EXIT.unreachable, describeWriteError(folder, error));
+  }
+
+  const result = { name, version, folder: toPath(folder, dir), ...seal, files: Object.keys(files) };
+  const inherits = last === undefined && version > 1;
+  return printResult(flags, result, () =>
+    formatFields([
+      ["frozen", `${name}, version ${version}, in ${result.folder}`],
+      ["edit", `${seal.application}${inherits ? ": rewrite it as one application(), without nextVersion" : ""}`],
+      ["convert", `the stored data in ${seal.upgrade}, which package.json names as the application`],
+    ]),
+  );
+}
+
+function toPath(folder: string, file: string): string {
+  return relative(folder, file).split(sep).join("/");
+}
+
+function toSpecifier(importer: string, file: string): string {
+  return JSON.stringify(toPath(dirname(importer), file).replace(/^(?!\.\.\/)/, "./"));
+}
+
+/** Returns the text of a file's copy, whose imports lead to the other copies, or to the same files as before. */
+function moveSource({ file, text, imports }: TypedSource, places: ReadonlyMap<string, string>): string {
+  return imports.reduceRight((moved, { specifier, file: imported, start, end }) => {
+    const copy = places.get(imported);
+    if (specifier.startsWith(".") === (copy !== undefined)) return moved;
+    return moved.slice(0, start) + toSpecifier(places.get(file) as string, copy ?? imported) + moved.slice(end);
+  }, text);
+}
+
+function formatUpgrade(upgrade: string, application: string, previous: string, version: number): string {
+  return `// Converts the data of version ${version} for ${basename(application)}. The next \`cairn freeze\` writes this file anew.
+import previous from ${toSpecifier(upgrade, previous)};
+import application from ${toSpecifier(upgrade, application)};
+
+// Add a function for each collection whose values change, such as \`tickets: (old) => ({ ...old, priority: 0 })\`.
+export default application.upgradeFrom(previous, {});
+`;
+}
+
+/** Returns the text of a package.json that names another application, with the same indentation. */
+function replaceApplication(manifest: string, application: string): string {
+  const json = readPackageJson(manifest);
+  const indent = /^[ \t]+/m.exec(readLossyText(manifest))?.[0] ?? "  ";
+  return `${JSON.stringify({ ...json, cairn: { ...(json["cairn"] as object), application } }, null, indent)}\n`;
+}

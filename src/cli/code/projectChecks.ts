@@ -1,0 +1,62 @@
+/** What `cairn pack` and `cairn freeze` check in a project with frozen versions: their seals, and the types. */
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { createRequire } from "node:module";
+import { dirname, join, relative, resolve } from "node:path";
+import { type FrozenVersion, listEditedFiles } from "../../application/packing/frozenVersions.ts";
+import { findProjectFolder } from "../../application/packing/sourceFiles.ts";
+import { toPrintable } from "../../system/displayText.ts";
+import { CliError, EXIT } from "../error.ts";
+import { printError } from "../terminal.ts";
+
+const OUTPUT_MAX_BYTES = 64 << 20;
+
+export function assertUnedited(frozen: readonly FrozenVersion[]): void {
+  const edited = frozen.flatMap(listEditedFiles);
+  if (edited.length === 0) return;
+  const lines = edited.map((file) => `${toPrintable(relative("", file))} is frozen, and was edited or deleted`);
+  const remedy = "Undo that, as with git restore frozen, and make your change in the files outside that folder";
+  throw new CliError(EXIT.usage, [...lines, remedy].join("\n"));
+}
+
+/** Runs `tsc` on the project of a module. Throws a usage error with the compiler's messages. */
+export function assertTypesFit(file: string): void {
+  const folder = findProjectFolder(file);
+  const isInstalled = ["cairn-ledger", "typescript"].every((name) => findPackage(name, file));
+  if (!file.endsWith("ts") || !existsSync(join(folder, "tsconfig.json")) || !isInstalled)
+    return printError(
+      "warning: types are not checked, so a missing conversion goes unnoticed. " +
+        "That takes TypeScript files, a tsconfig.json, and the packages cairn-ledger and typescript in the project",
+    );
+  // Only the compiler beside this command runs, because packing somebody's project must not run that project's packages.
+  const compiler = findPackage("typescript", import.meta.url);
+  if (compiler === undefined)
+    throw new CliError(
+      EXIT.usage,
+      "this installation has no TypeScript to check the upgrade. Run the project's own with npx cairn, or npm install -g typescript",
+    );
+  const flags = ["--noEmit", "--noCheck", "false", "--listFiles", "--pretty", "false"];
+  const { status, stdout, stderr, error } = spawnSync(process.execPath, [join(compiler, "bin", "tsc"), ...flags], {
+    cwd: folder,
+    encoding: "utf8",
+    maxBuffer: OUTPUT_MAX_BYTES,
+  });
+  if (error !== undefined) throw new CliError(EXIT.unreachable, `tsc cannot be run: ${error.message}`);
+  const lines = `${stdout}${stderr}`.trim().split(/\r?\n/);
+  if (status !== 0) {
+    const messages = lines.filter((line) => !existsSync(line)).map((line) => toPrintable(line));
+    const remedy =
+      "Fix these errors of tsc. A property that upgradeFrom misses is a collection or job that needs a conversion";
+    throw new CliError(EXIT.usage, [...messages, remedy].join("\n"));
+  }
+  if (!lines.some((line) => resolve(line) === file))
+    throw new CliError(EXIT.usage, `tsc does not check ${relative("", file)}; add it to "include" in tsconfig.json`);
+}
+
+function findPackage(name: string, from: string): string | undefined {
+  try {
+    return dirname(createRequire(from).resolve(`${name}/package.json`));
+  } catch {
+    return undefined;
+  }
+}
