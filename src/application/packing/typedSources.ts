@@ -17,7 +17,7 @@ interface FileImport {
 export interface TypedSource {
   readonly file: string;
   readonly text: string;
-  /** Undefined for a JSON file. */
+  /** Undefined for a file that is no script, such as JSON. */
   readonly program: ReturnType<typeof parseAst> | undefined;
   /** In the order of the text. An import that leads to no file is left out. */
   readonly imports: readonly FileImport[];
@@ -31,12 +31,17 @@ export async function readTypedSources(entry: string): Promise<TypedSource[]> {
   const sources: TypedSource[] = [];
   for (const file of reached) {
     const text = normalizeText(readLossyText(file));
-    const program = file.endsWith(".json") ? undefined : parser.parseAst(text, null, file);
+    const program = !/\.[cm]?[jt]sx?$/.test(file) ? undefined : parser.parseAst(text, { lang: toLanguage(file) }, file);
     const imports = listImports(program, file);
     sources.push({ file, text, program, imports });
     for (const each of imports) if (isInProject(each.file, folder)) reached.add(each.file);
   }
   return sources;
+}
+
+function toLanguage(file: string): "dts" | "tsx" | "ts" | "js" {
+  if (/\.d\.[cm]?ts$/.test(file)) return "dts";
+  return file.endsWith("sx") ? "tsx" : file.endsWith("ts") ? "ts" : "js";
 }
 
 /** Visits all nodes, because `import("./types.ts")` can stand in any type. */
