@@ -7,11 +7,12 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 /** The beginnings of paths below `test`, longest first. */
 export const LONG_FILES = [
   "installed/commands",
-  "installed/git",
   "installed/benchmarks",
   "stored/",
   "e2e/upgrade",
   "e2e/soaks",
+  // By then the shared installation has filled npm's cache, so that two do not ask the registry for the same packages.
+  "installed/git",
   "e2e/crashes",
   "e2e/extremeData",
   "e2e/nodeReleases",

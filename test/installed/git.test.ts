@@ -13,7 +13,8 @@ import {
 } from "./user.ts";
 
 const address = await makeGitAddress();
-const limit = { timeout: INSTALLS_WITHIN_MS };
+// A test has several installations. A command that hangs meets its own limit first, whose error has its output.
+const limit = { timeout: 2 * INSTALLS_WITHIN_MS };
 
 // The same build as that of a tarball needs no second trial of its commands and projects (commands.test.ts).
 test(

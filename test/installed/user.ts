@@ -3,7 +3,6 @@
  * or at a git address, and the first steps with it. npm needs its registry or its cache for the dependencies.
  */
 import { spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -106,7 +105,7 @@ export class Shell {
     const child = spawn("sh", ["-ec", line], { cwd: this.dir, env, stdio: ["ignore", "pipe", "pipe"], detached: true });
     const group = child.pid as number;
     groups.add(group);
-    const closed = once(child, "close").then(() => groups.delete(group));
+    child.on("close", () => groups.delete(group));
     let output = "";
     for (const stream of [child.stdout, child.stderr])
       stream.setEncoding("utf8").on("data", (text) => (output += text));
@@ -119,7 +118,9 @@ export class Shell {
       },
       stop: async () => {
         if (groups.has(group)) process.kill(-group, "SIGINT");
-        await closed;
+        await poll("its end", SAYS_WITHIN_MS, async () => !groups.has(group) || undefined).catch((cause: unknown) => {
+          throw new Error(`${line} goes on after Ctrl-C:\n${output}`, { cause });
+        });
       },
     };
   }
