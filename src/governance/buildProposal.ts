@@ -172,7 +172,7 @@ function buildCodeFields(
   if (terms.code !== undefined && !isIsolated && wanted.force !== true)
     refuse(
       `it is different code with the same version ${version}, so new nodes would need both files`,
-      "Make the change with .nextVersion(), or override with --force",
+      "Run cairn freeze before you make the change, or override with --force",
     );
   return fields;
 }

@@ -4,10 +4,12 @@ import type { ApplicationDescription } from "../../chain/execution/application.t
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
 import { loadPackedApplication } from "../application/loading/loadApplication.ts";
 import type { Packed } from "../application/loading/packedFile.ts";
+import { findCode } from "../directory/codeFiles.ts";
 import { loadConfig } from "../directory/config.ts";
 import { openInstalledCode } from "../directory/findApplication.ts";
 import { Failure } from "../system/failure.ts";
 import { toPrintable } from "../system/displayText.ts";
+import { compareSources, type SourceComparison } from "./sourceComparison.ts";
 
 export const NAME_KINDS = ["operations", "queries", "collections"] as const;
 type NameKind = (typeof NAME_KINDS)[number];
@@ -20,6 +22,9 @@ export type CodeChange = {
   readonly isolated: boolean;
   /** True if the sandboxed application may replace the producers without their approval. */
   readonly changesProducers?: true | undefined;
+  readonly frozen?: SourceComparison["frozen"];
+  /** The problems that `--force` has overridden. */
+  readonly overridden?: readonly string[];
 } & {
   readonly [Kind in NameKind]?: {
     readonly added: readonly string[];
@@ -38,7 +43,22 @@ export function computeCodeChange(
   dir: string,
   proposed: Packed,
   difference: ProducerDifference | undefined,
+  force = false,
 ): CodeChange {
+  const change = compareDescriptions(dir, proposed, difference);
+  const hash = difference?.code?.from;
+  const current = hash ? findCode(dir, hash) : undefined;
+  const { frozen, mistakes } = compareSources(current, proposed, change.collections?.removed ?? []);
+  if (mistakes.length > 0 && !force)
+    throw new Failure(
+      "refused",
+      mistakes.map(({ problem, remedy }) => `${toPrintable(problem)}\n${remedy}`).join("\n"),
+    );
+  const overridden = mistakes.map(({ problem }) => problem);
+  return { ...change, ...(frozen.length > 0 && { frozen }), ...(overridden.length > 0 && { overridden }) };
+}
+
+function compareDescriptions(dir: string, proposed: Packed, difference: ProducerDifference | undefined): CodeChange {
   const { isIsolated: isolated, changesProducers, version } = proposed;
   const loaded = loadPackedApplication(proposed);
   const unfit = loaded.ok ? loaded.value.unfit : loaded.error;
@@ -80,14 +100,17 @@ function requireNoUnmigratedIndexes(
   const histories = new Set(before.versioned).symmetricDifference(new Set(after.versioned));
   if (histories.size > 0) {
     const gaps = `the history of ${toPrintable([...histories].join(", "))} would have gaps`;
-    throw new Failure("refused", `${gaps}. ${remedy}. Add versioned() with nextVersion, and never remove it`);
+    throw new Failure(
+      "refused",
+      `${gaps}. ${remedy}. Run cairn freeze before you add versioned(), and never remove it`,
+    );
   }
   const unfilled = (after.indexes ?? []).filter(
     (name) => before.indexes?.includes(name) === false && before.collections?.includes(name.split(".")[0] ?? ""),
   );
   if (unfilled.length === 0) return;
   const lacking = `${toPrintable(unfilled.join(", "))} would lack the stored entries`;
-  throw new Failure("refused", `${lacking}. ${remedy}. Add indexes and counted() with nextVersion`);
+  throw new Failure("refused", `${lacking}. ${remedy}. Run cairn freeze before you add indexes or counted()`);
 }
 
 /**

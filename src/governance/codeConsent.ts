@@ -42,6 +42,7 @@ export interface ConsentSteps<T> {
   readonly application?: string | undefined;
   /** The proposal's effect on the chain; absent if the code in force is unknown. */
   readonly difference?: ProducerDifference | undefined;
+  readonly force?: boolean | undefined;
   readonly check: () => Promise<T>;
   /**
    * Shows what the code changes. Called before the confirmation for sandboxed code, and after it for unsandboxed code,
@@ -59,7 +60,7 @@ export interface ConsentSteps<T> {
 export async function withOperatorConsent<T extends object>(
   proposal: ProducerProposal,
   dirs: readonly string[],
-  { application, difference, check, showCodeChange: show, confirm }: ConsentSteps<T>,
+  { application, difference, force, check, showCodeChange: show, confirm }: ConsentSteps<T>,
 ): Promise<T & { readonly codeChange?: CodeChange }> {
   const { code } = proposal;
   if (dirs.length === 0 && application !== undefined)
@@ -74,7 +75,7 @@ export async function withOperatorConsent<T extends object>(
   const added = dirs.filter((dir) => !readCode(dir, "installed", code).ok);
   const [first] = added;
   const shown = (): CodeChange => {
-    const change = computeCodeChange(dirs[0] as string, packed, difference);
+    const change = computeCodeChange(dirs[0] as string, packed, difference, force);
     show(change);
     return change;
   };

@@ -129,7 +129,7 @@ async function addGuestLibrary(
 }
 
 /** Converts TypeScript or JSON to JavaScript. Types become spaces, so errors keep their line numbers. */
-function toJavaScript(module: PackedModule): PackedModule {
+export function toJavaScript(module: PackedModule): PackedModule {
   const { path, text } = module;
   if (path.endsWith("ts")) return { ...module, text: memoizeResult(["script", text], () => stripTypes(text)) };
   if (!path.endsWith(".json")) return module;

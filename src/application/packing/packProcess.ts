@@ -20,6 +20,7 @@ import { findTimeDependentValue } from "./loadTimeClockCheck.ts";
 import type { PackResponse, PackRequest, PackResult } from "./packIsolated.ts";
 import { enableParsedPackageCache } from "./parsedPackages.ts";
 import { PackageChangeDetector, enableResultCache } from "./packCache.ts";
+import { arrangeForReview } from "./reviewLayout.ts";
 import { explainImportError, NOT_AN_APPLICATION } from "./sourceErrors.ts";
 import {
   getApplicationFileHashes,
@@ -52,7 +53,13 @@ async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackRe
   const timed = findsOldForm === true && examination.hasReadClock ? await findTimeDependentValue(bundle) : undefined;
   if (timed !== undefined) return err({ code: "invalid", message: `${toPrintable(timed)} ${TIME_DEPENDENT_MESSAGE}` });
   const { entry, modules, packages, outside } = bundle;
-  const packed = encodePackedFile(await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported));
+  const content = await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported);
+  const arranged = await arrangeForReview(file, content.modules).catch((error: unknown) => {
+    // Only `cairn pack` fails for a syntax error in a file from which nothing but types is imported.
+    if (findsOldForm === true) throw error;
+    return content.modules;
+  });
+  const packed = encodePackedFile({ ...content, modules: arranged });
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
   const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
   // Cache a snapshot of the loaded application's memory for the caller, because this process has already compiled the

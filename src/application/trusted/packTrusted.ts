@@ -7,6 +7,7 @@ import type { Lineage } from "../definition/description.ts";
 import { encodePackedFile } from "../loading/packedFile.ts";
 import { findRemovedFieldUses, type RemovedFieldUse } from "../removedFields.ts";
 import { bundleApplication, type PackedApplication } from "../packing/bundle.ts";
+import { arrangeForReview } from "../packing/reviewLayout.ts";
 import { findProjectFolder, isInProject } from "../packing/sourceFiles.ts";
 import { filesFrom } from "./importGraph.ts";
 import { loadForTest, loadTrustedSource } from "./loadTrusted.ts";
@@ -39,7 +40,13 @@ async function loadAndPack(file: string): Promise<Result<PackedApplication, stri
     isIsolated: false,
     listMembers,
   });
-  const packed = encodePackedFile({ name, version, isIsolated: false, entry, modules });
+  const packed = encodePackedFile({
+    name,
+    version,
+    isIsolated: false,
+    entry,
+    modules: await arrangeForReview(file, modules),
+  });
   return packed.ok
     ? ok({ packed: packed.value, packages, outside, oldForm: version > 1 ? tryInherited(file) : [] })
     : packed;

@@ -136,13 +136,21 @@ function formatCodeChange(change: CodeChange): string {
     change.operations === undefined
       ? "  its operations, queries and collections cannot be compared with those in force"
       : "  it has the same operations, queries and collections";
-  return `The proposed code ${kind}\n${lines.length > 0 ? formatIndentedFields(lines) : otherwise}\n`;
+  const notes = [
+    ...(change.frozen ?? []).map(({ version, verified }) =>
+      verified
+        ? `  the files in frozen/${version} equal the chain's version ${version}, so you can skip them in your review\n`
+        : `  the files in frozen/${version} are not verified as the chain's code, so review them, too\n`,
+    ),
+    ...(change.overridden ?? []).map((problem) => `  warning: ${toPrintable(problem)}\n`),
+  ];
+  return `The proposed code ${kind}\n${lines.length > 0 ? formatIndentedFields(lines) : otherwise}\n${notes.join("")}`;
 }
 
 /** Creates the callbacks by which `withOperatorConsent` shows the proposed code, and asks for confirmation. */
 export function createConfirmationCallbacks(
   dirs: readonly string[],
-  flags: ConfirmFlags & { readonly application?: string; readonly key?: string },
+  flags: ConfirmFlags & { readonly application?: string; readonly key?: string; readonly force?: boolean },
   difference: ProducerDifference | undefined,
 ): Omit<ConsentSteps<unknown>, "check"> {
   const ask = (consent: NewConsent | undefined): Promise<void> => {
@@ -154,5 +162,5 @@ export function createConfirmationCallbacks(
     return confirm(`Approve this with the key ${whose}?`, "nothing was signed", flags, flags.key !== undefined);
   };
   const show = (change: CodeChange): void => printBeforeConfirm(formatCodeChange(change), flags);
-  return { application: flags.application, difference, showCodeChange: show, confirm: ask };
+  return { application: flags.application, difference, force: flags.force, showCodeChange: show, confirm: ask };
 }

@@ -1,0 +1,257 @@
+/**
+ * Reads the types of collections from the syntax of an application's own files. No compiler takes part, because the
+ * hash of a packed file must not depend on an installed one. Whatever cannot be read in this way is {@link UNKNOWN}.
+ */
+import type { ESTree } from "rolldown/utils";
+import type { TypedSource } from "./typedSources.ts";
+
+/**
+ * A string is a primitive type or the JSON of a literal, and an array is a union. The members `[]`, `[0]` and `[key]`
+ * are the elements of arrays, tuples and records. An optional member has `undefined` in its union.
+ */
+export type StoredType = string | StoredType[] | Members;
+export type Members = { [name: string]: StoredType };
+export const UNKNOWN = "unknown";
+
+/** Number of syntax nodes that are read for one collection. Types that name each other can expand exponentially. */
+const NODES_MAX = 20_000;
+
+type Node = ESTree.Node;
+interface Scope {
+  readonly source: TypedSource;
+  readonly sources: readonly TypedSource[];
+  readonly parameters: ReadonlyMap<string, StoredType>;
+  /** The declarations and exports that are being read, at which a recursion ends. */
+  readonly open: readonly Node[];
+  readonly budget: { nodes: number };
+}
+
+/** Returns the key and value of each collection that `files` declare. Several declarations of a name give a union. */
+export function readStoredTypes(files: readonly TypedSource[], sources: readonly TypedSource[]): Members {
+  const found = new Map<string, Members[]>();
+  for (const source of files) {
+    const nodes: unknown[] = [source.program];
+    for (const node of nodes as (Node | undefined)[]) {
+      for (const child of Object.values(node ?? {})) if (typeof child === "object") nodes.push(child);
+      if (node?.type !== "Property" || node.computed) continue;
+      const scope: Scope = { source, sources, parameters: new Map(), open: [], budget: { nodes: NODES_MAX } };
+      const [name, type] = [toNames(node.key).join(), readCollection(node.value, scope)];
+      if (type !== undefined) found.set(name, [...(found.get(name) ?? []), type]);
+    }
+  }
+  return toMembers(
+    [...found].map(([name, types]) => {
+      // An unknown value, as in a generic function, would let every change of the other declarations pass.
+      const known = types.filter(({ value }) => value !== UNKNOWN);
+      return [name, unite(known.length > 0 ? known : types)];
+    }),
+  );
+}
+
+/** Follows names, methods such as `index`, and own functions to a call of `collection`. */
+function readCollection(node: Node | null, scope: Scope, given: readonly StoredType[] = []): Members | undefined {
+  if (node?.type === "VariableDeclarator") return readCollection(node.init, scope, given);
+  if (node?.type === "ArrowFunctionExpression" || node?.type === "FunctionDeclaration")
+    return readCollection(node.body, bindParameters(node.typeParameters, given, scope));
+  if (node?.type === "BlockStatement")
+    return readCollection([...node.body].find((each) => each.type === "ReturnStatement")?.argument ?? null, scope);
+  const call = node?.type === "CallExpression" ? node : undefined;
+  const names = toNames(call?.callee ?? node);
+  const types = call?.typeArguments?.params.map((each) => readType(each, scope)) ?? [];
+  if (names.at(-1) === "collection") return types[0] ? { key: types[1] ?? "string", value: types[0] } : undefined;
+  const declared = findDeclaration(names, false, scope);
+  if (declared !== undefined) return readCollection(...declared, types);
+  return call?.callee.type === "MemberExpression" ? readCollection(call.callee.object, scope) : undefined;
+}
+
+function bindParameters(
+  declared: ESTree.TSTypeParameterDeclaration | null | undefined,
+  given: readonly StoredType[],
+  scope: Scope,
+): Scope {
+  const bound = declared?.params.map(
+    (each, at) => [each.name.name, given[at] ?? readType(each.default, scope)] as const,
+  );
+  return { ...scope, parameters: new Map(bound) };
+}
+
+/** Splits a name such as `contract.Claim`. Any other expression gives an empty name. */
+function toNames(node: Node | null): string[] {
+  if (node?.type === "TSQualifiedName") return [...toNames(node.left), node.right.name];
+  if (node?.type === "MemberExpression") return [...toNames(node.object), ...toNames(node.property)];
+  return [node?.type === "Identifier" ? node.name : node?.type === "Literal" ? String(node.value) : ""];
+}
+
+/** Follows a name through imports and exports to a top-level declaration. */
+function findDeclaration(names: readonly string[], isType: boolean, scope: Scope): [Node, Scope] | undefined {
+  const [name, ...rest] = names;
+  for (const statement of scope.source.program?.body ?? []) {
+    const inner = ("declaration" in statement && statement.declaration) || statement;
+    const from = "source" in statement ? statement.source?.value : undefined;
+    const nodes = "specifiers" in inner ? inner.specifiers : "declarations" in inner ? inner.declarations : [inner];
+    for (const node of nodes) {
+      const id = "exported" in node ? node.exported : "local" in node ? node.local : "id" in node ? node.id : null;
+      if ((id ? toNames(id)[0] !== name : from === undefined) || scope.open.includes(node)) continue;
+      const entered: Scope = { ...scope, parameters: new Map(), open: [...scope.open, node] };
+      if ("id" in node) {
+        if (rest.length === 0 && node.type.startsWith("TS") === isType) return [node, entered];
+        continue;
+      }
+      const original = "imported" in node ? node.imported : node.type === "ExportSpecifier" && node.local;
+      const wanted = original ? [...toNames(original), ...rest] : id ? rest : names;
+      const found = findImported(from, wanted, isType, entered);
+      if (found !== undefined) return [found[0], { ...found[1], open: [...scope.open, found[0]] }];
+    }
+  }
+  return undefined;
+}
+
+function findImported(from: string | undefined, names: readonly string[], isType: boolean, scope: Scope) {
+  const { file } = from === undefined ? scope.source : (scope.source.imports.find((it) => it.specifier === from) ?? {});
+  const source = scope.sources.find((each) => each.file === file);
+  return source && findDeclaration(names, isType, { ...scope, source });
+}
+
+/** Reads a type, or the type that a schema or a constant describes. */
+function readType(node: Node | null | undefined, scope: Scope, given: readonly StoredType[] = []): StoredType {
+  if (!node || scope.budget.nodes-- <= 0) return UNKNOWN;
+  const read = (child: Node | null | undefined): StoredType => readType(child, scope);
+  const typeArguments = ("typeArguments" in node && node.typeArguments?.params.map(read)) || [];
+  const follow = (found: [Node, Scope] | undefined) => found && readType(...found, typeArguments);
+  const readValue = (name: Node) => follow(findDeclaration(toNames(name), false, scope));
+  // oxlint-disable-next-line switch-exhaustiveness-check -- All other syntax is unknown.
+  switch (node.type) {
+    case "TSTypeAliasDeclaration":
+    case "TSInterfaceDeclaration": {
+      const bound = bindParameters(node.typeParameters, given, scope);
+      const parts = "body" in node ? [...node.extends, ...node.body.body] : [node.typeAnnotation];
+      return merge(parts.map((each) => readType(each, bound)));
+    }
+    case "TSTypeReference":
+    case "TSInterfaceHeritage": {
+      const names = toNames("typeName" in node ? node.typeName : node.expression);
+      const own = scope.parameters.get(names.join()) ?? follow(findDeclaration(names, true, scope));
+      return own ?? applyOperator(names.at(-1), typeArguments) ?? UNKNOWN;
+    }
+    case "TSImportType":
+      return follow(findImported(node.source.value, toNames(node.qualifier), true, scope)) ?? UNKNOWN;
+    case "TSTypeLiteral":
+      return merge(node.members.map(read));
+    case "ObjectExpression":
+      return merge(node.properties.map((each) => read("argument" in each ? each.argument : each)));
+    case "TSIntersectionType":
+      return merge(node.types.map(read));
+    case "TSUnionType":
+      return unite(node.types.map(read));
+    case "TSPropertySignature":
+    case "Property": {
+      const type = read("value" in node ? node.value : node.typeAnnotation);
+      return node.computed ? UNKNOWN : { [toNames(node.key).join()]: node.optional ? toOptional(type) : type };
+    }
+    case "TSIndexSignature":
+      return { "[key]": read(node.typeAnnotation) };
+    case "TSArrayType":
+      return { "[]": read(node.elementType) };
+    case "TSTupleType":
+    case "ArrayExpression": {
+      const elements = ("elements" in node ? node.elements : node.elementTypes).flatMap((each) => {
+        if (each?.type === "SpreadElement") return listValues(read(each.argument));
+        return each?.type === "TSRestType" ? listValues(read(each.typeAnnotation)) : [read(each)];
+      });
+      return Object.fromEntries(elements.map((each, index) => [`[${index}]`, each]));
+    }
+    case "TSNamedTupleMember":
+      return node.optional ? toOptional(read(node.elementType)) : read(node.elementType);
+    case "TSIndexedAccessType": {
+      const [type, index] = [read(node.objectType), read(node.indexType)];
+      const values = listValues(index === "number" ? type : (applyOperator("pick", [type, index]) ?? UNKNOWN));
+      return values.length > 0 ? unite(values) : UNKNOWN;
+    }
+    case "TSTypeOperator":
+      return node.operator === "readonly" ? read(node.typeAnnotation) : UNKNOWN;
+    case "TSTypeAnnotation":
+    case "TSParenthesizedType":
+      return read(node.typeAnnotation);
+    case "TSAsExpression":
+    case "TSSatisfiesExpression":
+      return read(node.expression);
+    case "TSLiteralType":
+      return read(node.literal);
+    case "Literal":
+      return typeof node.value === "string" ? JSON.stringify(node.value) : String(node.value);
+    case "TSTypeQuery":
+      return readValue(node.exprName) ?? UNKNOWN;
+    case "VariableDeclarator":
+      return read(node.init?.type === "ArrowFunctionExpression" ? node.init.body : node.init);
+    case "Identifier":
+      return readValue(node) ?? UNKNOWN;
+    case "MemberExpression":
+      return readValue(node) ?? (toNames(node).at(-1) === "shape" ? read(node.object) : UNKNOWN);
+    case "CallExpression": {
+      const [names, { callee }] = [toNames(node.callee), node];
+      const receiver = callee.type === "MemberExpression" && names[0] !== "z" ? read(callee.object) : undefined;
+      const isMethod = receiver !== undefined && (receiver !== UNKNOWN || names[0] === "");
+      const operands = [...(isMethod ? [receiver] : []), ...node.arguments.map(read)];
+      if (isMethod && names.at(-1) === "pipe") operands.shift();
+      // Any other method of a schema, such as `max`, keeps its type.
+      return readValue(callee) ?? applyOperator(names.at(-1), operands) ?? receiver ?? UNKNOWN;
+    }
+    default:
+      return /^TS(String|Number|Boolean|Null|Undefined)Keyword$/.exec(node.type)?.[1]?.toLowerCase() ?? UNKNOWN;
+  }
+}
+
+/** Applies a generic type of TypeScript, or a function of Zod or Valibot, which mostly have the same names. */
+function applyOperator(name: string | undefined, operands: readonly StoredType[]): StoredType | undefined {
+  const [first = UNKNOWN, second = UNKNOWN] = operands;
+  const is = (names: string): boolean => names.split(" ").includes(name?.toLowerCase() ?? "");
+  if (is("infer output inferoutput readonly object strictobject looseobject tuple literal pipe")) return first;
+  if (is("string email uuid url hex base64 date datetime")) return "string";
+  if (is("number int int32 uint32")) return "number";
+  if (is("boolean")) return "boolean";
+  if (is("array readonlyarray")) return { "[]": first };
+  if (is("record")) return { "[key]": second };
+  if (is("sealed")) return { "[sealed]": first };
+  if (is("optional exactoptional")) return toOptional(first);
+  if (is("nullable nullish")) return unite([first, "null", is("nullish") ? "undefined" : []]);
+  if (is("or")) return unite(operands);
+  if (is("enum picklist union")) return unite(listValues(first));
+  if (is("discriminatedunion variant")) return unite(listValues(second));
+  if (is("extend safeextend merge and")) return merge(operands);
+  if (is("transform required keyof unwrap")) return UNKNOWN;
+  if (!is("partial pick omit")) return undefined;
+  if (!isMembers(first) || (second === UNKNOWN) !== is("partial")) return UNKNOWN;
+  if (is("partial")) return toMembers(Object.entries(first).map(([key, type]) => [key, toOptional(type)]));
+  const isNamed = (key: string): boolean => JSON.stringify(second).replaceAll("\\", "").includes(`"${key}"`);
+  return toMembers(Object.entries(first).filter(([key]) => isNamed(key) === is("pick")));
+}
+
+export function isMembers(type: StoredType): type is Members {
+  return typeof type === "object" && !Array.isArray(type);
+}
+
+function listValues(type: StoredType): StoredType[] {
+  return isMembers(type) ? Object.values(type) : [UNKNOWN];
+}
+
+function toMembers(entries: [string, StoredType][]): Members {
+  return Object.fromEntries([...new Map(entries)].sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+function toOptional(type: StoredType): StoredType {
+  return unite([type, "undefined"]);
+}
+
+function unite(types: readonly StoredType[]): StoredType {
+  const distinct = Object.values(toMembers(types.flat().map((each) => [JSON.stringify(each), each])));
+  return distinct.length === 1 ? (distinct[0] as StoredType) : distinct;
+}
+
+/** Intersects types. An unknown part adds no members, and a primitive type loses its brand. */
+function merge(types: readonly StoredType[]): StoredType {
+  const known = types.filter((each) => each !== UNKNOWN);
+  const [other, ...more] = known.filter((each) => !isMembers(each));
+  if (more.length > 0 || known.length === 0) return UNKNOWN;
+  if (Array.isArray(other)) return unite(other.map((each) => merge(known.with(known.indexOf(other), each))));
+  return other ?? toMembers(known.filter(isMembers).flatMap((each) => Object.entries(each)));
+}

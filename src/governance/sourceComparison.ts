@@ -1,0 +1,139 @@
+/** Compares the frozen copies and the stored types of a proposed file with the code in force, without running either. */
+import { posix } from "node:path";
+import { type AnyNode, parse } from "acorn";
+import { z } from "zod";
+import type { PackedContent, PackedModule } from "../application/loading/packedFile.ts";
+import { toJavaScript } from "../application/packing/guestLibrary.ts";
+import { getFrozenVersion, toFrozenPath, TYPES_MODULE } from "../application/packing/reviewLayout.ts";
+import { isMembers, type Members, type StoredType, UNKNOWN } from "../application/packing/storedTypes.ts";
+
+export interface SourceComparison {
+  /** Whether each frozen version of the proposed file is known to equal the chain's code for that version. */
+  readonly frozen: readonly { readonly version: number; readonly verified: boolean }[];
+  /** The problems quote names from the files, which are untrusted. */
+  readonly mistakes: readonly { readonly problem: string; readonly remedy: string }[];
+}
+
+const typeSchema: z.ZodType<StoredType> = z.lazy(() => z.union([z.string(), z.array(typeSchema), membersSchema]));
+const membersSchema = z.record(z.string(), typeSchema);
+
+/**
+ * Compares by the versions in the two files, because the chain can name a version that does not serve.
+ * @param removed the collections that only the code in force has
+ */
+export function compareSources(
+  current: PackedContent | undefined,
+  proposed: PackedContent,
+  removed: readonly string[],
+): SourceComparison {
+  const mistakes: { problem: string; remedy: string }[] = [];
+  const versions = [...new Set(proposed.modules.map(({ path }) => getFrozenVersion(path)))];
+  const frozen = versions
+    .filter((version) => version > 0 && version < proposed.version)
+    .map((version) => {
+      const differing = current && listDifferences(current, proposed, version);
+      if (differing?.length)
+        mistakes.push({
+          problem: `the frozen copy of version ${version} differs from the code in force, in ${differing.join(", ")}`,
+          remedy: `${version === current?.version ? "Run cairn freeze on" : "Check out"} the sources that are in force and take that copy, or override with --force`,
+        });
+      return { version, verified: differing?.length === 0 };
+    });
+  const changed =
+    current?.version === proposed.version && listMisfits(readTypes(current, 0), readTypes(proposed, 0), removed);
+  if (changed && changed.length > 0)
+    mistakes.push({
+      problem: `the stored form of ${changed.join(", ")} changes within version ${proposed.version}, so nothing converts the entries`,
+      remedy:
+        "Put your edits aside, run cairn freeze, and bring them back. " +
+        "If all stored entries fit, or the migration to this version has failed, override with --force",
+    });
+  return { frozen, mistakes };
+}
+
+/** Lists the files and types in which a frozen version differs; undefined if the code in force lacks that version. */
+function listDifferences(current: PackedContent, proposed: PackedContent, version: number): string[] | undefined {
+  const [originals, copies] = [readVersion(current, version), readVersion(proposed, version)];
+  if (originals.size === 0) return undefined;
+  const paths = [...new Set([...originals.keys(), ...copies.keys()])];
+  const types = readTypes(current, version === current.version ? 0 : version);
+  return [
+    ...paths.filter((path) => copies.get(path) === undefined || copies.get(path) !== originals.get(path)),
+    ...listMisfits(types, readTypes(proposed, version), []).map((name) => `the type of ${name}`),
+  ];
+}
+
+/** Returns the syntax of a version's own modules, by the paths that they have once it is frozen. */
+function readVersion(packed: PackedContent, version: number): Map<string, string | undefined> {
+  const locate = (path: string): string =>
+    path.startsWith("node_modules/") || getFrozenVersion(path) > 0 ? path : toFrozenPath(packed.version, path);
+  const isTypes = ({ path }: PackedModule): boolean =>
+    locate(path) === toFrozenPath(version, TYPES_MODULE) && readTypes(packed, getFrozenVersion(path)) !== undefined;
+  const modules = packed.modules.filter((each) => getFrozenVersion(locate(each.path)) === version && !isTypes(each));
+  return new Map(modules.map((each) => [locate(each.path), readSyntax(each, packed.isIsolated, locate)]));
+}
+
+/** Returns a module's syntax tree as text, with the targets of imports for their specifiers; undefined if it has none. */
+function readSyntax(module: PackedModule, isIsolated: boolean, locate: (path: string) => string): string | undefined {
+  const resolve = (specifier: string): string => {
+    const relative = specifier.startsWith(".") ? posix.join(posix.dirname(module.path), specifier) : undefined;
+    const path = Object.hasOwn(module.imports, specifier) ? module.imports[specifier] : relative;
+    if (path === undefined) return `library ${specifier}`;
+    // The bundler numbers the packages in the order in which it meets them.
+    return `file ${locate(path).replace(/^node_modules\/\d+-/, () => `package ${relative ? "" : specifier} `)}`;
+  };
+  function normalize(this: AnyNode, key: string, value: unknown): unknown {
+    if (key === "start" || key === "end") return undefined;
+    if (this.type === "Literal" && key === "raw") return typeof this.value;
+    if (this.type === "Literal" && key === "value") return String(value);
+    if (Array.isArray(value)) return value.filter((each: AnyNode | null) => each?.type !== "EmptyStatement");
+    const node = value as AnyNode | null;
+    return key === "source" && node?.type === "Literal" ? resolve(String(node.value)) : value;
+  }
+  try {
+    const { text } = isIsolated ? module : toJavaScript(module);
+    return JSON.stringify(parse(text, { ecmaVersion: "latest", sourceType: "module" }), normalize);
+  } catch {
+    return undefined;
+  }
+}
+
+function readTypes({ modules }: PackedContent, frozenVersion: number): Members | undefined {
+  const text = modules.find(({ path }) => path === toFrozenPath(frozenVersion, TYPES_MODULE))?.text;
+  try {
+    return membersSchema.parse(JSON.parse(text ?? ""));
+  } catch {
+    return undefined;
+  }
+}
+
+function listMisfits(before: Members | undefined, after: Members | undefined, removed: readonly string[]): string[] {
+  return Object.entries(before ?? {}).flatMap(([name, old]) =>
+    removed.includes(name) ? name : (findMisfit(old, after?.[name] ?? UNKNOWN, name) ?? []),
+  );
+}
+
+/** Returns the path of a member at which a value of the old type does not fit the new one, or is lost to it. */
+function findMisfit(old: StoredType, next: StoredType, path: string): string | undefined {
+  if (old === next || old === UNKNOWN || next === UNKNOWN) return undefined;
+  if (Array.isArray(old)) return old.map((each) => findMisfit(each, next, path)).find(Boolean);
+  if (Array.isArray(next)) {
+    const misfits = next.map((each) => findMisfit(old, each, path));
+    return misfits.includes(undefined) ? undefined : (misfits.at(-1) ?? path);
+  }
+  if (!isMembers(old)) return widenLiteral(old) === next ? undefined : path;
+  if (!isMembers(next)) return path;
+  return Object.keys({ ...old, ...next })
+    .map((name) => {
+      const [inner, type] = [name.startsWith("[") ? path + name : `${path}.${name}`, next[name]];
+      if (type === undefined) return inner;
+      if (Object.hasOwn(old, name)) return findMisfit(old[name] as StoredType, type, inner);
+      return [type].flat().includes("undefined") ? undefined : inner;
+    })
+    .find(Boolean);
+}
+
+function widenLiteral(type: string): string {
+  if (type === "true" || type === "false") return "boolean";
+  return type.startsWith('"') ? "string" : /^\d/.test(type) ? "number" : type;
+}

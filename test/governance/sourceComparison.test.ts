@@ -1,0 +1,129 @@
+/** What `propose` and `approve` find by comparing the sources of two packed files. */
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expect, test } from "vitest";
+import { encodePackedFile, type Packed } from "../../src/application/loading/packedFile.ts";
+import { toJavaScript } from "../../src/application/packing/guestLibrary.ts";
+import { arrangeForReview, TYPES_MODULE } from "../../src/application/packing/reviewLayout.ts";
+import { createConfirmationCallbacks } from "../../src/cli/producers/formatProposals.ts";
+import { writeCode } from "../../src/directory/codeFiles.ts";
+import { computeCodeChange } from "../../src/governance/codeChange.ts";
+import { compareSources } from "../../src/governance/sourceComparison.ts";
+import { unwrapOrFail } from "../../src/system/failure.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
+
+const root = scratchDirectory();
+type Files = Record<string, string>;
+
+/** Packs files as trusted code without a bundler. The first file is the entry. */
+async function pack(version: number, files: Files, imports: Files = {}): Promise<Packed> {
+  const dir = mkdtempSync(join(root, "project"));
+  const own = Object.entries(files).map(([path, text]) => ({ path, text, imports }));
+  for (const { path, text } of [...own, { path: "package.json", text: "{}" }]) {
+    mkdirSync(dirname(join(dir, path)), { recursive: true });
+    writeFileSync(join(dir, path), text);
+  }
+  const entry = own[0]!.path;
+  const modules = await arrangeForReview(join(dir, entry), own);
+  return unwrapOrFail(encodePackedFile({ name: "shop", version, isIsolated: false, entry, modules }), "invalid");
+}
+
+const listProblems = (current: Packed, proposed: Packed, removed: string[] = []): string =>
+  compareSources(current, proposed, removed)
+    .mistakes.map(({ problem }) => problem)
+    .join();
+
+/** Packs a collection with the given type arguments, or with the type of the given schema. */
+function packCollection(type: string): Promise<Packed> {
+  const isSchema = /^(?:z|v|t\.base)\./.test(type);
+  return pack(1, {
+    "app.ts": `import * as t from "./index.ts"; import type { Box as Crate } from "./index.js";
+      const Row = ${isSchema ? type : 0}; type Row = z.infer<typeof Row>;
+      function make<V, K = string>() { return collection<V, K>(); } const of = <V>() => ({ c: make<V>() });
+      const rows = make<${isSchema ? "Row" : type}>().counted(); application("shop", { c: rows });`,
+    "index.ts": 'export * from "./index.ts"; export * from "./types.ts";',
+    "types.ts": `export interface Box<T> { a: T } export interface Tree extends Box<string> { trees: Tree[] }
+      export const STATES = ["a", "b"] as const, base = z.object({ a: z.int() }); export type Key = [id: string];`,
+  });
+}
+
+test.each([
+  ["{ a: 1; b: true }", "{ readonly b: boolean; a: 1 | 2; n?: string }"],
+  ["Crate<Crate<'x'>>", "{ a: { a: string | null } }"],
+  ["t.Tree", "Readonly<t.Tree> & Partial<{ n: 1 }>"],
+  ["{ is: 'a'; a: 1 }", "{ is: 'b'; b: 1 } | { is: 'a'; a: 1 }"],
+  ["Array<1>, [string, 1]", "readonly 1[], [...t.Key, number]"],
+  ["{ a: number }", "t.base.extend({ n: z.string().max(9).optional() })"],
+  ["z.enum(t.STATES)", "z.enum([...t.STATES, 'c'])"],
+  ["v.object({ a: v.number() })", "v.object({ a: v.pipe(v.number(), v.integer()), n: v.optional(v.string()) })"],
+  ["string", "TypeOfPackage"],
+])("A bug fix may change the type %s to %s", async (old, next) => {
+  expect(listProblems(await packCollection(old), await packCollection(next))).toBe("");
+});
+
+test.each([
+  ["{ a: 1; note?: 1 }", "{ a: 1; remark?: 1 }", "c.value.note"],
+  ["{ a: 1 }", "{ a: 1; n: TypeOfPackage }", "c.value.n"],
+  ["{ a?: 1 }", "{ a: 1 }", "c.value.a"],
+  ["Crate<number[]>", "import('./types.ts').Box<string[]>", "c.value.a[]"],
+  ["t.Tree", "Omit<t.Tree, 'a'>", "c.value.a"],
+  ["(typeof t.STATES)[number]", "'a'", "c.value"],
+  ["Record<string, 1>", "Record<string, Sealed<1>>", "c.value[key]"],
+  ["{ a: 1 } & ({ b: 1 } | { c: 1 })", "{ a: 2 } & ({ b: 1 } | { c: 1 })", "c.value.a"],
+  ["1", "1, number", "c.key"],
+  ["1, t.Key", "1, [...t.Key, number]", "c.key[1]"],
+  ["t.base.strict()", "z.object({ ...t.base.shape, n: z.int().default(0) })", "c.value.n"],
+  ["z.array(z.int().min(0))", "z.string().array()", "c.value[]"],
+])("A bug fix must not change the type %s to %s", async (old, next, place) => {
+  expect(listProblems(await packCollection(old), await packCollection(next))).toContain(`of ${place} changes`);
+});
+
+test("A bug fix must not remove a collection, and code without listed types is not compared", async () => {
+  const [typed, untyped] = [await packCollection("1"), await pack(1, { "app.ts": "" })];
+  expect(listProblems(typed, untyped, ["c"])).toContain("of c changes");
+  expect(listProblems(untyped, typed) + listProblems(typed, untyped)).toBe("");
+});
+
+const APP = `import "zod"; import "./rate.json"; const f = () => { return 1; }, parts = { c: collection<number>() };`;
+const packFirst = () => pack(1, { "app.ts": APP, "rate.json": "[1]" }, { zod: "node_modules/1-zod.js" });
+function packSecond(files: Files = {}, imports: Files = {}, version = 2): Promise<Packed> {
+  const copy = { "frozen/1/app.ts": APP, "frozen/1/rate.json": "[1]" };
+  const all = { "upgrade.ts": 'import "./frozen/1/app.ts";', ...copy, "app.ts": "", ...files };
+  return pack(version, all, { zod: "node_modules/2-zod.js", ...imports });
+}
+
+test("A copy is verified despite its layout, against trusted and isolated code, and after a failed migration", async () => {
+  const first = await packFirst();
+  const modules = first.modules.filter(({ path }) => path !== TYPES_MODULE).map(toJavaScript);
+  const copy = `// A comment.\n${APP.replaceAll(";", "\n").replace('"./rate.json"', "'../1/rate.json'")}`;
+  const proposed = await packSecond({ "frozen/1/app.ts": copy }, {}, 3);
+  for (const current of [first, { ...first, isIsolated: true, modules }, await packSecond()])
+    expect(compareSources(current, proposed, [])).toEqual({ frozen: [{ version: 1, verified: true }], mistakes: [] });
+  for (const current of [undefined, { ...first, version: 2 }])
+    expect(compareSources(current, proposed, [])).toEqual({ frozen: [{ version: 1, verified: false }], mistakes: [] });
+  expect(proposed.modules.slice(0, 2).map(({ path }) => path)).toEqual(["upgrade.ts", "app.ts"]);
+});
+
+test.each<[string, Files, Files, string]>([
+  ["another value", { "frozen/1/rate.json": '["1"]' }, {}, "frozen/1/rate.json"],
+  ["a line break after return", { "frozen/1/app.ts": APP.replace("return", "return\n") }, {}, "frozen/1/app.ts"],
+  ["another type", { "frozen/1/app.ts": APP.replace("number", "string") }, {}, "the type of c.value"],
+  ["a further file", { "frozen/1/more.ts": "" }, {}, "frozen/1/more.ts"],
+  ["an import of today's file", {}, { "./rate.json": "rate.json" }, "frozen/1/app.ts"],
+  ["a redirected package", {}, { zod: "node_modules/2-other.js" }, "frozen/1/app.ts"],
+])("A copy with %s differs from the version in force, and from its earlier copy", async (_, files, imports, place) => {
+  for (const current of [await packFirst(), await packSecond()])
+    expect(listProblems(current, await packSecond(files, imports)).split(", in ")[1]).toBe(place);
+});
+
+test("Only --force lets a differing copy be signed, and it stays unverified", async () => {
+  const [first, second] = [await packFirst(), await packSecond({ "frozen/1/rate.json": "[2]" })];
+  writeCode(root, "installed", first);
+  const difference = { code: { from: first.code, to: second.code } } as never;
+  expect(() => computeCodeChange(root, second, difference)).toThrow(/rate.json\nRun cairn freeze/);
+  const { force } = createConfirmationCallbacks([root], { force: true }, difference);
+  expect(computeCodeChange(root, second, difference, force)).toMatchObject({
+    frozen: [{ version: 1, verified: false }],
+    overridden: [expect.stringContaining("frozen/1/rate.json")],
+  });
+});
