@@ -91,6 +91,12 @@ export const REMINDER_RULES = 8;
 /** First rules version in which raising or removing a cap resumes the calls that it has held back [M3]. */
 export const CAP_RESUME_RULES = 8;
 
+/** First rules version in which a background migration rehearses each entry's rewrite before the switch. */
+export const REHEARSAL_RULES = 8;
+
+/** First rules version in which a history of isolated code can hold every value that its collection can. */
+export const HISTORY_ROOM_RULES = 8;
+
 /** Highest version that a proposal can set. Prevents a jump to a version that no release will ever implement. */
 export const VERSION_MAX = 1_000_000;
 

@@ -20,6 +20,9 @@ export function parseValue<V>(bytes: Uint8Array): V {
   return JSON.parse(fromUtf8(bytes) as string) as V;
 }
 
+/** Gives stored JSON its usual spelling, which `JSON.rawJSON` or a proxy can have changed. */
+export const normalizeJson = (text: string): string => JSON.stringify(JSON.parse(text));
+
 /**
  * Whether a string needs no encoding: ASCII without zero bytes. Avoids regular expressions, because a match would
  * overwrite the application's `RegExp.$1` and so change the results of stored blocks.

@@ -107,6 +107,7 @@ function describeUpgrade(definition: VersionDefinition, initialState?: unknown):
     parts,
     migrate: definition.migrate?.bind(application),
     converters,
+    declaredChanges: definition.declaredChanges,
     findEarlierPart: (name) => findPartInEarlierVersions(definition, name),
     isNewPart: (name) => !definition.findHandWritten() && findPartInEarlierVersions(definition, name) === undefined,
     makeState: (...given) => {

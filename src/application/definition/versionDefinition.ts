@@ -50,6 +50,8 @@ export class VersionDefinition {
   inherited: ReadonlySet<unknown> | undefined;
   migrate: ((state: never) => Iterator<unknown>) | undefined;
   converters: Converters | undefined;
+  /** The names in the second argument of `upgradeFrom`; undefined if that has not made this version. */
+  declaredChanges: readonly string[] | undefined;
   forms: FormChangesByCollection | undefined;
   cachedMigrator: Migrator | undefined;
 

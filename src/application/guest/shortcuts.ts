@@ -34,6 +34,7 @@ export function byteLength(text: string): number {
 }
 
 export const parseValue = JSON.parse;
+export const normalizeJson = (text: string): string => text;
 
 /** @param isPart whether the key is an element of a list */
 export function tryEncodeKey(key: unknown, isPart?: true): string | undefined {

@@ -5,10 +5,14 @@
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
 import { toCountKey } from "../indexes.ts";
+import { normalizeJson } from "../shortcuts.ts";
 import { HistoryRecorder } from "./historyRecorder.ts";
 import { toHistoryName, toHistoryPrefixes, type HistoryStart, type Version, EntryVersions } from "./entryVersions.ts";
 
 type Upgrade = HistoryStart & { readonly version: number };
+
+/** The text before the value, which is the last member of a stored version. */
+const VALUE_MEMBER = ',"value":';
 
 export function toDeferredVersionsKey(collection: string): string {
   return toCountKey(toHistoryName(collection), "deferred");
@@ -33,16 +37,38 @@ export function findPendingVersion(
   key: string,
   readEntry: () => Uint8Array | undefined,
 ): Version | undefined {
+  const pending = findUnrecordedEntry(state, collection, key, readEntry);
+  if (pending === undefined) return undefined;
+  const { version, ...block } = pending.upgrade;
+  return { number: pending.number, ...block, applicationVersion: version, value: JSON.parse(pending.text) as unknown };
+}
+
+/** Compares an entry with its last version as text, because parsing large values can exhaust the steps or the memory. */
+function findUnrecordedEntry(
+  state: StateView,
+  collection: string,
+  key: string,
+  readEntry: () => Uint8Array | undefined,
+): { readonly upgrade: Upgrade; readonly number: number; readonly text: string } | undefined {
   const deferral = state.get(toDeferredVersionsKey(collection));
   if (deferral === undefined) return undefined;
-  const { version, ...block } = JSON.parse(fromUtf8(deferral) as string) as Upgrade;
+  const upgrade = JSON.parse(fromUtf8(deferral) as string) as Upgrade;
   const versions = new EntryVersions(state, collection, key);
   const count = versions.count();
-  const last = count === 0 ? undefined : versions.get(count);
-  const entry = last?.applicationVersion === version ? undefined : readEntry();
+  const last = count === 0 ? undefined : splitVersion(state.get(versions.keyOf(count)) as Uint8Array);
+  const entry = last?.metadata.applicationVersion === upgrade.version ? undefined : readEntry();
   const text = entry && fromUtf8(entry);
-  if (text === undefined || text === JSON.stringify(last?.value)) return undefined;
-  return { number: count + 1, ...block, applicationVersion: version, value: JSON.parse(text) as unknown };
+  return text === undefined || text === last?.valueText ? undefined : { upgrade, number: count + 1, text };
+}
+
+function splitVersion(stored: Uint8Array): { readonly metadata: Partial<Version>; readonly valueText?: string } {
+  const text = fromUtf8(stored) as string;
+  const at = text.indexOf(VALUE_MEMBER);
+  if (at < 0) return { metadata: JSON.parse(text) as Version };
+  return {
+    metadata: JSON.parse(`${text.slice(0, at)}}`) as Version,
+    valueText: normalizeJson(text.slice(at + VALUE_MEMBER.length, -1)),
+  };
 }
 
 /**
@@ -50,8 +76,6 @@ export function findPendingVersion(
  * @param value the entry in the migrated format
  */
 export function recordPendingVersion(state: StateAccess, collection: string, key: string, value: Uint8Array): void {
-  const pending = findPendingVersion(state, collection, key, () => value);
-  if (pending === undefined) return;
-  const recorder = new HistoryRecorder({ ...pending, version: pending.applicationVersion as number });
-  recorder.record(state, toHistoryPrefixes(collection), key, value);
+  const pending = findUnrecordedEntry(state, collection, key, () => value);
+  if (pending) new HistoryRecorder(pending.upgrade).record(state, toHistoryPrefixes(collection), key, value);
 }

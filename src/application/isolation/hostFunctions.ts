@@ -13,10 +13,10 @@ import type {
   StateAccess,
   StateView,
 } from "../../../chain/execution/application.ts";
-import { PIECE_RULES } from "../../../chain/versions.ts";
+import { HISTORY_ROOM_RULES, PIECE_RULES } from "../../../chain/versions.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { VALUE_MAX_BYTES, VERSION_KEY, writeSlabs } from "../indexes.ts";
-import { findNonJsonValue } from "../json.ts";
+import { findNonJsonValueAt } from "../json.ts";
 import { isEncodedKey } from "../key.ts";
 import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
 import { MEMORY_BYTES } from "./wasmMetering.ts";
@@ -47,6 +47,10 @@ const PROGRESS_KEY_PATTERN = /^\0(?:job\/|migration)/;
  * Matches short integers and `true`, the values of indexes and counters. They are valid JSON, so parsing is skipped.
  */
 const SIMPLE_VALUE_PATTERN = /^(?:true|0|[1-9]\d{0,20})$/;
+/** Matches the state keys of a history (history/entryVersions.ts). */
+const HISTORY_KEY_PATTERN = /^\w{1,56}_history\W/;
+/** The bytes and levels of nesting that a value may have beyond the limits. A history wraps each value in its metadata. */
+const HEADROOM = { none: { bytes: 0, levels: 0 }, history: { bytes: 1_024, levels: 1 } } as const;
 /** Maximum number and length of the console lines of one application call. The excess is dropped. */
 const LOG_LINES_MAX = 20;
 const LOG_LINE_LENGTH_MAX = 1_000;
@@ -71,7 +75,7 @@ export interface CallCapabilities {
 }
 
 /** Parses JSON from an application. It is nested at most 100 deep, and its numbers are finite. Throws Stopped. */
-export function parseGuestJson(text: string): unknown {
+export function parseGuestJson(text: string, extraLevels = 0): unknown {
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -79,7 +83,7 @@ export function parseGuestJson(text: string): unknown {
     if (!(error instanceof SyntaxError)) throw error;
     throw createRuntimeFaultError("the application has given text that is not JSON");
   }
-  if (findNonJsonValue(value) !== undefined)
+  if (findNonJsonValueAt(value, -extraLevels) !== undefined)
     throw createRuntimeFaultError("the application has given JSON that cannot be kept");
   return value;
 }
@@ -96,6 +100,7 @@ export function createHostFunctions(
   countSteps?: () => number,
 ): Host {
   const hasPieces = (reach.rules ?? 0) >= PIECE_RULES;
+  const hasHistoryRoom = (reach.rules ?? 0) >= HISTORY_ROOM_RULES;
   let [lines, bytes] = [0, 0];
   const writes = (length: number): void => {
     if ((bytes += ENTRY_BYTES + length) > WRITTEN_MAX_BYTES)
@@ -110,10 +115,12 @@ export function createHostFunctions(
     switch (name) {
       case "get":
         return need("read", name).get(requireStateKey(first));
-      case "put":
+      case "put": {
+        const isHistory = hasHistoryRoom && HISTORY_KEY_PATTERN.test(first);
         writes(first.length + second.length);
-        need("write", name).put(requireStorableKey(first, hasPieces), encodeGuestValue(second));
+        need("write", name).put(requireStorableKey(first, hasPieces), encodeGuestValue(second, isHistory));
         return undefined;
+      }
       case "delete":
         writes(first.length);
         need("write", name).delete(requireStorableKey(first, hasPieces));
@@ -201,10 +208,11 @@ function requireStorableKey(value: string, hasPieces: boolean): string {
   return key;
 }
 
-function encodeGuestValue(text: string): Uint8Array {
+function encodeGuestValue(text: string, isHistory: boolean): Uint8Array {
+  const { bytes, levels } = isHistory ? HEADROOM.history : HEADROOM.none;
   const value = writeSlabs.encodeUtf8(text);
-  if (value.length > VALUE_MAX_BYTES) throw createMemoryLimitError(VALUE_MAX_BYTES, "in a value");
-  if (!SIMPLE_VALUE_PATTERN.test(text)) parseGuestJson(text);
+  if (value.length > VALUE_MAX_BYTES + bytes) throw createMemoryLimitError(VALUE_MAX_BYTES, "in a value");
+  if (!SIMPLE_VALUE_PATTERN.test(text)) parseGuestJson(text, levels);
   return value;
 }
 

@@ -36,7 +36,7 @@ export class ConvertingPhaseState implements StateAccess {
     this.#changes = changes;
     record.passes.forEach((pass) => {
       const change = changes.get(pass.collection) as CollectionChange;
-      this.#overlays.set(change.prefix, new ConvertOnReadOverlay(state, change, pass));
+      this.#overlays.set(change.prefix, new ConvertOnReadOverlay(state, change, pass, record.rehearses === true));
     });
     record.sweeps.forEach((sweep, place) => {
       if (sweep.into) this.#overlays.set(sweep.into, new ShadowIndexOverlay(state, sweep, sweep.into, place === 0));
@@ -74,11 +74,15 @@ export class ConvertingPhaseState implements StateAccess {
         marked = findFirstKey(state, marks, key);
         return;
       }
-      const value = convertStoredValue(change, key, stored);
-      if (change.convert) state.put(change.prefix + key, value);
-      if (change.addsVersions) recordPendingVersion(state, change.name, key, value);
+      rewriteEntry(state, change, key, convertStoredValue(change, key, stored));
     });
   }
+}
+
+/** Stores an entry in the new format, with the history version that the migration adds. */
+export function rewriteEntry(state: StateAccess, change: CollectionChange, key: string, value: Uint8Array): void {
+  if (change.convert) state.put(change.prefix + key, value);
+  if (change.addsVersions) recordPendingVersion(state, change.name, key, value);
 }
 
 function convertStoredValue(change: CollectionChange, key: string, stored: Uint8Array): Uint8Array {
@@ -103,8 +107,12 @@ class ConvertOnReadOverlay implements StateAccess {
   readonly #change: CollectionChange;
   readonly #pass: CollectionScan;
   readonly #marks: string;
+  readonly #caches: boolean;
+  /** The entry that `get` has converted last. A write reads its entry several times, and may afford only one conversion. */
+  #cached: { readonly place: string; readonly value: Uint8Array } | undefined;
 
-  constructor(state: StateAccess, change: CollectionChange, pass: CollectionScan) {
+  constructor(state: StateAccess, change: CollectionChange, pass: CollectionScan, caches: boolean) {
+    this.#caches = caches;
     this.#state = state;
     this.#change = change;
     this.#pass = pass;
@@ -112,9 +120,13 @@ class ConvertOnReadOverlay implements StateAccess {
   }
 
   get(place: string): Uint8Array | undefined {
+    if (this.#cached?.place === place) return this.#cached.value;
     const stored = this.#state.get(place);
     const key = stored && this.#findKeyAheadOfCursor(place);
-    return !key || this.#state.get(this.#marks + key) ? stored : convertStoredValue(this.#change, key, stored);
+    if (!key || this.#state.get(this.#marks + key)) return stored;
+    const value = convertStoredValue(this.#change, key, stored);
+    if (this.#caches) this.#cached = { place, value };
+    return value;
   }
 
   range(...bounds: Bounds): Rows {
@@ -140,12 +152,14 @@ class ConvertOnReadOverlay implements StateAccess {
 
   put(place: string, value: Uint8Array): void {
     const key = this.#findKeyAheadOfCursor(place);
+    this.#cached = undefined;
     this.#state.put(place, value);
     if (key) this.#state.put(this.#marks + key, utf8("true"));
   }
 
   delete(place: string): void {
     const key = this.#findKeyAheadOfCursor(place);
+    this.#cached = undefined;
     this.#state.delete(place);
     if (key) this.#state.delete(this.#marks + key);
   }

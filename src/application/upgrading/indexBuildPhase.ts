@@ -25,6 +25,7 @@ import {
   formatEntryLabel,
   saveMigrationRecord,
 } from "./migrationScans.ts";
+import { RewriteRehearsal } from "./rewriteRehearsal.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
 
 /**
@@ -68,10 +69,11 @@ export class IndexBuildPhaseState implements StateAccess {
     // After a migration failure, skip the index updates: the indexes will be rebuilt, so the faulty code need not run.
     if (!change || (this.#hasFailed ??= findFailedCall(state, MIGRATION_CALL.key) !== undefined)) return;
     const key = place.slice(change.prefix.length);
+    const conversions: Conversions | undefined = this.#record.rehearses && {};
     for (const pass of this.#record.passes.filter(
       (each) => each.collection === change.name && !isAheadOfCursor(each, key),
     ))
-      new IndexBuilder(state, this.#record, change, pass).replace(key, before, value);
+      new IndexBuilder(state, this.#record, change, pass).replace(key, before, value, conversions);
   }
 
   advance(pass: CollectionScan, piece: WorkBudget): void {
@@ -79,7 +81,7 @@ export class IndexBuildPhaseState implements StateAccess {
     this.#record.entries += advanceScan(this.#state, pass, piece, (key, value) =>
       builder.add(key, builder.derive(key, value)),
     );
-    builder.writeNumbers();
+    builder.finish();
   }
 
   /**
@@ -111,6 +113,14 @@ export function toUnconvertibleMarkerKey(collection: string, key: string): strin
 interface DerivedIndexValues {
   readonly values: (readonly string[])[];
   readonly oldCounts: number[];
+  /** The entry in the new format. */
+  converted: Uint8Array;
+}
+
+/** An entry's converted values before and after a write. All scans of its collection share them, to convert only once. */
+interface Conversions {
+  before?: Uint8Array | undefined;
+  after?: Uint8Array | undefined;
 }
 
 /**
@@ -123,6 +133,7 @@ class IndexBuilder {
   readonly #change: CollectionChange;
   readonly #isShadow: boolean;
   readonly #indexes: ChangedIndex[];
+  readonly #rehearsal: RewriteRehearsal | undefined;
   /** Pending increments of counters, by their state keys. */
   readonly #counterDeltas = new Map<string, number>();
 
@@ -131,24 +142,28 @@ class IndexBuilder {
     this.#record = record;
     this.#change = change;
     this.#isShadow = shadow !== undefined;
+    this.#rehearsal = record.rehearses && !this.#isShadow ? new RewriteRehearsal(state, change) : undefined;
     this.#indexes = this.#isShadow
       ? change.indexes.flatMap((index) => (index.name === shadow ? { ...index, ...index.shadow, old: undefined } : []))
       : change.indexes.slice();
   }
 
   /** Runs the converter and index functions on an entry. It reads no state, so any exception is the application's. */
-  derive(encoded: string, stored: Uint8Array): DerivedIndexValues {
+  derive(encoded: string, stored: Uint8Array, converted?: Uint8Array): DerivedIndexValues {
     const change = this.#change;
     const indexes = this.#indexes;
     if (change.beginsHistory) requireVersionKeyFits(encoded);
     const key = decodeEntryKey(encoded) as never;
-    const derived: DerivedIndexValues = { values: [], oldCounts: [] };
+    const derived: DerivedIndexValues = { values: [], oldCounts: [], converted: stored };
     let value = parseValue<never>(stored);
     for (let i = 0; i < indexes.length; i++) {
       const findValues = (indexes[i] as ChangedIndex).old?.findValues;
       derived.oldCounts[i] = findValues ? countIndexValues(callWithFixedClock(findValues, value, key)) : 0;
     }
-    if (change.convert) value = parseValue<never>(convertValue(change, value, key, stored));
+    if (change.convert) {
+      derived.converted = converted ?? convertValue(change, value, key, stored);
+      value = parseValue<never>(derived.converted);
+    }
     for (let i = 0; i < indexes.length; i++) {
       const findValues = (indexes[i] as ChangedIndex).findValues;
       derived.values[i] = encodeIndexValues(callWithFixedClock(findValues, value, key));
@@ -156,9 +171,10 @@ class IndexBuilder {
     return derived;
   }
 
-  /** Adds the index rows of an entry, or with the amount -1 removes them. */
+  /** Rehearses the rewrite of an entry and adds its index rows, or with the amount -1 removes them. */
   add(key: string, derived: DerivedIndexValues, amount: 1 | -1 = 1): void {
     const state = this.#state;
+    if (amount === 1) this.#rehearsal?.rehearse(key, derived.converted);
     for (let i = 0; i < derived.values.length; i++) {
       const index = this.#indexes[i] as ChangedIndex;
       const values = derived.values[i] as readonly string[];
@@ -185,24 +201,27 @@ class IndexBuilder {
    * Updates the new indexes after the old application version writes an entry. If the value cannot be converted, the
    * write succeeds and the entry is flagged for `requireConvertible`.
    */
-  replace(key: string, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
-    const removed = before && this.#tryDeriveIndexValues(key, before);
-    const added = after && this.#tryDeriveIndexValues(key, after);
+  replace(key: string, before: Uint8Array | undefined, after: Uint8Array | undefined, known: Conversions = {}): void {
+    const removed = before && this.#tryDeriveIndexValues(key, before, known.before);
+    const added = after && this.#tryDeriveIndexValues(key, after, known.after);
+    known.before = removed?.converted;
+    known.after = added?.converted;
     if (removed) this.add(key, removed, -1);
     if (added) this.add(key, added);
-    this.writeNumbers();
+    this.finish();
     if (this.#isShadow) return;
     if (after && !added) this.#state.put(toUnconvertibleMarkerKey(this.#change.name, key), utf8("true"));
     else if (before && !removed) this.#state.delete(toUnconvertibleMarkerKey(this.#change.name, key));
   }
 
-  writeNumbers(): void {
+  finish(): void {
+    this.#rehearsal?.end();
     this.#counterDeltas.forEach((amount, key) => amount === 0 || addToCounter(this.#state, key, amount));
   }
 
-  #tryDeriveIndexValues(key: string, stored: Uint8Array): DerivedIndexValues | undefined {
+  #tryDeriveIndexValues(key: string, stored: Uint8Array, converted?: Uint8Array): DerivedIndexValues | undefined {
     try {
-      return this.derive(key, stored);
+      return this.derive(key, stored, converted);
     } catch {
       return undefined;
     }

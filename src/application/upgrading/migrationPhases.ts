@@ -1,7 +1,7 @@
 /** Drives a migration through its phases: building indexes, switching to the new version, and converting entries. */
 import { utf8 } from "../../../base/bytes.ts";
 import type { MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
-import { PIECE_RULES } from "../../../chain/versions.ts";
+import { PIECE_RULES, REHEARSAL_RULES } from "../../../chain/versions.ts";
 import { deferVersions, clearDeferredVersions } from "../history/pendingVersions.ts";
 import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VERSION_KEY } from "../indexes.ts";
@@ -24,6 +24,7 @@ export function beginIndexBuildPhase(
   state: StateAccess,
   { upgrade, changes }: MigrationPlan,
   goal: MigrationTarget,
+  rules: number,
 ): MigrationRecord {
   const all = [...changes.values()];
   const walked = all.filter((each) => needsEntryRewrite(each) || each.indexes.length > 0 || each.total !== undefined);
@@ -37,6 +38,7 @@ export function beginIndexBuildPhase(
     passes: walked.map(({ name }) => beginScan(state, name)),
     sweeps: all.flatMap(({ dropped }) => dropped.map((prefix) => ({ prefix }))),
     built: walked.flatMap(({ name, added }) => [...added, toUnconvertibleMarkerKey(name, "")]),
+    ...(rules >= REHEARSAL_RULES && { rehearses: true }),
   };
   // Stale rows can remain if code dropped an index without a version change. Delete them first, then restart building.
   if (record.built.some((prefix) => findFirstKey(state, prefix) !== undefined)) abandonIndexBuildPhase(record);

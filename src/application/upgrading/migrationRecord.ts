@@ -4,6 +4,7 @@
  *
  *     \0migration                 the record, as JSON
  *     shipments#_bad\0 KEY        building: the entry was written behind the cursor, and its conversion throws
+ *     shipments#_try\0 KEY        building: takes the writes of a rehearsal, within one transaction
  *     shipments#_new\0 KEY        converting: the entry was written ahead of the cursor, so it has the new form
  *     shipments._0\0 VALUE KEY    the shadow of the first index, if its rows change; its numbers are in shipments#_0
  */
@@ -66,6 +67,8 @@ export interface MigrationRecord {
    * restarts.
    */
   isAbandoned?: true;
+  /** Set if "building" also rehearses the writes of "converting", as it does from version 8 of the rules on. */
+  readonly rehearses?: true;
   /** The block in which the new version became active. */
   switched?: { readonly height: number; readonly time?: number | undefined };
 }

@@ -7,6 +7,7 @@ import {
   type StateAccess,
   type StateView,
 } from "../../../chain/execution/application.ts";
+import { REHEARSAL_RULES } from "../../../chain/versions.ts";
 import { Piece, schedulePiece } from "../jobs/pieces.ts";
 import { byteLength, parseValue } from "../shortcuts.ts";
 import { type CollectionChanges, listCollectionChanges } from "./collectionChanges.ts";
@@ -19,6 +20,7 @@ import {
   type MigrationPlan,
 } from "./migrationPhases.ts";
 import {
+  isScanUnfinished,
   MIGRATION_CALL,
   MIGRATION_KEY,
   MIGRATION_MISSING,
@@ -95,6 +97,7 @@ export class Migrator {
       const plan = this.#findPlan(record);
       const scheduler = findScheduler(pending);
       if (scheduler !== undefined) {
+        if (plan && rules >= REHEARSAL_RULES) rewriteEntryOverBudget(state, record, plan);
         saveMigrationRecord(state, record);
         return schedulePiece(scheduler, MIGRATION_CALL);
       }
@@ -104,8 +107,8 @@ export class Migrator {
     }
     for (const [index, upgrade] of pending.entries()) {
       const scheduler = findScheduler(pending.slice(index));
-      if (scheduler !== undefined && !fitsInlineMigration(state, this.#getPlan(upgrade).changes)) {
-        saveMigrationRecord(state, beginIndexBuildPhase(state, this.#getPlan(upgrade), goal));
+      if (scheduler !== undefined && !fitsInlineMigration(state, this.#getPlan(upgrade).changes, rules)) {
+        saveMigrationRecord(state, beginIndexBuildPhase(state, this.#getPlan(upgrade), goal, rules));
         return schedulePiece(scheduler, MIGRATION_CALL);
       }
       yield* migrateInOneStep(upgrade, state, rules, place);
@@ -119,7 +122,7 @@ export class Migrator {
     const pending = this.#listPendingUpgrades(state, { target });
     return (
       pending.every(canMigrateInBackground) &&
-      pending.some((each) => !fitsInlineMigration(state, this.#getPlan(each).changes, PAGE_SIZE))
+      pending.some((each) => !fitsInlineMigration(state, this.#getPlan(each).changes, REHEARSAL_RULES, PAGE_SIZE))
     );
   }
 
@@ -140,7 +143,7 @@ export class Migrator {
     }
     if (!canMigrateInBackground(next))
       failIncompatibleCode(`version ${next.version} has a generator, so propose it anew`);
-    saveMigrationRecord(state, beginIndexBuildPhase(state, this.#getPlan(next), goal));
+    saveMigrationRecord(state, beginIndexBuildPhase(state, this.#getPlan(next), goal, context.rules));
   }
 
   #listPendingUpgrades(state: StateView, { target }: MigrationTarget): Upgrade[] {
@@ -191,14 +194,27 @@ function setMigrationTarget(record: MigrationRecord, goal: MigrationTarget): boo
   return true;
 }
 
+/**
+ * Rewrites the entry at which a migration has exceeded a transaction's budget after the switch, as it can without a
+ * rehearsal. Only the block in which new code begins has a larger budget.
+ */
+function rewriteEntryOverBudget(state: StateAccess, record: MigrationRecord, { changes }: MigrationPlan): void {
+  const pass = record.phase === "converting" && record.passes.find(isScanUnfinished);
+  if (pass && readMigrationProgress(state)?.failure?.code === "BUDGET_EXCEEDED")
+    openPhaseState(state, record, changes).advance(pass, new InlineMigrationStep(1));
+}
+
 function fitsInlineMigration(
   state: StateView,
   changes: CollectionChanges,
+  rules: number,
   entriesMax: number = INLINE_MIGRATION_LIMITS.entries,
 ): boolean {
+  // A whole page of large values can exceed the memory, and would then fail every upgrade.
+  const pageSize = rules >= REHEARSAL_RULES ? 1 : PAGE_SIZE;
   let [entries, bytes] = [0, 0];
   for (const { prefix } of changes.values()) {
-    const readPage = (start: string) => state.range(start, `${prefix}\xff`, PAGE_SIZE);
+    const readPage = (start: string) => state.range(start, `${prefix}\xff`, pageSize);
     for (let rows = readPage(prefix); rows.length > 0; rows = readPage(`${rows.at(-1)?.key}\0`)) {
       entries += rows.length;
       for (const { value } of rows) bytes += byteLength(value);
@@ -211,14 +227,19 @@ function fitsInlineMigration(
 /** The work budget for one step of a migration that runs entirely within the upgrade's block: one page of rows. */
 class InlineMigrationStep implements WorkBudget {
   isFull = false;
+  readonly #pageSize: number;
+
+  constructor(pageSize = PAGE_SIZE) {
+    this.#pageSize = pageSize;
+  }
 
   admit(): boolean {
     return !this.isFull;
   }
 
   *rows(state: StateView, start: string, end: string): ReturnType<WorkBudget["rows"]> {
-    const rows = state.range(start, end, PAGE_SIZE);
-    this.isFull = rows.length === PAGE_SIZE;
+    const rows = state.range(start, end, this.#pageSize);
+    this.isFull = rows.length === this.#pageSize;
     yield* rows;
   }
 }

@@ -9,6 +9,7 @@ import { VersionedCollection } from "../history/versionedCollection.ts";
 import { deleteIndexes, VERSION_KEY } from "../indexes.ts";
 import { getIndexDefinitions, type Parts } from "../parts.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
+import { hasSameIndexRows } from "./indexComparison.ts";
 
 export type MigrationSteps = Generator<void, void, undefined>;
 
@@ -20,6 +21,8 @@ export interface Upgrade {
   readonly migrate: ((state: never) => Iterator<unknown>) | undefined;
   /** The functions that `migrate` applies to each entry; undefined if it is the application's own generator. */
   readonly converters: Converters | undefined;
+  /** The only collections whose form may change; undefined if the version does not declare them. */
+  readonly declaredChanges: readonly string[] | undefined;
   findEarlierPart(name: string): Parts[string] | undefined;
   /** Whether a collection name is new, so that no earlier application version can have stored entries under it. */
   isNewPart(name: string): boolean;
@@ -50,9 +53,13 @@ export function* migrateInOneStep(
   const { version, before, parts } = upgrade;
   // Rebuild every index whose definition changed. Fill it only after the migration, because the new index function may
   // not understand old entries.
-  const remade = Object.keys({ ...before, ...parts }).filter(
-    (name) => getIndexDefinitions(before, name) !== getIndexDefinitions(parts, name),
-  );
+  const remade: string[] = [];
+  for (const name of Object.keys({ ...before, ...parts })) {
+    const [old, kept] = [getIndexDefinitions(before, name), getIndexDefinitions(parts, name)];
+    const keepsForm = upgrade.declaredChanges?.includes(name) === false;
+    const isSame = old === kept || (keepsForm && (yield* hasSameIndexRows(state, name, old, kept)));
+    if (!isSame) remade.push(name);
+  }
   for (const name of remade) yield* deleteIndexes(state, name);
   // Do not record changes for newly versioned collections: their history starts from the migrated entries.
   const recorder = new HistoryRecorder(place && { ...place, version });

@@ -27,7 +27,8 @@ export function describeMigration({ status, isSkipped }: MigrationFacts): Proble
     case "failed": {
       const message = `${subject} has failed: ${failure ?? "the log of that time says why"}`;
       const fix = isSkipped ? describeUpgradeRetry(version, serving) : "Correct the code, which can keep its version";
-      const action = `Version ${serving} serves, and no data is lost. ${fix}. Then pack and propose it.`;
+      const how = serving === version ? ", with --upgrade if the entry exceeds a limit" : "";
+      const action = `Version ${serving} serves, and no data is lost. ${fix}. Then pack and propose it${how}.`;
       return makeProblem("MIGRATION_FAILED", message, action, facts);
     }
   }

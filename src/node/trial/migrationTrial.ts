@@ -52,7 +52,8 @@ interface MigrationScan {
   readonly isBeforeSwitch: boolean;
   /** The scanned collection; undefined for a sweep. */
   readonly collection: string | undefined;
-  readonly phase: MigrationProgress["phase"];
+  /** Whether the scan only repeats what the phase `building` of this trial has rehearsed. */
+  readonly isRehearsed: boolean;
   rows: number;
   ms: number;
   elapsedMs: number;
@@ -101,9 +102,14 @@ export class BackgroundMigrationTrial {
     const estimateMs = (some: readonly MigrationScan[]): number =>
       Math.ceil(CHAIN_SLOWDOWN_FACTOR * some.reduce((sum, walk) => sum + walk.ms / (computeCoverage(walk) || 1), 0));
     const collections = new Map<string, BackgroundTrial["collections"][number]>();
-    for (const { collection: name, phase, survey, rows, isSampled } of walks)
-      if (name !== undefined && (phase === "building" || !collections.has(name)))
-        collections.set(name, { name, entries: survey.count, tried: isSampled ? rows : survey.count });
+    for (const { collection: name, isRehearsed, survey, rows, isSampled } of walks) {
+      if (name === undefined || isRehearsed) continue;
+      // An entry is tried only by all scans together, so the scan that has skipped the most entries counts.
+      const known = collections.get(name) ?? { entries: 0, tried: 0 };
+      const entries = Math.max(known.entries, survey.count);
+      const skipped = Math.max(known.entries - known.tried, isSampled ? survey.count - rows : 0);
+      collections.set(name, { name, entries, tried: entries - skipped });
+    }
     return {
       switchMs: estimateMs(walks.filter(({ isBeforeSwitch }) => isBeforeSwitch)),
       totalMs: estimateMs(walks),
@@ -167,7 +173,8 @@ export class BackgroundMigrationTrial {
     // Counts keys from the cursor on only if the real chain has already begun this conversion; otherwise counts the
     // whole collection.
     const onChain = readMigrationProgress(this.#copy.stored);
-    const after = onChain?.phase === "converting" && onChain.version === version ? pass?.cursor : undefined;
+    const isBegun = onChain?.phase === "converting" && onChain.version === version;
+    const after = isBegun ? pass?.cursor : undefined;
     const survey =
       prefix === undefined
         ? { count: 0, landmarks: [], isComplete: true }
@@ -178,7 +185,7 @@ export class BackgroundMigrationTrial {
       budget: { ms: share * this.#budget.ms, bytes: share * this.#budget.bytes },
       isBeforeSwitch: phase === "building" || version < target,
       collection: pass?.collection,
-      phase,
+      isRehearsed: phase === "converting" && record.rehearses === true && !isBegun,
       rows: 0,
       ms: 0,
       elapsedMs: 0,

@@ -16,10 +16,9 @@ import { encodePayload } from "../../../src/application/json.ts";
 import { readMigrationProgress, readStateVersion } from "../../../src/application/upgrading/migrationRecord.ts";
 import { DEFAULT_LIMITS } from "../../../src/directory/genesisFile.ts";
 
-const rules = RULES_VERSION;
 const hashText = (text: string): string => sha256Hex(utf8(text));
 
-class Chain {
+export class Chain {
   readonly state = new State({ get: () => undefined, range: () => [] }, -1);
   /** Errors of migrations that the chain has rolled back. */
   readonly errors: string[] = [];
@@ -29,7 +28,12 @@ class Chain {
   #sets!: ProducerSets;
   #setsBefore: ProducerSets;
 
-  constructor(first: Application) {
+  /** The rules that the next call of `name` puts in force. */
+  rules: number;
+  limits = DEFAULT_LIMITS;
+
+  constructor(first: Application, rules = RULES_VERSION) {
+    this.rules = rules;
     this.name(first, 1);
     this.#setsBefore = this.#sets;
     this.state.beginBlock(0);
@@ -44,12 +48,14 @@ class Chain {
     const producers = (hasCalls ? ["one"] : ["one", "two"]).map(hashText);
     const terms = hasCalls ? { code: application.code ?? hashText(`code ${this.#named.indexOf(application)}`) } : {};
     this.#application = application;
-    this.#sets = makeSingleSet(makeConfiguration(producers, { rules, application: version }, undefined, terms));
+    this.#sets = makeSingleSet(
+      makeConfiguration(producers, { rules: this.rules, application: version }, undefined, terms),
+    );
   }
 
   get #context() {
     const [height, time] = [this.#height, 1_000 * this.#height];
-    return { height, time, now: time, rules, version: this.#sets.current.versions.application as number };
+    return { height, time, now: time, rules: this.rules, version: this.#sets.current.versions.application as number };
   }
 
   /** Makes a block with at most one transaction, and gives its receipt. */
@@ -60,8 +66,8 @@ class Chain {
       {
         application: this.#application,
         engine: "raft",
-        limits: DEFAULT_LIMITS,
-        versions: { rules, application: 1 },
+        limits: this.limits,
+        versions: { rules: this.rules, application: 1 },
         terms: undefined,
         state: this.state,
         duplicates: new DuplicateWindow(0),

@@ -52,7 +52,7 @@ first.initialize(null, founded, 1);
 let codes = 0;
 
 /** Runs the upgrade's block on a copy of a state, with code of a new hash. */
-function begin(tried: Application, stored: StateView = founded) {
+function begin(tried: Application, stored: StateView = founded, rules = RULES_VERSION) {
   const range = (start: Uint8Array, end: Uint8Array | undefined, limit: number, reverse?: boolean) =>
     stored
       .range(toBinaryString(start), end && toBinaryString(end), limit, reverse)
@@ -62,7 +62,7 @@ function begin(tried: Application, stored: StateView = founded) {
     return { count: rows.length, last: rows.at(-1)?.key ?? null };
   };
   const copy = new TrialState({ get: (key) => stored.get(toBinaryString(key)), range, countKeys }, 1);
-  const versions = { rules: RULES_VERSION, application: 1 };
+  const versions = { rules, application: 1 };
   const makeSets = (version: number) =>
     makeSingleSet(
       makeConfiguration(["ab".repeat(32)], { application: version }, undefined, {
@@ -94,6 +94,14 @@ test("A sample leads through all phases in little memory, and the report claims 
   expect(report.collections[0]?.tried).toBeLessThanOrEqual(seen.size);
   expect(state.overlayKeys).toBeLessThan(ENTRIES / 2);
   expect(readStateVersion(state)).toBe(2);
+});
+
+test("Without a rehearsal, only entries that the trial has rewritten count as tried", () => {
+  const { state, finish } = begin(defineSecond(), founded, 7);
+  const [parcels] = finish().collections;
+  const rows = state.range("parcels\0", "parcels\x01", ENTRIES);
+  expect(parcels?.tried).toBeGreaterThan(0);
+  expect(parcels?.tried).toBeLessThanOrEqual(rows.filter(({ value }) => Buffer.from(value).includes("grams")).length);
 });
 
 test("The samples reach the late entries", () => {
