@@ -38,7 +38,11 @@ export function resolveChanges(
       if (Object.hasOwn(declared, name)) refuse(name, "a removed collection keeps its name. Choose another one");
       parts[name] = part;
     } else if (!Object.hasOwn(declared, name)) {
-      if (changes[name] !== "removed") refuse(name, `this collection is gone. Confirm that with ${name}: "removed"`);
+      if (changes[name] !== "removed")
+        refuse(
+          name,
+          `this collection is gone. Write ${name}: "removed", and move the entries that you need with the option migrate`,
+        );
       parts[name] = markRetained(part);
     } else if (declared[name]?.kind !== "collection") refuse(name, "a collection has this name. Choose another one");
   }

@@ -36,7 +36,7 @@ export class VersionDefinition {
   readonly queries = new Map<string, Query>();
   genesis: Operation | undefined;
   readonly setUps: ((state: unknown, initialState: unknown) => void)[] = [];
-  /** Those of {@link setUps} that a new chain runs; undefined if it runs all. */
+  /** The functions of {@link setUps} that a new chain runs; undefined if it runs all. */
   genesisSetUps: VersionDefinition["setUps"] | undefined;
   admits: readonly ((names: readonly string[], state: never, context: AdmissionContext) => void)[] = [];
   codes: ReadonlySet<string> = new Set();
