@@ -23,7 +23,8 @@ const TRANSACTION_CODES = {
     "The code in force cannot go on with an unfinished migration. Propose a newly packed file that has this migration.",
   NOT_ISOLATED: "With several producers, trusted code can neither schedule nor run a call. Pack it as isolated code.",
   NOT_SCHEDULED: "The operation runs only as a scheduled call. Submit the operation that schedules it.",
-  OLD_FORM: "`asOf` cannot convert a value of an earlier version. Give `upgradeFrom` the option `history`.",
+  OLD_FORM:
+    "`asOf` cannot convert a value of an earlier version. Give `upgradeFrom` the option `history`. If the message names inherited code, define that code again.",
   NOT_SIGNED: "The operation needs an author, and the transaction is not signed.",
   INVALID_KEY: "The application has used an invalid key for a collection.",
   NOT_JSON: "A result or an event has a value that JSON cannot represent.",

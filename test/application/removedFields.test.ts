@@ -4,7 +4,7 @@ import { z } from "zod";
 import { accounts, allow, approvedBy } from "../../src/accounts/v2/index.ts";
 import type { Lineage } from "../../src/application/definition/description.ts";
 import { application, collection, fail } from "../../src/application/index.ts";
-import { findRemovedFieldUses } from "../../src/application/removedFields.ts";
+import { findRemovedFieldUses } from "../../src/application/inheritance/removedFields.ts";
 
 interface Lot {
   tonnes: number;
@@ -31,14 +31,14 @@ const first = application("lots", {
 
 const renamed = { lots: collection<{ kilograms: number; owner: string }>() };
 const found = ({ lineage }: { readonly lineage: Lineage }): string[] =>
-  findRemovedFieldUses(lineage, (run) => run()).map(({ call, name, isSeen }) => `${call} ${name}${isSeen ? "" : "?"}`);
-const ALL = ["operation add tonnes", "operation weigh tonnes", "operation rare tonnes?", "query lightest weight"];
+  findRemovedFieldUses(lineage, (run) => run()).map(({ call, name }) => `${call} ${name}`);
+const ALL = ["operation add tonnes", "operation weigh tonnes", "query lightest weight"];
 
-test("A renamed field is found where it is written whole, read by a helper, or named in a rare branch", () => {
+test("A renamed field is found where it is written whole, or read by a helper", () => {
   const second = first.nextVersion(renamed, { lots: ({ tonnes, ...rest }) => ({ ...rest, kilograms: tonnes * 1000 }) });
   expect(found(second)).toEqual(ALL);
   expect(found(second.nextVersion())).toEqual(ALL);
-  expect(found(second.operation("add", id, () => 0).query("lightest", id, () => 0))).toEqual(ALL.slice(1, 3));
+  expect(found(second.operation("add", id, () => 0).query("lightest", id, () => 0))).toEqual(ALL.slice(1, 2));
 });
 
 test("A migration that is a generator shows its renamed field, too", () => {
@@ -73,12 +73,12 @@ test("A renamed field is found in the policy of a guard, and in the versions of 
   expect(found(second)).toEqual(["operation sell owner", "operation burn owner", "query was owner", "query all owner"]);
 });
 
-test("An operation that reads the changed collection is suspected if no trial gets past its checks", () => {
+test("An operation is not reported if no trial gets past its checks", () => {
   const annsLot = (lot: Lot | undefined): Lot => (lot?.owner === "ann" ? lot : fail("NOT_ANNS", ""));
   const read = (state: { lots: { get(id: string): Lot | undefined } }): Lot => annsLot(state.lots.get("a"));
   const second = application("lots", { lots: collection<Lot>() })
     .operation("checked", id, (_, state) => weightOf(read(state)))
     .operation("unrelated", id, () => fail("NEVER", ""))
     .nextVersion(renamed, { lots: ({ tonnes, owner }) => ({ owner, kilograms: tonnes * 1000 }) });
-  expect(found(second)).toEqual(["operation checked tonnes?"]);
+  expect(found(second)).toEqual([]);
 });

@@ -10,6 +10,7 @@ import type {
   TrimmedPayload,
 } from "../../../chain/execution/application.ts";
 import { NOT_ADMITTED } from "../failureCode.ts";
+import { toOriginal } from "../inheritance/inherit.ts";
 import { JOB_OPERATION, NO_STATE } from "../jobs/jobRecords.ts";
 import { refuseSubmittedJobPiece } from "../jobs/runJob.ts";
 import { DEPTH_MAX, encodePayload, findNonJsonValue, type NamedValue, readOperations } from "../json.ts";
@@ -158,7 +159,9 @@ function parseTransaction(
     const { name, value } = named.value[i] as NamedValue;
     const operation = inForce.operations.get(name);
     const isChanged =
-      inForce !== definition && definition.operations.has(name) && definition.operations.get(name) !== operation;
+      inForce !== definition &&
+      definition.operations.has(name) &&
+      toOriginal(definition.operations.get(name)) !== toOriginal(operation);
     if (operation === undefined) {
       if (name === JOB_OPERATION)
         return err(refuseSubmittedJobPiece(inForce.parts, inForce.states.getView(NO_STATE), value));

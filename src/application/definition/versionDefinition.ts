@@ -2,6 +2,7 @@
 import type { Application, OperationWatcher, QueryContext } from "../../../chain/execution/application.ts";
 import type { AdmissionContext } from "../guard.ts";
 import type { Converters, FormChangesByCollection } from "../history/versionConversion.ts";
+import type { CollectionMigration } from "../inheritance/formChange.ts";
 import type { Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
 import type { Schema } from "../schema.ts";
@@ -48,6 +49,10 @@ export class VersionDefinition {
   earlier: VersionDefinition | undefined;
   /** Operations and queries of the previous version; undefined if this version does not inherit. */
   inherited: ReadonlySet<unknown> | undefined;
+  /** The migrations of this version against which inherited code is checked. */
+  migrations: readonly CollectionMigration[] = [];
+  /** Functions that prepare these checks for the states in the runtime's memory snapshot. */
+  readonly warmUps: ((states: readonly object[]) => void)[] = [];
   migrate: ((state: never) => Iterator<unknown>) | undefined;
   converters: Converters | undefined;
   /** The names in the second argument of `upgradeFrom`; undefined if that has not made this version. */

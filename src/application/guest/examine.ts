@@ -4,7 +4,7 @@
  */
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Lineage } from "../definition/description.ts";
-import { findRemovedFieldUses } from "../removedFields.ts";
+import { findRemovedFieldUses } from "../inheritance/removedFields.ts";
 import { isPromise, type Schema } from "../schema.ts";
 import { isApplicationFrame, listCallers } from "./callers.ts";
 import { clock } from "./clock.ts";

@@ -15,12 +15,13 @@ import type {
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { DefinedApplication } from "../define.ts";
 import { PLAIN_SUCCESS } from "../json.ts";
+import { stubSandbox } from "../inheritance/stubs.ts";
 import { readFixedTime } from "../running/fixedClock.ts";
 import { isApplicationFrame, listCallers } from "./callers.ts";
 import { clock } from "./clock.ts";
 import type { Zod } from "./compiledSchemas.ts";
 import { defineGlobals, host } from "./host.ts";
-import { fatalRefusal, failCallUncatchably } from "./refusals.ts";
+import { fatalRefusal, failCallUncatchably, runWithCatchableRefusals } from "./refusals.ts";
 import { warmUp } from "./warmUp.ts";
 
 type ServedApplication = DefinedApplication<never, never, never>;
@@ -243,6 +244,7 @@ export function serve(application: unknown, zods: readonly Zod[]): void {
   if (fatalRefusal.error) throw fatalRefusal.error;
   let runningKind = "";
   let runningFacts: CallParameters = [0];
+  stubSandbox.run = runWithCatchableRefusals;
   clock.read = () => readFixedTime() ?? readCallTime(runningKind, runningFacts);
   defineGlobals({
     cairnGuest: (kind: string, input: string, facts: string): string => {

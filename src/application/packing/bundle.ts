@@ -8,7 +8,7 @@ import { stripVTControlCharacters } from "node:util";
 import type { Plugin } from "rolldown";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { type Packed, type PackedModule, normalizeText } from "../loading/packedFile.ts";
-import type { RemovedFieldUse } from "../removedFields.ts";
+import type { RemovedFieldUse } from "../inheritance/removedFields.ts";
 import { LIBRARY } from "./guestLibrary.ts";
 import { createStableIdPlugin } from "./stableModuleIds.ts";
 import { memoizeResult } from "./packCache.ts";

@@ -8,7 +8,7 @@ import { createHostFunctions } from "../isolation/hostFunctions.ts";
 import { loadProgram, type Program } from "../isolation/largeStackLoading.ts";
 import type { Host, Machine } from "../isolation/machine.ts";
 import { Stopped } from "../isolation/runtimeErrors.ts";
-import type { RemovedFieldUse } from "../removedFields.ts";
+import type { RemovedFieldUse } from "../inheritance/removedFields.ts";
 import type { Bundle } from "./bundle.ts";
 import { buildExaminationProgram } from "./guestLibrary.ts";
 import { loadWithParsedPackages } from "./parsedPackages.ts";
@@ -38,7 +38,6 @@ const removedFieldsSchema = z.array(
     kind: z.enum(["field", "index"]),
     name: z.string(),
     version: z.number(),
-    isSeen: z.boolean(),
   }),
 );
 

@@ -5,7 +5,7 @@ import { err, ok, type Result } from "../../../base/result.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import type { Lineage } from "../definition/description.ts";
 import { encodePackedFile } from "../loading/packedFile.ts";
-import { findRemovedFieldUses, type RemovedFieldUse } from "../removedFields.ts";
+import { findRemovedFieldUses, type RemovedFieldUse } from "../inheritance/removedFields.ts";
 import { bundleApplication, type PackedApplication } from "../packing/bundle.ts";
 import { arrangeForReview } from "../packing/reviewLayout.ts";
 import { findProjectFolder, isInProject } from "../packing/sourceFiles.ts";

@@ -7,13 +7,21 @@ import type { Application, ApplicationRefusal, OperationWatcher } from "../../..
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { RULES_VERSION, SANDBOX_RULES } from "../../../chain/versions.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
+import { stubSandbox } from "../inheritance/stubs.ts";
 import { bindClock } from "./clock.ts";
 import { type Edition, inEdition } from "./hiding.ts";
-import { counted, MIGRATION_STEPS_MAX, shallow } from "./steps.ts";
+import { counted, countedApart, MIGRATION_STEPS_MAX, shallow } from "./steps.ts";
 
 /** Wraps an application so that each transaction and query has a step limit. */
 export function withStepLimit(application: Application, edition: Edition = "present"): Application {
   const withClock = bindClock(application);
+  // The results of runs on stubs are cached, so they share neither steps nor clock with the call that makes them.
+  ((application as { readonly stubSandbox?: typeof stubSandbox }).stubSandbox ?? stubSandbox).run = (run) =>
+    withClock(
+      RULES_VERSION,
+      () => 0,
+      () => countedApart(run),
+    );
   const entered = <T>(run: () => T): T => {
     // Reset `RegExp.$1` and similar properties with an empty match; otherwise they expose the process's last match.
     if (edition === "present") /(?:)/.test("");

@@ -103,6 +103,16 @@ function withoutPlaces(error: Error): string {
   return String(error);
 }
 
+/** Runs code with a step limit of its own, so that neither its steps nor its refusals affect the running call. */
+export function countedApart<T>(run: () => T): T {
+  const outer = [left, allowed, depth, refusal, taken] as const;
+  try {
+    return counted(run);
+  } finally {
+    [left, allowed, depth, refusal, taken] = outer;
+  }
+}
+
 /** Runs code with a step limit. */
 export function counted<T>(run: () => T, stepsMax = STEPS_MAX): T {
   left = allowed = stepsMax;

@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import { tuneV8ForShortRuns } from "../../application/isolation/runtime.ts";
 import { APPLICATION_NAMES } from "../../application/loading/applicationByName.ts";
 import { loadPackedApplication, resolveSource } from "../../application/loading/loadApplication.ts";
-import type { RemovedFieldUse } from "../../application/removedFields.ts";
+import type { RemovedFieldUse } from "../../application/inheritance/removedFields.ts";
 import type { PackedApplication } from "../../application/packing/bundle.ts";
 import { findSupersededEntry, isWithin, listFrozenVersions } from "../../application/packing/frozenVersions.ts";
 import { explainPackFailure, type PackFailure, packIsolated } from "../../application/packing/packIsolated.ts";
@@ -70,8 +70,7 @@ export async function pack(file: string, isIsolated: boolean): Promise<PackedApp
   const loaded = orThrow(loadPackedApplication(made.packed), EXIT.usage);
   if (isIsolated && loaded.unfit !== undefined)
     throw refusal({ code: "notIsolated", message: toPrintable(loaded.unfit) });
-  if (made.oldForm !== undefined) assertNoRemovedFieldUses(made.oldForm);
-  else printError("warning: the inherited operations and queries exceed the runtime's limits in a trial; test them");
+  assertNoRemovedFieldUses(made.oldForm ?? []);
   if (isIsolated && loaded.describe?.().collections === undefined)
     printError(
       "warning: nodes cannot describe this application, so they list none of its collections, and run it slowly. " +
@@ -85,12 +84,11 @@ export async function pack(file: string, isIsolated: boolean): Promise<PackedApp
  * version removes.
  */
 function assertNoRemovedFieldUses(uses: readonly RemovedFieldUse[]): void {
-  const formatUse = ({ call, kind, name, collection, version, isSeen }: RemovedFieldUse): string =>
-    toPrintable(
-      `the inherited ${call} ${isSeen ? "uses" : "may use"} the ${kind} ${name} of ${collection}, which version ${version} removes`,
+  const formatUse = ({ call, kind, name, collection, version }: RemovedFieldUse): string =>
+    toPrintable(`the inherited ${call} uses the ${kind} ${name} of ${collection}, which version ${version} removes`);
+  if (uses.length > 0)
+    throw new CliError(
+      EXIT.usage,
+      [...uses.map(formatUse), "Define each of them again in the newest version"].join("\n"),
     );
-  for (const use of uses) if (!use.isSeen) printError(`warning: ${formatUse(use)}`);
-  const seen = uses.filter(({ isSeen }) => isSeen).map(formatUse);
-  if (seen.length > 0)
-    throw new CliError(EXIT.usage, [...seen, "Define each of them again in the newest version"].join("\n"));
 }
