@@ -33,7 +33,7 @@ export function varNames(node: AnyNode, withFunctions = false): string[] {
 }
 
 /** Names that a statement declares in its block. */
-function declaredBy(node: AnyNode | null | undefined): string[] {
+export function declaredBy(node: AnyNode | null | undefined): string[] {
   if (node?.type === "VariableDeclaration") return node.declarations.flatMap(({ id }) => boundBy(id));
   if (node?.type === "FunctionDeclaration" || node?.type === "ClassDeclaration") return boundBy(node.id);
   if (node?.type === "ImportDeclaration") return node.specifiers.map(({ local }) => local.name);

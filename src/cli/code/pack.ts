@@ -1,6 +1,7 @@
 /** `cairn pack`: bundles an application and its npm packages into one file. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import type { Application } from "../../../chain/execution/application.ts";
 import { tuneV8ForShortRuns } from "../../application/isolation/runtime.ts";
 import { APPLICATION_NAMES } from "../../application/loading/applicationByName.ts";
 import { loadPackedApplication, resolveSource } from "../../application/loading/loadApplication.ts";
@@ -17,9 +18,13 @@ import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import { toPackedJson, listPackedFileSummary, writePackedFile } from "./packedOutput.ts";
 import { assertTypesFit, assertUnedited } from "./projectChecks.ts";
+import { checkCalls } from "./wrongCalls.ts";
 
 export async function packCommand(module: string | undefined, flags: Flags["pack"]): Promise<ExitStatus> {
-  const { packed, packages, outside } = await pack(findEntryFile(module), flags.trusted !== true);
+  const entry = findEntryFile(module);
+  const { packed, packages, outside, loaded } = await pack(entry, flags.trusted !== true);
+  // `cairn freeze` leaves this out, because the version in force has to be frozen with its mistakes.
+  await checkCalls(entry, loaded);
   for (const path of packed.isIsolated ? [] : outside) {
     const harm = "A call such as Date.now() there goes unnoticed, and halts nodes. Move the file into the project";
     printError(`warning: ${path} lies outside the project, so it runs like a package, without the sandbox. ${harm}`);
@@ -52,7 +57,10 @@ export function findEntryFile(module: string | undefined): string {
 }
 
 /** Packs and checks an application. Throws a usage error. */
-export async function pack(file: string, isIsolated: boolean): Promise<PackedApplication> {
+export async function pack(
+  file: string,
+  isIsolated: boolean,
+): Promise<PackedApplication & { readonly loaded: Application }> {
   const explain = (failure: PackFailure): string =>
     failure.code === "notBundled" ? failure.message : explainPackFailure(failure, "--trusted");
   const refusal = (why: string | PackFailure): CliError =>
@@ -76,7 +84,7 @@ export async function pack(file: string, isIsolated: boolean): Promise<PackedApp
       "warning: nodes cannot describe this application, so they list none of its collections, and run it slowly. " +
         "A schema is too large, or has a default that reads the clock or never returns",
     );
-  return made;
+  return { ...made, loaded };
 }
 
 /**
