@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Declarations } from "./declarations.ts";
+import { TYPE_CASES } from "./typeCases.ts";
 import { exportsOf, partsOf, type EntryPoint, signaturesOf, typescriptPages } from "./typescriptPages.ts";
 
 const REPOSITORY = join(import.meta.dirname, "..", "..");
@@ -107,4 +108,21 @@ test("All examples compile against the package's declarations", () => {
     exclude: [],
   };
   expect(compile("examples", config)).toEqual({ status: 0, output: "" });
+});
+
+test("The types of calls, upgrades and approvals take right programs, and name the mistakes of wrong ones", () => {
+  writeFileSync(join(folder, "cases.ts"), TYPE_CASES);
+  const { output } = compile("cases", {
+    extends: join(REPOSITORY, "templates/common/tsconfig.json"),
+    include: ["cases.ts"],
+  });
+  const errors = output
+    .trim()
+    .split(/\n(?! )/)
+    .map((text) => ({ line: Number(/^cases.ts\((\d+)/.exec(text)?.[1]), text }));
+  const expected = TYPE_CASES.split("\n").flatMap((code, index) => {
+    const [, text] = code.split("// error: ");
+    return text === undefined ? [] : { line: index + 1, text: expect.stringContaining(text) };
+  });
+  expect(errors).toEqual(expected);
 });

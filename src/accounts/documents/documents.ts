@@ -13,7 +13,7 @@ import { distinctList, documentIdShape, grantShape, hexShape } from "./shapes.ts
 const GRANTS_MAX = 50;
 
 type Operations = {
-  readonly setDocumentNodes: { readonly input: { nodes: readonly string[] }; readonly result: Approval };
+  readonly setDocumentNodes: { readonly input: { nodes: readonly string[] }; readonly result: Approval<void> };
   readonly renewDocumentKeys: { readonly input: { grants: readonly DocumentGrant[] }; readonly result: void };
 };
 type Queries = { readonly findDocument: { readonly input: { id: string }; readonly result: DocumentRecord | null } };

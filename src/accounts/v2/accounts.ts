@@ -1,4 +1,5 @@
 /** The extension that adds the operations and queries for organisations, accounts and approval requests. */
+import type { AboutRequests } from "../../application/approvalTypes.ts";
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import { SOURCE as VERSION_1 } from "../v1/approvals.ts";
 import { object, optional, record, someOf, text } from "../v1/shapes.ts";
@@ -104,16 +105,16 @@ export interface AccountsOptions<Role extends string, Inbox extends boolean = bo
 type Call<Input, Result> = { readonly input: Input; readonly result: Result };
 
 export type AccountOperations<Role extends string> = {
-  readonly addAccount: Call<{ name: string; roles: readonly Role[]; key: string }, Approval>;
-  readonly setRoles: Call<{ account: string; roles: readonly Role[] }, Approval>;
-  readonly removeAccount: Call<{ account: string }, Approval>;
-  readonly replaceKeys: Call<{ account: string; key: string }, Approval>;
+  readonly addAccount: Call<{ name: string; roles: readonly Role[]; key: string }, Approval<void>>;
+  readonly setRoles: Call<{ account: string; roles: readonly Role[] }, Approval<void>>;
+  readonly removeAccount: Call<{ account: string }, Approval<void>>;
+  readonly replaceKeys: Call<{ account: string; key: string }, Approval<void>>;
   readonly addKey: Call<{ key: string }, void>;
   readonly removeKey: Call<{ key: string }, void>;
-  readonly addOrganisation: Call<{ name: string } & Founding, Approval>;
-  readonly removeOrganisation: Call<{ name: string }, Approval>;
-  readonly setEncryptionKey: Call<{ encryptionKey: string }, Approval>;
-  readonly approve: Call<{ request: string }, Approval | Voided>;
+  readonly addOrganisation: Call<{ name: string } & Founding, Approval<void>>;
+  readonly removeOrganisation: Call<{ name: string }, Approval<void>>;
+  readonly setEncryptionKey: Call<{ encryptionKey: string }, Approval<void>>;
+  readonly approve: Call<{ request: string }, Approval | Voided> & AboutRequests;
   readonly decline: Call<{ request: string }, { status: "waiting" | "declined" }>;
   readonly withdrawApproval: Call<{ request: string }, void>;
 };
@@ -122,8 +123,8 @@ export type AccountQueries<Role extends string> = {
   readonly accountOfKey: Call<{ key: string }, Caller<Role> | null>;
   readonly listAccounts: Call<{ organisation?: string; after?: string }, ({ readonly name: string } & Account<Role>)[]>;
   readonly listOrganisations: Call<{}, ({ readonly name: string } & Organisation)[]>;
-  readonly pendingApprovals: Call<PendingFilter, PendingPage>;
-  readonly requestStatus: Call<{ request: string }, RequestView | null>;
+  readonly pendingApprovals: Call<PendingFilter, PendingPage> & AboutRequests;
+  readonly requestStatus: Call<{ request: string }, RequestView | null> & AboutRequests;
 };
 
 /**

@@ -61,13 +61,13 @@ import { requireInputWithinLimits } from "./requestInputLimits.ts";
 const WEEK_MS = 7 * 86_400_000;
 
 /** Result of an operation that needs approvals, and of `approve`. */
-export type Approval = {
+export type Approval<Result = unknown> = {
   /** Id to give to `approve`. It is a hash of the operation and its input, and no other request has it. */
   readonly request: string;
   readonly approvedBy: readonly string[];
   /** Number of approvals that are still needed. */
   readonly missing: number;
-} & ({ readonly status: "waiting" } | { readonly status: "executed"; readonly result?: unknown });
+} & ({ readonly status: "waiting" } | { readonly status: "executed"; readonly result?: Result });
 
 /**
  * Result of `approve` if the operation's policy requires different approvers than when the request was made. The

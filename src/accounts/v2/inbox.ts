@@ -1,4 +1,5 @@
 /** The operations and the job that the option `inbox` adds. */
+import type { AboutRequests } from "../../application/approvalTypes.ts";
 import { type CallContext, type DefinedApplication, fail } from "../../application/index.ts";
 import { getExecutionContext, findOperation, currentCall } from "../../application/running/operations.ts";
 import { runBatchItems } from "../../application/running/runBatchItems.ts";
@@ -50,9 +51,12 @@ export type ApprovalOutcome =
   | { readonly request: string; readonly status: "skipped" };
 
 export type InboxOperations = {
-  readonly approveEach: { readonly input: { requests: readonly string[] }; readonly result: ApprovalOutcome[] };
+  readonly approveEach: {
+    readonly input: { requests: readonly string[] };
+    readonly result: ApprovalOutcome[];
+  } & AboutRequests;
   /** Runs a pending request as if all required accounts had approved it. Succeeds only in a dry run. */
-  readonly previewRequest: { readonly input: { request: string }; readonly result: Approval };
+  readonly previewRequest: { readonly input: { request: string }; readonly result: Approval } & AboutRequests;
 };
 
 export const requestIdShape = text(/^[0-9a-f]{64}$/, "the id of a request, 64 hex digits");

@@ -1,4 +1,4 @@
-/** The types by which `upgradeFrom` demands a conversion for each collection and job whose stored form has changed. */
+/** The types by which an upgrade demands a conversion for each collection and job whose stored form has changed. */
 import type { JobPart } from "../jobs/types.ts";
 import type { CollectionPart, Merged, Migration, ValueConverters } from "../parts.ts";
 
@@ -75,3 +75,46 @@ export interface UpgradeOptions<Old, New> {
   /** Converts the earlier values of `versioned()` collections that `migrate` changes. */
   readonly history?: ValueConverters<Old, New>;
 }
+
+/** Like `Fits`, except that a type may give up fields as long as it gains none, which could be their new names. */
+type StaysReadable<Old, New> = [Old] extends [New]
+  ? [LostFields<New, Old>] extends [never]
+    ? true
+    : Fits<Old, New>
+  : false;
+
+/** What `nextVersion` needs in order to replace a collection; `never` if the stored entries fit. */
+type NeededMigration<Old, New> =
+  New extends CollectionPart<infer V, infer K, infer _I>
+    ? Old extends CollectionPart<infer W, infer L, infer _J>
+      ? [L] extends [K]
+        ? StaysReadable<W, V> extends true
+          ? never
+          : "converter"
+        : "generator"
+      : never
+    : never;
+
+type NamesThatNeed<What, Old, Changed> = {
+  [N in keyof Changed]: What extends NeededMigration<PartOf<Old, N>, Changed[N]> ? N : never;
+}[keyof Changed];
+
+/** Causes a compile error for each collection that `nextVersion` cannot replace without a migration. */
+export type OnlyUnchanged<Old, Changed> = {
+  readonly [N in keyof Changed]: [NeededMigration<PartOf<Old, N>, Changed[N]>] extends [never]
+    ? unknown
+    : {
+        readonly error: `This collection has changed, so give nextVersion a ${NeededMigration<PartOf<Old, N>, Changed[N]>}`;
+      };
+};
+
+/** A migration that leaves out no changed collection. Only a generator can change keys. */
+export type CompleteMigration<Old, Changed> = [NamesThatNeed<"converter" | "generator", Old, Changed>] extends [never]
+  ? Migration<Old, Merged<Old, Changed>> | undefined
+  : [NamesThatNeed<"generator", Old, Changed>] extends [never]
+    ? MigrationThatConverts<NamesThatNeed<"converter", Old, Changed>, Old, Merged<Old, Changed>>
+    : MigrationGenerator<Old, Merged<Old, Changed>>;
+
+type MigrationGenerator<Old, New> = Extract<Migration<Old, New>, (state: never) => unknown>;
+type MigrationThatConverts<Names extends PropertyKey, Old, New> =
+  MigrationGenerator<Old, New> | (ValueConverters<Old, New> & Record<Names, {}>);

@@ -1,0 +1,118 @@
+/** A program that `tsc` checks. A line that ends with `// error: TEXT` has an error with that text, and no other has any. */
+export const TYPE_CASES = `
+import * as v1 from "cairn-ledger/accounts/v1";
+import { accounts, allow, type Approval, type Approved, approvedBy, keepRequests, type PendingPage } from "cairn-ledger/accounts/v2";
+import { application, type CallContext, type Calls, collection, type DefinedApplication, type Guard, type OperationContext, type Parts, type Schema } from "cairn-ledger/application";
+import { type ApplicationClient, CairnClient } from "cairn-ledger/client";
+import { documents } from "cairn-ledger/documents/v1";
+import { testChain } from "cairn-ledger/testing";
+import { z } from "zod";
+
+type Equal<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
+declare const text: string;
+declare const texts: readonly string[];
+declare function help(context: CallContext, base?: OperationContext, schedule?: CallContext["schedule"]): void;
+const id = z.object({ id: z.string() });
+
+const shop = application("shop", { items: collection<{ cents: number; note?: string }>() })
+  .use(accounts({ inbox: true }))
+  .use(documents())
+  .operation("close", id.extend({ why: z.enum(["late", "sold"]).optional(), to: z.array(z.string()).default([]) }), () => {})
+  .operation("order", id, approvedBy({ role: "admin" }), (input, _, context) => {
+    const { schedule, call } = context;
+    help(context, context, schedule);
+    schedule("k", 0, "close", input, { deadline: false });
+    schedule("k", 0, "close", { id: "a", why: text, to: texts });
+    schedule("k", 0, "close", input as unknown);
+    schedule("k", 0, "close", input as object);
+    schedule("k", 0, "close", input as Record<string, unknown>);
+    schedule("k", 0, "order", input);
+    schedule("k", 0, "tick", 1);
+    schedule("k", 0, text, 1);
+    schedule("k", 0, text ? "close" : "tick", 1);
+    schedule("k", 0, "close", { id: 1 }); // error: 'number' is not assignable to type 'string'
+    schedule("k", 0, "close", {}); // error: 'id' is missing
+    schedule("k", 0, "close", { id: "a", why: "lost" }); // error: "lost"
+    schedule("k", 0, "close", { id: "a", whi: "late" }); // error: 'whi' does not exist
+    schedule("k", 0, "order", "a"); // error: { id: string; }
+    call("close", { id: context.time }); // error: 'number' is not assignable to type 'string'
+    return context.time;
+  })
+  .operation("tick", z.number(), (count, _, { schedule }) => schedule("k", 0, "tick", count + 1))
+  .operation("plain", id, (_input, _, context: CallContext) => help(context))
+  .operation("agree", z.boolean(), approvedBy({}), (_input, _, context: CallContext & Approved) => context.author);
+shop.job("sweep", id, { over: (_, { items }) => items, each: ([key], _, { call }) => void call("tick", key) }); // error: 'number'
+shop.operation(text, id, () => {}).operation("a", id, allow(), (_input, _, { call }) => call("later", 1));
+const next = shop.nextVersion().operation("a", id, (_input, _, { call }) => call("tick", "a")).operation("tick", z.string(), () => {});
+next.operation("b", id, (_input, _, { call }) => call("tick", 1)); // error: 'string'
+
+// Extensions stay generic, and a larger application serves where a smaller one is expected.
+export const extend = <P extends Parts, O extends Calls, Q extends Calls>(app: DefinedApplication<P, O, Q>) =>
+  app
+    .operation("a", id, (input, _, context) => (help(context), context.schedule("k", context.time, "b", input)))
+    .operation("b", id, (input, _, context) => (help(context), context.call("a", input)))
+    .operation("c", id, (input, _, { call }) => call("c", input));
+export const repeat = <N extends string, S extends Schema>(name: N, schema: S) =>
+  shop.operation(name, schema, (input, _, context) => (help(context), context.schedule("k", 0, name, input)));
+export const bump = <P extends Parts, O extends Calls, Q extends Calls>(app: DefinedApplication<P, O, Q>) =>
+  app.nextVersion().use(keepRequests()).use(keepRequests(["order"]));
+export const addLog = <P extends Parts, O extends Calls, Q extends Calls>(app: DefinedApplication<P, O, Q>) =>
+  app.nextVersion({ log: collection<string>() });
+export const wrap = <S extends Schema>(schema: S) =>
+  shop.operation("a", schema, (input, _, { call }) => call("a", input)).operation("b", id, (_input, _, context) => help(context));
+export const name = <N extends string>(name: N) =>
+  shop.operation(name, id, () => {}).operation("b", id, (input, _, context) => (help(context), context.call(name, input)));
+export const pass = <N extends string>(name: N) => shop.operation("a", id, (input, _, { call }) => call(name, input));
+for (const each of ["a", "b"] as const) shop.operation(each, id, (input, _, { call }) => call(each, input));
+shop.operation("a", text ? id : z.number(), (input, _, { call }) => call("later", input));
+shop.use(extend);
+const larger = shop.nextVersion().operation("more", id, approvedBy({}), () => [1]);
+const chain = testChain(shop);
+const app = new CairnClient("").for<typeof shop>("shop");
+larger satisfies typeof shop;
+shop satisfies DefinedApplication<typeof shop.types.parts, {}, {}>;
+shop satisfies DefinedApplication<typeof shop.types.parts, Calls, Calls>;
+shop satisfies DefinedApplication<any, any, any>;
+const bumped = shop.nextVersion();
+chain.upgrade(bumped) satisfies typeof chain;
+new CairnClient("").for<typeof bumped>("shop") satisfies ApplicationClient<typeof shop>;
+
+const keep = keepRequests(["order"]);
+const kept = shop.use(keepRequests(["order", "addAccount"])).use(keepRequests(texts)).use(keepRequests()).use(keep);
+true satisfies Equal<typeof kept, typeof shop>;
+shop.nextVersion().use(keepRequests(["order"]));
+shop.nextVersion().use(keepRequests(["ordre"])); // error: Did you mean '"order"'
+shop.use(keepRequests(["order", "close"])); // error: "close"
+
+const amounts = collection<{ amount: number }>();
+shop.nextVersion({ other: amounts, items: collection<{ cents: number; note?: string; tag?: string }>().counted() });
+shop.nextVersion({ items: collection<{ cents: number }>() }, undefined, { version: 3 });
+shop.nextVersion({ items: amounts }, { items: ({ cents }) => ({ amount: cents }) });
+shop.nextVersion({ items: amounts }, function* ({ items }) { yield items.get("a")?.cents; });
+shop.nextVersion({ items: amounts }); // error: give nextVersion a converter
+shop.nextVersion({ items: amounts }, {}); // error: MigrationThatConverts<"items"
+shop.nextVersion({ items: amounts }, { items: (old) => old }); // error: 'amount' is missing
+shop.nextVersion({ items: amounts }, undefined, { version: 3 }); // error: 'undefined'
+shop.nextVersion({ items: collection<{ cents: number; remark?: string }>() }); // error: give nextVersion a converter
+shop.nextVersion({ items: collection<{ cents: number }, number>() }); // error: give nextVersion a generator
+
+const ordered = chain.as().order({ id: "a" }).result satisfies Approval;
+if (ordered.status === "executed") true satisfies Equal<typeof ordered.result, number>;
+const approved = (await app.submit.approve({ request: "" })).result;
+if (approved.status === "executed") true satisfies Equal<typeof approved.result, number | string | void | undefined>;
+for (const each of chain.as().approveEach({ requests: [] }).result)
+  if (each.status === "executed") true satisfies Equal<typeof each.result, number | string | void | undefined>;
+for (const { operation, input } of ((await app.query.pendingApprovals()) satisfies PendingPage).requests) {
+  void (input as { id: string });
+  if (operation === "order") true satisfies Equal<typeof input, { id: string }>;
+  if (operation === "ordre") break; // error: no overlap
+}
+const request = chain.query.requestStatus({ request: "" });
+if (request?.status === "waiting" && request.operation === "agree") true satisfies Equal<typeof request.input, boolean>;
+const old = application("old", {}).use(v1.accounts()).operation("a", id, v1.approvedBy(2, "admin"), () => text);
+const { result } = testChain(old).as().a({ id: "a" }).result;
+true satisfies Equal<typeof result, string | undefined>;
+declare const counting: Guard<unknown, unknown, {}, { result: number }>;
+const counted = testChain(shop.operation("a", id, counting, () => text)).as().a({ id: "a" }).result;
+true satisfies Equal<typeof counted, { result: number }>;
+`;
