@@ -1,7 +1,7 @@
 /** Collections as tables while `cairn follow`, the node and the load go on, and while the first two are killed. */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -46,11 +46,11 @@ const cairn = (cwd: string, url: string, ...args: readonly string[]): void => {
 };
 
 /** Starts a node that is the only producer of a chain with the application in `src/application.ts`. */
-async function startNode(project: string, port: number): Promise<NodeProcess> {
+async function startNode(project: string, port: number, application = "./src/application.ts"): Promise<NodeProcess> {
   mkdirSync(join(project, "node_modules"), { recursive: true });
   symlinkSync(REPOSITORY, join(project, "node_modules", "cairn-ledger"));
   symlinkSync(join(REPOSITORY, "node_modules", "zod"), join(project, "node_modules", "zod"));
-  writeFileSync(join(project, "package.json"), '{"type":"module","cairn":{"application":"./src/application.ts"}}');
+  writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module", cairn: { application } }));
   cairn(project, "", "testnet", "net", "--producers", "1", "--base-port", `${port}`);
   const [node] = NetworkProcesses.openDirectory(join(project, "net"), port).nodes as [NodeProcess];
   nodes.push(node);
@@ -185,11 +185,10 @@ test.skipIf(POSTGRES === undefined)(
   "The supply chain has a monthly report, also after its second version",
   async () => {
     const project = join(root, "supply");
-    cpSync(join(REPOSITORY, "examples", "supply", "src"), join(project, "src"), { recursive: true });
-    const application = join(project, "src", "application.ts");
-    renameSync(application, join(project, "src", "version2.ts"));
-    writeFileSync(application, 'export { default } from "./version1.ts";');
-    const node = await startNode(project, BASE_PORT + 10);
+    cpSync(join(REPOSITORY, "examples", "supply"), project, { recursive: true });
+    const application = join(project, "src", "deployed.ts");
+    writeFileSync(application, 'export { default } from "../frozen/1/src/application.ts";');
+    const node = await startNode(project, BASE_PORT + 10, "./src/deployed.ts");
     const client = new CairnClient(node.url);
     const [maker, shop] = [await newSigner(), await newSigner()];
     const [ofMaker, ofShop] = [maker, shop].map((signer) => client.for("supply", { signer }) as unknown as Company) as [
@@ -215,7 +214,7 @@ test.skipIf(POSTGRES === undefined)(
 
     await poll(`caught up: ${running.text()}`, 60_000, async () => running.text().includes("caught up") || undefined);
 
-    writeFileSync(application, 'export { default } from "./version2.ts";');
+    writeFileSync(application, 'export { default } from "./upgrade.ts";');
     await node.stop("SIGTERM");
     await node.start();
     cairn(project, node.url, "producers", "propose", "net/node0", "--upgrade");

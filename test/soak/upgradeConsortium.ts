@@ -116,7 +116,7 @@ function writeProject(dir, packed): void {
     if (path.startsWith("src/")) writeFileSync(join(dir, path), text);
   writeFileSync(join(dir, "package.json"), '{"type":"module"}');
   const next = 'import before from "./application.ts";\nexport default before.nextVersion();\n';
-  writeFileSync(join(dir, "src", "next.ts"), next);
+  writeFileSync(join(dir, "src", "upgrade.ts"), next);
 }
 
 /** Clients that issue one certificate after the other. Each that fails is a fault. */

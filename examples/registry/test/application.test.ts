@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { newSalt, saltedHash, sha256 } from "cairn-ledger/client";
 import { keyOf, simulate, testChain } from "cairn-ledger/testing";
-import version2 from "../src/application.ts";
-import registry from "../src/version1.ts";
+import previous from "../frozen/1/src/application.ts";
+import registry from "../src/upgrade.ts";
 
 const DAY = 86_400_000;
 const founding = (title: string, ann = keyOf(`${title}-ann`), bob = keyOf(`${title}-bob`)) => ({
@@ -13,10 +13,11 @@ const founding = (title: string, ann = keyOf(`${title}-ann`), bob = keyOf(`${tit
 const initialState = { organisations: { north: founding("north"), south: founding("south"), west: founding("west") } };
 const salt = newSalt();
 const diploma = { title: "Diploma", documentHash: sha256("document"), holderHash: saltedHash(salt, "holder") };
+const office = { name: "office", roles: ["issuer" as const], key: keyOf("north-office") };
 
 function begin() {
   const chain = testChain(registry, { initialState });
-  chain.as("north-ann").addAccount({ name: "office", roles: ["issuer"], key: keyOf("north-office") });
+  chain.as("north-ann").addAccount(office);
   const issue = (author: string, serial: string, more = {}) =>
     chain.as(author).issue({ ...diploma, serial, expiresAt: chain.time + 30 * DAY, ...more });
   issue("north-office", "1");
@@ -84,7 +85,10 @@ test("a certificate expires, although the chain makes no block", () => {
 });
 
 test("version 2 gives old certificates a kind, and suspends them", () => {
-  const chain = begin().chain.upgrade(version2);
+  const old = testChain(previous, { initialState });
+  old.as("north-ann").addAccount(office);
+  old.as("north-office").issue({ ...diploma, serial: "1", expiresAt: old.time + 30 * DAY });
+  const chain = old.upgrade(registry);
   assert.equal(chain.state.certificates.get("north/1")?.kind, "diploma");
   assert.deepEqual(chain.query.expiring({ before: chain.time + 31 * DAY }), [[chain.time + 30 * DAY, "north/1"]]);
   assert.throws(() => chain.as("south-ann").suspend({ id: "north/1", suspended: true }), {

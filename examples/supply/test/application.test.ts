@@ -1,21 +1,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { keyOf, simulate, testChain } from "cairn-ledger/testing";
-import supply from "../src/application.ts";
-import before from "../src/version1.ts";
+import previous from "../frozen/1/src/application.ts";
+import supply from "../src/upgrade.ts";
 
 const [carrier, shop] = [keyOf("carrier"), keyOf("shop")];
 const cheese = { id: "s", goods: "cheese", quantity: 5, to: shop, carrier };
-
-function begin(application: typeof before) {
-  const chain = testChain(application, { time: Date.UTC(2026, 4) });
-  for (const name of ["maker", "carrier", "shop"]) chain.as("maker").admit({ company: keyOf(name), name });
-  chain.as("maker").create(cheese);
-  return chain;
-}
+const founders = ["maker", "carrier", "shop"].map((name) => ({ company: keyOf(name), name }));
 
 test("a shipment goes from hand to hand, and only its holder passes it on", () => {
-  const chain = begin(before);
+  const chain = testChain(supply, { time: Date.UTC(2026, 4) });
+  for (const founder of founders) chain.as("maker").admit(founder);
+  chain.as("maker").create(cheese);
   assert.throws(() => chain.as("maker").accept({ id: "s" }), { code: "NOT_YOURS" });
   chain.as("shop").accept({ id: "s" });
   chain.as("maker").handOver({ id: "s", to: carrier });
@@ -27,7 +23,10 @@ test("a shipment goes from hand to hand, and only its holder passes it on", () =
 });
 
 test("version 2 finds earlier shipments by their goods, and cancels them", () => {
-  const chain = begin(before).upgrade(supply);
+  const old = testChain(previous);
+  for (const founder of founders) old.as("maker").admit(founder);
+  old.as("maker").create(cheese);
+  const chain = old.upgrade(supply);
   assert.deepEqual(
     chain.query.ofGoods({ goods: "cheese" }).map(([id, { urgent }]) => [id, urgent]),
     [["s", false]],

@@ -1,5 +1,5 @@
 /** Pins the steps of the examples. Any change of the packed library moves them a little; `npm run generate steps` writes them. */
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { sha256 } from "../../../src/application/index.ts";
@@ -12,12 +12,8 @@ import { BLOCK, newState, packModules, packSource, QUERY } from "./guests.ts";
 const EXAMPLES = join(import.meta.dirname, "../../../examples");
 
 function readExample(name: string): Record<string, string> {
-  const folder = join(EXAMPLES, name, "src");
-  return Object.fromEntries(
-    readdirSync(folder)
-      .sort()
-      .map((file) => [file, readFileSync(join(folder, file), "utf8")]),
-  );
+  const files = ["src/upgrade.ts", "src/application.ts", "frozen/1/src/application.ts"];
+  return Object.fromEntries(files.map((file) => [file, readFileSync(join(EXAMPLES, name, file), "utf8")]));
 }
 
 const organisations = {
@@ -101,14 +97,14 @@ const trade = packIsolated({ file: join(EXAMPLES, "trade/src/application.ts") })
 if (!trade.ok) throw new Error(trade.error.message);
 const { modules } = trade.value.packed;
 
-/** Packs an application with the Zod of the trade example, because packing Zod takes seconds. */
+/** Packs an application with the Zod of the trade example, because packing Zod takes seconds. Its first file is the entry. */
 function pack(name: string, version: number, files = readExample(name)) {
   const zod = modules.flatMap(({ imports }) => imports["zod"] ?? [])[0] as string;
   const own = Object.entries(files).map(([path, text]) => ({ path, text, imports: { zod } }));
   return packModules({
     name,
     version,
-    entry: "application.ts",
+    entry: own[0].path,
     modules: [...own, ...modules.filter(({ path }) => path === zod)],
   });
 }

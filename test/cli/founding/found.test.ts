@@ -183,7 +183,7 @@ test("found makes the organisations of member files, and a founder refuses other
   await must(`member east --address 127.0.0.1:${PORT + 50} --title Eastern --admin ann --admin carol=${carol}`);
   await must(`member west --address 127.0.0.1:${PORT + 60} --admin bob --admin dan`);
   const members = "east/east.member.json west/west.member.json";
-  const application = `--application ${pathOf("examples/registry/src/version1.ts")}`;
+  const application = `--application ${pathOf("examples/registry/frozen/1/src/application.ts")}`;
   expect((await found("accounts", application, members)).status).toBe(0);
   const ann = (await must("keys show ann.key")).trim();
   const genesis = read("accounts/genesis.json");

@@ -56,7 +56,7 @@ import registry from "./src/application.ts";
 });
 
 test("The application has at most 130 lines, and its tests pass", async () => {
-  expect((read("src/version1.ts") + read("src/application.ts")).match(/\n/g)!.length).toBeLessThanOrEqual(130);
+  expect((read("src/upgrade.ts") + read("src/application.ts")).match(/\n/g)!.length).toBeLessThanOrEqual(130);
   const printed = await run(process.execPath, "--test");
   expect(printed).toContain("fail 0");
   // The tests warn where the runtime and Node.js differ.

@@ -17,8 +17,8 @@ const BASE_PORT = await reservePorts();
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
 const root = scratchDirectory();
 
-const FIRST = 'export { default } from "./version1.ts";\n';
-const THIRD = `import before from "./version2.ts";
+const FIRST = 'export { default } from "../frozen/1/src/application.ts";\n';
+const THIRD = `import before from "./upgrade.ts";
 export default before.nextVersion({}, {
   shipments: (shipment) => {
     if (shipment.urgent) throw new Error("what now?");
@@ -26,7 +26,7 @@ export default before.nextVersion({}, {
   },
 });
 `;
-const FOURTH = `import before from "./version2.ts";
+const FOURTH = `import before from "./upgrade.ts";
 export default before.nextVersion({}, { shipments: (shipment) => ({ ...shipment, goods: "cheddar" }) }, { version: 4 });
 `;
 
@@ -34,10 +34,9 @@ const OPTIONS = { timeout: 900_000 };
 
 test("an application gets new versions under load, and one whose migration throws does no harm", OPTIONS, async () => {
   const project = join(root, "supply");
-  const src = join(project, "src");
   cpSync(join(REPOSITORY, "examples", "supply"), project, { recursive: true });
-  cpSync(join(src, "application.ts"), join(src, "version2.ts"));
-  const application = join(src, "application.ts");
+  const application = join(project, "src", "deployed.ts");
+  writeFileSync(join(project, "package.json"), '{"type":"module","cairn":{"application":"./src/deployed.ts"}}');
   writeFileSync(application, FIRST);
   mkdirSync(join(project, "node_modules"));
   symlinkSync(REPOSITORY, join(project, "node_modules", "cairn-ledger"));
@@ -95,7 +94,7 @@ test("an application gets new versions under load, and one whose migration throw
       }
     })();
 
-    expect(await upgrade('export { default } from "./version2.ts";\n')).toMatchObject({ status: 0 });
+    expect(await upgrade('export { default } from "./upgrade.ts";\n')).toMatchObject({ status: 0 });
     await hasSome("cheese");
     knowsUrgent = true;
     await maker.submit.create({ ...cheese, id: "urgent", urgent: true });

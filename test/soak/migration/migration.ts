@@ -15,7 +15,7 @@ import { scratchDirectory } from "../../fixtures/resources.ts";
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import { checkFinalState } from "./finalState.ts";
 import { Issuers } from "./issuers.ts";
-import { provideRegistry, writeSecondVersion } from "./registry.ts";
+import { provideRegistry, SECOND_VERSION } from "./registry.ts";
 import { makeMemoryLimitFlag } from "../memoryLimit.ts";
 import { Timeline } from "./timeline.ts";
 
@@ -111,7 +111,7 @@ class Operator {
   }
 
   async pack(): Promise<void> {
-    await this.#run("pack", writeSecondVersion(this.#home), "--out", PACKED);
+    await this.#run("pack", SECOND_VERSION, "--out", PACKED);
   }
 
   async upgrade(note: SoakOptions["note"]): Promise<void> {

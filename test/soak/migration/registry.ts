@@ -1,6 +1,6 @@
 /** A consortium that runs version 1 of examples/registry, with many certificates in its first state. */
 import { hash } from "node:crypto";
-import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { application, collection } from "../../../src/application/index.ts";
 import { loadPackedApplication } from "../../../src/application/loading/loadApplication.ts";
@@ -12,7 +12,7 @@ import { toGenesis } from "../../../src/directory/genesisFile.ts";
 import { importGenesisState } from "../../../src/node/disk/rebuildState.ts";
 import { GenesisStateBuilder } from "../../../src/snapshot/genesisStateBuilder.ts";
 import { FILE_MODES } from "../../../src/system/ownership.ts";
-import { PACKAGE, writeProject } from "../../../tools/bench/project.ts";
+import { PACKAGE } from "../../../tools/bench/project.ts";
 import { ensureCachedChain } from "../../../tools/bench/years/chainCache.ts";
 import { Consortium } from "../../../tools/consortium/consortium.ts";
 import { OfflineChainBuilder } from "../../../tools/network/offlineChainBuilder.ts";
@@ -20,7 +20,8 @@ import { openDirectory } from "../../../tools/network/offlineChain.ts";
 import type { SoakOptions } from "../underLoad.ts";
 
 export const PRODUCERS = 4;
-const SOURCES = join(PACKAGE, "examples", "registry", "src");
+const EXAMPLE = join(PACKAGE, "examples", "registry");
+export const SECOND_VERSION = join(EXAMPLE, "src", "upgrade.ts");
 const PROGRESS_ENTRIES = 100_000;
 
 /** Returns the certificate with a number. Ids and expiry dates are scattered, so that writes fall on both sides of a cursor. */
@@ -46,7 +47,7 @@ export function provideRegistry(options: Pick<SoakOptions, "dir" | "entries" | "
       producers: PRODUCERS,
       followers: 0,
       basePort: options.port,
-      source: readFileSync(join(SOURCES, "version1.ts"), "utf8"),
+      source: readFileSync(join(EXAMPLE, "frozen", "1", "src", "application.ts"), "utf8"),
       onFounded: (genesisFile, packedFile) => addCertificates(genesisFile, packedFile, options),
     });
     options.note("  making state.db");
@@ -68,13 +69,6 @@ async function makeDatabases(dirs: readonly string[]): Promise<void> {
   } finally {
     await filler.close();
   }
-}
-
-/** Writes a project with version 2 into an empty directory. @returns its module */
-export function writeSecondVersion(dir: string): string {
-  const module = writeProject(dir, "");
-  cpSync(SOURCES, dir, { recursive: true });
-  return module;
 }
 
 /** Moves the initial state into genesis.state. The certificates are written outside the engine, which is much faster. */

@@ -1,8 +1,7 @@
 import { application, collection, event, fail, type OperationContext, type StateOf } from "cairn-ledger/application";
 import { z } from "zod";
 
-/** Version 2 brought the last one. Only types and queries use this list, so old blocks do not notice. */
-const STATES = ["created", "accepted", "inTransit", "delivered", "disputed", "cancelled"] as const;
+const STATES = ["created", "accepted", "inTransit", "delivered", "disputed"] as const;
 type State = (typeof STATES)[number];
 
 export interface Shipment {
@@ -23,14 +22,11 @@ interface Step {
   note?: string;
 }
 
-export const shipments = <S extends Shipment>() =>
-  collection<S>()
-    .index("state", ({ state }) => state)
-    .index("party", ({ from, to, carrier }) => new Set([from, to, carrier]));
-
 const parts = {
   companies: collection<{ name: string }>(),
-  shipments: shipments<Shipment>(),
+  shipments: collection<Shipment>()
+    .index("state", ({ state }) => state)
+    .index("party", ({ from, to, carrier }) => new Set([from, to, carrier])),
   steps: collection<Step, [id: string, number: number]>({ key: ["shipment", "number"] })
     .index("month", ({ at, by, what }) => [new Date(at).toISOString().slice(0, 7), by, what])
     .counted(),
@@ -38,10 +34,10 @@ const parts = {
 };
 type Supply = StateOf<typeof parts>;
 
-export const id = z.string().min(1).max(40);
+const id = z.string().min(1).max(40);
 const key = z.string().regex(/^[0-9a-f]{64}$/);
 const page = { after: id.optional(), limit: z.int().max(100).default(50) };
-export const order = z.object({ id, goods: z.string(), quantity: z.int().positive(), to: key, carrier: key });
+const order = z.object({ id, goods: z.string(), quantity: z.int().positive(), to: key, carrier: key });
 
 export default application("supply", parts)
   .strict()
@@ -51,7 +47,14 @@ export default application("supply", parts)
     if (companies.count({ limit: 1 }) > 0 && !companies.has(author)) fail("NO_COMPANY", "only a company admits others");
     companies.set(company, { name });
   })
-  .operation("create", order, create)
+  .operation("create", order, ({ id, ...rest }, state, context) => {
+    const { author, time } = context;
+    for (const company of [author, rest.to, rest.carrier])
+      if (!state.companies.has(company)) fail("NO_COMPANY", `${company} is no company here`);
+    if (state.shipments.has(id)) fail("SHIPMENT_EXISTS", `shipment ${id} exists`);
+    move(state, id, { ...rest, from: author, holder: author, state: "created", createdAt: time }, context);
+    return { id, at: time };
+  })
   .operation("accept", z.object({ id }), ({ id }, state, context) => {
     const shipment = shipmentIn(state, id, "created");
     if (shipment.to !== context.author) fail("NOT_YOURS", "only the receiver accepts");
@@ -85,21 +88,12 @@ export default application("supply", parts)
     }),
   );
 
-export function create({ id, ...rest }: z.infer<typeof order>, state: Supply, context: OperationContext) {
-  const { author, time } = context;
-  for (const company of [author, rest.to, rest.carrier])
-    if (!state.companies.has(company)) fail("NO_COMPANY", `${company} is no company here`);
-  if (state.shipments.has(id)) fail("SHIPMENT_EXISTS", `shipment ${id} exists`);
-  move(state, id, { ...rest, from: author, holder: author, state: "created", createdAt: time }, context);
-  return { id, at: time };
-}
-
-export function shipmentIn({ shipments }: Supply, id: string, ...allowed: State[]): Shipment {
+function shipmentIn({ shipments }: Supply, id: string, ...allowed: State[]): Shipment {
   const shipment = shipments.get(id) ?? fail("NO_SHIPMENT", `there is no shipment ${id}`);
   return allowed.includes(shipment.state) ? shipment : fail("WRONG_STATE", `shipment ${id} is ${shipment.state}`);
 }
 
-export function move(state: Supply, id: string, shipment: Shipment, { author, time }: OperationContext, note?: string) {
+function move(state: Supply, id: string, shipment: Shipment, { author, time }: OperationContext, note?: string) {
   state.shipments.set(id, shipment);
   state.steps.set([id, state.steps.count({ prefix: [id] })], { what: shipment.state, by: author, at: time, note });
   state.moved({ id, state: shipment.state, by: author });

@@ -1,5 +1,5 @@
-import { accounts, allow, approvedBy, type Caller } from "cairn-ledger/accounts/v2";
-import { application, collection, event, fail, type StateOf, type ViewOf } from "cairn-ledger/application";
+import { accounts, allow, approvedBy } from "cairn-ledger/accounts/v2";
+import { application, collection, event, fail, type ViewOf } from "cairn-ledger/application";
 import { z } from "zod";
 
 export interface Certificate {
@@ -15,16 +15,16 @@ export interface Certificate {
   revoked: { at: number; reason: string } | null;
 }
 
-export const certificates = <C extends Certificate>() =>
-  collection<C>({ key: "id" })
+const parts = {
+  certificates: collection<Certificate>({ key: "id" })
     .index("issuedAt", ({ issuedAt }) => issuedAt)
-    .index("document", ({ documentHash }) => documentHash);
+    .index("document", ({ documentHash }) => documentHash),
+  changed: event<{ id: string; what: string }>(),
+};
 
-const parts = { certificates: certificates<Certificate>(), changed: event<{ id: string; what: string }>() };
-
-export const id = z.string().max(81);
+const id = z.string().max(81);
 const hash = z.string().regex(/^[0-9a-f]{64}$/);
-export const newCertificate = z.object({
+const newCertificate = z.object({
   serial: z.string().regex(/^[a-z0-9-]{1,40}$/),
   title: z.string().min(1).max(200),
   documentHash: hash,
@@ -36,7 +36,15 @@ export default application("registry", parts)
   .strict()
   .use(accounts({ roles: ["issuer"], outsideWitness: true }))
   .failures("EXISTS", "NO_CERTIFICATE", "PAST", "REVOKED")
-  .operation("issue", newCertificate, allow("issuer"), issue)
+  .operation("issue", newCertificate, allow("issuer"), ({ serial, ...fields }, state, { caller, time }) => {
+    const { organisation, name: issuer } = caller;
+    const id = `${organisation}/${serial}`;
+    if (state.certificates.has(id)) fail("EXISTS", `certificate ${id} exists`);
+    if (fields.expiresAt <= time) fail("PAST", "the certificate would be expired already");
+    state.certificates.set(id, { ...fields, organisation, issuer, issuedAt: time, revoked: null });
+    state.changed({ id, what: "issued" });
+    return id;
+  })
   .operation(
     "revoke",
     z.object({ id, reason: z.enum(["error", "fraud", "superseded"]) }),
@@ -63,27 +71,13 @@ export default application("registry", parts)
     ...certificates.by("document", hash).keys({ limit: 100 }),
   ]);
 
-export function issue(
-  { serial, ...fields }: z.infer<typeof newCertificate>,
-  state: StateOf<typeof parts>,
-  { caller, time }: { caller: Caller; time: number },
-): string {
-  const { organisation, name: issuer } = caller;
-  const id = `${organisation}/${serial}`;
-  if (state.certificates.has(id)) fail("EXISTS", `certificate ${id} exists`);
-  if (fields.expiresAt <= time) fail("PAST", "the certificate would be expired already");
-  state.certificates.set(id, { ...fields, organisation, issuer, issuedAt: time, revoked: null });
-  state.changed({ id, what: "issued" });
-  return id;
-}
-
-export function unrevoked({ certificates }: ViewOf<typeof parts>, id: string): Certificate {
+function unrevoked({ certificates }: ViewOf<typeof parts>, id: string): Certificate {
   const certificate = certificates.get(id) ?? fail("NO_CERTIFICATE", `there is no certificate ${id}`);
   return certificate.revoked ? fail("REVOKED", `certificate ${id} is revoked`) : certificate;
 }
 
-export function statusOf({ revoked, expiresAt, suspended }: Certificate & { suspended?: boolean }, now: number) {
+function statusOf({ revoked, expiresAt }: Certificate, now: number) {
   if (revoked) return "revoked";
   if (now >= expiresAt) return "expired";
-  return suspended ? "suspended" : "valid";
+  return "valid";
 }
