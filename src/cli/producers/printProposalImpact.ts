@@ -11,11 +11,11 @@ import { shortenId } from "../../system/displayText.ts";
 import { type ConfirmFlags, printBeforeConfirm } from "../confirm.ts";
 import { formatIndentedFields } from "./formatProposals.ts";
 
-const REQUESTS_SHOWN = 20;
 const SUBJECTS = { followers: "followers", proposals: "open proposals", requests: "approval requests" } as const;
 
 /**
- * Prints the followers, open proposals and approval requests that the proposal would invalidate.
+ * Prints the followers and open proposals that the proposal would invalidate. It only counts the approval requests,
+ * because it cannot know which of them the new version keeps.
  * @returns the same as a field of the `--json` output; empty if the proposal's changes are unknown
  */
 export async function printProposalImpact(
@@ -27,17 +27,11 @@ export async function printProposalImpact(
   if (difference === undefined) return {};
   const dependents = await findProposalImpact(proposal, difference, sources);
   const { followers, proposals, requests, incomplete } = dependents;
-  const more = requests.length - REQUESTS_SHOWN;
+  const waiting = `${requests.length} waiting; the trial of the upgrade says how many of them end`;
   const lines = [
     ...followers.map((each) => ["loses access", describeAffectedFollower(each)] as const),
     ...proposals.map(({ id, summary }) => ["becomes void", `proposal ${shortenId(id)}: ${summary}`] as const),
-    ...requests
-      .slice(0, REQUESTS_SHOWN)
-      .map(
-        ({ id, operation, requester }) =>
-          ["may end", `approval request ${shortenId(id)}: ${operation}, by ${requester}`] as const,
-      ),
-    ...(more > 0 ? [["may end", `approval requests that are not listed: ${more}`] as const] : []),
+    ...(requests.length > 0 ? [["requests", waiting] as const] : []),
     ...incomplete.map((each) => ["unknown", `further ${SUBJECTS[each]} may end, too`] as const),
   ];
   const remedy = followers.some(({ producer }) => producer !== undefined)
