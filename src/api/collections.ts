@@ -250,6 +250,10 @@ const changesSchema = z.object({
     .string()
     .optional()
     .describe("in the last page: the height with its chain, for the next request. Absent up to release 0.3.0"),
+  convertedBy: z
+    .record(z.string(), z.int())
+    .optional()
+    .describe("after an upgrade: for each converted collection, the last version that may have changed its form"),
 });
 
 export const changesRoute = route({

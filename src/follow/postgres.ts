@@ -11,6 +11,7 @@ import {
   TargetError,
   checkSchemaVersion,
   SCHEMA_VERSION,
+  DROP_VIEW_HINT,
   NEW_DATABASE_HINT,
   createWriteConflictError,
   type TargetDatabase,
@@ -301,10 +302,11 @@ const TRANSIENT_SQLSTATES = /^(?:08|25006|40|53|55P03|57|58)/;
 const SCHEMA_HINT = "a schema of its own: postgres://...?options=-csearch_path%3DSCHEMA";
 /** Advice by SQLSTATE. */
 const HINTS: Readonly<Record<string, string>> = {
-  "0A000": "drop the view, start this command again, and make the view again",
+  "0A000": DROP_VIEW_HINT,
   "23505": `rows were added by hand; ${NEW_DATABASE_HINT}`,
   "28000": "check the user's name, and pg_hba.conf of the server",
   "28P01": "check the password in PGPASSWORD or ~/.pgpass",
+  "2BP01": `an upgrade has removed the field; ${DROP_VIEW_HINT}`,
   "3D000": "make it: createdb -O USER NAME",
   "42501": `the user must own the database, or ${SCHEMA_HINT}`,
   "42703": `a column was dropped or renamed; undo that, or ${NEW_DATABASE_HINT}`,

@@ -4,13 +4,17 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import {
+  applyColumnCheck,
   type CollectionChange,
   type CollectionTable,
   type CollectionTables,
   type Column,
+  type ColumnCheck,
   type ColumnType,
   computeColumns,
+  type ConvertedBy,
   defineTable,
+  listColumnChecks,
 } from "./collectionTables.ts";
 import { encodeByteaArray, encodeTextArray } from "./postgresArrays.ts";
 import { createWriteConflictError, TargetError } from "./tables.ts";
@@ -122,7 +126,7 @@ class PostgresCollections implements CollectionTables {
     }
   }
 
-  async commit(height: number): Promise<void> {
+  async commit(height: number, convertedBy?: ConvertedBy): Promise<void> {
     const plans: AlterationPlan[] = [];
     for (const table of this.#pendingDefinitions.values()) plans.push(await this.#planAlterTable(table));
     const changing = plans.filter(({ statements }) => statements.length > 0);
@@ -135,11 +139,24 @@ class PostgresCollections implements CollectionTables {
       for (const statement of statements) await this.#query(statement);
       await this.#saveTableDefinition(table);
     }
+    for (const check of listColumnChecks(this.#tables, convertedBy)) await this.#dropRemovedFields(check);
     this.#pendingDefinitions.clear();
     this.#widenedKeys.clear();
     await this.#query("UPDATE cairn_position SET state_height = $1", [height]);
     await this.#query("COMMIT");
     this.height = height;
+  }
+
+  async #dropRemovedFields(check: ColumnCheck): Promise<void> {
+    const { name } = check.table;
+    const hasRowWith = async (json: string): Promise<boolean> =>
+      (await this.#query(`SELECT 1 FROM "${name}" WHERE ${json} IS NOT NULL LIMIT 1`)).length > 0;
+    if (!(await hasRowWith("value"))) return;
+    const dropped: Column[] = [];
+    for (const column of check.columns) if (!(await hasRowWith(`value -> '${column.of}'`))) dropped.push(column);
+    if (dropped.length > 0) await lockTables(this.#query, [name]);
+    for (const column of dropped) await this.#query(`ALTER TABLE "${name}" DROP COLUMN "${column.name}"`);
+    await this.#saveTableDefinition(applyColumnCheck(check, dropped));
   }
 
   /**

@@ -134,7 +134,7 @@ export async function openSqlite(file: string, chainId: string): Promise<TargetD
               await eventLoop();
               withTargetErrors(() => tables.put(changes));
             },
-            commit: async (height) => withTargetErrors(() => tables.commit(height)),
+            commit: async (height, convertedBy) => withTargetErrors(() => tables.commit(height, convertedBy)),
           };
         },
         close: async () => void connection.close(),

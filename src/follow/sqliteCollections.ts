@@ -1,14 +1,18 @@
 /** Collection tables in SQLite. SQLite columns accept values of any type, so their types never need to change. */
 import type Database from "better-sqlite3";
 import {
+  applyColumnCheck,
   type CollectionChange,
   type CollectionTable,
   type CollectionTables,
   type Column,
+  type ColumnCheck,
   computeColumns,
+  type ConvertedBy,
   defineTable,
+  listColumnChecks,
 } from "./collectionTables.ts";
-import { createWriteConflictError } from "./tables.ts";
+import { createWriteConflictError, DROP_VIEW_HINT, TargetError } from "./tables.ts";
 
 const CREATE_TABLES_SQL = `
 CREATE TABLE cairn_collections (
@@ -66,10 +70,42 @@ class SqliteCollections implements Synchronous<CollectionTables> {
     }
   }
 
-  commit(height: number): void {
+  commit(height: number, convertedBy?: ConvertedBy): void {
+    for (const check of listColumnChecks(this.#tables, convertedBy)) this.#dropRemovedFields(check);
     this.#connection.prepare("UPDATE cairn_position SET state_height = ?").run(height);
     this.#connection.exec("COMMIT");
     this.height = height;
+  }
+
+  #dropRemovedFields(check: ColumnCheck): void {
+    const { name } = check.table;
+    const hasRowWith = (json: string): boolean =>
+      this.#connection.prepare(`SELECT 1 FROM "${name}" WHERE ${json} IS NOT NULL LIMIT 1`).get() !== undefined;
+    if (!hasRowWith("value")) return;
+    const dropped = check.columns.filter(({ of }) => !hasRowWith(`value -> '$."${of}"'`));
+    for (const column of dropped) this.#dropColumn(name, column.name);
+    this.#saveTableDefinition(applyColumnCheck(check, dropped));
+  }
+
+  /** Drops a column with its indexes, as PostgreSQL does. */
+  #dropColumn(table: string, column: string): void {
+    const connection = this.#connection;
+    for (const { name } of connection.pragma(`index_list("${table}")`) as Pick<Column, "name">[]) {
+      const index = `"${name.replaceAll('"', '""')}"`;
+      const indexed = connection.pragma(`index_info(${index})`) as Pick<Column, "name">[];
+      if (indexed.some((each) => each.name === column)) connection.exec(`DROP INDEX ${index}`);
+    }
+    try {
+      connection.exec(`ALTER TABLE "${table}" DROP COLUMN "${column}"`);
+    } catch (error) {
+      const { message } = error as Error;
+      const kind = /^error in (view|index|trigger) /.exec(message)?.[1];
+      if (kind === undefined) throw error;
+      throw new TargetError(
+        `${message}; an upgrade has removed the field; ${DROP_VIEW_HINT.replaceAll("view", kind)}`,
+        false,
+      );
+    }
   }
 
   #readHeight(): number | undefined {
@@ -93,12 +129,15 @@ class SqliteCollections implements Synchronous<CollectionTables> {
         this.#connection.exec(`ALTER TABLE "${table.name}" ADD COLUMN ${buildColumnDefinition(column)}`);
       }
     }
-    const fitting = { ...table, columns };
+    return this.#saveTableDefinition({ ...table, columns });
+  }
+
+  #saveTableDefinition(table: CollectionTable): CollectionTable {
     this.#connection
       .prepare("INSERT OR REPLACE INTO cairn_collections VALUES (?, ?, ?)")
-      .run(table.collection, table.name, JSON.stringify(columns));
-    this.#tables.set(table.collection, fitting);
-    return fitting;
+      .run(table.collection, table.name, JSON.stringify(table.columns));
+    this.#tables.set(table.collection, table);
+    return table;
   }
 }
 

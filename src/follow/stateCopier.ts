@@ -37,6 +37,7 @@ export class StateCopier {
   readonly #knownCollections = new Set<string>();
   readonly #onEntries: (count: number) => void;
   #isOpen = false;
+  #convertedBy: ChangesAnswer["convertedBy"];
 
   /** @param onEntries called after each page with the number of entries written */
   constructor(
@@ -97,7 +98,8 @@ export class StateCopier {
     }
   }
 
-  async #writePage({ entries }: ChangesAnswer, isFirst: boolean): Promise<void> {
+  async #writePage({ entries, convertedBy }: ChangesAnswer, isFirst: boolean): Promise<void> {
+    this.#convertedBy = convertedBy;
     const { size } = this.#knownCollections;
     for (const { collection } of entries) this.#knownCollections.add(collection);
     if (this.#knownCollections.size > size) this.#keyNames = (await this.#askKeyNames()) ?? {};
@@ -109,7 +111,7 @@ export class StateCopier {
   }
 
   async commit(height: number): Promise<void> {
-    await this.#tables.commit(height);
+    await this.#tables.commit(height, this.#convertedBy);
     this.#isOpen = false;
   }
 

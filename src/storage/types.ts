@@ -151,6 +151,8 @@ export interface ChangesPage {
   readonly changes: ArrayBuffer;
   /** The cursor of the next page; undefined once the reader has the whole state of the block. */
   readonly next: ChangesPlace | undefined;
+  /** The application version whose form the entries have. */
+  readonly version?: number;
   /** True if a migration is rewriting the entries. The page is then empty, and the reader has to wait. */
   readonly isWithheld?: true;
 }

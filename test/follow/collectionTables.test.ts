@@ -36,9 +36,12 @@ function inSqlite(): Databases {
   return {
     open: (name) => openSqlite(join(dir, name), CHAIN),
     query: async (name, text) => {
-      const connection = new Database(join(dir, name), { readonly: true });
+      const connection = new Database(join(dir, name));
       try {
-        return connection.prepare<[], Record<string, unknown>>(text).all();
+        const statement = connection.prepare<[], Record<string, unknown>>(text);
+        if (statement.reader) return statement.all();
+        statement.run();
+        return [];
       } finally {
         connection.close();
       }
@@ -200,13 +203,19 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
   );
 
   /** Writes entries as the state of the next block. */
-  async function write(name: string, ...entries: readonly Entry[]): Promise<void> {
+  const write = (name: string, ...entries: readonly Entry[]) => writeConverted(name, {}, ...entries);
+
+  async function writeConverted(
+    name: string,
+    convertedBy: Record<string, number>,
+    ...entries: readonly Entry[]
+  ): Promise<void> {
     const target = await databases.open(name);
     try {
       const tables = await target.openCollections();
       await tables.begin();
       await tables.put(groupByCollection(entries, { months: ["month", "party"], clashes: ["id", "n".repeat(64)] }));
-      await tables.commit((tables.height ?? -1) + 1);
+      await tables.commit((tables.height ?? -1) + 1, convertedBy);
     } finally {
       await target.close();
     }
@@ -338,6 +347,31 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     expect(await databases.query("types", "SELECT size FROM items ORDER BY key")).toEqual(
       ["1 m", "2 m", 4].map((size) => ({ size })),
     );
+  });
+
+  test.skipIf(!isThere)("A column is dropped when an upgrade removes its field, and at no other time", async () => {
+    const query = (text: string) => databases.query("removed", text);
+    const put = (version: number, value?: object) =>
+      writeConverted(
+        "removed",
+        { items: version },
+        ...["items", "others"].map((collection) => ({ collection, key: "a", value })),
+      );
+    await put(1, { cents: 1, note: "a" });
+    await query("CREATE INDEX cheap ON items (cents)");
+    await query("CREATE VIEW total AS SELECT sum(cents) FROM items");
+    await expect(put(2, { amount: 1, note: null })).rejects.toThrow(/view total.* drop the view/);
+    await query("DROP VIEW total");
+    await put(2, { amount: 1, note: null });
+    await expect(query("SELECT sum(cents) FROM items")).rejects.toThrow("cents");
+    expect(await query("SELECT cents FROM others")).toEqual([{ cents: null }]);
+    await put(2, { amount: 2 });
+    expect(await query("SELECT note FROM items")).toEqual([{ note: null }]);
+    await put(3);
+    expect(await query("SELECT amount FROM items")).toEqual([]);
+    await put(3, { cents: "again" });
+    await expect(query("SELECT amount FROM items")).rejects.toThrow("amount");
+    expect(await query("SELECT cents FROM items")).toEqual([{ cents: "again" }]);
   });
 
   test.skipIf(!isThere)("Keys are deleted only for the run that the position names", async () => {

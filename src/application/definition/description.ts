@@ -61,12 +61,23 @@ export function describeApplication(definition: VersionDefinition, version: numb
     collections,
     keyNames,
     ...(versionedNow.length > 0 && { versioned: versionedNow }),
+    ...(definition.previous && { conversions: listConversions(definition) }),
     indexes:
       earlier?.indexes ??
       listCollections(definition.parts).flatMap((name) =>
         listIndexNames(name, getIndexDefinitions(definition.parts, name)),
       ),
   };
+}
+
+function listConversions(definition: VersionDefinition): ApplicationDescription["conversions"] {
+  return definition.listVersions().flatMap(({ previous, version, parts, converters, declaredChanges }) => {
+    // A generator that declares no changes may change every collection.
+    const changed = converters ? Object.keys(converters) : declaredChanges;
+    return previous
+      ? { version, collections: listCollections(parts).filter((name) => changed?.includes(name) ?? true) }
+      : [];
+  });
 }
 
 function listCollections(parts: Parts): string[] {

@@ -40,6 +40,7 @@ const RESPONSE_SCHEMAS = {
     collections: z.array(nameSchema).max(NAMES_MAX),
     keyNames: z.record(nameSchema, z.array(textSchema).max(NAMES_MAX)),
     versioned: z.array(nameSchema).max(NAMES_MAX).optional(),
+    conversions: z.array(z.object({ version: z.int().positive(), collections: z.array(nameSchema) })).optional(),
     indexes: z.array(textSchema).max(NAMES_MAX).default([]),
   }),
 };

@@ -7,7 +7,11 @@
  */
 import type { Connection } from "../connection.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
-import { isScanUnfinished, readMigrationProgress } from "../../application/upgrading/migrationRecord.ts";
+import {
+  isScanUnfinished,
+  readMigrationProgress,
+  readStateVersion,
+} from "../../application/upgrading/migrationRecord.ts";
 import { fromBinaryString } from "../../../base/bytes.ts";
 import { packChanges } from "./derivedWritePacking.ts";
 import type { PackedChange } from "./derivedWritePacking.ts";
@@ -104,10 +108,16 @@ export class ChangedKeyLog {
     const applied = this.#statements.applied.get();
     if (applied === undefined) return undefined;
     const { height, from } = applied;
-    const migration = readMigrationProgress({ get: (key) => this.#statements.get.get(fromBinaryString(key)) });
+    const state = { get: (key: string) => this.#statements.get.get(fromBinaryString(key)) };
+    const migration = readMigrationProgress(state);
     // While a migration rewrites entries, old and new storage formats coexist.
     if (migration?.phase === "converting" && migration.passes.some(isScanUnfinished))
       return { height, changes: packChanges([]), next: place, isWithheld: true };
+    const page = this.#readPageAt(place, height, from);
+    return page && { ...page, version: readStateVersion(state) };
+  }
+
+  #readPageAt(place: ChangesPlace, height: number, from: number | null): ChangesPage | undefined {
     if (place.kind === "entries") return this.#readEntriesPage(height, place.after, place.since ?? height);
     if (place.above >= height) return { height, changes: packChanges([]), next: undefined };
     if (from === null || place.above < from) return undefined;

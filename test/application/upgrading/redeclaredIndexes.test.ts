@@ -68,3 +68,13 @@ test("A generator can read an unchanged index, and its writes update it", () => 
   upgrade(chain, next);
   expect([3, 4].map((group) => next.view(chain.state).bills.by("group", group).count())).toEqual([0, ENTRIES / 5]);
 });
+
+test("The description lists only the collections that each upgrade converts", () => {
+  const second = define().upgradeFrom(define(), { sums: (sum) => sum });
+  const third = define().upgradeFrom(second, { bills: "migrated" }, { *migrate() {} });
+  expect(third.nextVersion({}, function* () {}).describe().conversions).toEqual([
+    { version: 2, collections: ["sums"] },
+    { version: 3, collections: ["bills"] },
+    { version: 4, collections: ["bills", "sums"] },
+  ]);
+});

@@ -100,6 +100,7 @@ test("Readers go by the version that serves, and take no old form for the new on
   void node.runUntil(() => false);
   await eventually(() => node.api.status().migration).toBeUndefined();
   await eventually(listFactors).toEqual([0, 100]);
+  expect(copy.prepare("SELECT columns FROM cairn_collections").pluck().get()).toContain('"keptBy":2');
   expect((await light.entry("bills", BILLS)).value).toEqual({ amount: 100 * BILLS });
 });
 
