@@ -6,7 +6,8 @@ export CI=true NO_COLOR=1 npm_config_update_notifier=false npm_config_fund=false
 
 passed=0 failed=0 skipped=0 cpu=0
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+beside=
+trap '[ -n "$beside" ] && kill -- "-$beside" 2>/dev/null; rm -rf "$work"' EXIT
 
 # Installs the programs that tests use, from Debian's packages. Tests start a PostgreSQL of their own, so its package must not.
 packages() {
@@ -25,7 +26,8 @@ packages() {
 # timed COMMAND...: runs it with its output in $work/log, and sets $took to the wall time and the CPU time that it needed.
 timed() {
   local TIMEFORMAT='%0R %0U %0S' status wall user system
-  { time "$@" >"$work/log" 2>&1; } 2>"$work/time"
+  # Without the subshell, the time would include that of a step which has ended beside this one.
+  (time "$@" >"$work/log" 2>&1) 2>"$work/time"
   status=$?
   read -r wall user system < <(tail -n 1 "$work/time")
   cpu=$((cpu + user + system))
@@ -54,6 +56,31 @@ step() {
 # shown_step NAME COMMAND...: a step that shows its output also when it passes.
 shown_step() {
   step "$@" && indent <"$work/log"
+}
+
+# begin_beside NAME COMMAND...: begins one shown step in the background, in a process group of its own.
+begin_beside() {
+  mkdir "$work/beside"
+  set -m
+  (
+    work=$work/beside cpu=0
+    shown_step "$@"
+    status=$?
+    echo "$cpu" >"$work/cpu"
+    exit $status
+  ) >"$work/beside/shown" 2>&1 &
+  beside=$!
+  set +m
+}
+
+# Waits for the step in the background, if there is one, and shows and counts it.
+end_beside() {
+  [ -n "$beside" ] || return 0
+  if wait "$beside"; then passed=$((passed + 1)); else failed=$((failed + 1)); fi
+  beside=
+  cat "$work/beside/shown"
+  [ -f "$work/beside/failures" ] && cat "$work/beside/failures" >>"$work/failures"
+  [ -f "$work/beside/cpu" ] && cpu=$((cpu + $(<"$work/beside/cpu")))
 }
 
 indent() {
