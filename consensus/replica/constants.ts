@@ -15,6 +15,11 @@ export const HEAD_OVERDUE_MS = 1_000;
  */
 export const BLOCK_BUDGET_MS = 100;
 export const BLOCK_MAX_MS = 500;
+/**
+ * A block with fewer execution steps than this may stay open longer, so that nodes short of CPU do not spend it on
+ * votes for tiny blocks.
+ */
+export const BLOCK_STEPS_MIN = 2_000_000;
 
 /**
  * Limits on the messages that await signature verification, per flow (one kind of traffic from one peer). A block

@@ -12,6 +12,7 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { INCLUSION_MAX_MS } from "../../bft/guarantees.ts";
 import type { LocalOutcome, PoolEntry } from "../../mempool/mempool.ts";
 import { SLOW_STEPS } from "../../mempool/fairScheduler.ts";
+import { BLOCK_STEPS_MIN } from "../constants.ts";
 import type { Core } from "../replicaContext.ts";
 import { TransactionCostEstimator } from "./transactionCostEstimator.ts";
 
@@ -21,7 +22,7 @@ export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
 /** Wait after which a commit is late, ms. A small backlog may wait as long as a Byzantine leader can delay it. */
 const TARGET_MS = 5_000;
 /** Time after which a refused submitter finds room for more, long before the window is empty, ms. */
-const RETRY_MS = TARGET_MS / 5;
+export const RETRY_MS = TARGET_MS / 5;
 /** Share of its lifetime that a transaction may wait. A member's rate can fall to a sixth when others get busy. */
 const WAIT_SHARE_MAX = 1 / 8;
 /** The smallest window, in steps: the 100 ms of work that fill a block. */
@@ -70,8 +71,9 @@ export class AdmissionWindow {
   estimateRetryAfterMs({ author = "", payload, expiresAt }: Transaction, fee: number): number {
     const { inFlight } = this.#window;
     const size = this.#window.getSize(this.#core.now());
-    // One transaction is no backlog, however large it is.
-    if (this.#admitted.size < 2 || inFlight < MIN_STEPS) return 0;
+    // One transaction is no backlog, however large it is. Nor is one small block: on slow machines its votes alone make it
+    // late, so a smaller window would leave the leaders idle.
+    if (this.#admitted.size < 2 || inFlight < Math.max(MIN_STEPS, this.#slowness * BLOCK_STEPS_MIN)) return 0;
     const room = size * Math.min(1, (WAIT_SHARE_MAX * (expiresAt - this.#core.getCommonTime())) / TARGET_MS);
     if (inFlight < room) return 0;
     // Accept an author with less than half the average backlog anyway, because leaders serve it ahead of the others.

@@ -22,9 +22,9 @@ function open() {
     while (submit(nameAuthor(), ...rest) === 0 && waiting.length < 100_000);
     return waiting.length;
   };
-  /** Lets a second pass, in which the chain finishes some transactions. @returns how long the first of them has waited, ms */
-  const finish = (count: number): number => {
-    world.now += 1_000;
+  /** Lets time pass, in which the chain finishes some transactions. @returns how long the first of them has waited, ms */
+  const finish = (count: number, ms = 1_000): number => {
+    world.now += ms;
     const outcomes = waiting.splice(0, count).map((entry) => ({ entry, status: "irreversible" }));
     workload.onIrreversible({ execution: { transactionSteps: [STEPS] } }, outcomes);
     return world.now - outcomes[0].entry.arrivedAt;
@@ -82,6 +82,13 @@ it("A node that has just lost most of its CPU accepts much less", () => {
     return fill();
   };
   expect(fillAfter(8_000)).toBeLessThan(fillAfter(80_000) / 2);
+});
+
+it("A slow node whose commits are all late still accepts enough for a block", () => {
+  const { workload, fill, finish } = open();
+  workload.onAdmissionCheckTimed(80_000_000, 50_000);
+  for (let round = 0; round < 20; round++) finish(fill(), 8_000);
+  expect(fill()).toBe(34);
 });
 
 it("A node accepts less of what expires sooner", () => {

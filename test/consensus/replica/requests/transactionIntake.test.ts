@@ -198,6 +198,45 @@ describe("Submitted transactions", () => {
   });
 });
 
+describe("Signed transactions that expire soon", () => {
+  function open(limits = {}) {
+    const node = makeNode(limits);
+    const signed = {
+      payload: Uint8Array.of(1),
+      nonce: new Uint8Array(16),
+      author: OTHER,
+      signature: new Uint8Array(64),
+    };
+    const isRefused = (lifeMs: number): boolean =>
+      node.submissions.estimateRetryAfterMs(encodeTransaction({ ...signed, expiresAt: node.world.now + lifeMs })) > 0;
+    return { ...node, isRefused };
+  }
+
+  it.each([
+    [50, 200, {}],
+    [3_000, 12_000, {}],
+    [60_000, 20_000, { expiryAheadMs: 600_000 }],
+    [3_000, 2_000, { expiryAheadMs: 6_000 }],
+  ])("During and after a commit of %i ms they need %i ms, with %j", (waitMs, marginMs, limits) => {
+    const { world, apply, commit, isRefused } = open(limits);
+    const block = apply([]);
+    world.now += 1 + waitMs;
+    const lives = [-waitMs - 2, -1, marginMs - 1, marginMs];
+    expect(lives.map(isRefused)).toEqual([false, true, true, false]);
+    commit(block);
+    expect(lives.map(isRefused)).toEqual([false, true, true, false]);
+    world.now += marginMs;
+    expect(lives.filter(isRefused)).toEqual([]);
+  });
+
+  it("An idle pause does not count as a slow commit", () => {
+    const { world, apply, commit, isRefused } = open();
+    world.now += 60_000;
+    commit(apply([], 1, undefined, world.now - 10));
+    expect(isRefused(100)).toBe(false);
+  });
+});
+
 describe("Outcomes that submitters get", () => {
   it("A submitter hears of each inclusion, and that the block is irreversible, with the receipt", () => {
     const { submissions, apply, commit, told, mempool } = makeNode();
