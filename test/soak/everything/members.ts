@@ -1,8 +1,11 @@
 /** The concurrent activities of the members of a consortium. Each one rejects if it goes wrong. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CairnClient } from "../../../src/client/index.ts";
+import { findCode } from "../../../src/directory/codeFiles.ts";
+import { readPackedFile } from "../../../src/governance/codeConsent.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import type { OrderWorkload } from "../../../tools/consortium/orderWorkload.ts";
 import { type Consortium, readAdminKey } from "../../../tools/consortium/consortium.ts";
@@ -43,15 +46,16 @@ export class Members {
     this.#clients = nodes.map((_, index) => this.#createClient(index));
   }
 
-  order(turn: number): Promise<void> {
+  order(turn: number): Promise<unknown> {
     return this.#submitOrders(this.#clients[turn % this.#clients.length], 1);
   }
 
   /** An import has a client of its own, so that other orders do not wait behind it before they reach a node. */
   async importOrders(count: number, turn: number): Promise<void> {
     const client = this.#createClient(turn % this.#nodes.length);
-    for (let left = count; left > 0; left -= BATCH_ORDERS)
-      await this.#submitOrders(client, Math.min(left, BATCH_ORDERS));
+    // It signs as many orders at once as the nodes have taken of the last batch.
+    for (let left = count, placed = BATCH_ORDERS; left > 0; left -= placed)
+      placed = await this.#submitOrders(client, Math.min(left, placed));
   }
 
   async runJob(turn: number): Promise<void> {
@@ -76,6 +80,8 @@ export class Members {
     const said = await this.#run("producers", "propose", first.node.dir, ...sign(first), `--application=${turn}.cairn`);
     assert.match(said, /background/);
     const [, id] = /producers approve ([0-9a-f]+)/.exec(said);
+    const { code } = readPackedFile(join(this.#home, `${turn}.cairn`));
+    await waitUntil("the proposed code at the second node", async () => findCode(second.node.dir, code) !== undefined);
     // The third member's node may be down, so its officer approves at the second one.
     for (const member of [second, third]) await this.#run("producers", "approve", id, second.node.dir, ...sign(member));
     await waitUntil("the end of the migration", async () => {
@@ -139,7 +145,8 @@ export class Members {
     return new CairnClient([...urls.slice(index), ...urls.slice(0, index)]);
   }
 
-  async #submitOrders(client: CairnClient, count: number): Promise<void> {
+  /** @returns the number of orders that are placed */
+  async #submitOrders(client: CairnClient, count: number): Promise<number> {
     const orders = Array.from({ length: count }, () => this.#buyers.signOrder());
     const outcomes = await client.submitMany(orders, { timeoutMs });
     const placed = outcomes.filter((each) => each.status === "irreversible" && each.receipt?.ok);
@@ -148,7 +155,7 @@ export class Members {
     const late = outcomes.filter((each) => placed.length > 0 && each.refusal?.code === "TRANSACTION_EXPIRED");
     const lost = outcomes.filter((each) => !placed.includes(each) && !late.includes(each));
     assert.equal(lost.length, 0, JSON.stringify(lost[0]));
-    if (late.length > 0) await this.#submitOrders(client, late.length);
+    return placed.length;
   }
 
   #awaitOrders(): Promise<unknown> {
