@@ -42,6 +42,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   ],
   "mirrored rows": ["follow/postgres", "follow/postgresCollections", "follow/sqlite", "follow/sqliteCollections"],
   "packed applications": ["cli/code/packedOutput"],
+  "an application's upgrade": ["cli/code/freeze"],
   "proposal files": ["governance/proposalFile"],
   "audit records": ["audit/auditLog"],
   "a development chain": ["../tools/network/replayChain", "node/devClock"],
