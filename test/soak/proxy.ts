@@ -74,11 +74,16 @@ export async function dialThroughProxy({ port, seconds, note }: SoakOptions): Pr
 /** All three founders approve. Each has the metric of an awaiting proposal until it does. */
 async function addProducer({ nodes }: Consortium, { node }: NodeProcess): Promise<void> {
   const awaitMetric = (expected: string) =>
-    poll(`the awaiting proposals ${expected}`, timeoutMs, async () => {
-      const texts = await Promise.all(nodes.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()));
-      const counts = texts.map((text) => /^cairn_consensus_proposals_awaiting (\d+)/m.exec(text)?.[1]);
-      return counts.join() === expected || undefined;
-    });
+    poll(
+      `the awaiting proposals ${expected}`,
+      timeoutMs,
+      async () => {
+        const texts = await Promise.all(nodes.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()));
+        const counts = texts.map((text) => /^cairn_consensus_proposals_awaiting (\d+)/m.exec(text)?.[1]);
+        return counts.join() === expected || undefined;
+      },
+      250,
+    );
   const signed = "--key governance --yes";
   const file = `../${node.name}/node/${node.name}.member.json`;
   const { proposal } = JSON.parse(await run(nodes[0], `producers propose node --add ${file} ${signed} --json`));
@@ -118,6 +123,7 @@ async function awaitProblems(node: NodeProcess, fits: (codes: string[]) => boole
     `the expected problems at ${node.node.name}`,
     timeoutMs,
     async () => fits(await readProblems(node)) || undefined,
+    250,
   );
 }
 

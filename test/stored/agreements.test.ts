@@ -68,7 +68,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
       expect(await call("disclose", { id, ...opened })).toMatchObject({ result: 1200 });
       expect(await call("accept", { id: "wall" })).toMatchObject({ result: true });
       await call("approve", { request: JSON.parse(read("requests.json")).door });
-      await poll("the lapse of door", 60_000, async () => (await callsAt(north)).length === 0 || undefined);
+      await poll("the lapse of door", 60_000, async () => (await callsAt(north)).length === 0 || undefined, 250);
       await decide(cairn, "--limit blockTransactions=10000");
       await expect
         .poll(async () => (await fetch(`${north.url}/v1/producers`)).json())

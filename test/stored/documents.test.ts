@@ -42,10 +42,11 @@ describe.each(storedArchives().filter(([, kind]) => kind === "documents"))("Rele
       expect((await sender.fetchStatus()).migration).toBeDefined();
       expect(await query.countProgress({})).not.toBeNull();
       await Promise.all(consortium.nodes.slice(1).map((node) => node.start()));
-      await poll("the end of the migration and the job", timeoutMs, async () => {
+      const isDone = async () => {
         const { migration } = await sender.fetchStatus();
         return (migration === undefined && (await query.countProgress({})) === null) || undefined;
-      });
+      };
+      await poll("the end of the migration and the job", timeoutMs, isDone, 1_000);
       const articles = Array.from({ length: ARTICLES }, (_, number) => ({ number, counts: 1, conversions: 1 }));
       expect(await query.list({})).toEqual(articles);
       const terms = await cairn(`producers --url ${sender.url}`);
