@@ -18,6 +18,8 @@ import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 const LONG_MS = 180_000;
 /** Short timeouts, with which many views pass soon. */
 const HASTY = { viewTimeoutMs: 100, electionTimeoutMs: 50, heartbeatMs: 20 };
+/** A BFT turn without a commit lasts many view timeouts, and each heartbeat in it repeats the votes. */
+const SHORT_TURNS = { viewTimeoutMs: 20 };
 
 // Under Raft and VSR, each term without a commit lasts twice as long as the last, so many views would take hours.
 beforeEach(() => {
@@ -51,7 +53,7 @@ function withDeafNewcomers(from: EngineName, to: EngineName, settings = {}): Clu
 
 /** Begins to leave BFT, and loses all commits for the last block and its carriers until the returned function is called. */
 function withoutLastCommits(rules: number): [Cluster, () => void] {
-  const cluster = Cluster.open(4, { engine: "bft", rules, changes: "proposed", settings: HASTY });
+  const cluster = Cluster.open(4, { engine: "bft", rules, changes: "proposed", settings: SHORT_TURNS });
   let isLost = true;
   for (const index of cluster.up)
     cluster.interceptFrames(index, (lane, parts) => {

@@ -65,18 +65,29 @@ describe("broadcast of blocks", () => {
 /** First bytes of a graft and of a prune. */
 const TREE_CHANGES = [57, 58];
 
+function commitFor(cluster: Cluster, ms: number): void {
+  for (const end = cluster.simulation.nowMs + ms; cluster.simulation.nowMs < end;) cluster.commit(cluster.leader);
+}
+
+/** The first blocks find the tree of links, and neighbours exchange more messages until it is stable. */
+function settleTree(cluster: Cluster): void {
+  commitFor(cluster, 200);
+  for (let ms = 0; ms < 2 * LINKS_SETTLE_MS; ms += 100) {
+    cluster.advance(100);
+    cluster.commit(cluster.leader);
+  }
+  commitFor(cluster, 100);
+}
+
 it.each(["raft", "vsr"])(
   "%s: Every node writes down new certificates again and again, so that it can prove its blocks",
   (engine) => {
     const cluster = Cluster.open(3, { engine, followers: 1 });
-    const { simulation, leader } = cluster;
+    const { simulation } = cluster;
     const newest = new Map();
     const writtenAt = new Map();
     let longestMs = 0;
-    const commitFor = (ms) => {
-      for (const end = simulation.nowMs + ms; simulation.nowMs < end;) cluster.commit(leader);
-    };
-    commitFor(LINKS_SETTLE_MS + 500);
+    settleTree(cluster);
     simulation.listeners.push({
       onStep: ({ index }, _, effects) => {
         for (const effect of effects) {
@@ -91,7 +102,7 @@ it.each(["raft", "vsr"])(
         }
       },
     });
-    commitFor(1_000);
+    commitFor(cluster, 1_000);
     expect(newest.size).toBe(4);
     expect(longestMs).toBeLessThan(5 * CERTIFICATE_INTERVAL_MS);
   },
@@ -119,18 +130,15 @@ it.each([1, 3])("A leader of %i producers that stops stores the certificate of i
 it("The broadcast tree stays the same while a leader makes one block after the other, and each node passes certificates on", () => {
   for (const seed of [2, 3]) {
     const cluster = Cluster.open(3, { seed, followers: 2 });
-    const { simulation, leader } = cluster;
-    const commitFor = (ms) => {
-      for (const end = simulation.nowMs + ms; simulation.nowMs < end;) cluster.commit(leader);
-    };
-    commitFor(LINKS_SETTLE_MS + 500);
+    const { simulation } = cluster;
+    settleTree(cluster);
     let changes = 0;
     simulation.listeners.push({
       onSend: (_, __, lane, parts) => {
         if (lane === "urgent" && TREE_CHANGES.includes(parts.at(-1)?.[0])) changes++;
       },
     });
-    commitFor(1_500);
+    commitFor(cluster, 1_500);
     expect(changes).toBe(0);
   }
 });
@@ -139,7 +147,6 @@ it("The broadcast tree stays the same while a leader makes one block after the o
 // `cairn bench cost` measures real nodes.
 
 const BLOCKS = 50;
-const SETTLED_MS = 2_000;
 
 it.each([
   // One block to each of the two followers, and one ack from each.
@@ -157,9 +164,7 @@ it.each([
       listener: { onSend: () => void frames++, onPersist: () => void writes++ },
     });
     cluster.awaitConvergence();
-    // The first blocks find the tree of links, and neighbours exchange more messages until it is stable.
-    for (const until = cluster.simulation.nowMs + SETTLED_MS; cluster.simulation.nowMs < until;)
-      cluster.commit(cluster.leader);
+    settleTree(cluster);
     frames = writes = 0;
     const began = cluster.simulation.nowMs;
     for (let i = 0; i < BLOCKS; i++) cluster.commit(cluster.leader);
