@@ -131,6 +131,7 @@ function describeCurrentCode(
   return found.ok ? found.value.describe?.(version) : undefined;
 }
 
-function collectDefinitionNames(description: ApplicationDescription, kind: NameKind): Set<string> {
-  return new Set(kind === "collections" ? description.collections : Object.keys(description[kind]));
+export function collectDefinitionNames(description: ApplicationDescription, kind: NameKind): Set<string> {
+  if (kind !== "collections") return new Set(Object.keys(description[kind]));
+  return new Set(description.collections).difference(new Set(description.removed));
 }

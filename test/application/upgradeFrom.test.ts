@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { accounts, approvedBy, keepRequests } from "../../src/accounts/v2/index.ts";
 import { application, collection } from "../../src/application/index.ts";
+import { collectDefinitionNames } from "../../src/governance/codeChange.ts";
 import { keyOf, testChain } from "../../tools/sim/testing.ts";
 
 const trusted = { trusted: true };
@@ -91,6 +92,13 @@ test("keepRequests holds for the upgrades that have it", () => {
 });
 
 const withoutNotes = () => shop().upgradeFrom(shop(notes()), { notes: "removed" });
+
+test("Proposals count a removed collection as gone from its upgrade on, while readers still find it", () => {
+  const third = shop().upgradeFrom(withoutNotes(), {});
+  const hasNotes = (version: number) => collectDefinitionNames(third.describe(version), "collections").has("notes");
+  expect([1, 2, 3].map(hasNotes)).toEqual([true, false, false]);
+  expect(third.describe().collections).toContain("notes");
+});
 
 test.each([
   ["a collection that is gone", () => shop().upgradeFrom(shop(notes()), {}), /notes: "removed"/],

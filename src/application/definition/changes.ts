@@ -10,6 +10,10 @@ export function markRetained<T extends Part>(part: T): T {
   return { ...part, isRetained: true };
 }
 
+export function listRemovedCollections(parts: Parts): string[] {
+  return Object.entries(parts).flatMap(([name, part]) => ("isRemoved" in part ? name : []));
+}
+
 interface ResolvedChanges {
   /** The new version's parts with the retained collections, and with the conversions of the jobs' totals. */
   readonly parts: Parts;
@@ -43,7 +47,7 @@ export function resolveChanges(
           name,
           `this collection is gone. Write ${name}: "removed", and move the entries that you need with the option migrate`,
         );
-      parts[name] = markRetained(part);
+      parts[name] = markRetained({ ...part, isRemoved: true });
     } else if (declared[name]?.kind !== "collection") refuse(name, "a collection has this name. Choose another one");
   }
   for (const [name, change] of Object.entries(changes)) {

@@ -8,6 +8,7 @@ import { listJobParts } from "../jobs/definition.ts";
 import { listEventSchemas, getIndexDefinitions, listKeyNames, type Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
 import { toJsonSchema, type Schema } from "../schema.ts";
+import { listRemovedCollections } from "./changes.ts";
 import { VersionDefinition, type Query } from "./versionDefinition.ts";
 
 /**
@@ -52,6 +53,7 @@ export function describeApplication(definition: VersionDefinition, version: numb
     definition.listVersions().map((each) => each.parts),
     definition.findHandWritten()?.describe?.(),
   );
+  const removed = earlier === undefined ? listRemovedCollections(definition.parts) : (earlier.removed ?? []);
   const versionedNow = earlier === undefined ? versioned : (earlier.versioned ?? []);
   return {
     operations: earlier?.operations ?? toJsonSchemas(definition.operations),
@@ -59,6 +61,7 @@ export function describeApplication(definition: VersionDefinition, version: numb
     events: earlier?.events ?? listEventSchemas(definition.parts),
     failures: earlier?.failures ?? [...definition.codes],
     collections,
+    ...(removed.length > 0 && { removed }),
     keyNames,
     ...(versionedNow.length > 0 && { versioned: versionedNow }),
     ...(definition.previous && { conversions: listConversions(definition) }),

@@ -38,6 +38,7 @@ const RESPONSE_SCHEMAS = {
     events: schemas.default({}),
     failures: z.array(textSchema).max(NAMES_MAX).default([]),
     collections: z.array(nameSchema).max(NAMES_MAX),
+    removed: z.array(nameSchema).max(NAMES_MAX).optional(),
     keyNames: z.record(nameSchema, z.array(textSchema).max(NAMES_MAX)),
     versioned: z.array(nameSchema).max(NAMES_MAX).optional(),
     conversions: z.array(z.object({ version: z.int().positive(), collections: z.array(nameSchema) })).optional(),
