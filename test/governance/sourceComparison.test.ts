@@ -84,6 +84,17 @@ test("A bug fix must not remove a collection, and code without listed types is n
   expect(listProblems(untyped, typed) + listProblems(typed, untyped)).toBe("");
 });
 
+test("Files that all export each other, and nested generic types, give a bounded list of types", async () => {
+  const names = Array.from({ length: 9 }, (_, index) => `${index}.ts`);
+  const exports = names.map((name) => `export * from "./${name}";`).join("");
+  const { modules } = await pack(1, {
+    "app.ts": `${exports} type Pair<T> = [T, T];
+      const parts = { c: collection<Array<${"Pair<".repeat(30)}1${">".repeat(30)}>>() };`,
+    ...Object.fromEntries(names.map((name) => [name, exports])),
+  });
+  expect(modules.find(({ path }) => path === TYPES_MODULE)?.text.length).toBeLessThan(1 << 20);
+});
+
 const APP = `import "zod"; import "./rate.json"; const f = () => { return 1; }, parts = { c: collection<number>() };`;
 const packFirst = () => pack(1, { "app.ts": APP, "rate.json": "[1]" }, { zod: "node_modules/1-zod.js" });
 function packSecond(files: Files = {}, imports: Files = {}, version = 2): Promise<Packed> {

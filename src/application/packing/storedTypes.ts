@@ -82,8 +82,13 @@ function toNames(node: Node | null): string[] {
   return [node?.type === "Identifier" ? node.name : node?.type === "Literal" ? String(node.value) : ""];
 }
 
-/** Follows a name through imports and exports to a top-level declaration. */
-function findDeclaration(names: readonly string[], isType: boolean, scope: Scope): [Node, Scope] | undefined {
+/** Follows a name through imports and exports to a top-level declaration. It searches each file once for a name. */
+function findDeclaration(
+  names: readonly string[],
+  isType: boolean,
+  scope: Scope,
+  searched = new Set<string>(),
+): [Node, Scope] | undefined {
   const [name, ...rest] = names;
   for (const statement of scope.source.program?.body ?? []) {
     const inner = ("declaration" in statement && statement.declaration) || statement;
@@ -99,17 +104,25 @@ function findDeclaration(names: readonly string[], isType: boolean, scope: Scope
       }
       const original = "imported" in node ? node.imported : node.type === "ExportSpecifier" && node.local;
       const wanted = original ? [...toNames(original), ...rest] : id ? rest : names;
-      const found = findImported(from, wanted, isType, entered);
+      const found = findImported(from, wanted, isType, entered, searched);
       if (found !== undefined) return [found[0], { ...found[1], open: [...scope.open, found[0]] }];
     }
   }
   return undefined;
 }
 
-function findImported(from: string | undefined, names: readonly string[], isType: boolean, scope: Scope) {
+function findImported(
+  from: string | undefined,
+  names: readonly string[],
+  isType: boolean,
+  scope: Scope,
+  searched = new Set<string>(),
+) {
   const { file } = from === undefined ? scope.source : (scope.source.imports.find((it) => it.specifier === from) ?? {});
   const source = scope.sources.find((each) => each.file === file);
-  return source && findDeclaration(names, isType, { ...scope, source });
+  const search = [file, ...names].join();
+  if (source === undefined || searched.has(search)) return undefined;
+  return findDeclaration(names, isType, { ...scope, source }, searched.add(search));
 }
 
 /** Reads a type, or the type that a schema or a constant describes. */
@@ -130,7 +143,10 @@ function readType(node: Node | null | undefined, scope: Scope, given: readonly S
     case "TSTypeReference":
     case "TSInterfaceHeritage": {
       const names = toNames("typeName" in node ? node.typeName : node.expression);
-      const own = scope.parameters.get(names.join()) ?? follow(findDeclaration(names, true, scope));
+      const parameter = scope.parameters.get(names.join());
+      // Each use of a parameter repeats the members of its argument.
+      if (parameter !== undefined) scope.budget.nodes -= JSON.stringify(parameter).split(/[:,]/).length;
+      const own = parameter ?? follow(findDeclaration(names, true, scope));
       return own ?? applyOperator(names.at(-1), typeArguments) ?? UNKNOWN;
     }
     case "TSImportType":
