@@ -31,9 +31,6 @@ export interface AboutRequests {
 type Member<T, F> = T extends unknown ? T[F & keyof T] : never;
 type ApprovalOf<Call> = "isAboutRequests" extends keyof Call ? never : Extract<Member<Call, "result">, AnyApproval>;
 
-/** The names of the operations that need approvals. */
-export type ApprovedNames<O> = { [N in keyof O]: [ApprovalOf<O[N]>] extends [never] ? never : N }[keyof O] & string;
-
 /** Covers all operations, because an application's own guard can hide from the types that it asks for approvals. */
 type AnyRequest<O> = { [N in keyof O]: { readonly operation: N; readonly input: Member<O[N], "input"> } }[keyof O];
 
@@ -43,9 +40,15 @@ type WithRequests<T, O> = T extends { readonly requests: readonly (infer Each)[]
     ? T & AnyRequest<O>
     : WithResult<T, { [N in keyof O]: Member<ApprovalOf<O[N]>, "result"> }[keyof O]>;
 
-/** The result of an operation or query, in an application with the operations `O`. */
+/**
+ * The result of an operation or query, in an application with the operations `O`. With `infer`, `tsc` compares the named
+ * types of a client's methods by `O` alone. So a later version's client, whose inbox has more kinds of requests, serves
+ * as an earlier version's.
+ */
 export type ResultIn<O, Call> = Call extends { readonly result: infer R }
   ? "isAboutRequests" extends keyof Call
-    ? WithRequests<R, O>
+    ? O extends infer Known
+      ? WithRequests<R, Known>
+      : never
     : R
   : unknown;

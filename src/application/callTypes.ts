@@ -1,6 +1,6 @@
 /** The types by which `schedule` and `call` check the inputs of the operations that are defined so far. */
 import type { CallContext } from "./guard.ts";
-import type { IfNamesKnown } from "./parts.ts";
+import type { IfPassed } from "./parts.ts";
 import type { InputOf, Schema } from "./schema.ts";
 
 /** Marks operations that a version inherits. It may yet replace them, so their inputs are not final. */
@@ -14,9 +14,6 @@ type FinalInputs<O> = {
 
 type InputNamed<Inputs, N> = N extends keyof Inputs ? Inputs[N] : unknown;
 
-/** `unknown` for a name that is any text or a type parameter, for which `InputNamed` would stay undecided. */
-type AnyIfComputed<N> = [never, unknown][N extends unknown ? (string extends N ? 1 : 0) : never];
-
 /** Whether an object type hides its fields, as `object` and a `Record` do, but not the literal `{}`. */
 type IsOpaque<T> = string extends keyof T ? true : [keyof T] extends [never] ? (0 extends T ? false : true) : false;
 
@@ -27,16 +24,25 @@ type Widened<Wanted, Given> = unknown extends Given
     ? readonly Widened<Element, Given extends readonly (infer Each)[] ? Each : never>[]
     : Wanted extends object
       ? Given extends object
-        ? IsOpaque<Given> extends true
+        ? true extends IsOpaque<Given> | IsOpaque<Wanted>
           ? Given
-          : { readonly [F in keyof Wanted]: Widened<Wanted[F], Given[F & keyof Given]> }
+          : object & { readonly [F in keyof Wanted as F extends keyof Given ? never : F]: Wanted[F] } & {
+              readonly [F in keyof Given & keyof Wanted]?: Widened<Wanted[F], Given[F]>;
+            }
         : never
       : Wanted extends Given
         ? Given
         : Wanted;
 
-/** `Given`, if only the schema can tell whether it is a `Wanted`. Otherwise `never`, so that errors name `Wanted` alone. */
-type Undecided<Wanted, Given> = [Given] extends [Wanted] ? never : Given extends Widened<Wanted, Given> ? Given : never;
+type CheckInput<Wanted, Given> = Given extends Wanted
+  ? "passed"
+  : Given extends Widened<Wanted, Given>
+    ? "passed"
+    : never;
+
+/** Takes anything if `Given` may be a `Wanted`. The last member only lets `tsc` infer `Given`, so errors name `Wanted`. */
+type CheckedInput<Wanted, Given> =
+  Wanted | IfPassed<CheckInput<Wanted, Given>> | ([Given] extends [never] ? Given : never);
 
 interface CheckedContext<Inputs> extends Omit<CallContext, "schedule" | "call"> {
   /** Schedules an operation to run at a time, in ms since the epoch. See {@link CallContext}. */
@@ -44,30 +50,21 @@ interface CheckedContext<Inputs> extends Omit<CallContext, "schedule" | "call"> 
     key: string,
     at: number,
     name: N,
-    input: InputNamed<Inputs, N> | Undecided<InputNamed<Inputs, N>, Given> | AnyIfComputed<N>,
+    input: CheckedInput<InputNamed<Inputs, N>, Given>,
     options?: Parameters<CallContext["schedule"]>[4],
   ) => void;
   /** Runs another operation within this transaction, with its schema and its guard, and returns its result. */
   readonly call: <N extends (keyof Inputs & string) | (string & {}), const Given>(
     name: N,
-    input: InputNamed<Inputs, N> | Undecided<InputNamed<Inputs, N>, Given> | AnyIfComputed<N>,
+    input: CheckedInput<InputNamed<Inputs, N>, Given>,
     note?: unknown,
   ) => unknown;
 }
 
 /**
- * The {@link CallContext} of the operation or job `N` with the schema `S`, which follows the operations `O`. It takes any
- * name, because later operations have no type yet. Where a parameter is generic, it checks nothing.
- * @template Callable the name by which the operation calls itself; `never` for a job
+ * The {@link CallContext} of an operation `N` with the schema `S`, or of a job, that follows the operations `O`. It takes
+ * any name, because later operations have no type yet.
  */
-export type ContextAfter<O, N extends string, S extends Schema, Callable extends string = N> = N extends unknown
-  ? string extends N
-    ? CallContext
-    : S extends unknown
-      ? IfNamesKnown<
-          O,
-          CheckedContext<FinalInputs<O> & FinalInputs<Record<Callable, { readonly input: InputOf<S> }>>>,
-          CallContext
-        >
-      : never
-  : never;
+export type ContextAfter<O, N extends string = never, S extends Schema = Schema> = CheckedContext<
+  FinalInputs<O> & FinalInputs<Record<N, { readonly input: InputOf<S> }>>
+>;

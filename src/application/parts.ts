@@ -172,14 +172,10 @@ export type Merged<A, B> = {
 };
 
 /**
- * `Then` if `tsc` knows all names in `Named`, and `Else` if some are computed or come from a type parameter. A plain
- * conditional type would stay undecided in a generic extension, whereas an index falls back to its constraint.
+ * `T`, unless the check is `never`. A check that depends on a type parameter passes: a conditional type would stay
+ * undecided and take no value, whereas an index falls back to its constraint.
  */
-export type IfNamesKnown<Named, Then, Else> = {
-  readonly known: Then;
-  readonly open: Else;
-}[Openness<(Named & { readonly "any other name": unknown })["any other name"]>];
-type Openness<Other> = Other extends object ? "open" : "known";
+export type IfPassed<Check extends "passed", T = unknown> = { readonly passed: T }[Check];
 
 /** A collection in a migration. Reads return the earlier version's type, and `set` accepts the next version's. */
 export interface MigratingCollection<Old, OldKey extends Key, New, NewKey extends Key> extends Entries<Old, OldKey> {

@@ -30,6 +30,7 @@ test.each([
   ['schedule("k", 0, "clsoe", x)', "schedule: there is no operation clsoe"],
   ['call(x ? "close" : `toString`, x)', "call: there is no operation toString"],
   ['call("close", { di: x })', "call: close has no field di; call: close needs the field id"],
+  ['call("close", { id, whi: x })', "call: close has no field whi"],
   ['call("close", "a")', "call: close takes the type object, not string"],
   ['call("close", { ...x, lots: [1, "2"] })', "call: close.lots.1 takes the type number, not string"],
   ['call("close", { id, why: "lost" })', 'call: close.why takes one of ["late"], not "lost"'],
@@ -39,6 +40,7 @@ test.each([
 });
 
 test.each([
+  'import { keepRequests } from "cairn-ledger/accounts/v2"; app.use(keepRequests(["close", "wrong"]));',
   inHandler('refuse("wrong", "")'),
   inHandler('cairn.fail("wrong", "")'),
   'app.operation("a", s, guard, (x, _, context) => x.map(() => context.call("wrong", x)));',
@@ -59,6 +61,10 @@ test.each([
   inHandler('x.call("a", 1); _.schedule("k", 0, "a"); x.map((call) => call("a")); { fail("a"); function fail() {} }'),
   'const help = (run: (context: CallContext) => void) => run.call("a");',
   'app.use((base) => base.strict().failures("NO")); fail("OTHER", "");',
+  'app.use((base) => { const strict = base.strict(); return strict.failures("NO"); }); fail("OTHER", "");',
+  'app.failures("NO").query("a", s, () => fail("OTHER", ""));',
+  inHandler('call("close", { id, why, lots, surplus }); call("close", { ...x, surplus })'),
+  `const id = z.coerce.string(); ${inHandler('call("close", { id: 1 })')}`,
 ])("Nothing is said of %s", async (code) => {
   expect(await check(code)).toBe("");
 });
@@ -68,6 +74,10 @@ test("A call may fit an earlier version, unless that is frozen", async () => {
   const code = inHandler('call("close", { id })');
   expect(await check(code, next, 1)).toBe("");
   expect(await check(code, next, 2)).toBe("call: close takes the type string, not object");
+});
+
+test("A code may belong to an earlier version that declares none", async () => {
+  expect(await check(inHandler('fail("OLD", "")'), application("shop", {}).nextVersion().failures("NO"))).toBe("");
 });
 
 test("A project with frozen versions is refused for a wrong call, except within those", async () => {

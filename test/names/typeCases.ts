@@ -33,7 +33,9 @@ const shop = application("shop", { items: collection<{ cents: number; note?: str
     schedule("k", 0, "close", { id: 1 }); // error: 'number' is not assignable to type 'string'
     schedule("k", 0, "close", {}); // error: 'id' is missing
     schedule("k", 0, "close", { id: "a", why: "lost" }); // error: "lost"
-    schedule("k", 0, "close", { id: "a", whi: "late" }); // error: 'whi' does not exist
+    schedule("k", 0, "close", { ...input, surplus: 1 });
+    schedule("k", 0, "close", input as { id?: string });
+    void (<T, N extends "close" | "order">(name: N, given: T) => [call("close", given), call(name, input)]);
     schedule("k", 0, "order", "a"); // error: { id: string; }
     call("close", { id: context.time }); // error: 'number' is not assignable to type 'string'
     return context.time;
@@ -65,6 +67,10 @@ export const name = <N extends string>(name: N) =>
 export const pass = <N extends string>(name: N) => shop.operation("a", id, (input, _, { call }) => call(name, input));
 for (const each of ["a", "b"] as const) shop.operation(each, id, (input, _, { call }) => call(each, input));
 shop.operation("a", text ? id : z.number(), (input, _, { call }) => call("later", input));
+shop.operation("none", z.object({}), () => {}).operation("a", id, (input, _, { call }) => call("none", input));
+export const box = <S extends z.ZodType>(value: S) => shop.operation("a", z.object({ value }), (input, _, { call }) => call("a", input));
+export const grow = <P extends typeof shop.types.parts, O extends typeof shop.types.operations>(app: DefinedApplication<P, O, {}>) =>
+  app.operation("a", id, (input, _, { call }) => call("close", input)).nextVersion({ log: collection<string>() });
 shop.use(extend);
 const larger = shop.nextVersion().operation("more", id, approvedBy({}), () => [1]);
 const chain = testChain(shop);
@@ -75,14 +81,15 @@ shop satisfies DefinedApplication<typeof shop.types.parts, Calls, Calls>;
 shop satisfies DefinedApplication<any, any, any>;
 const bumped = shop.nextVersion();
 chain.upgrade(bumped) satisfies typeof chain;
-new CairnClient("").for<typeof bumped>("shop") satisfies ApplicationClient<typeof shop>;
+new CairnClient("").for<typeof larger>("shop") satisfies ApplicationClient<typeof shop>;
+const asked = shop.query("q", id, () => ({ a: 1 }));
+const widened = asked.nextVersion().query("q", id.partial(), () => ({ a: 1, b: 1 }));
+new CairnClient("").for<typeof widened>("shop") satisfies ApplicationClient<typeof asked>;
 
 const keep = keepRequests(["order"]);
 const kept = shop.use(keepRequests(["order", "addAccount"])).use(keepRequests(texts)).use(keepRequests()).use(keep);
 true satisfies Equal<typeof kept, typeof shop>;
-shop.nextVersion().use(keepRequests(["order"]));
-shop.nextVersion().use(keepRequests(["ordre"])); // error: Did you mean '"order"'
-shop.use(keepRequests(["order", "close"])); // error: "close"
+shop.nextVersion().use(keepRequests(["later"])).operation("later", id, approvedBy({}), () => {});
 
 const amounts = collection<{ amount: number }>();
 shop.nextVersion({ other: amounts, items: collection<{ cents: number; note?: string; tag?: string }>().counted() });
@@ -93,7 +100,10 @@ shop.nextVersion({ items: amounts }); // error: give nextVersion a converter
 shop.nextVersion({ items: amounts }, {}); // error: MigrationThatConverts<"items"
 shop.nextVersion({ items: amounts }, { items: (old) => old }); // error: 'amount' is missing
 shop.nextVersion({ items: amounts }, undefined, { version: 3 }); // error: 'undefined'
-shop.nextVersion({ items: collection<{ cents: number; remark?: string }>() }); // error: give nextVersion a converter
+shop.nextVersion({ items: collection<{ cents: number; tag?: string }>() });
+shop.nextVersion({ items: collection<{ cents: number; note: string }>() }); // error: give nextVersion a converter
+type Json = string | Json[] | { [name: string]: Json };
+application("a", { a: collection<readonly Json[], readonly [string]>() }).nextVersion({ a: collection<Json[], [string]>() });
 shop.nextVersion({ items: collection<{ cents: number }, number>() }); // error: give nextVersion a generator
 
 const ordered = chain.as().order({ id: "a" }).result satisfies Approval;

@@ -1,6 +1,6 @@
 /** The types by which an upgrade demands a conversion for each collection and job whose stored form has changed. */
 import type { JobPart } from "../jobs/types.ts";
-import type { CollectionPart, Merged, Migration, ValueConverters } from "../parts.ts";
+import type { CollectionPart, IfPassed, Merged, Migration, ValueConverters } from "../parts.ts";
 
 type FieldsOf<T> = T extends object ? keyof T : never;
 type FieldOf<T, F> = T extends object ? T[F & keyof T] : never;
@@ -76,18 +76,29 @@ export interface UpgradeOptions<Old, New> {
   readonly history?: ValueConverters<Old, New>;
 }
 
-/** Like `Fits`, except that a type may give up fields as long as it gains none, which could be their new names. */
-type StaysReadable<Old, New> = [Old] extends [New]
-  ? [LostFields<New, Old>] extends [never]
+/** A type as JSON stores it, where a list is the same with and without `readonly`. */
+type DeepReadonly<T> = T extends string | number | boolean
+  ? T
+  : [T, number] extends [readonly (infer Element)[], FieldOf<T, "length">]
+    ? readonly DeepReadonly<Element>[]
+    : T extends object
+      ? { readonly [F in keyof T]: DeepReadonly<T[F]> }
+      : T;
+
+/** Unlike `Fits`, this lets a type give up fields, as a version that is in force may have done. */
+type StaysReadable<Old, New> = unknown extends Old
+  ? true
+  : [Old] extends [New]
     ? true
-    : Fits<Old, New>
-  : false;
+    : [Old] extends [DeepReadonly<New>]
+      ? true
+      : false;
 
 /** What `nextVersion` needs in order to replace a collection; `never` if the stored entries fit. */
 type NeededMigration<Old, New> =
   New extends CollectionPart<infer V, infer K, infer _I>
     ? Old extends CollectionPart<infer W, infer L, infer _J>
-      ? [L] extends [K]
+      ? StaysReadable<L, K> extends true
         ? StaysReadable<W, V> extends true
           ? never
           : "converter"
@@ -99,21 +110,31 @@ type NamesThatNeed<What, Old, Changed> = {
   [N in keyof Changed]: What extends NeededMigration<PartOf<Old, N>, Changed[N]> ? N : never;
 }[keyof Changed];
 
+/** `T`, unless `nextVersion` is known to need a migration. */
+export type IfUnchanged<Old, Changed, T> = IfPassed<
+  string extends keyof Old
+    ? "passed"
+    : [NamesThatNeed<"converter" | "generator", Old, Changed>] extends [never]
+      ? "passed"
+      : never,
+  T
+>;
+
 /** Causes a compile error for each collection that `nextVersion` cannot replace without a migration. */
-export type OnlyUnchanged<Old, Changed> = {
-  readonly [N in keyof Changed]: [NeededMigration<PartOf<Old, N>, Changed[N]>] extends [never]
-    ? unknown
-    : {
-        readonly error: `This collection has changed, so give nextVersion a ${NeededMigration<PartOf<Old, N>, Changed[N]>}`;
-      };
-};
+export type OnlyUnchanged<Old, Changed> =
+  | IfUnchanged<Old, Changed, unknown>
+  | {
+      readonly [N in keyof Changed]: [NeededMigration<PartOf<Old, N>, Changed[N]>] extends [never]
+        ? unknown
+        : {
+            readonly error: `This collection has changed, so give nextVersion a ${NeededMigration<PartOf<Old, N>, Changed[N]>}`;
+          };
+    };
 
 /** A migration that leaves out no changed collection. Only a generator can change keys. */
-export type CompleteMigration<Old, Changed> = [NamesThatNeed<"converter" | "generator", Old, Changed>] extends [never]
-  ? Migration<Old, Merged<Old, Changed>> | undefined
-  : [NamesThatNeed<"generator", Old, Changed>] extends [never]
-    ? MigrationThatConverts<NamesThatNeed<"converter", Old, Changed>, Old, Merged<Old, Changed>>
-    : MigrationGenerator<Old, Merged<Old, Changed>>;
+export type CompleteMigration<Old, Changed> = [NamesThatNeed<"generator", Old, Changed>] extends [never]
+  ? MigrationThatConverts<NamesThatNeed<"converter", Old, Changed>, Old, Merged<Old, Changed>>
+  : MigrationGenerator<Old, Merged<Old, Changed>>;
 
 type MigrationGenerator<Old, New> = Extract<Migration<Old, New>, (state: never) => unknown>;
 type MigrationThatConverts<Names extends PropertyKey, Old, New> =

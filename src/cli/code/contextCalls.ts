@@ -1,24 +1,37 @@
-/** Finds the calls of `fail`, `schedule` and `call` in a source file, without mistaking other functions of these names. */
+/** Finds the calls of `fail`, `schedule`, `call` and `keepRequests` in a file, but no other functions of these names. */
 import type { AnyNode, CallExpression } from "acorn";
 import { boundBy, childrenOf, declaredBy, isFunction } from "../../application/trusted/scopes.ts";
 
 export interface ContextCall {
   /** `failures` is the application's own declaration of its codes, as opposed to that of an extension. */
-  readonly kind: "fail" | "schedule" | "call" | "failures";
+  readonly kind: "fail" | "schedule" | "call" | "keepRequests" | "failures";
   readonly node: CallExpression;
 }
 
 /** What a variable holds. The types of contexts count as `context`, too. */
-type Role = "library" | "context" | "fail" | "schedule" | "call" | "parameter" | undefined;
+type Role = "library" | "context" | Exclude<ContextCall["kind"], "failures"> | "parameter" | undefined;
 type Scope = (name: string) => Role;
 
 const MEMBERS: Readonly<Record<string, Role>> = {
   "library.fail": "fail",
+  "library.keepRequests": "keepRequests",
   "library.CallContext": "context",
   "library.OperationContext": "context",
   "context.schedule": "schedule",
   "context.call": "call",
 };
+
+const LIBRARIES: readonly unknown[] = ["cairn-ledger/application", "cairn-ledger/accounts/v2"];
+/** The methods whose functions run outside operations, and so need not declare their codes. */
+const OTHER_HANDLERS: readonly unknown[] = [
+  "query",
+  "admit",
+  "genesis",
+  "setUp",
+  "nextVersion",
+  "after",
+  "upgradeFrom",
+];
 
 export function listContextCalls(program: AnyNode): ContextCall[] {
   const calls: ContextCall[] = [];
@@ -26,13 +39,14 @@ export function listContextCalls(program: AnyNode): ContextCall[] {
   const queue: [AnyNode, Scope][] = [[program, () => undefined]];
   for (const [node, outer] of queue) {
     const scope = enterScope(node, outer, handlers.has(node));
-    for (const child of childrenOf(node)) queue.push([child, scope]);
+    const isOther = node.type === "CallExpression" && OTHER_HANDLERS.includes(findFieldName(node.callee));
+    for (const child of isOther ? [node.callee] : childrenOf(node)) queue.push([child, scope]);
     if (node.type !== "CallExpression") continue;
     const kind = findRole(node.callee, scope);
-    if (kind === "fail" || kind === "schedule" || kind === "call") calls.push({ kind, node });
+    if (kind === "fail" || kind === "schedule" || kind === "call" || kind === "keepRequests")
+      calls.push({ kind, node });
     const [method, last] = [findFieldName(node.callee), node.arguments.at(-1)];
-    if (method === "failures" && findRole(findChainStart(node), scope) !== "parameter")
-      calls.push({ kind: method, node });
+    if (method === "failures" && findRole(node, scope) !== "parameter") calls.push({ kind: method, node });
     if (method === "operation" && last) handlers.add(last);
     if (method === "job" && last?.type === "ObjectExpression")
       for (const each of last.properties) if (each.type === "Property") handlers.add(each.value);
@@ -56,6 +70,10 @@ function findChainStart(node: AnyNode): AnyNode {
 
 function findRole(node: AnyNode | null | undefined, scope: Scope): Role {
   if (node?.type === "Identifier") return scope(node.name);
+  if (node?.type === "CallExpression") {
+    const start = findChainStart(node);
+    return start.type === "Identifier" && scope(start.name) === "parameter" ? "parameter" : undefined;
+  }
   return node?.type === "MemberExpression"
     ? MEMBERS[`${findRole(node.object, scope)}.${findFieldName(node)}`]
     : undefined;
@@ -91,7 +109,7 @@ function enterScope(node: AnyNode, outer: Scope, isHandler: boolean): Scope {
     for (const name of declaredBy(child)) roles.set(name, undefined);
     if (child.type === "VariableDeclaration" && child.kind === "const")
       for (const { id, init } of child.declarations) bind(id, findRole(init, scope));
-    if (child.type === "ImportDeclaration" && child.source.value === "cairn-ledger/application")
+    if (child.type === "ImportDeclaration" && LIBRARIES.includes(child.source.value))
       for (const each of child.specifiers)
         bind(each.local, each.type === "ImportSpecifier" ? MEMBERS[`library.${boundBy(each.imported)[0]}`] : "library");
   }

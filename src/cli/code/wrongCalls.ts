@@ -27,6 +27,9 @@ const keywordsSchema = z
   .partial()
   .catch({});
 
+/** Matches the functions of Zod with which a schema takes more than its JSON Schema says. */
+const LENIENT_SCHEMA = /\bcoerce\s*\.|\bpreprocess\(|\.catch\(|\bz\s*\.transform\(/;
+
 /** Bounds the earlier versions that are described, since a version's number can be as large as a date. */
 const VERSIONS_MAX = 20;
 
@@ -53,14 +56,20 @@ export function listWrongCalls(sources: readonly TypedSource[], application: App
   const calls = sources.flatMap((source) =>
     source.program ? listContextCalls(source.program as AnyNode).map((call) => ({ ...call, source })) : [],
   );
-  const declaresCodes = calls.some(({ kind }) => kind === "failures");
+  const declarations = calls
+    .filter(({ kind }) => kind === "failures")
+    .map(({ node }) => node.arguments.flatMap(listTexts));
+  const declaresCodes = ({ failures = [] }: ApplicationDescription): boolean =>
+    failures.length > 0 && declarations.some((codes) => codes.every((code) => failures.includes(code)));
+  const checksInputs = !sources.some(({ text }) => LENIENT_SCHEMA.test(text));
   return calls.flatMap((call) => {
-    if (call.kind === "failures" || (call.kind === "fail" && !declaresCodes)) return [];
+    if (call.kind === "failures") return [];
     let newest: string[] | undefined;
     for (let { version } = application; version >= oldest; version--) {
       const description = application.describe?.(version);
       if (description?.collections === undefined) break;
-      const problems = listProblems(call, description);
+      if (call.kind === "fail" && !declaresCodes(description)) return [];
+      const problems = listProblems(call, description, checksInputs);
       if (problems.length === 0) return [];
       newest ??= problems;
     }
@@ -70,19 +79,24 @@ export function listWrongCalls(sources: readonly TypedSource[], application: App
   });
 }
 
-function listProblems({ kind, node }: ContextCall, { operations, failures }: ApplicationDescription): string[] {
+function listProblems(
+  { kind, node }: ContextCall,
+  { operations, failures }: ApplicationDescription,
+  checksInputs: boolean,
+): string[] {
   if (node.arguments.some(({ type }) => type === "SpreadElement")) return [];
   const [named, input] = node.arguments.slice(kind === "schedule" ? 2 : 0);
   return listTexts(named).flatMap((name) => {
     if (kind === "fail")
       return failures?.includes(name) ? [] : `the code ${name} is not declared; add it to failures()`;
     if (!Object.hasOwn(operations, name)) return `there is no operation ${name}`;
-    return listInputProblems(input, operations[name], name);
+    return checksInputs ? listInputProblems(input, operations[name], name) : [];
   });
 }
 
-/** Lists the literal texts to which an expression can evaluate. */
-function listTexts(node: AnyNode | undefined): string[] {
+/** Lists the literal texts to which an expression, or the elements of a list, can evaluate. */
+function listTexts(node: AnyNode | null | undefined): string[] {
+  if (node?.type === "ArrayExpression") return node.elements.flatMap(listTexts);
   if (node?.type === "ConditionalExpression") return [node.consequent, node.alternate].flatMap(listTexts);
   if (node?.type === "TemplateLiteral" && node.expressions.length === 0) return [node.quasis[0]?.value.cooked ?? ""];
   return node?.type === "Literal" && typeof node.value === "string" ? [node.value] : [];
@@ -115,11 +129,15 @@ function listFieldProblems(
 ): string[] {
   const names = node.properties.map(findFieldName);
   const missing = names.includes(undefined) ? [] : required.filter((name) => !names.includes(name));
+  // A schema drops a surplus field, which is harmless unless it may be a misspelling of one that is left out.
+  const takesSurplus =
+    additionalProperties ??
+    (names.includes(undefined) || Object.keys(properties ?? {}).every((name) => names.includes(name)));
   const wrong = node.properties.flatMap((each, index) => {
     const name = names[index];
     if (name === undefined || each.type !== "Property" || properties === undefined) return [];
     if (Object.hasOwn(properties, name)) return listInputProblems(each.value, properties[name], `${path}.${name}`);
-    return additionalProperties ? [] : `${path} has no field ${name}`;
+    return takesSurplus ? [] : `${path} has no field ${name}`;
   });
   return [...wrong, ...missing.map((name) => `${path} needs the field ${name}`)];
 }
