@@ -62,7 +62,7 @@ export function findApplication(
         "A chain that began with unpacked code needs that code for its first blocks, also after it has moved to isolated code",
     );
   }
-  const application = loadApplication(module, dir, kind);
+  const application = loadApplication(module, dir, kind, true);
   if (!application.ok || application.value.name === name) return application;
   const found = JSON.stringify(application.value.name);
   const asked = JSON.stringify(name);

@@ -8,7 +8,7 @@ import { getErrorMessage } from "../../system/systemError.ts";
 import { RuntimeCallCache } from "../isolation/runtimeCallCache.ts";
 import { loadIsolatedApplication } from "../isolation/isolatedApplication.ts";
 import { createConsolePrinter } from "../isolation/consolePrinter.ts";
-import { findSupersededEntry } from "../packing/frozenVersions.ts";
+import { findSupersededEntry, followUpgrade } from "../packing/frozenVersions.ts";
 import { explainPackFailure, type PackResponse } from "../packing/packIsolated.ts";
 import { removeRecordedFiles, recordFileHashes } from "../packing/sourceFiles.ts";
 import { loadTrustedPacked, loadTrustedSource } from "../trusted/loadTrusted.ts";
@@ -47,20 +47,26 @@ export function replaceIsolatedSource(source: PackedSource): void {
  * Loads an application.
  * @param name a path such as `./src/application.ts`, a package name, or a built-in application's name
  * @param from the folder from which the path or the package is resolved
+ * @param isChainFounded true if the chain exists, so that its settings may name the entry from before `cairn freeze`
  */
-export function loadApplication(name: string, from: string, kind: SourceKind = "trusted"): Result<Application, string> {
+export function loadApplication(
+  name: string,
+  from: string,
+  kind: SourceKind = "trusted",
+  isChainFounded = false,
+): Result<Application, string> {
   const builtIn = applicationByName(name);
   if (builtIn !== undefined) return ok(builtIn);
   if (isPackedFile(resolve(from, name))) {
     const packed = readPacked(resolve(from, name));
     return packed.ok ? loadPackedApplication(packed.value) : packed;
   }
-  const file = resolveSource(name, from);
-  if (!file.ok) return file;
-  const superseded = findSupersededEntry(file.value);
+  const named = resolveSource(name, from);
+  if (!named.ok) return named;
+  const file = isChainFounded ? followUpgrade(named.value) : named.value;
+  const superseded = findSupersededEntry(file);
   if (superseded !== undefined) return err(`application ${name}: ${superseded}`);
-  const loaded =
-    kind === "trusted" && sourceListeners === undefined ? loadTrustedSource(file.value) : loadIsolatedFile(file.value);
+  const loaded = kind === "trusted" && sourceListeners === undefined ? loadTrustedSource(file) : loadIsolatedFile(file);
   const why = loaded.ok ? findNameConflict(loaded.value.name) : loaded.error;
   return why === undefined ? loaded : err(`application ${name}: ${why}`);
 }

@@ -67,6 +67,13 @@ export function listEditedFiles({ dir, seal }: FrozenVersion): string[] {
   });
 }
 
+/** Returns the module that has taken over from a project's entry at its first freeze; for any other file, that file. */
+export function followUpgrade(file: string): string {
+  const { seal } = listFrozenVersions(file).at(-1) ?? {};
+  const folder = findProjectFolder(file);
+  return seal && join(folder, seal.application) === file ? join(folder, seal.upgrade) : file;
+}
+
 /** Says why a module must not run a chain: without its upgrade, it would pass for version 1 with today's forms. */
 export function findSupersededEntry(file: string): string | undefined {
   const { version, seal } = listFrozenVersions(file).at(-1) ?? {};
