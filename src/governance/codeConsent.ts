@@ -54,8 +54,8 @@ export interface ConsentSteps<T> {
 }
 
 /**
- * Runs a proposal's checks and asks the operator for confirmation. For a proposal with code, confirmation and
- * installation come first, because the checks run the code. If a check fails, newly installed code is uninstalled.
+ * Runs a proposal's checks and asks the operator for confirmation. For trusted code, confirmation comes first, because
+ * the checks run the code. If a check fails or the operator declines, newly installed code is uninstalled.
  */
 export async function withOperatorConsent<T extends object>(
   proposal: ProducerProposal,
@@ -80,11 +80,14 @@ export async function withOperatorConsent<T extends object>(
     return change;
   };
   const isolated = packed.isIsolated ? shown() : undefined;
-  const isNew = first !== undefined && !packed.isIsolated;
-  await confirm(isNew ? { dirs: added, file: application ?? getCodePath(first, "received", code) } : undefined);
+  const consent =
+    first === undefined ? undefined : { dirs: added, file: application ?? getCodePath(first, "received", code) };
+  if (!packed.isIsolated) await confirm(consent);
   try {
     for (const dir of dirs) installCode(dir, packed);
-    return { codeChange: isolated ?? shown(), ...(await check()) };
+    const told = { codeChange: isolated ?? shown(), ...(await check()) };
+    if (packed.isIsolated) await confirm(undefined);
+    return told;
   } catch (error) {
     for (const dir of added) uninstallCode(dir, code);
     throw error;

@@ -77,7 +77,8 @@ test(
     await vi.waitFor(() => expect(api.status().migration).toBeUndefined(), 60_000);
 
     await pack("again", `.nextVersion({}, { loans: (sum) => 100 * sum }, { version: 3 })`);
-    expect(await propose("again.cairn")).toMatch(
+    // With --key the command asks before it signs, and the trial has to come before that question.
+    expect(await propose("again.cairn --key net/node0/node.key")).toMatch(
       /form of version 2, which this code leaves out[^]*wrong values[^]*status 1$/,
     );
   },
