@@ -45,8 +45,8 @@ export function compareSources(
     mistakes.push({
       problem: `the stored form of ${changed.join(", ")} changes within version ${proposed.version}, so nothing converts the entries`,
       remedy:
-        "Put your edits aside, run cairn freeze, and bring them back. " +
-        "If all stored entries fit, or the migration to this version has failed, override with --force",
+        "If the migration to this version has failed and the earlier one serves, or all stored entries fit, override with --force. " +
+        "Otherwise put your edits aside, run cairn freeze, and bring them back",
     });
   return { frozen, mistakes };
 }

@@ -61,11 +61,12 @@ type ChangedNames<Old, New> = {
 
 /**
  * What becomes of the stored data, by the name of a collection or job: a function converts a value or a job's total,
- * `"migrated"` leaves a collection to the option `migrate`, and `"removed"` confirms that it is gone.
+ * `"migrated"` leaves a collection to the option `migrate`, `"removed"` confirms that it is gone, and `"empty"` that
+ * a new one begins without entries.
  */
 export type Changes<Old, New> = { readonly [N in ChangedNames<Old, New>]: Change<Old[N], PartOf<New, N>> } & {
   readonly [N in Exclude<keyof Old, ChangedNames<Old, New>>]?: Change<Old[N], PartOf<New, N>>;
-};
+} & { readonly [N in Exclude<keyof New, keyof Old>]?: "empty" };
 
 export interface UpgradeOptions<Old, New> {
   /** Number of the version. Default: the previous version plus 1. */

@@ -51,6 +51,7 @@ export function resolveChanges(
     } else if (declared[name]?.kind !== "collection") refuse(name, "a collection has this name. Choose another one");
   }
   for (const [name, change] of Object.entries(changes)) {
+    if (change === "empty" && !Object.hasOwn(before, name) && Object.hasOwn(declared, name)) continue;
     const job = findJob(before, name) && findJob(declared, name);
     if (job && typeof change === "function") parts[name] = { ...job, migrate: change } as Part;
     else if (before[name]?.kind !== "collection") refuse(name, "the previous version has no such collection");

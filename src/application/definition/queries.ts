@@ -7,6 +7,7 @@ import { findNonJsonValue } from "../json.ts";
 import type { Key } from "../key.ts";
 import { failTransaction, currentCall } from "../running/operations.ts";
 import { isPromise, validate } from "../schema.ts";
+import { computeIndexValues, INDEX_QUERY } from "../upgrading/indexComparison.ts";
 import { isMigrationComplete, MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
 import { type VersionDefinition, replaceVersion } from "./versionDefinition.ts";
 import { getMigrator } from "./upgrades.ts";
@@ -53,6 +54,7 @@ function runQuery(
   }
   const query = definition.queries.get(name);
   if (query === undefined) {
+    if (name === INDEX_QUERY) return ok(computeIndexValues(definition.parts, view, input as never));
     if (name === HISTORY_QUERY) {
       const { collection, key, ...range } = Object(input) as { collection: string; key: Key } & VersionRange;
       const entries = states.getView(view)[collection];

@@ -1,10 +1,27 @@
-/** Finds out whether a migration in one step can keep the stored indexes of a collection that is declared again. */
+/** Finds out whether other code can keep the stored indexes of a collection. */
 import type { StateView } from "../../../chain/execution/application.ts";
 import { toCollectionPrefix } from "../collection.ts";
 import { encodeIndexValues, type Kept, toIndexPrefix } from "../indexes.ts";
 import { decodeKey } from "../key.ts";
+import { getIndexDefinitions, type Parts } from "../parts.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
 import { parseValue, tryDecodeKey } from "../shortcuts.ts";
+
+/** The query by which the trial of proposed code calls {@link computeIndexValues}. */
+export const INDEX_QUERY = "cairn.index";
+
+/** Returns the encoded values in an index for each encoded key, or null where the index function throws. */
+export function computeIndexValues(
+  parts: Parts,
+  state: StateView,
+  { collection, index, keys }: { collection: string; index: string; keys: readonly string[] },
+): (readonly string[] | null)[] {
+  const kept = getIndexDefinitions(parts, collection);
+  return keys.map((key) => {
+    const stored = state.get(toCollectionPrefix(collection) + key);
+    return stored ? (tryIndexFunction(kept, index, parseValue<never>(stored), decodeKey(key) as never) ?? null) : [];
+  });
+}
 
 /** Whether the new definitions give the stored index rows and counters. It writes nothing, and yields after each entry. */
 export function* hasSameIndexRows(

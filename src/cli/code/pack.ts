@@ -16,6 +16,7 @@ import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { locateApplication } from "../setup/project.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
+import { checkNewCollections } from "./emptyCollections.ts";
 import { toPackedJson, listPackedFileSummary, writePackedFile } from "./packedOutput.ts";
 import { assertTypesFit, assertUnedited } from "./projectChecks.ts";
 import { checkCalls } from "./wrongCalls.ts";
@@ -23,8 +24,9 @@ import { checkCalls } from "./wrongCalls.ts";
 export async function packCommand(module: string | undefined, flags: Flags["pack"]): Promise<ExitStatus> {
   const entry = findEntryFile(module);
   const { packed, packages, outside, loaded } = await pack(entry, flags.trusted !== true);
-  // `cairn freeze` leaves this out, because the version in force has to be frozen with its mistakes.
+  // `cairn freeze` leaves these out, because the version in force has to be frozen with its mistakes.
   await checkCalls(entry, loaded);
+  await checkNewCollections(entry, loaded.describe?.().removed);
   for (const path of packed.isIsolated ? [] : outside) {
     const harm = "A call such as Date.now() there goes unnoticed, and halts nodes. Move the file into the project";
     printError(`warning: ${path} lies outside the project, so it runs like a package, without the sandbox. ${harm}`);
