@@ -3,7 +3,7 @@
  * are added before these operations.
  */
 
-/** What the approvals of all versions of accounts have in common. */
+/** The fields that the approvals of all versions of accounts have in common. */
 interface AnyApproval {
   readonly request: string;
   readonly approvedBy: readonly string[];

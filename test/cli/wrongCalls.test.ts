@@ -1,4 +1,4 @@
-/** What `cairn pack` says of the names, inputs and codes in an application's source. */
+/** `cairn pack` reports wrong names, inputs and codes in an application's source. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

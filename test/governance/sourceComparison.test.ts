@@ -1,4 +1,4 @@
-/** What `propose` and `approve` find by comparing the sources of two packed files. */
+/** `propose` and `approve` compare the sources of two packed files. */
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";

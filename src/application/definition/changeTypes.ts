@@ -60,7 +60,7 @@ type ChangedNames<Old, New> = {
 }[keyof Old];
 
 /**
- * What becomes of the stored data, by the name of a collection or job: a function converts a value or a job's total,
+ * The treatment of the stored data, by the name of a collection or job: a function converts a value or a job's total,
  * `"migrated"` leaves a collection to the option `migrate`, `"removed"` confirms that it is gone, and `"empty"` that
  * a new one begins without entries.
  */
@@ -95,7 +95,7 @@ type StaysReadable<Old, New> = unknown extends Old
       ? true
       : false;
 
-/** What `nextVersion` needs in order to replace a collection; `never` if the stored entries fit. */
+/** The migration that `nextVersion` needs to replace a collection; `never` if the stored entries fit. */
 type NeededMigration<Old, New> =
   New extends CollectionPart<infer V, infer K, infer _I>
     ? Old extends CollectionPart<infer W, infer L, infer _J>

@@ -92,7 +92,7 @@ export function hasField(value: unknown, name: string): boolean {
   return isObject(value) && Object.hasOwn(value, name) && value[name] !== undefined;
 }
 
-/** What a migration has read of a value. */
+/** The fields of a value that a migration has read. */
 interface Reads {
   readonly fields: Map<string, Reads>;
   isList?: boolean;

@@ -9,7 +9,7 @@ import { ANY_MEMBER, ANY_STUB, tryOnStubs } from "./stubs.ts";
 
 type Method = (...given: unknown[]) => never;
 
-/** Where the items of each iterating method have their entry. */
+/** Functions that find the entry in an item of each iterating method. */
 const ENTRY_IN_ITEM: Readonly<Record<string, (item: never) => unknown>> = {
   values: (item) => item,
   entries: (item) => item[1],

@@ -8,7 +8,7 @@ export interface ContextCall {
   readonly node: CallExpression;
 }
 
-/** What a variable holds. The types of contexts count as `context`, too. */
+/** The meaning of a variable. The types of contexts count as `context`, too. */
 type Role = "library" | "context" | Exclude<ContextCall["kind"], "failures"> | "parameter" | undefined;
 type Scope = (name: string) => Role;
 

@@ -1,4 +1,4 @@
-/** What `cairn pack` and `cairn freeze` check in a project with frozen versions: their seals, and the types. */
+/** Checks the seals and the types of a project with frozen versions, for `cairn pack` and `cairn freeze`. */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
