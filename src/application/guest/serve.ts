@@ -168,8 +168,8 @@ function createCallHandlers(
       return stringify({ name, version, screens: screen !== undefined, migratesInBackground: true });
     },
     warmUp: () => {
-      const { operations, queries } = application.schemas;
-      warmUp(operations, queries, zods);
+      const { schemas, previous } = application;
+      warmUp(schemas, previous instanceof DefinedApplication ? previous.schemas : undefined, zods);
       // Abort the warm-up after an uncatchable failure, so that its memory is discarded: a package may have cached the
       // failure.
       if (fatalRefusal.error) host.refuse("Math.random()");

@@ -49,20 +49,31 @@ function estimateWarmUpCost(json: unknown): number {
   return text.split('":').length / 2 + text.length / 500;
 }
 
+type Schemas = Readonly<Record<"operations" | "queries", readonly Schema[]>>;
+
 /**
- * Validates sample inputs with every operation schema, and initializes the built-ins. Query schemas are warmed up, and
- * schemas compiled, only while the warm-up budget lasts.
+ * Validates sample inputs with every operation schema of the newest version, and initializes the built-ins. Other schemas
+ * are warmed up, and schemas compiled, only while the warm-up budget lasts.
+ * @param previous those of the version before, which serves while a migration builds
  */
-export function warmUp(operations: readonly Schema[], queries: readonly Schema[], zods: readonly Zod[]): void {
-  const schemas = [...new Set([...operations, ...queries])];
+export function warmUp(newest: Schemas, previous: Schemas | undefined, zods: readonly Zod[]): void {
   const budget = { left: WORK_MAX };
-  for (const [index, schema] of schemas.entries()) {
-    const json = toJsonSchema(schema) ?? {};
-    budget.left -= estimateWarmUpCost(json);
-    if (budget.left < 0 && index >= operations.length) break;
-    for (const sample of buildSampleInputs(json)) validate(schema, JSON.parse(sample));
-  }
-  for (const schema of schemas) if (budget.left > 0) compileSchema(schema, zods, budget);
+  const prepare = (schemas: readonly Schema[], required: number): void => {
+    for (const [index, schema] of schemas.entries()) {
+      const json = toJsonSchema(schema) ?? {};
+      budget.left -= estimateWarmUpCost(json);
+      if (budget.left < 0 && index >= required) break;
+      for (const sample of buildSampleInputs(json)) validate(schema, JSON.parse(sample));
+    }
+    for (const schema of schemas) if (budget.left > 0) compileSchema(schema, zods, budget);
+  };
+  const own = new Set([...newest.operations, ...newest.queries]);
+  prepare([...own], newest.operations.length);
+  if (previous && budget.left > 0)
+    prepare(
+      [...previous.operations, ...previous.queries].filter((schema) => !own.has(schema)),
+      0,
+    );
   for (const name of Object.getOwnPropertyNames(globalThis)) {
     const builtIn = Object(Reflect.get(globalThis, name)) as { readonly prototype?: object };
     for (const each of [builtIn, builtIn.prototype ?? {}]) Object.getOwnPropertyDescriptors(each);

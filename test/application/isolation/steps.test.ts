@@ -22,9 +22,8 @@ const organisations = {
 };
 
 /** Starts an application, and notes the steps of each call as a line. A call that fails throws. */
-function start(packed: Parameters<typeof loadIsolatedApplication>[0], lines: string[]) {
+function start(packed: Parameters<typeof loadIsolatedApplication>[0], lines: string[], version = packed.version) {
   const [application, state] = [loadIsolatedApplication(packed), newState()];
-  const { version } = application;
   application.initialize({ organisations }, state, version);
   const count = <T>(what: string, call: () => T): T => {
     const before = application.usedSteps?.() ?? 0;
@@ -116,6 +115,21 @@ it("The examples take their pinned steps; npm run generate steps writes them", a
   runRegistry(start(await pack("registry", 2), lines));
   start(await pack("orders", 1, { "application.ts": ORDERS }), lines).submit("ann", makeOrder(1, sha256("bob")));
   await expect(`${lines.join("\n")}\n`).toMatchFileSnapshot("steps.txt");
+});
+
+it("The previous version, which serves while a migration builds, is warmed up, too", async () => {
+  const first = "frozen/1/src/application.ts";
+  const files = [await pack("registry", 1, { [first]: readExample("registry")[first] }), await pack("registry", 2)];
+  const [own, frozen] = files.map((packed) => {
+    const [lines, hash] = [[], sha256("document")];
+    const { submit } = start(packed, lines, 1);
+    submit("ann", { addAccount: { name: "cat", roles: ["issuer"], key: sha256("cat") } });
+    submit("cat", {
+      issue: { serial: "1", title: "A", documentHash: hash, holderHash: hash, expiresAt: 2 * BLOCK.time },
+    });
+    return Number(lines.at(-1).split(" ").at(-1));
+  });
+  expect(frozen).toBeLessThan(3 * own);
 });
 
 it("An application with too many schemas to compile is still warmed up", async () => {
