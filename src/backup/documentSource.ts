@@ -21,9 +21,9 @@ import { readChunks } from "../system/textFile.ts";
 
 /**
  * Number and interval of the polls with which a backup waits for a running node to apply all document changes on the
- * chain.
+ * chain. A node that is short of CPU can need many seconds.
  */
-const FEED_POLLING = { tries: 50, ms: 100 };
+const FEED_POLLING = { tries: 300, ms: 100 };
 
 export interface DocumentSource {
   /** The organisations for which the node is known to hold documents, even if `list` fails. */
