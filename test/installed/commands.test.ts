@@ -196,6 +196,8 @@ test("Every command runs", limit, async () => {
     expect(await cairn(`documents ${words} --identity list.ts ${account}`)).toContain("secret key of age");
   await cairn("clock 1d");
   await dev.stop();
+  // That script has no types, and `pack` checks those of the whole project after a freeze.
+  await shell.run("rm list.ts");
   await cairn("freeze");
   expect(await cairn("pack 2>&1 || test $? = 2")).toContain("npx cairn");
   expect(await shell.run("npx cairn pack 2>&1")).toMatch(/^file +tickets-2/);
