@@ -15,7 +15,7 @@ Copyright (c) 2023-2026 Saúl Ibarra Corretgé
 
 `;
 
-const compiled = new URL("../dist/src/application/isolation/runtime.js", import.meta.url);
+const compiled = new URL("../dist/src/runtime/isolation/runtime.js", import.meta.url);
 const { buildRuntime, METERED_FILE, QUICKJS_FILE } = await import(compiled.href);
 const original = new URL(import.meta.resolve("quickjs-wasi/quickjs.wasm"));
 copyFileSync(original, QUICKJS_FILE);

@@ -20,7 +20,7 @@ export {
 export { err, ok, type Result } from "../base/result.ts";
 export type { NodeApi } from "./node/api.ts";
 export type { NodeStatus } from "./api/node.ts";
-export { APPLICATION_NAMES, applicationByName } from "./application/loading/applicationByName.ts";
+export { APPLICATION_NAMES, applicationByName } from "./runtime/loading/applicationByName.ts";
 export { createKvApplication } from "./kv/kv.ts";
 export { type Config, type ConfigSources, loadConfig } from "./directory/config.ts";
 export {

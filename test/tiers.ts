@@ -16,6 +16,7 @@ export const TIERS = {
     "net/transport",
     "project",
     "proto",
+    "runtime/sandbox",
   ],
   /** One short run of real nodes, started from the sources. */
   smoke: ["smoke"],
@@ -23,8 +24,6 @@ export const TIERS = {
   sim: ["fuzz", "model", "playground", "sim", "sweeps"],
   /** Files, sockets, threads and child processes, from the sources. */
   io: [
-    "application/isolation",
-    "application/packages",
     "backup",
     "cli",
     "client/light",
@@ -40,6 +39,8 @@ export const TIERS = {
     "node",
     "readers",
     "recovery",
+    "runtime/isolation",
+    "runtime/packages",
     "scripts",
     "snapshot",
     "storage",

@@ -3,7 +3,7 @@ import { existsSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import type { HeightRange } from "../../chain/history/heightRanges.ts";
 import type { VerifiedPageEntry } from "../../chain/history/historyPage.ts";
-import type { Packed } from "../application/loading/packedFile.ts";
+import type { Packed } from "../runtime/loading/packedFile.ts";
 import { compress } from "../system/zstd.ts";
 import { getCodePath, writeCode } from "../directory/codeFiles.ts";
 import { NODE_FILES } from "../directory/nodeDirectory.ts";

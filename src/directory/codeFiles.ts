@@ -7,7 +7,7 @@ import { existsSync, readdirSync, renameSync, rmSync, statSync, utimesSync } fro
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { ISOLATION_RULES } from "../../chain/versions.ts";
-import { type Packed, PACKED_SUFFIX, matchPackedHash, readPacked } from "../application/loading/packedFile.ts";
+import { type Packed, PACKED_SUFFIX, matchPackedHash, readPacked } from "../runtime/loading/packedFile.ts";
 import { getSystemErrorCode } from "../system/systemError.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { getInitialVersions, type GenesisFile } from "./genesisFile.ts";

@@ -10,7 +10,7 @@ import {
   type PackedHeader,
   readPacked,
   readPackedHeader,
-} from "../application/loading/packedFile.ts";
+} from "../runtime/loading/packedFile.ts";
 import {
   CODE_FOLDER,
   getCodePath,

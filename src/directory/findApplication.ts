@@ -5,12 +5,12 @@ import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { APPLICATION_NAMES, applicationByName } from "../application/loading/applicationByName.ts";
+import { APPLICATION_NAMES, applicationByName } from "../runtime/loading/applicationByName.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { listCodeHashesByAge, findFetchableGenesisCode, findCode } from "./codeFiles.ts";
 import type { GenesisFile } from "./genesisFile.ts";
 import { CONFIG_FILE, loadConfig } from "./config.ts";
-import { loadApplication, type SourceKind } from "../application/loading/loadApplication.ts";
+import { loadApplication, type SourceKind } from "../runtime/loading/loadApplication.ts";
 import { InstalledCode, loadDispatchingApplication } from "./installedCode.ts";
 import { listPackedApplications, openNodeCodeSource, readPackedFileByHash } from "./codeSources.ts";
 

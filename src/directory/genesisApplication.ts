@@ -2,9 +2,9 @@
 import { isAbsolute, relative, sep } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { KV_VERSION } from "../kv/kv.ts";
-import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
+import { APPLICATION_NAMES } from "../runtime/loading/applicationByName.ts";
 import type { GenesisFile } from "./genesisFile.ts";
-import type { Packed } from "../application/loading/packedFile.ts";
+import type { Packed } from "../runtime/loading/packedFile.ts";
 
 export interface ChosenApplication {
   /** Reading this property evaluates the code, so compare {@link packed} with the genesis first. */

@@ -4,9 +4,9 @@
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Application, ApplicationDescription, ApplicationRefusal } from "../../chain/execution/application.ts";
-import { findIsolatedCallHandle, ISOLATE } from "../application/isolation/isolatedApplication.ts";
-import { loadPackedApplication } from "../application/loading/loadApplication.ts";
-import type { Packed } from "../application/loading/packedFile.ts";
+import { findIsolatedCallHandle, ISOLATE } from "../runtime/isolation/isolatedApplication.ts";
+import { loadPackedApplication } from "../runtime/loading/loadApplication.ts";
+import type { Packed } from "../runtime/loading/packedFile.ts";
 import type { CodeSource } from "./codeSources.ts";
 
 type LoadResult = Result<Application, string>;

@@ -23,8 +23,8 @@ import { type GenesisFile, formatGenesisFile, readGenesisFile, toGenesis } from 
 import { type NodeKey, encodeNodeKeyPem, readNodeKey } from "./keys.ts";
 import { BANNED_PEERS, REJECTED_BLOCKS } from "./operatorBlocklist.ts";
 import { formatConfigTemplate, type SettingName, type SettingValue } from "./settings.ts";
-import { isPackedFile, type Packed } from "../application/loading/packedFile.ts";
-import { loadPackedApplication } from "../application/loading/loadApplication.ts";
+import { isPackedFile, type Packed } from "../runtime/loading/packedFile.ts";
+import { loadPackedApplication } from "../runtime/loading/loadApplication.ts";
 import {
   CODE_FOLDER,
   listCodeHashesByAge,

@@ -2,8 +2,8 @@
 import { isDeepStrictEqual } from "node:util";
 import type { ApplicationDescription } from "../../chain/execution/application.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
-import { loadPackedApplication } from "../application/loading/loadApplication.ts";
-import type { Packed } from "../application/loading/packedFile.ts";
+import { loadPackedApplication } from "../runtime/loading/loadApplication.ts";
+import type { Packed } from "../runtime/loading/packedFile.ts";
 import { findCode } from "../directory/codeFiles.ts";
 import { loadConfig } from "../directory/config.ts";
 import { openInstalledCode } from "../directory/findApplication.ts";

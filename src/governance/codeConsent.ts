@@ -4,8 +4,8 @@
  */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
-import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
-import { isPackedFile, type Packed, matchPackedHash, readPacked } from "../application/loading/packedFile.ts";
+import { APPLICATION_NAMES } from "../runtime/loading/applicationByName.ts";
+import { isPackedFile, type Packed, matchPackedHash, readPacked } from "../runtime/loading/packedFile.ts";
 import {
   getCodePath,
   findCode,

@@ -2,10 +2,10 @@
 import { posix } from "node:path";
 import { type AnyNode, parse } from "acorn";
 import { z } from "zod";
-import type { PackedContent, PackedModule } from "../application/loading/packedFile.ts";
-import { toJavaScript } from "../application/packing/guestLibrary.ts";
-import { getFrozenVersion, toFrozenPath, TYPES_MODULE } from "../application/packing/reviewLayout.ts";
-import { isMembers, type Members, type StoredType, UNKNOWN } from "../application/packing/storedTypes.ts";
+import type { PackedContent, PackedModule } from "../runtime/loading/packedFile.ts";
+import { toJavaScript } from "../runtime/packing/guestLibrary.ts";
+import { getFrozenVersion, toFrozenPath, TYPES_MODULE } from "../runtime/packing/reviewLayout.ts";
+import { isMembers, type Members, type StoredType, UNKNOWN } from "../runtime/packing/storedTypes.ts";
 
 export interface SourceComparison {
   /** Whether each frozen version of the proposed file is known to equal the chain's code for that version. */

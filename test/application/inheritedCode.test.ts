@@ -4,13 +4,13 @@ import { z } from "zod";
 import type { Application } from "../../chain/execution/application.ts";
 import { accounts, approvedBy } from "../../src/accounts/v2/index.ts";
 import { application, type Collection, collection } from "../../src/application/index.ts";
-import { loadIsolatedApplication } from "../../src/application/isolation/isolatedApplication.ts";
+import { loadIsolatedApplication } from "../../src/runtime/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../src/application/json.ts";
-import { loadApplication } from "../../src/application/loading/loadApplication.ts";
+import { loadApplication } from "../../src/runtime/loading/loadApplication.ts";
 import { keyOf, testChain } from "../../tools/sim/testChain.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
-import { BLOCK, HEAD, newState, packSource } from "./isolation/guests.ts";
-import { write } from "./sandbox/written.ts";
+import { BLOCK, HEAD, newState, packSource } from "../runtime/isolation/guests.ts";
+import { write } from "../runtime/sandbox/written.ts";
 
 type Row = z.output<z.ZodAny>;
 type Convert = (row: Row) => Row;

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { type Application, application } from "../../src/application/index.ts";
-import { readTypedSources } from "../../src/application/packing/typedSources.ts";
+import { readTypedSources } from "../../src/runtime/packing/typedSources.ts";
 import { checkCalls, listWrongCalls } from "../../src/cli/code/wrongCalls.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { beforeAll, expect, test } from "vitest";
 import { CairnClient, newSigner } from "../../src/client/index.ts";
-import { VERSION_DEPENDENT_CHARACTERS } from "../../src/application/trusted/deterministic.ts";
+import { VERSION_DEPENDENT_CHARACTERS } from "../../src/runtime/trusted/deterministic.ts";
 import { ORDERS } from "../../tools/bench/orders.ts";
 import { writeProject } from "../../tools/bench/project.ts";
 import { CAIRN, NetworkProcesses, type NodeProcess } from "../../tools/network/processes.ts";
@@ -107,7 +107,7 @@ test("cairn pack writes the same isolated file under each release of Node.js", (
   expect([...new Set(hashes)]).toEqual([expect.stringMatching(/^\w{64}$/)]);
 }, 300_000);
 
-const ALLOW_LIST = new URL("../../dist/src/application/trusted/allowList.js", import.meta.url).href;
+const ALLOW_LIST = new URL("../../dist/src/runtime/trusted/allowList.js", import.meta.url).href;
 
 test("the lists of the sandbox classify every built-in of each allowed release of Node.js", ({ skip }) => {
   if (typeof fetched === "string") return skip(fetched);

@@ -2,9 +2,9 @@
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
-import { encodePackedFile, type Packed } from "../../src/application/loading/packedFile.ts";
-import { toJavaScript } from "../../src/application/packing/guestLibrary.ts";
-import { arrangeForReview, TYPES_MODULE } from "../../src/application/packing/reviewLayout.ts";
+import { encodePackedFile, type Packed } from "../../src/runtime/loading/packedFile.ts";
+import { toJavaScript } from "../../src/runtime/packing/guestLibrary.ts";
+import { arrangeForReview, TYPES_MODULE } from "../../src/runtime/packing/reviewLayout.ts";
 import { createConfirmationCallbacks } from "../../src/cli/producers/formatProposals.ts";
 import { writeCode } from "../../src/directory/codeFiles.ts";
 import { computeCodeChange } from "../../src/governance/codeChange.ts";

@@ -179,9 +179,9 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "sandbox",
     name: "old blocks are executed in the present sandbox",
-    file: "src/application/trusted/sandbox.ts",
+    file: "src/runtime/trusted/sandbox.ts",
     find: "if (rules >= SANDBOX_RULES) return",
     replace: "if (rules >= 1) return",
-    tests: ["test/application/sandbox/allowList.test.ts"],
+    tests: ["test/runtime/sandbox/allowList.test.ts"],
   },
 ];

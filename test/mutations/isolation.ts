@@ -1,8 +1,8 @@
 /** Faults by which isolated code would outlast its limits, keep a variable or get past the border (docs/design/isolation.md). */
 import type { MutationSpec } from "./runner.ts";
 
-const FOLDER = "src/application/isolation";
-const BORDER = ["test/application/isolation/hostFunctions.test.ts"];
+const FOLDER = "src/runtime/isolation";
+const BORDER = ["test/runtime/isolation/hostFunctions.test.ts"];
 const EXECUTION = ["test/chain/execution/execution.test.ts"];
 const SUBMISSIONS = ["test/consensus/replica/requests/transactionIntake.test.ts"];
 
@@ -13,15 +13,15 @@ export const ISOLATION: readonly MutationSpec[] = [
     file: "src/application/running/fixedClock.ts",
     find: "fixedTime = PROBE_TIME_MS;",
     replace: "fixedTime = 0;",
-    tests: ["test/application/isolation/clock.test.ts"],
+    tests: ["test/runtime/isolation/clock.test.ts"],
   },
   {
     tag: "isolation",
     name: "trusted code has a clock in old blocks",
-    file: "src/application/trusted/clock.ts",
+    file: "src/runtime/trusted/clock.ts",
     find: ">= CLOCK_RULES",
     replace: ">= 1",
-    tests: ["test/application/isolation/clock.test.ts"],
+    tests: ["test/runtime/isolation/clock.test.ts"],
   },
   {
     tag: "U6",

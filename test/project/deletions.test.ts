@@ -52,11 +52,11 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
 
 /** These modules touch only temporary files, derived data, files that they have just made, or what their caller names. */
 const HARMLESS = `
-  application/packing/packProcess cli/founding/found cli/setup/new client/light/light diagnosis/machineChecks directory/keys
+  runtime/packing/packProcess cli/founding/found cli/setup/new client/light/light diagnosis/machineChecks directory/keys
   directory/memberDirectory directory/testnetDirectories directory/restoredNode inspect/scratchDirs node/disk/snapshotManager
   node/legacy/stateTreeFile recovery/successorChain snapshot/buildDatabases snapshot/genesisStateBuilder snapshot/installSnapshot
   snapshot/snapshotDownloadStore storage/chain/chainSchema storage/derived/changedKeyLog storage/derived/indexSegments storage/errors
-  storage/derived/treeTable storage/derived/treeLog storage/chain/historyRootCache inspect/replay/resumableAudit application/isolation/memoryImageCache
+  storage/derived/treeTable storage/derived/treeLog storage/chain/historyRootCache inspect/replay/resumableAudit runtime/isolation/memoryImageCache
   backup/auditedParts storage/lock system/removeOnExit system/streamedFile system/atomicFile directory/findApplication
 `.split(/\s+/);
 

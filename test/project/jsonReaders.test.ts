@@ -17,7 +17,7 @@ const LENIENT_FILES = {
     "directory/genesisFile.ts",
     "node/reads/dryRun.ts",
   ],
-  "Modules and their manifests are read as Node.js reads them.": ["application/packing/*.ts"],
+  "Modules and their manifests are read as Node.js reads them.": ["runtime/packing/*.ts"],
   "The parsed value is checked against a hash.": ["client/sealed/index.ts"],
   "They read the responses of a node.": [
     "cli/download.ts",
@@ -27,7 +27,7 @@ const LENIENT_FILES = {
     "explorer/{nodeApi,verify}.ts",
   ],
   "They read text that Cairn has serialized.": [
-    "application/loading/packedFile.ts",
+    "runtime/loading/packedFile.ts",
     "cli/setup/keyNames.ts",
     "client/documents/bodyEncryption.ts",
     "follow/sqliteCollections.ts",

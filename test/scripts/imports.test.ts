@@ -53,13 +53,9 @@ const FORBIDDEN_IMPORTS: readonly (readonly [file: string, source: string, why: 
   ["src/client/x.ts", `import type {} from "../http/server.ts";`, "src/client must not import src/http"],
   ["src/storage/x.ts", `import "../directory/config.ts";`, "src/storage must not import src/directory"],
   ["src/node/x.ts", `import type {} from "../http/server.ts";`, "src/node must not import src/http"],
-  ["src/application/isolation/x.ts", `import "../trusted/steps.ts";`, "must not import src/application/trusted"],
-  ["src/application/packing/x.ts", `import "../trusted/steps.ts";`, "must not import src/application/trusted"],
-  [
-    "src/application/packing/x.ts",
-    `import "../loading/loadApplication.ts";`,
-    "must not import src/application/loading",
-  ],
+  ["src/runtime/isolation/x.ts", `import "../trusted/steps.ts";`, "must not import src/runtime/trusted"],
+  ["src/runtime/packing/x.ts", `import "../trusted/steps.ts";`, "must not import src/runtime/trusted"],
+  ["src/runtime/packing/x.ts", `import "../loading/loadApplication.ts";`, "must not import src/runtime/loading"],
   ["src/utils/x.ts", `export {};`, "belongs to no layer"],
   ["chain/x.ts", `export const = 1;`, "cannot be parsed"],
 ];

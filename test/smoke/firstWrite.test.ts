@@ -2,7 +2,7 @@
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { decodePackedFile } from "../../src/application/loading/packedFile.ts";
+import { decodePackedFile } from "../../src/runtime/loading/packedFile.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { OrderWorkload } from "../../tools/consortium/orderWorkload.ts";
 import { withConsortium } from "../../tools/consortium/consortium.ts";

@@ -7,7 +7,7 @@ import { createPrivateKey, createPublicKey } from "node:crypto";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { readPacked } from "../../src/application/loading/packedFile.ts";
+import { readPacked } from "../../src/runtime/loading/packedFile.ts";
 import { CairnClient, signerOf } from "../../src/client/index.ts";
 import { CAIRN, NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
 import { previousRelease, RELEASE_0_3, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";

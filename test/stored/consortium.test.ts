@@ -5,7 +5,7 @@
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
-import { readPacked } from "../../src/application/loading/packedFile.ts";
+import { readPacked } from "../../src/runtime/loading/packedFile.ts";
 import { CAIRN, runProgram } from "../../tools/network/processes.ts";
 import { start } from "../e2e/applications/startedNode.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";

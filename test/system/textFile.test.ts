@@ -12,7 +12,7 @@ import {
 import { parseJsonText } from "../../base/jsonText.ts";
 import { formatJsonFile } from "../../src/system/atomicFile.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
-import { encodePackedFile, isPackedFile, normalizeText, readPacked } from "../../src/application/loading/packedFile.ts";
+import { encodePackedFile, isPackedFile, normalizeText, readPacked } from "../../src/runtime/loading/packedFile.ts";
 import { unwrapOrFail } from "../../src/system/failure.ts";
 import { SAVED_FORMS } from "./savedText.ts";
 

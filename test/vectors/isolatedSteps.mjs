@@ -3,8 +3,8 @@
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { State } from "../../dist/chain/state/state.js";
-import { loadIsolatedApplication } from "../../dist/src/application/isolation/isolatedApplication.js";
-import { decodePackedFile } from "../../dist/src/application/loading/packedFile.js";
+import { loadIsolatedApplication } from "../../dist/src/runtime/isolation/isolatedApplication.js";
+import { decodePackedFile } from "../../dist/src/runtime/loading/packedFile.js";
 
 const packed = decodePackedFile(gunzipSync(readFileSync(new URL("isolated.cairn.gz", import.meta.url)))).value;
 const application = loadIsolatedApplication(packed);

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { packSource } from "../application/isolation/guests.ts";
+import { packSource } from "../runtime/isolation/guests.ts";
 
 const OPERATIONS = {
   write: "for (let i = 0; i < 40; i++) rows.set(['käse', i], { i, by: context.author }); happened(context.time)",

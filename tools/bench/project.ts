@@ -8,7 +8,7 @@ import { NONCE_BYTES } from "../../chain/constants.ts";
 import { computeTransactionId, prepareForSigning } from "../../chain/block/transaction.ts";
 import { encodePayload } from "../../src/application/json.ts";
 import type { ChosenApplication } from "../../src/directory/genesisApplication.ts";
-import { loadApplication } from "../../src/application/loading/loadApplication.ts";
+import { loadApplication } from "../../src/runtime/loading/loadApplication.ts";
 import type { NodeKey } from "../../src/directory/keys.ts";
 import type { PreparedTransaction } from "../../src/client/index.ts";
 import { CAIRN } from "../network/processes.ts";

@@ -12,7 +12,7 @@ import {
   type ProducerProposal,
 } from "../../chain/producers/producerChange.ts";
 import { computeQuorumSize } from "../../chain/producers/producerSets.ts";
-import { encodePackedFile, type Packed } from "../../src/application/loading/packedFile.ts";
+import { encodePackedFile, type Packed } from "../../src/runtime/loading/packedFile.ts";
 import { findCode, writeCode } from "../../src/directory/codeFiles.ts";
 import type { GenesisFile } from "../../src/directory/genesisFile.ts";
 import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";

@@ -2,7 +2,7 @@
 import { dirname, resolve } from "node:path";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import type { Packed } from "../../application/loading/packedFile.ts";
+import type { Packed } from "../../runtime/loading/packedFile.ts";
 import type { Backup } from "../../backup/backupFolder.ts";
 import { CODE_FOLDER, getCodePath, findFetchableGenesisCode } from "../../directory/codeFiles.ts";
 import { findNodeApplication, isNodeDirectory } from "../../directory/findApplication.ts";

@@ -23,7 +23,7 @@ import {
 } from "../../backup/checkDocuments.ts";
 import { readDocumentState } from "../../application/documents/documentState.ts";
 import type { ChainReplay } from "../../inspect/replay/replay.ts";
-import { disableImageCache } from "../../application/isolation/loadMachine.ts";
+import { disableImageCache } from "../../runtime/isolation/loadMachine.ts";
 import { copyIsolatedCode, restoreHistory } from "../../backup/backfillNode.ts";
 import { type ReplayPlan, planRestore, planVerification, type ReplayStage } from "../../backup/replayPlan.ts";
 import { RECHECK_FILE, requestFullScrub } from "../../backup/scrubFiles.ts";

@@ -1,7 +1,7 @@
 /** `cairn code`: fetches a packed application from a node, and installs it in a node's directory. */
 import { existsSync } from "node:fs";
 import { codeRoute } from "../../api/upgrade.ts";
-import { decodePackedFile, type Packed, readPacked } from "../../application/loading/packedFile.ts";
+import { decodePackedFile, type Packed, readPacked } from "../../runtime/loading/packedFile.ts";
 import { callRoute } from "../../client/callRoute.ts";
 import { producersRoute } from "../../api/node.ts";
 import { ClientError } from "../../client/index.ts";

@@ -1,6 +1,6 @@
 /** Finds the calls of `fail`, `schedule`, `call` and `keepRequests` in a file, but no other functions of these names. */
 import type { AnyNode, CallExpression } from "acorn";
-import { boundBy, childrenOf, declaredBy, isFunction } from "../../application/trusted/scopes.ts";
+import { boundBy, childrenOf, declaredBy, isFunction } from "../../runtime/trusted/scopes.ts";
 
 export interface ContextCall {
   /** `failures` is the application's own declaration of its codes, as opposed to that of an extension. */

@@ -1,11 +1,11 @@
 /** Finds the new collections that an upgrade leaves empty, although the sources suggest that they need entries. */
 import { join } from "node:path";
 import type { AnyNode } from "acorn";
-import { isWithin, listFrozenVersions } from "../../application/packing/frozenVersions.ts";
-import { findProjectFolder } from "../../application/packing/sourceFiles.ts";
-import { readStoredTypes } from "../../application/packing/storedTypes.ts";
-import { readTypedSources, type TypedSource } from "../../application/packing/typedSources.ts";
-import { childrenOf } from "../../application/trusted/scopes.ts";
+import { isWithin, listFrozenVersions } from "../../runtime/packing/frozenVersions.ts";
+import { findProjectFolder } from "../../runtime/packing/sourceFiles.ts";
+import { readStoredTypes } from "../../runtime/packing/storedTypes.ts";
+import { readTypedSources, type TypedSource } from "../../runtime/packing/typedSources.ts";
+import { childrenOf } from "../../runtime/trusted/scopes.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { CliError, EXIT } from "../error.ts";
 import { findFieldName } from "./contextCalls.ts";

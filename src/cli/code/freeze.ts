@@ -9,9 +9,9 @@ import {
   type Seal,
   SEAL_FILE,
   UPGRADE_NAME,
-} from "../../application/packing/frozenVersions.ts";
-import { findProjectFolder } from "../../application/packing/sourceFiles.ts";
-import { readTypedSources, type TypedSource } from "../../application/packing/typedSources.ts";
+} from "../../runtime/packing/frozenVersions.ts";
+import { findProjectFolder } from "../../runtime/packing/sourceFiles.ts";
+import { readTypedSources, type TypedSource } from "../../runtime/packing/typedSources.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { readLossyText, readPackageJson } from "../../system/textFile.ts";

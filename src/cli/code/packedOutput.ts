@@ -1,6 +1,6 @@
 /** Writes a packed application, and describes it to the user. */
 import { existsSync } from "node:fs";
-import { isPackedFile, type Packed } from "../../application/loading/packedFile.ts";
+import { isPackedFile, type Packed } from "../../runtime/loading/packedFile.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
 import { CliError, EXIT } from "../error.ts";

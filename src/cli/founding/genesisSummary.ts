@@ -2,7 +2,7 @@
 import { CLAUSE, parseClauses, listClausesByPrefix } from "../../../chain/producers/clauses.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { computeQuorumSize } from "../../../chain/producers/producerSets.ts";
-import type { Packed } from "../../application/loading/packedFile.ts";
+import type { Packed } from "../../runtime/loading/packedFile.ts";
 import { DEFAULT_LIMITS, getInitialVersions, type GenesisFile } from "../../directory/genesisFile.ts";
 import { computeFaultTolerance } from "../../../chain/producers/producerDifference.ts";
 import { formatUtcTime } from "../../system/displayText.ts";

@@ -4,7 +4,7 @@ import { toBinaryString, utf8 } from "../../../base/bytes.ts";
 import { RepeatedName } from "../../../base/jsonText.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { StateFile } from "../../../chain/genesis.ts";
-import { Stopped } from "../../application/isolation/runtimeErrors.ts";
+import { Stopped } from "../../runtime/isolation/runtimeErrors.ts";
 import { NOT_JSON, parseJsonFile, parseStrictJson } from "../../application/parseJson.ts";
 import { IN_GENESIS_MAX_BYTES } from "../../directory/genesisStateFile.ts";
 import { GenesisStateBuilder } from "../../snapshot/genesisStateBuilder.ts";

@@ -1,7 +1,7 @@
 /** `cairn join`: shows what a genesis says, checks the member's own entry in it, and completes the node's directory. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { tuneV8ForShortRuns } from "../../application/isolation/runtime.ts";
+import { tuneV8ForShortRuns } from "../../runtime/isolation/runtime.ts";
 import { loadConfig } from "../../directory/config.ts";
 import {
   awaitsGenesisCode,

@@ -9,7 +9,7 @@ import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.
 import { EntryVersions } from "../../application/history/entryVersions.ts";
 import { readStateNumber, VERSION_KEY } from "../../application/indexes.ts";
 import { encodeKey, type Key } from "../../application/key.ts";
-import { getTransactionJsonFormat } from "../../application/loading/applicationByName.ts";
+import { getTransactionJsonFormat } from "../../runtime/loading/applicationByName.ts";
 import { parseStrictJson } from "../../application/parseJson.ts";
 import { describeApproversAndDecliners, readApproversAndDecliners } from "../../application/approvalRequestSteps.ts";
 import { toDisplayValue } from "../../application/displayJson.ts";

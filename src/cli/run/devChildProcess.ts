@@ -8,12 +8,8 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { RULES_VERSION } from "../../../chain/versions.ts";
-import {
-  isolateAllSources,
-  type PackedSource,
-  replaceIsolatedSource,
-} from "../../application/loading/loadApplication.ts";
-import { listApplicationFiles } from "../../application/packing/sourceFiles.ts";
+import { isolateAllSources, type PackedSource, replaceIsolatedSource } from "../../runtime/loading/loadApplication.ts";
+import { listApplicationFiles } from "../../runtime/packing/sourceFiles.ts";
 import { findFreeBasePort } from "../../devnet/ports.ts";
 import { toGenesisApplication } from "../../directory/genesisApplication.ts";
 import { NODE_FILES } from "../../directory/nodeDirectory.ts";

@@ -32,7 +32,7 @@ import {
   resolveApplication,
 } from "../../../chain/execution/codeSelection.ts";
 import { describeNondeterminism } from "../../application/faultMessages.ts";
-import { applicationByName } from "../../application/loading/applicationByName.ts";
+import { applicationByName } from "../../runtime/loading/applicationByName.ts";
 import { DerivedStore } from "../../storage/derived/derivedStore.ts";
 import { StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import type { DerivedWrite, StorageError } from "../../storage/types.ts";

@@ -5,7 +5,7 @@
 import { err } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import type { Packed } from "../../application/loading/packedFile.ts";
+import type { Packed } from "../../runtime/loading/packedFile.ts";
 import { findFetchableGenesisCode, writeCodeToFolder } from "../../directory/codeFiles.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";

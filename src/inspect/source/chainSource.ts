@@ -24,7 +24,7 @@ import {
   transactionRoute,
 } from "../../api/transactions.ts";
 import { codeRoute } from "../../api/upgrade.ts";
-import { decodePackedFile, type Packed } from "../../application/loading/packedFile.ts";
+import { decodePackedFile, type Packed } from "../../runtime/loading/packedFile.ts";
 import { findCode } from "../../directory/codeFiles.ts";
 import { callRoute } from "../../client/callRoute.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
@@ -42,7 +42,7 @@ import { type KeptLostBlock, readDiscardedBlocks } from "../../node/reads/discar
 import { parseBlockJson, type LoadedBlock, type ExportedBlock } from "../exportChain.ts";
 import type { ChainDirectory, VoteRecord } from "../chainDirectory.ts";
 import type { BlockView, ProofAnswer } from "../../node/api.ts";
-import { getTransactionJsonFormat } from "../../application/loading/applicationByName.ts";
+import { getTransactionJsonFormat } from "../../runtime/loading/applicationByName.ts";
 import type { ProducersProof } from "../../client/light/index.ts";
 import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import { withAuthorName } from "./authorNames.ts";

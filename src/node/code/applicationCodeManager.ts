@@ -6,7 +6,7 @@ import type { Application } from "../../../chain/execution/application.ts";
 import { resolveApplication, getCodeHash } from "../../../chain/execution/codeSelection.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import { type ProducerSets, type SetsFrom } from "../../../chain/producers/producerSets.ts";
-import { decodePackedFile, type Packed } from "../../application/loading/packedFile.ts";
+import { decodePackedFile, type Packed } from "../../runtime/loading/packedFile.ts";
 import {
   listCodeHashesByAge,
   findCode,

@@ -4,8 +4,8 @@
  * that needs the code reports them.
  */
 import { Worker } from "node:worker_threads";
-import { restoreMachine } from "../../application/isolation/loadMachine.ts";
-import type { Packed } from "../../application/loading/packedFile.ts";
+import { restoreMachine } from "../../runtime/isolation/loadMachine.ts";
+import type { Packed } from "../../runtime/loading/packedFile.ts";
 
 const WORKER = new URL(import.meta.url.endsWith(".ts") ? "./imageWorker.ts" : "./imageWorker.js", import.meta.url);
 /** Maximum number of remembered preload attempts. Each attempt requires approvals from several producers. */

@@ -16,7 +16,7 @@ import { decodeGossip, findFrameFeature } from "../../../consensus/replica/gossi
 import { MemberAdmission } from "../../../consensus/replica/membership/memberAdmission.ts";
 import { LinkLayer } from "../../../net/link/linkLayer.ts";
 import type { Init } from "../../../net/link/types.ts";
-import { decodePackedFile } from "../../application/loading/packedFile.ts";
+import { decodePackedFile } from "../../runtime/loading/packedFile.ts";
 import {
   getCodePath,
   findFetchableGenesisCode,

@@ -1,5 +1,5 @@
 /** Worker thread that loads sandboxed application code and caches its memory image. `CodePreloader` starts it. */
 import { workerData } from "node:worker_threads";
-import { cacheImage, type IsolatedCode } from "../../application/isolation/loadMachine.ts";
+import { cacheImage, type IsolatedCode } from "../../runtime/isolation/loadMachine.ts";
 
 cacheImage(workerData as IsolatedCode);

@@ -16,7 +16,7 @@ import { rebuildState } from "./rebuildState.ts";
 import { type RestoredState, restoreFromDisk, findVoteRecordWarning } from "./restoreFromDisk.ts";
 import { ok } from "../../../base/result.ts";
 import { resolveApplication, getCodeHash } from "../../../chain/execution/codeSelection.ts";
-import { applicationByName } from "../../application/loading/applicationByName.ts";
+import { applicationByName } from "../../runtime/loading/applicationByName.ts";
 import { openNodeCodeSource } from "../../directory/codeSources.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
 

@@ -7,7 +7,7 @@ import { resolveApplication } from "../../../chain/execution/codeSelection.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import { getVersionsInForce } from "../../../chain/producers/producerChange.ts";
-import { findIsolatedCallHandle, type IsolatedCallHandle } from "../../application/isolation/isolatedApplication.ts";
+import { findIsolatedCallHandle, type IsolatedCallHandle } from "../../runtime/isolation/isolatedApplication.ts";
 import { getInitialVersions } from "../../directory/genesisFile.ts";
 import type { NodeApi, PinnedState } from "../api.ts";
 import type { OperationStatistics } from "../health/operationStatistics.ts";

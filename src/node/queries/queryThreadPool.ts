@@ -3,7 +3,7 @@
  * concurrency.
  */
 import { MessageChannel, Worker } from "node:worker_threads";
-import type { IsolatedCallHandle } from "../../application/isolation/isolatedApplication.ts";
+import type { IsolatedCallHandle } from "../../runtime/isolation/isolatedApplication.ts";
 import type { Logger } from "../../system/logging.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import type { CallWithContext } from "./readOnlyCall.ts";

@@ -5,8 +5,8 @@ import {
   loadIsolatedApplication,
   type Output,
   createOutputRecordingOptions,
-} from "../../application/isolation/isolatedApplication.ts";
-import type { IsolatedCode } from "../../application/isolation/loadMachine.ts";
+} from "../../runtime/isolation/isolatedApplication.ts";
+import type { IsolatedCode } from "../../runtime/isolation/loadMachine.ts";
 import { getStateDbPath, StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import { markOpen } from "../../storage/fileCheck.ts";
 import { type CallWithContext, type ReaderOutcome, runReadOnlyCall } from "./readOnlyCall.ts";

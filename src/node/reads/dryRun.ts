@@ -32,7 +32,7 @@ import { toHistoryName } from "../../application/history/entryVersions.ts";
 import { decodeJson, type SuccessReceipt } from "../../application/json.ts";
 import { decodeKey } from "../../application/key.ts";
 import { createOldFormatPredicate } from "../../application/upgrading/midMigrationReads.ts";
-import { countedSteps } from "../../application/trusted/steps.ts";
+import { countedSteps } from "../../runtime/trusted/steps.ts";
 import { describeTransactionTooLarge } from "../../application/transactionSize.ts";
 import { withQueryReadLimits, QueryTooLarge } from "./queryReadLimits.ts";
 

@@ -5,7 +5,7 @@ import { collection, fail } from "../../../src/application/index.ts";
 import { decodeKey, encodeKey } from "../../../src/application/key.ts";
 import { isEntryAwaitingRewrite, isScanUnfinished } from "../../../src/application/upgrading/migrationRecord.ts";
 import { loadSandboxedCopy } from "../../../tools/sim/world/sandboxedApplication.ts";
-import { hostile } from "../isolation/guests.ts";
+import { hostile } from "../../runtime/isolation/guests.ts";
 import { ENTRIES, first, HEAVY, LOOPS, makeKey, RARE, second, secondParts, third, THROWS } from "./stock.ts";
 import { TwinChains } from "./twinChains.ts";
 

@@ -2,7 +2,7 @@
 import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
-import type { Packed } from "../../../src/application/loading/packedFile.ts";
+import type { Packed } from "../../../src/runtime/loading/packedFile.ts";
 import { listCodeHashesByAge, readCodeHashList } from "../../../src/directory/codeFiles.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";

@@ -8,7 +8,7 @@ import { beforeEach, expect, vi } from "vitest";
 import { makeProgram } from "../../../src/cli/program.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
-import { HEAD } from "../../application/isolation/guests.ts";
+import { HEAD } from "../../runtime/isolation/guests.ts";
 import { answerOfBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { type OnStepFinished, story } from "../../fixtures/story.ts";

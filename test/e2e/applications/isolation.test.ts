@@ -2,8 +2,8 @@
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
-import { loadApplication } from "../../../src/application/loading/loadApplication.ts";
-import { decodePackedFile } from "../../../src/application/loading/packedFile.ts";
+import { loadApplication } from "../../../src/runtime/loading/loadApplication.ts";
+import { decodePackedFile } from "../../../src/runtime/loading/packedFile.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { computeCodeChange } from "../../../src/governance/codeChange.ts";
@@ -11,7 +11,7 @@ import { makeOrder, ORDERS } from "../../../tools/bench/orders.ts";
 import { PACKAGE, signOperations, writeProject } from "../../../tools/bench/project.ts";
 import { LoadClient } from "../../../tools/network/loadClient.ts";
 import { CAIRN, NetworkProcesses, runProgram } from "../../../tools/network/processes.ts";
-import { newState, outcomeOf } from "../../application/isolation/guests.ts";
+import { newState, outcomeOf } from "../../runtime/isolation/guests.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
 const BASE_PORT = await reservePorts();

@@ -5,8 +5,8 @@ import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { loadApplication } from "../../../src/application/loading/loadApplication.ts";
-import { HEAD } from "../../application/isolation/guests.ts";
+import { loadApplication } from "../../../src/runtime/loading/loadApplication.ts";
+import { HEAD } from "../../runtime/isolation/guests.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 

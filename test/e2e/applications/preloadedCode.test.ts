@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
-import type * as Loading from "../../../src/application/isolation/loadMachine.ts";
+import type * as Loading from "../../../src/runtime/isolation/loadMachine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { isolatedToy, packedToy } from "../../node/code/packedToy.ts";
 
@@ -12,7 +12,7 @@ test("Preloaded code has the memory, results and steps of code that a block load
   vi.stubEnv("NODE_COMPILE_CACHE", scratchDirectory());
   const importBuilt = (path: string) => import(new URL(`../../../dist/src/${path}`, import.meta.url).href);
   const { CodePreloader } = await importBuilt("node/code/codePreloader.js");
-  const loading: typeof Loading = await importBuilt("application/isolation/loadMachine.js");
+  const loading: typeof Loading = await importBuilt("runtime/isolation/loadMachine.js");
   const deep = { ...isolatedToy(2, 1, [], NESTED), loadsDeeply: true as const };
   const files = [packedToy(2), isolatedToy(2, 2, [], "throw new Error();"), deep, isolatedToy(2, 3)];
   const codes = files.map(({ code }) => code);

@@ -4,7 +4,7 @@ import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { readPacked } from "../../../src/application/loading/packedFile.ts";
+import { readPacked } from "../../../src/runtime/loading/packedFile.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import type { Sealed } from "../../../src/client/sealed/index.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";

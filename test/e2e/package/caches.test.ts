@@ -26,10 +26,10 @@ const listImages = (dir: string): string[] => globSync(join(dir, "**/*.image")).
 
 test("The build has the runtime that the rules name, with its licence, and needs no npm package for it", async () => {
   const dir = scratchDirectory();
-  for (const folder of ["base", "chain", "src/application/isolation"])
+  for (const folder of ["base", "chain", "src/runtime/isolation"])
     cpSync(join(CAIRN, "../../dist", folder), join(dir, folder), { recursive: true });
   writeFileSync(join(dir, "package.json"), '{"type":"module"}');
-  const cwd = join(dir, "src/application/isolation");
+  const cwd = join(dir, "src/runtime/isolation");
   expect(sha256Hex(readFileSync(join(cwd, "runtime.wasm")))).toBe(RUNTIME_HASH);
   expect(readFileSync(join(cwd, "quickjs.LICENSE"), "utf8")).toContain("Permission is hereby granted");
   const script = 'process.stdout.write(require("./runtime.js").buildRuntime())';

@@ -3,7 +3,7 @@ import { appendFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { Result } from "../../../base/result.ts";
-import { decodePackedFile, type Packed } from "../../../src/application/loading/packedFile.ts";
+import { decodePackedFile, type Packed } from "../../../src/runtime/loading/packedFile.ts";
 import { describeConcern } from "../../../src/cli/producers/concernMessages.ts";
 import {
   getCodePath,

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { getSetsAt, makeSingleSet } from "../../../chain/producers/producerSets.ts";
-import type { Packed } from "../../../src/application/loading/packedFile.ts";
+import type { Packed } from "../../../src/runtime/loading/packedFile.ts";
 import { CODE_FOLDER, getCodePath, writeCode } from "../../../src/directory/codeFiles.ts";
 import {
   findPackedFileNextTo,

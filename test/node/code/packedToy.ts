@@ -1,5 +1,5 @@
 /** Packed applications that need no bundler and no build. */
-import { encodePackedFile, type Packed } from "../../../src/application/loading/packedFile.ts";
+import { encodePackedFile, type Packed } from "../../../src/runtime/loading/packedFile.ts";
 
 /**
  * An application "toy" that stores each payload, followed by `mark`.

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { err, ok } from "../../../base/result.ts";
 import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
-import { ISOLATE } from "../../../src/application/isolation/isolatedApplication.ts";
+import { ISOLATE } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { QueryResultCache } from "../../../src/node/queries/queryResultCache.ts";
 import { QueryExecutor } from "../../../src/node/queries/queryExecutor.ts";
 import { runReadOnlyCall } from "../../../src/node/queries/readOnlyCall.ts";

@@ -5,7 +5,7 @@ import { rmSync } from "node:fs";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import type { Application } from "../../../chain/execution/application.ts";
 import { encodePayload } from "../../../src/application/json.ts";
-import { loadIsolatedSource } from "../../../src/application/loading/isolatedSource.ts";
+import { loadIsolatedSource } from "../../../src/runtime/loading/isolatedSource.ts";
 import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";

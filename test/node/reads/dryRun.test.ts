@@ -5,13 +5,13 @@ import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { application, collection, fail, onlyScheduled } from "../../../src/application/index.ts";
-import { loadIsolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../../src/application/json.ts";
-import { step } from "../../../src/application/trusted/steps.ts";
-import { withStepLimit } from "../../../src/application/trusted/sandbox.ts";
+import { step } from "../../../src/runtime/trusted/steps.ts";
+import { withStepLimit } from "../../../src/runtime/trusted/sandbox.ts";
 import { DEFAULT_LIMITS } from "../../../src/directory/genesisFile.ts";
 import { dryRun } from "../../../src/node/reads/dryRun.ts";
-import { newState, packSource, sourceOfBodies } from "../../application/isolation/guests.ts";
+import { newState, packSource, sourceOfBodies } from "../../runtime/isolation/guests.ts";
 
 const AUTHOR = "ab".repeat(32);
 const SCHEDULED = { author: undefined, isScheduled: true };

@@ -5,7 +5,7 @@ import { encodeTransaction } from "../../../chain/block/transaction.ts";
 import { BlockBuilder } from "../../../chain/blockBuilder.ts";
 import { Ledger } from "../../../chain/ledger.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
-import { withStepLimit } from "../../../src/application/trusted/sandbox.ts";
+import { withStepLimit } from "../../../src/runtime/trusted/sandbox.ts";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
 import { alarms } from "../../application/alarms.ts";
 

@@ -7,13 +7,13 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
 import { definitionSites, type Site } from "../../../src/application/callSites.ts";
 import { ApplicationFailed } from "../../../src/application/define.ts";
-import { RuntimeCallCache } from "../../../src/application/isolation/runtimeCallCache.ts";
-import { loadIsolatedSource } from "../../../src/application/loading/isolatedSource.ts";
-import { explainPackFailure } from "../../../src/application/packing/packIsolated.ts";
-import { isCairnSource } from "../../../src/application/packing/sourceFiles.ts";
-import { withGuardedGlobals } from "../../../src/application/trusted/globals.ts";
-import { installHooks, loadForTest } from "../../../src/application/trusted/loadTrusted.ts";
-import { withStepLimit } from "../../../src/application/trusted/sandbox.ts";
+import { RuntimeCallCache } from "../../../src/runtime/isolation/runtimeCallCache.ts";
+import { loadIsolatedSource } from "../../../src/runtime/loading/isolatedSource.ts";
+import { explainPackFailure } from "../../../src/runtime/packing/packIsolated.ts";
+import { isCairnSource } from "../../../src/runtime/packing/sourceFiles.ts";
+import { withGuardedGlobals } from "../../../src/runtime/trusted/globals.ts";
+import { installHooks, loadForTest } from "../../../src/runtime/trusted/loadTrusted.ts";
+import { withStepLimit } from "../../../src/runtime/trusted/sandbox.ts";
 
 type ApplicationWithCodes = Application & { readonly codes: ReadonlySet<string> | undefined };
 

@@ -13,7 +13,7 @@ import {
   listFirstWaitingCalls,
 } from "../../../../chain/execution/schedule.ts";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
-import { withStepLimit } from "../../../../src/application/trusted/sandbox.ts";
+import { withStepLimit } from "../../../../src/runtime/trusted/sandbox.ts";
 import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { assertStatesMatchModel } from "../../../../tools/sim/oracles/convergence.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";

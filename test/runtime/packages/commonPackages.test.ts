@@ -1,0 +1,105 @@
+/** Common packages give the results of Node.js in a packed application, as the manual says. */
+import { execFileSync } from "node:child_process";
+import { readFileSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { expect, it } from "vitest";
+import { loadIsolatedSource } from "../../../src/runtime/loading/isolatedSource.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
+import { BLOCK, HEAD, outcomeOf, sourceOfBodies } from "../isolation/guests.ts";
+import { write } from "../sandbox/written.ts";
+import { REFUSED, SAMPLES } from "./samples.ts";
+
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
+const dir = scratchDirectory();
+symlinkSync(join(ROOT, "node_modules"), join(dir, "node_modules"), "junction");
+
+function pack(head: string, expressions: readonly string[]) {
+  const source = `${HEAD}${head}\n${sourceOfBodies(expressions.map((each) => `return ${each}`))}`;
+  return loadIsolatedSource({ file: join(write(dir, { "main.ts": source }), "main.ts") });
+}
+
+function runInNode(head: string, expressions: readonly string[]): string[] {
+  const cwd = write(dir, {
+    "clock.js": `import { mock } from "node:test"; mock.timers.enable({ apis: ["Date"], now: ${BLOCK.time} });`,
+    "main.js": `${head}\nconsole.log(JSON.stringify([${expressions.join(",\n")}]));`,
+  });
+  const args = ["--no-warnings", "--import", "./clock.js", "main.js"];
+  return JSON.parse(execFileSync(process.execPath, args, { cwd, env: { TZ: "UTC" }, encoding: "utf8" }));
+}
+
+// All packages together exceed the size of a packed file.
+const { dates = [], ...others } = SAMPLES;
+
+it.each([
+  ["Packages for dates", dates],
+  ["Other common packages", Object.values(others).flat()],
+])("%s give the results of Node.js, and fail where the manual says so", (_, samples) => {
+  const head = samples.map((each) => each.head).join("\n");
+  const uses = samples.map(({ use }) => `JSON.stringify(${use})`);
+  const failing = samples.flatMap(({ lacks }) => lacks?.[0] ?? []);
+  const packed = pack(head, [...uses, ...failing]);
+  if (!packed.ok) expect.fail(packed.error.message);
+  for (const [run, result] of runInNode(head, uses).entries())
+    expect.soft(outcomeOf(packed.value, { run }), samples[run]?.name).toBe(JSON.stringify({ ok: true, result }));
+  for (const index of failing.keys())
+    expect(outcomeOf(packed.value, { run: uses.length + index })).toMatch(/^(?:NOT_DETERMINISTIC|ASYNCHRONOUS): /);
+});
+
+it.each(REFUSED)("Packing refuses $name, and names the package and the cause", ({ name }) => {
+  const packed = pack(`import "${name}";`, []);
+  for (const words of [name, "crypto, which isolated code does not have"])
+    expect(packed).toMatchObject({ error: { message: expect.stringContaining(words) } });
+});
+
+it("A locale that moment would load on demand fails the call, unless the application imports it", () => {
+  const findWeekStart = (locale: string): string =>
+    `moment.utc("2027-01-03").locale("${locale}").startOf("week").date()`;
+  const head = 'import moment from "moment-timezone"; import "moment/locale/de.js";';
+  const packed = pack(head, ["fr", "de", "de-DE", "en-US"].map(findWeekStart));
+  if (!packed.ok) expect.fail(packed.error.message);
+  expect(outcomeOf(packed.value, { run: 0 })).toMatch(/^NOT_DETERMINISTIC: .*import "moment\/locale\/fr.js"/);
+  for (const [at, result] of [28, 28, 3].entries())
+    expect(outcomeOf(packed.value, { run: at + 1 })).toBe(JSON.stringify({ ok: true, result }));
+  expect(pack(`${head} moment.locale("fr");`, [])).toMatchObject({
+    error: { message: expect.stringContaining('import "moment/locale/fr.js"') },
+  });
+});
+
+it("A package cannot hide that Intl lacks the formats of a time zone, or the week of a locale", () => {
+  const packed = pack('import { DateTime } from "luxon";', [
+    'DateTime.now().setZone("Etc/UTC").toISO()',
+    '{ a: (() => { try { new Intl.DateTimeFormat("en-US", { timeZone: "UTC", timeZoneName: "longOffset" }); } catch {} })() }',
+    'DateTime.now().setLocale("he-IL").isWeekend',
+  ]);
+  if (!packed.ok) expect.fail(packed.error.message);
+  for (const run of [0, 1, 2]) expect.soft(outcomeOf(packed.value, { run })).toMatch(/^NOT_DETERMINISTIC: Intl/);
+});
+
+it("The guide's due date skips weekends and follows summer time, in a small part of a scheduled call's steps", () => {
+  const recipe = read("docs/guides/applications.md")
+    .split("```")
+    .find((each) => each.includes("addBusinessDays("));
+  const times = ["2026-03-20T12:00Z", "2026-07-01T22:30Z", "2026-10-17T12:00Z"];
+  const packed = pack(recipe?.slice(2) ?? "", [
+    `${JSON.stringify(times)}.map((time) => findDueTime(Date.parse(time)))`,
+  ]);
+  if (!packed.ok) expect.fail(packed.error.message);
+  const result = ["2026-04-03T15:00Z", "2026-07-16T15:00Z", "2026-10-30T16:00Z"].map(Date.parse);
+  expect(outcomeOf(packed.value, { run: 0 })).toBe(JSON.stringify({ ok: true, result }));
+  expect(packed.value.usedSteps?.()).toBeLessThan(500_000);
+  expect(pack(recipe?.slice(2).replace("Berlin", "Munich") ?? "", []).ok).toBe(false);
+});
+
+it("The manual lists these results", () => {
+  const writeRow = (subject: string, name: string, result: string): string =>
+    `| ${subject} | \`${name}\` ${JSON.parse(read(`node_modules/${name}/package.json`)).version} | ${result} |`;
+  const rows = Object.entries(SAMPLES).flatMap(([subject, samples]) =>
+    samples.map(({ name, lacks }) => writeRow(subject, name, lacks ? `same, but fails ${lacks[1]}` : "same")),
+  );
+  const refused = REFUSED.map(({ subject, name, remedy }) =>
+    writeRow(subject, name, `needs \`node:crypto\`; use ${remedy}`),
+  );
+  expect(read("docs/reference/packages.md")).toContain(`---|\n${[...rows, ...refused].join("\n")}\n\n`);
+});
