@@ -6,7 +6,7 @@ import { bool, bytes, type Decoded, message, nested, optional, uint } from "../.
 import type { ConsensusMessage } from "../messages.ts";
 import { getRecordStatus } from "../record/recordStatus.ts";
 import type { VoteRecordRules } from "../record/voteRecord.ts";
-import { QC_MAX_BYTES, type SignedVote } from "./messages.ts";
+import { QC_MAX_BYTES, type SignedVote } from "../messages/bft.ts";
 
 export const bftRecordMessage = message("BftRecord", {
   view: uint(1),

@@ -11,7 +11,7 @@ import { toHex } from "../../base/bytes.ts";
 import { toCanonicalJson } from "../../base/canonicalJson.ts";
 import type { Result } from "../../base/result.ts";
 import { decodeEvidence, type Evidence, type EvidenceKind, evidenceMessage } from "../bft/evidence.ts";
-import type { SignedVote } from "../bft/messages.ts";
+import type { SignedVote } from "../messages/bft.ts";
 import { InvalidProof, type ProofError, catchInvalidProof } from "./proofReader.ts";
 import { readProof, type TrustedGenesis } from "./proofs.ts";
 

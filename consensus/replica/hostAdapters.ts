@@ -10,7 +10,7 @@ import { QUIET_RULES } from "../../chain/versions.ts";
 import { RoutedTransport } from "../../net/transport/routedTransport.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { BftServices } from "../bft/host.ts";
-import { type SignedVote, hashVote, type Votes } from "../bft/messages.ts";
+import { type SignedVote, hashVote, type Votes } from "../messages/bft.ts";
 import type { Engine, EngineHost, EngineStatus, SignedOptions } from "../engine.ts";
 import {
   BLOCK_PREFIX,
@@ -25,21 +25,21 @@ import {
   type SignedContent,
   withClockReading,
 } from "../messages.ts";
-import { getLivenessNoticeKind } from "../livenessNotice.ts";
+import { getLivenessNoticeKind } from "../peers/livenessNotice.ts";
 import type { RawBlock } from "../sync/bestChain.ts";
-import { BlockSync } from "../sync/blockSync.ts";
-import type { BlockAdmission } from "./blocks/blockAdmission.ts";
-import type { CertificateBroadcast } from "./blocks/certificateBroadcast.ts";
-import type { Core } from "./replicaContext.ts";
+import { BlockSync } from "../sync/stream/blockSync.ts";
+import type { BlockAdmission } from "../sync/stream/blockAdmission.ts";
+import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
+import type { Core } from "../protocol/context.ts";
 import { getHighestStoredHeight } from "./replicaOptions.ts";
-import type { EvidenceStore } from "./peers/evidenceStore.ts";
-import { needsRotationKeySignature } from "./keyRotation.ts";
+import type { EvidenceStore } from "../peers/evidenceStore.ts";
+import { needsRotationKeySignature } from "../membership/keyRotation.ts";
 import type { SecondKey } from "./replicaOptions.ts";
-import type { LinearizableReads } from "./requests/linearizableReads.ts";
-import type { PeerScore } from "./peers/peerScore.ts";
-import type { TransactionIntake } from "./requests/transactionIntake.ts";
-import { isCallOverdue } from "./blocks/scheduledCallTiming.ts";
-import { computeIdleBlockDelayMs } from "./blocks/idleBlocks.ts";
+import type { LinearizableReads } from "../reads/linearizableReads.ts";
+import type { PeerScore } from "../peers/peerScore.ts";
+import type { TransactionIntake } from "../mempool/transactionIntake.ts";
+import { isCallOverdue } from "../production/scheduledCallTiming.ts";
+import { computeIdleBlockDelayMs } from "../production/idleBlocks.ts";
 
 export function makeTransport(
   { start, now, getEngineAdapter: kit, ledger, effects }: Core,

@@ -20,10 +20,10 @@ import type { RangeLog } from "../sync/bulk/rangeServer.ts";
 import type { StoredAddresses } from "../../net/transport/addressBook.ts";
 import type { PeerKey } from "../../base/key.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
-import type { CodeStore } from "./gossip/codeExchange.ts";
-import type { ProposalBoard } from "./gossip/storedProposals.ts";
-import type { RetainedHistory } from "./catchUp/catchUpCosts.ts";
-import type { DocumentsOptions } from "./documents/types.ts";
+import type { CodeStore } from "../gossip/codeExchange.ts";
+import type { ProposalBoard } from "../gossip/storedProposals.ts";
+import type { RetainedHistory } from "../sync/catchUp/catchUpCosts.ts";
+import type { DocumentsOptions } from "../documents/types.ts";
 
 export interface TrustedRef {
   readonly height: number;

@@ -22,7 +22,7 @@ import {
 } from "../certificate.ts";
 import type { KnownCertificate } from "../finalityTracker.ts";
 import { applyProducerHandover, checkHandoverCertificate, type KnownSigners } from "../proofs/signerTransitions.ts";
-import type { Anchor } from "./bulk/blockRange.ts";
+import type { Anchor } from "./blockRange.ts";
 import type { ProducerSetEnd, ChainSummary } from "./chainComparison.ts";
 
 /** Maximum number of certificates in one page. For most of them, the answering node must read a block from its disk. */

@@ -5,7 +5,7 @@
  */
 import { getDedupExtensionMs } from "../../chain/producers/clauses.ts";
 import { countEntriesBelowHeight } from "../proofs/signerTransitions.ts";
-import type { Anchor } from "./bulk/blockRange.ts";
+import type { Anchor } from "./blockRange.ts";
 import type { Header } from "../../chain/block/header.ts";
 import { listConfigurations, hashJointSets, type ProducerSets } from "../../chain/producers/producerSets.ts";
 

@@ -6,7 +6,7 @@
  * incarnation. Replicas therefore store the new incarnation when they answer a recovery, and the recovering replica
  * learns all incarnations that they know.
  */
-import type { Incarnation } from "./messages.ts";
+import type { Incarnation } from "../messages/vsr.ts";
 
 /** Newest known incarnation of each replica; 0 if it has never lost its record. */
 export class Incarnations {

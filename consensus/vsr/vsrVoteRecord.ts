@@ -5,7 +5,7 @@ import { refMessage } from "../../chain/block/header.ts";
 import { bool, type Decoded, hash, message, nested, optional, repeated, uint } from "../../base/codec.ts";
 import type { ConsensusMessage } from "../messages.ts";
 import { isAckUnrecorded, type BaseVoteRecord, type VoteRecordRules } from "../record/voteRecord.ts";
-import { incarnationMessage, INCARNATIONS_MAX } from "./messages.ts";
+import { incarnationMessage, INCARNATIONS_MAX } from "../messages/vsr.ts";
 
 /**
  * The persistent state of a VSR replica. It does not contain the last open view, because that is the view of the head

@@ -18,7 +18,7 @@ import {
   time,
   EXAMPLE_TIME,
 } from "./schemas.ts";
-import { PROPOSAL_MAX_CHARACTERS } from "../../consensus/replica/gossip/messages.ts";
+import { PROPOSAL_MAX_CHARACTERS } from "../../consensus/gossip/messages.ts";
 
 export type SignedProposal = AnswerOf<typeof signedProposalSchema>;
 export type ProposalView = AnswerOf<typeof proposalSchema>;

@@ -16,8 +16,8 @@ import {
   FOLLOWER_NAME_BYTES,
   type FollowerList,
   mergeFollowerDecisions,
-} from "../../consensus/replica/membership/followerList.ts";
-import { gateFrameMessage } from "../../consensus/replica/membership/memberAdmission.ts";
+} from "../../consensus/membership/followerList.ts";
+import { gateFrameMessage } from "../../consensus/membership/memberAdmission.ts";
 import { isPrintable } from "../../base/printable.ts";
 import { getSystemErrorCode } from "../system/systemError.ts";
 import { readJsonValue, describeJsonFileError } from "../system/textFile.ts";

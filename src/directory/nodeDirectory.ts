@@ -7,7 +7,7 @@ import { join, resolve } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
-import { createEngineAdapter } from "../../consensus/engineAdapters.ts";
+import { createEngineAdapter } from "../../consensus/engines/engineAdapters.ts";
 import { findApplication } from "./findApplication.ts";
 import { copyGenesisState, FIRST_STATE_FILE } from "./genesisStateFile.ts";
 import { createChainDatabase } from "../storage/chain/chainSchema.ts";

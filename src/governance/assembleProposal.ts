@@ -2,8 +2,8 @@
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { Proposals, ProposalView } from "../api/proposals.ts";
 import type { Signer } from "../directory/signing/signer.ts";
-import { getGovernanceKey } from "../../consensus/replica/gossip/storedProposals.ts";
-import { encodeProposalText, decodeProposedChange } from "../../consensus/replica/gossip/signedProposal.ts";
+import { getGovernanceKey } from "../../consensus/gossip/storedProposals.ts";
+import { encodeProposalText, decodeProposedChange } from "../../consensus/gossip/signedProposal.ts";
 import { Failure } from "../system/failure.ts";
 import { formatUtcTime } from "../system/displayText.ts";
 import type { NodeContext } from "./proposalSafetyChecks.ts";

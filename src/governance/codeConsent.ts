@@ -15,8 +15,8 @@ import {
   writeCode,
   writeCodeHashList,
 } from "../directory/codeFiles.ts";
-import { getGovernanceKey } from "../../consensus/replica/gossip/storedProposals.ts";
-import { isLive } from "../../consensus/replica/gossip/signedProposal.ts";
+import { getGovernanceKey } from "../../consensus/gossip/storedProposals.ts";
+import { isLive } from "../../consensus/gossip/signedProposal.ts";
 import { Failure, unwrapOrFail } from "../system/failure.ts";
 import { describeWriteError } from "../system/systemError.ts";
 import { pollForCode } from "./pollForCode.ts";

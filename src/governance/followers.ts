@@ -15,14 +15,14 @@ import {
   type FollowerList,
   FOLLOWERS_MAX,
   mergeFollowerDecisions,
-} from "../../consensus/replica/membership/followerList.ts";
+} from "../../consensus/membership/followerList.ts";
 import {
   CLOCK_AHEAD_MS,
   listPredecessorKeys,
   listReplacedKeys,
   type SetHistory,
   withInheritedRevocations,
-} from "../../consensus/replica/membership/inheritedRevocations.ts";
+} from "../../consensus/membership/inheritedRevocations.ts";
 import {
   listAdmissions,
   computeEffectiveDecisions,

@@ -17,8 +17,8 @@ import {
   producerProposalMessage,
 } from "../../chain/producers/producerChange.ts";
 import { VERSION_MAX } from "../../chain/versions.ts";
-import { getGovernanceKey } from "../../consensus/replica/gossip/storedProposals.ts";
-import type { Signer } from "../../consensus/replica/gossip/signedProposal.ts";
+import { getGovernanceKey } from "../../consensus/gossip/storedProposals.ts";
+import type { Signer } from "../../consensus/gossip/signedProposal.ts";
 import { toValueIssue } from "../directory/zodIssue.ts";
 import { Failure } from "../system/failure.ts";
 import { verifySignature } from "../system/signatureThreadPool.ts";

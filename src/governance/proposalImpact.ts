@@ -4,7 +4,7 @@
 import { z } from "zod";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { summarizeDifference, type ProducerDifference } from "../../chain/producers/producerDifference.ts";
-import { encodeProposalText, isLive } from "../../consensus/replica/gossip/signedProposal.ts";
+import { encodeProposalText, isLive } from "../../consensus/gossip/signedProposal.ts";
 import { type Admission, followersRoute } from "../api/node.ts";
 import { callRoute } from "../client/callRoute.ts";
 import { type CairnClient, ClientError } from "../client/index.ts";

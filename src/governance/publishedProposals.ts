@@ -10,11 +10,7 @@ import {
 } from "../api/proposals.ts";
 import { callRoute } from "../client/callRoute.ts";
 import type { CairnClient } from "../client/index.ts";
-import {
-  encodeProposalText,
-  computeProposalId,
-  decodeProposedChange,
-} from "../../consensus/replica/gossip/signedProposal.ts";
+import { encodeProposalText, computeProposalId, decodeProposedChange } from "../../consensus/gossip/signedProposal.ts";
 import { Failure } from "../system/failure.ts";
 import { normalizeHex } from "../system/displayText.ts";
 

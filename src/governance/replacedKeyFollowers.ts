@@ -8,7 +8,7 @@ import {
   FOLLOWERS_MAX,
   mergeFollowerDecisions,
   ROTATED_KEY_AT,
-} from "../../consensus/replica/membership/followerList.ts";
+} from "../../consensus/membership/followerList.ts";
 import { Failure } from "../system/failure.ts";
 import { formatNameOrKey, toPrintable, shortenId } from "../system/displayText.ts";
 import {

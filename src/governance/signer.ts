@@ -7,7 +7,7 @@ import { Failure, unwrapOrFail } from "../system/failure.ts";
 import { parseClauses, getGovernanceKey } from "../../chain/producers/clauses.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { formatShortName } from "../../chain/producers/producerDifference.ts";
-import type { Signer as PromptSigner } from "../../consensus/replica/gossip/signedProposal.ts";
+import type { Signer as PromptSigner } from "../../consensus/gossip/signedProposal.ts";
 import type { Terms } from "../../chain/producers/chainTerms.ts";
 import { openSigner, type Signer } from "../directory/signing/signer.ts";
 import { toPrintable } from "../system/displayText.ts";

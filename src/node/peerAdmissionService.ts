@@ -5,8 +5,8 @@
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import type { SetsFrom } from "../../chain/producers/producerSets.ts";
-import type { FollowerDecision } from "../../consensus/replica/membership/followerList.ts";
-import { MemberAdmission } from "../../consensus/replica/membership/memberAdmission.ts";
+import type { FollowerDecision } from "../../consensus/membership/followerList.ts";
+import { MemberAdmission } from "../../consensus/membership/memberAdmission.ts";
 import type { Replica } from "../../consensus/replica/replica.ts";
 import type { SecondKey } from "../../consensus/replica/replicaOptions.ts";
 import type { BlockLog } from "../../consensus/sync/bestChain.ts";

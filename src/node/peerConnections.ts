@@ -11,21 +11,21 @@ import { LinkLayer } from "../../net/link/linkLayer.ts";
 import type { Init, LinkEvents, PeerInfo } from "../../net/link/types.ts";
 import { ADDRESSES_MAX } from "../../net/transport/addressMessages.ts";
 import type { Lane, PeerKey } from "../../net/types.ts";
-import { findFrameFeature } from "../../consensus/replica/gossip/messages.ts";
-import { getCoalescingKey } from "../../consensus/replica/peers/coalescingKey.ts";
+import { findFrameFeature } from "../../consensus/gossip/messages.ts";
+import { getCoalescingKey } from "../../consensus/replica/coalescingKey.ts";
 import type { Effect, Input } from "../../consensus/replica/types.ts";
 import { includesHonestProducer, type CurrentProducers } from "./currentProducers.ts";
 import { FIRST_REPORT_MS, type Neighbour } from "./health/heightEstimate.ts";
 import { toRefusedLink } from "./health/refusedLinkAdvice.ts";
 import type { RefusedLink } from "../api/node.ts";
-import { HISTORY_FEATURE } from "../../consensus/sync/bulk/historyMessages.ts";
+import { HISTORY_FEATURE } from "../../consensus/sync/historyMessages.ts";
 import { toVersionFeatures, describeOutdatedPeer, PROTOCOL_VERSION } from "./version.ts";
 import { StartError, type StartOptions } from "./startTypes.ts";
 import { networkInterfaces } from "node:os";
 import { parseAddress } from "../../net/link/address.ts";
 import type { Config } from "../directory/config.ts";
 import { UNANSWERED_RTT_MS } from "../../net/transport/constants.ts";
-import { GOSSIP_FEATURES } from "../../consensus/replica/gossip/messages.ts";
+import { GOSSIP_FEATURES } from "../../consensus/gossip/messages.ts";
 
 export interface PeerConnectionsHost {
   /** Start of the node, ms since the epoch. */

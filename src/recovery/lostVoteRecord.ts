@@ -1,11 +1,11 @@
 /**
  * Replaces a producer's vote record after its operator has confirmed the loss. The new record prevents voting in any
- * view in which the producer may have voted (`consensus/record/lostVoteRecord.ts`). Only this module writes such a record.
+ * view in which the producer may have voted (`consensus/engines/lostVoteRecord.ts`). Only this module writes such a record.
  */
 import { mapOk, ok, type Result } from "../../base/result.ts";
 import { toBlockRef } from "../../chain/block/header.ts";
 import type { EngineName } from "../../chain/genesis.ts";
-import { type LossRefusal, buildRecordAfterLoss } from "../../consensus/record/lostVoteRecord.ts";
+import { type LossRefusal, buildRecordAfterLoss } from "../../consensus/engines/lostVoteRecord.ts";
 import { appendOperatorDecision } from "../directory/nodeDirectory.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";

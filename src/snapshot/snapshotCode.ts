@@ -2,7 +2,7 @@
 import type { Genesis } from "../../chain/genesis.ts";
 import { decodeConfiguration } from "../../chain/producers/configuration.ts";
 import { decodeProducerSets } from "../../chain/producers/producerSets.ts";
-import { snapshotOfferMessage } from "../../consensus/sync/bulk/snapshotMessages.ts";
+import { snapshotOfferMessage } from "../../consensus/sync/snapshotMessages.ts";
 import { findCode } from "../directory/codeFiles.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import type { SnapshotRecord } from "./snapshotFile.ts";

@@ -12,9 +12,9 @@ import { isMember, createStaticProducerLookup, getSetsAt, type SetsFrom } from "
 import { matchesSnapshotRoot, hashSnapshotPart, SnapshotReader } from "../../chain/snapshot.ts";
 import { hasInvalidSignature } from "../../chain/blockValidity.ts";
 import { toHex } from "../../base/bytes.ts";
-import { createEngineAdapter } from "../../consensus/engineAdapters.ts";
+import { createEngineAdapter } from "../../consensus/engines/engineAdapters.ts";
 import type { SignedRoot } from "../../consensus/snapshotProof.ts";
-import { decodeOffer, type SnapshotOffer } from "../../consensus/sync/bulk/snapshotMessages.ts";
+import { decodeOffer, type SnapshotOffer } from "../../consensus/sync/snapshotMessages.ts";
 import { type GenesisFile, parseGenesis, toGenesis } from "../directory/genesisFile.ts";
 import { verifySignature } from "../system/signatureThreadPool.ts";
 import { decodeStoredProducerSets } from "../storage/chain/storedBlocks.ts";

@@ -7,9 +7,9 @@ import { CODES } from "../../src/api/codes.ts";
 const REPOSITORY = join(import.meta.dirname, "..", "..");
 /** Files whose codes are plain strings, or unions that `src/api` may not import. */
 const SOURCES = [
-  "src/{application,accounts,kv,http}/**/*.ts",
+  "src/{application,runtime,accounts,kv,http}/**/*.ts",
   "chain/execution/{execution,executionBudget,failureReceipt}.ts",
-  "consensus/replica/requests/*.ts",
+  "consensus/mempool/*.ts",
   "src/client/{errors,documents/errors,light/errors,light/expectedSubject,sealed/index}.ts",
   "src/node/{nodeApi,pendingSubmissions}.ts",
 ];

@@ -67,7 +67,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "inputs",
     name: "forwarded transactions are not screened",
-    file: "consensus/replica/requests/transactionIntake.ts",
+    file: "consensus/mempool/transactionIntake.ts",
     find: "start.application.screen !== undefined;",
     replace: "false;",
     tests: SCREENING,
@@ -75,7 +75,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "inputs",
     name: "a producer suspects the leader for a transaction that the application has come to refuse",
-    file: "consensus/replica/requests/mempoolRecheck.ts",
+    file: "consensus/mempool/mempoolRecheck.ts",
     find: "!this.#isRefused(first)",
     replace: "refused.length === 0",
     tests: SCREENING,

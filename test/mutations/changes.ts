@@ -5,7 +5,7 @@ const LONG_FAULTS = ["test/sim/scenarios/changes/longFaults.test.ts"];
 const NEWCOMERS = ["test/sim/scenarios/changes/newcomers.test.ts"];
 
 const ALWAYS_OPENS = {
-  file: "consensus/replica/blocks/blockProducer.ts",
+  file: "consensus/production/blockProducer.ts",
   find: "return !kit().hasQuorum(head.setsAfter, keepsUp);",
   replace: "return false;",
 };
@@ -45,7 +45,7 @@ export const CHANGES: readonly MutationSpec[] = [
         replace: "",
       },
       {
-        file: "consensus/engineChange.ts",
+        file: "consensus/engines/engineChange.ts",
         find: 'engine === "bft" && reached ===',
         replace: 'engine !== "raft" && reached ===',
       },
@@ -67,7 +67,7 @@ export const CHANGES: readonly MutationSpec[] = [
   {
     tag: "N1",
     name: "a newcomer without a vote record confirms",
-    file: "consensus/replica/requests/joinConfirmer.ts",
+    file: "consensus/membership/joinConfirmer.ts",
     find: "!this.#engine().knowsPromises || ",
     replace: "",
     tests: NEWCOMERS,
@@ -75,7 +75,7 @@ export const CHANGES: readonly MutationSpec[] = [
   {
     tag: "N1",
     name: "a newcomer confirms while it catches up",
-    file: "consensus/replica/requests/joinConfirmer.ts",
+    file: "consensus/membership/joinConfirmer.ts",
     find: " || !isSynced()",
     replace: "",
     tests: NEWCOMERS,

@@ -26,10 +26,10 @@ export const CODE: readonly MutationSpec[] = [
   {
     tag: "U5",
     name: "one producer makes all nodes load its code",
-    file: "consensus/replica/gossip/openProposals.ts",
+    file: "consensus/gossip/openProposals.ts",
     find: "approvedBy.length > missing",
     replace: "approvedBy.length > 0",
-    tests: ["test/consensus/replica/gossip/openProposals.test.ts"],
+    tests: ["test/consensus/gossip/openProposals.test.ts"],
   },
   {
     tag: "U5",
@@ -114,9 +114,9 @@ export const CODE: readonly MutationSpec[] = [
   {
     tag: "U5",
     name: "a file of a peer is stored whatever its hash",
-    file: "consensus/replica/gossip/codeExchange.ts",
+    file: "consensus/gossip/codeExchange.ts",
     find: "sha256Hex(file) !== code",
     replace: "false",
-    tests: ["test/consensus/replica/gossip/codeExchange.test.ts"],
+    tests: ["test/consensus/gossip/codeExchange.test.ts"],
   },
 ];

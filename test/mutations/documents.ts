@@ -2,9 +2,9 @@
 import type { MutationSpec } from "./runner.ts";
 
 const SCENARIOS = { tag: "documents", tests: ["test/sim/scenarios/network/documents.test.ts"] };
-const HOLDER = { ...SCENARIOS, file: "consensus/replica/documents/documentStorageManager.ts" };
-const FETCHER = { ...SCENARIOS, file: "consensus/replica/documents/fetcher.ts" };
-const EXCHANGE = { ...SCENARIOS, file: "consensus/replica/documents/exchange.ts" };
+const HOLDER = { ...SCENARIOS, file: "consensus/documents/documentStorageManager.ts" };
+const FETCHER = { ...SCENARIOS, file: "consensus/documents/fetcher.ts" };
+const EXCHANGE = { ...SCENARIOS, file: "consensus/documents/exchange.ts" };
 
 export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   {
@@ -107,7 +107,7 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   },
   {
     ...SCENARIOS,
-    file: "consensus/replica/peers/peerWorkLimiter.ts",
+    file: "consensus/peers/peerWorkLimiter.ts",
     name: "a large document begins with a burst",
     find: "const DOCUMENT_BURST_MS = ",
     replace: "const DOCUMENT_BURST_MS = 200 + ",
@@ -126,7 +126,7 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   },
   {
     ...SCENARIOS,
-    file: "consensus/replica/documents/uploadRetention.ts",
+    file: "consensus/documents/uploadRetention.ts",
     name: "an upload expires before its request",
     find: "!named.has(upload)",
     replace: "true",

@@ -23,7 +23,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "B15",
     name: "a flood's backlog puts the others' transactions into one block",
-    file: "consensus/replica/blocks/blockProducer.ts",
+    file: "consensus/production/blockProducer.ts",
     find: "mempool.shares.countUnthrottled()",
     replace: "mempool.pendingCount",
     tests: ["test/sim/scenarios/guarantees/floods.test.ts"],
@@ -71,7 +71,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "B14",
     name: "a node stores a block from the far future",
-    file: "consensus/replica/blocks/uncommittedBlockQuota.ts",
+    file: "consensus/sync/stream/uncommittedBlockQuota.ts",
     find: "if (isTimely && ",
     replace: "if (",
     tests: ["test/sim/scenarios/guarantees/farFuture.test.ts"],
@@ -79,7 +79,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "B14",
     name: "a start executes stored blocks from the far future",
-    file: "consensus/replica/blocks/blockAdmission.ts",
+    file: "consensus/sync/stream/blockAdmission.ts",
     find: "ledger.add(block, isTimestampFarAhead)",
     replace: "ledger.add(block)",
     tests: ["test/sim/scenarios/guarantees/farFuture.test.ts"],
@@ -95,7 +95,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "B14",
     name: "an exception in a transaction makes its leader try it for ever",
-    file: "consensus/replica/blocks/nextTransaction.ts",
+    file: "consensus/mempool/nextTransaction.ts",
     find: "mempool.markExpiring(entry);",
     replace: "if (code !== undefined) mempool.markExpiring(entry);",
     tests: ["test/consensus/replica/exceptions.test.ts"],
@@ -191,18 +191,18 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "B14",
     name: "a node keeps any number of uncertified blocks",
-    file: "consensus/replica/blocks/uncommittedBlockQuota.ts",
+    file: "consensus/sync/stream/uncommittedBlockQuota.ts",
     find: "return count >= UNCERTIFIED_BLOCKS_MAX || ",
     replace: "return ",
-    tests: ["test/consensus/replica/blocks/blockAdmission.test.ts"],
+    tests: ["test/consensus/sync/stream/blockAdmission.test.ts"],
   },
   {
     tag: "B14",
     name: "a node keeps uncertified blocks of any size",
-    file: "consensus/replica/blocks/uncommittedBlockQuota.ts",
+    file: "consensus/sync/stream/uncommittedBlockQuota.ts",
     find: " || bytes >= UNCERTIFIED_BYTES_MAX;",
     replace: ";",
-    tests: ["test/consensus/replica/blocks/blockAdmission.test.ts"],
+    tests: ["test/consensus/sync/stream/blockAdmission.test.ts"],
   },
   {
     tag: "B14",
@@ -210,15 +210,15 @@ export const GUARANTEES: readonly MutationSpec[] = [
     file: "chain/ledger.ts",
     find: "if (isSurplus(orphan, node)) continue;",
     replace: "",
-    tests: ["test/consensus/replica/blocks/blockAdmission.test.ts"],
+    tests: ["test/consensus/sync/stream/blockAdmission.test.ts"],
   },
   {
     tag: "B14",
     name: "the quota keeps out the ancestors of a certified block",
-    file: "consensus/replica/blocks/uncommittedBlockQuota.ts",
+    file: "consensus/sync/stream/uncommittedBlockQuota.ts",
     find: "core.ledger.findMissingAncestor(id) === block.id",
     replace: "id === block.id",
-    tests: ["test/consensus/replica/blocks/blockAdmission.test.ts"],
+    tests: ["test/consensus/sync/stream/blockAdmission.test.ts"],
   },
   {
     tag: "fairness",
@@ -247,7 +247,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "E3",
     name: "a view that a Byzantine producer has raised under Raft keeps a producer from voting under BFT",
-    file: "consensus/engineChange.ts",
+    file: "consensus/engines/engineChange.ts",
     find: "const ENTRY_VIEWS_MAX = 5;",
     replace: "const ENTRY_VIEWS_MAX = Infinity;",
     tests: ["test/sim/scenarios/changes/newcomers.test.ts"],
@@ -263,7 +263,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "fairness",
     name: "a follower's reminders take only its routes",
-    file: "consensus/replica/requests/transactionRebroadcast.ts",
+    file: "consensus/mempool/transactionRebroadcast.ts",
     find: "[...producers, ...this.#sync.getConnections().keys()]",
     replace: "producers",
     tests: ["test/sim/scenarios/engines/fairness.test.ts"],
@@ -271,7 +271,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "fairness",
     name: "a follower never reminds the neighbour that sent it a transaction",
-    file: "consensus/replica/requests/transactionRebroadcast.ts",
+    file: "consensus/mempool/transactionRebroadcast.ts",
     find: "if (all.delete(source))",
     replace: "if (all.delete(source) && bytes < 0)",
     tests: ["test/sim/scenarios/guarantees/inclusion.test.ts"],
@@ -287,7 +287,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "J2",
     name: "a snapshot that never comes keeps a node from fetching blocks",
-    file: "consensus/replica/catchUp/catchUp.ts",
+    file: "consensus/sync/catchUp/catchUp.ts",
     find: " && !this.joining.isStuck))",
     replace: "))",
     tests: ["test/sim/scenarios/sync/falseNeighbours.test.ts"],
@@ -295,7 +295,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "J3",
     name: "a node that joins by a snapshot asks nobody to prove a chain",
-    file: "consensus/replica/catchUp/catchUp.ts",
+    file: "consensus/sync/catchUp/catchUp.ts",
     find: "(this.#chains.isFresh || this.joining.isActive)",
     replace: "this.#chains.isFresh",
     tests: ["test/sim/scenarios/sync/joining.test.ts"],
@@ -319,10 +319,10 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "B13",
     name: "a notice counts beside its signer's own link",
-    file: "consensus/replica/peers/commonTime.ts",
+    file: "consensus/protocol/commonTime.ts",
     find: "< known.linkAt + CLOCK_SAMPLE_WINDOW_MS)",
     replace: "< known.linkAt)",
-    tests: ["test/consensus/replica/peers/commonTime.test.ts"],
+    tests: ["test/consensus/protocol/commonTime.test.ts"],
   },
   {
     tag: "fairness",
@@ -335,7 +335,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "J3",
     name: "a claim to be ahead makes a fresh node drop blocks at any time",
-    file: "consensus/replica/catchUp/syncTarget.ts",
+    file: "consensus/sync/catchUp/syncTarget.ts",
     find: "return this.isFresh && this.isJustLinked;",
     replace: "return this.isFresh;",
     tests: ["test/sim/scenarios/guarantees/neighbours.test.ts"],
@@ -367,15 +367,15 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "fairness",
     name: "each message of a backlog counts as a fault",
-    file: "consensus/replica/peers/peerScore.ts",
+    file: "consensus/peers/peerScore.ts",
     find: "now < countedAt + FLOOD_FAULT_INTERVAL_MS",
     replace: "now < countedAt - FLOOD_FAULT_INTERVAL_MS",
-    tests: ["test/consensus/replica/peers/peerScore.test.ts"],
+    tests: ["test/consensus/peers/peerScore.test.ts"],
   },
   {
     tag: "fairness",
     name: "a reminder carries bytes instead of ids",
-    file: "consensus/replica/requests/transactionRebroadcast.ts",
+    file: "consensus/mempool/transactionRebroadcast.ts",
     find: "rules >= REMINDER_RULES",
     replace: "rules < 0",
     tests: ["test/sim/scenarios/guarantees/slowLinks.test.ts"],
@@ -383,7 +383,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "storage",
     name: "a leader whose disk is stuck fills its window",
-    file: "consensus/replica/blocks/blockProducer.ts",
+    file: "consensus/production/blockProducer.ts",
     find: "effects.isDiskStuck &&",
     replace: "false &&",
     tests: ["test/sim/scenarios/guarantees/resources.test.ts"],

@@ -10,7 +10,7 @@ export const HISTORY: readonly MutationSpec[] = [
   {
     tag,
     name: "a page may end with any block",
-    file: "consensus/replica/catchUp/backfill.ts",
+    file: "consensus/sync/catchUp/backfill.ts",
     find: " || sha256Hex(last.value.headerBytes) !== wanted.id",
     replace: "",
     tests: SCENARIOS,
@@ -18,7 +18,7 @@ export const HISTORY: readonly MutationSpec[] = [
   {
     tag,
     name: "a peer's page may lack receipts",
-    file: "consensus/replica/catchUp/backfill.ts",
+    file: "consensus/sync/catchUp/backfill.ts",
     find: "receipts === undefined",
     replace: "false",
     tests: SCENARIOS,
@@ -26,7 +26,7 @@ export const HISTORY: readonly MutationSpec[] = [
   {
     tag,
     name: "a peer's page may have spoiled copies",
-    file: "consensus/replica/catchUp/backfill.ts",
+    file: "consensus/sync/catchUp/backfill.ts",
     find: "!start.verify(toBlockSignatureClaim(start.genesis.chainId, step.value))",
     replace: "false",
     tests: SCENARIOS,
@@ -34,7 +34,7 @@ export const HISTORY: readonly MutationSpec[] = [
   {
     tag,
     name: "a neighbour that wastes its turn is asked first again",
-    file: "consensus/replica/catchUp/backfill.ts",
+    file: "consensus/sync/catchUp/backfill.ts",
     find: "WASTED_WEIGHT * Math.max(WASTED_MIN_MS, tookMs)",
     replace: "-1e6",
     tests: SCENARIOS,

@@ -4,7 +4,7 @@ import type { MutationSpec } from "./runner.ts";
 const FOLDER = "src/runtime/isolation";
 const BORDER = ["test/runtime/isolation/hostFunctions.test.ts"];
 const EXECUTION = ["test/chain/execution/execution.test.ts"];
-const SUBMISSIONS = ["test/consensus/replica/requests/transactionIntake.test.ts"];
+const SUBMISSIONS = ["test/consensus/mempool/transactionIntake.test.ts"];
 
 export const ISOLATION: readonly MutationSpec[] = [
   {
@@ -50,7 +50,7 @@ export const ISOLATION: readonly MutationSpec[] = [
   {
     tag: "isolation",
     name: "a node takes more transactions than isolated code can execute",
-    file: "consensus/replica/requests/transactionIntake.ts",
+    file: "consensus/mempool/transactionIntake.ts",
     find: "if (retryAfterMs > 0)",
     replace: "if (retryAfterMs < 0)",
     tests: SUBMISSIONS,

@@ -1,9 +1,9 @@
 /** Faults by which a node that is not admitted gets a link, or an admitted node gets none (docs/design/network.md). */
 import type { MutationSpec } from "./runner.ts";
 
-const GATE = "consensus/replica/membership/memberAdmission.ts";
-const MEMBERS = "consensus/replica/membership/membership.ts";
-const LATER = "consensus/replica/membership/producerChangeTree.ts";
+const GATE = "consensus/membership/memberAdmission.ts";
+const MEMBERS = "consensus/membership/membership.ts";
+const LATER = "consensus/membership/producerChangeTree.ts";
 const tag = "private";
 const tests = ["test/sim/scenarios/network/privateChains.test.ts"];
 const DRAWN = ["test/sim/scenarios/network/followerDecisions.test.ts"];

@@ -5,9 +5,9 @@ const IN_CHAIN = {
   file: "chain/producers/producerChange.ts",
   tests: ["test/chain/producers/producerChangeExecution.test.ts"],
 };
-const tests = ["test/consensus/replica/gossip/openProposals.test.ts"];
-const ON_BOARD = { tag: "change", file: "consensus/replica/gossip/storedProposals.ts", tests };
-const GOSSIP = "consensus/replica/gossip";
+const tests = ["test/consensus/gossip/openProposals.test.ts"];
+const ON_BOARD = { tag: "change", file: "consensus/gossip/storedProposals.ts", tests };
+const GOSSIP = "consensus/gossip";
 /** The oracles of the simulator must find these faults. Runs have gossip only if their producers change. */
 const SWEPT = { tag: "gossip", changes: "on" } as const;
 const SCENARIOS = { tag: "gossip", tests: ["test/sim/scenarios/network/gossip.test.ts"] };

@@ -27,7 +27,7 @@ const PURPOSE_BY_PATH: readonly (readonly [RegExp, Purpose])[] = [
   [/\/src\/http\/|\/node_modules\/(@fastify|fastify|find-my-way|zod|pino|prom-client)|^node:_http/, "http"],
   [/\/net\/link\/|\/node_modules\//, "link"],
   [/\/net\/|\/consensus\//, "consensus"],
-  [/\/chain\/|\/src\/(kv|application)\//, "chain"],
+  [/\/chain\/|\/src\/(kv|application|runtime)\//, "chain"],
   [/\/src\//, "node"],
 ];
 

@@ -14,8 +14,8 @@ import { encodeFrontier } from "../../chain/history/merkle.ts";
 import { makeInitialSetsHistory, type ProducerLookup, type SetsFrom } from "../../chain/producers/producerSets.ts";
 import { computeSigningDigest } from "../../chain/block/signing.ts";
 import { computeTransactionId } from "../../chain/block/transaction.ts";
-import type { EngineEra } from "../../consensus/engineChange.ts";
-import { createEngineAdapter } from "../../consensus/engineAdapters.ts";
+import type { EngineEra } from "../../consensus/engines/engineChange.ts";
+import { createEngineAdapter } from "../../consensus/engines/engineAdapters.ts";
 import { fromTrustedHex } from "../../base/bytes.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { type GenesisFile, toGenesis } from "../../src/directory/genesisFile.ts";
@@ -26,7 +26,7 @@ import { DerivedStore } from "../../src/storage/derived/derivedStore.ts";
 import { computeGenesisFrontier } from "../../src/storage/chain/storedBlocks.ts";
 import { toStoredBlock, toStoredProducerSets } from "../../chain/storedRecords.ts";
 import { restoreState } from "../../consensus/replica/restoreState.ts";
-import { StateFlusher } from "../../consensus/replica/blocks/stateFlusher.ts";
+import { StateFlusher } from "../../consensus/replica/stateFlusher.ts";
 import { type OfflineConsensusSigner, createConsensusSigner } from "./offlineConsensusSigner.ts";
 
 export interface ChainFillerOptions {

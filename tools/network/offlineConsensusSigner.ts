@@ -12,7 +12,7 @@ import {
 import type { Genesis } from "../../chain/genesis.ts";
 import type { BlockTemplate } from "../../chain/blockBuilder.ts";
 import { encodeQuorumCertificate, encodeHandoffJustification } from "../../consensus/bft/certificates.ts";
-import { hashVote } from "../../consensus/bft/messages.ts";
+import { hashVote } from "../../consensus/messages/bft.ts";
 import { bftRecordMessage } from "../../consensus/bft/bftVoteRecord.ts";
 import { getViewLeader, getQuorumSize } from "../../consensus/bft/safetyRules.ts";
 import { certificateMessage } from "../../consensus/certificate.ts";

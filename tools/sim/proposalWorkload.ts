@@ -14,15 +14,15 @@ import {
 } from "../../chain/producers/producerChange.ts";
 import { getProducerSetVersions } from "../../chain/producers/producerSets.ts";
 import { EXPIRY_RULES, TERMS_RULES } from "../../chain/versions.ts";
-import type { SignedProposal } from "../../consensus/replica/gossip/messages.ts";
-import { PROPOSALS_PER_PRODUCER } from "../../consensus/replica/gossip/storedProposals.ts";
+import type { SignedProposal } from "../../consensus/gossip/messages.ts";
+import { PROPOSALS_PER_PRODUCER } from "../../consensus/gossip/storedProposals.ts";
 import {
   computeProposalId,
   createSignedProposal,
   type Signer,
   withApprovals,
   withWithdrawal,
-} from "../../consensus/replica/gossip/signedProposal.ts";
+} from "../../consensus/gossip/signedProposal.ts";
 import { ProposalFlood } from "./byzantine/proposalFlood.ts";
 import { GossipOracle, describeMissingGossip, getProducerSetTag } from "./oracles/gossip.ts";
 import type { Coroutine, Simulation } from "./simulation.ts";

@@ -8,10 +8,10 @@ import { UNVERIFIED_PATH_TTL } from "../../../net/transport/constants.ts";
 import { decodeEnvelope, findEnvelopeEnd, hasSource } from "../../../net/transport/envelope.ts";
 import type { Lane } from "../../../net/types.ts";
 import { isReadIndexReply } from "../../messages.ts";
-import { BACKLOG_BYTES, LINK_BACKLOG_BYTES } from "../constants.ts";
-import { findFrameFeature } from "../gossip/messages.ts";
+import { BACKLOG_BYTES, LINK_BACKLOG_BYTES } from "../../protocol/constants.ts";
+import { findFrameFeature } from "../../gossip/messages.ts";
 import type { ReplicaParts } from "../replicaComponents.ts";
-import { type Flow, FLOWS, isFlowQueued } from "../peers/peerWorkLimiter.ts";
+import { type Flow, FLOWS, isFlowQueued } from "../../peers/peerWorkLimiter.ts";
 
 /** Memory overhead of a queued frame, in addition to its bytes. */
 const FRAME_OVERHEAD_BYTES = 256;

@@ -10,7 +10,7 @@ import type { Block } from "../../../chain/block/block.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import type { Delivery } from "../../../net/transport/types.ts";
 import type { EvidenceError } from "../../bft/evidence.ts";
-import type { SignedVote } from "../../bft/messages.ts";
+import type { SignedVote } from "../../messages/bft.ts";
 import { type CertificateError, listCertificateSignatures } from "../../certificate.ts";
 import {
   type ConsensusMessage,
@@ -20,7 +20,7 @@ import {
   type SyncMessage,
 } from "../../messages.ts";
 import { listSnapshotRootSignatures } from "../../snapshotProof.ts";
-import { decodeOffer, PIECE_INDEX } from "../../sync/bulk/snapshotMessages.ts";
+import { decodeOffer, PIECE_INDEX } from "../../sync/snapshotMessages.ts";
 import type { MessageKind } from "./messageAccessTable.ts";
 import {
   listForwardedSignatures,
@@ -28,7 +28,7 @@ import {
   type VerifiedTransactions,
   type VoteDigestCache,
 } from "./signatureClaims.ts";
-import type { FaultClass } from "../peers/faults.ts";
+import type { FaultClass } from "../../protocol/faults.ts";
 import type { ReplicaParts } from "../replicaComponents.ts";
 
 /** A valid frame, apart from the signatures in `claims`. */

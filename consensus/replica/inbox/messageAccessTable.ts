@@ -3,11 +3,11 @@
  * routes, and its cost for rate limiting. A new kind does not compile without a row. The handlers are in `handlers.ts`
  * and `gossip/gossip.ts`.
  */
-import type { NoticeKind } from "../../livenessNotice.ts";
+import type { NoticeKind } from "../../peers/livenessNotice.ts";
 import type { EngineStatus } from "../../engine.ts";
 import type { Payload, SignedContentKind, SyncMessage } from "../../messages.ts";
 import { PROOF_STEPS_MAX } from "../../sync/catchUpProof.ts";
-import type { GossipMessage } from "../gossip/messages.ts";
+import type { GossipMessage } from "../../gossip/messages.ts";
 
 export type MessageKind =
   | SyncMessage["kind"]

@@ -13,9 +13,9 @@ import {
   listTransactionSignatures,
 } from "../../../chain/producers/transactionSignatures.ts";
 import { listBlockSignatures } from "../../../chain/blockValidity.ts";
-import { type SignedVote, hashVote } from "../../bft/messages.ts";
+import { type SignedVote, hashVote } from "../../messages/bft.ts";
 import type { Mempool } from "../../mempool/mempool.ts";
-import type { RangeResponse } from "../../sync/bulk/blockRange.ts";
+import type { RangeResponse } from "../../sync/blockRange.ts";
 
 /**
  * Lists the signatures to verify in a block that no certificate proves yet.

@@ -4,7 +4,7 @@
  */
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { shiftWhile } from "../../../base/shiftWhile.ts";
-import { SIGNATURE_BATCH_SIZE, SIGNATURE_CHECKS_MAX } from "../constants.ts";
+import { SIGNATURE_BATCH_SIZE, SIGNATURE_CHECKS_MAX } from "../../protocol/constants.ts";
 
 /** A message, and the state of the signatures (claims) in it. */
 interface PendingMessage<T> {

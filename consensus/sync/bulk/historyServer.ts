@@ -9,8 +9,8 @@ import {
 } from "../../../chain/history/historyPage.ts";
 import type { HistoryTree } from "../../../chain/history/historyTree.ts";
 import { HISTORY_CHUNKS_PER_STEP, type SyncLimits } from "../constants.ts";
-import { HISTORY_PIECE_BYTES, type HistoryPiece, type HistoryRequest } from "./historyMessages.ts";
-import type { BlockParts } from "./blockRange.ts";
+import { HISTORY_PIECE_BYTES, type HistoryPiece, type HistoryRequest } from "../historyMessages.ts";
+import type { BlockParts } from "../blockRange.ts";
 
 export interface PageSource {
   /** Reads an irreversible block; undefined if it is missing or damaged. */

@@ -4,7 +4,7 @@ import { type PrunedIdsSummary, type FindChunkRoot, HistoryTree } from "../../..
 import type { BestChain } from "../bestChain.ts";
 import type { ServeResult } from "./bulkServer.ts";
 import { HISTORY_CHUNKS_PER_STEP, type SyncLimits } from "../constants.ts";
-import type { BlockParts, RangeProof, RangeRequest } from "./blockRange.ts";
+import type { BlockParts, RangeProof, RangeRequest } from "../blockRange.ts";
 
 /** Reads irreversible blocks for ranges, synchronously. */
 export interface RangeLog {

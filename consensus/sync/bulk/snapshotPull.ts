@@ -17,7 +17,7 @@ import {
   PIECE_TIMEOUT_MAX_MS,
   PIECE_TIMEOUT_MS,
 } from "../constants.ts";
-import { PIECE_INDEX, type SnapshotOffer, type SnapshotPiece, type SnapshotRequest } from "./snapshotMessages.ts";
+import { PIECE_INDEX, type SnapshotOffer, type SnapshotPiece, type SnapshotRequest } from "../snapshotMessages.ts";
 import { DownloadSources } from "./downloadSources.ts";
 
 export interface SnapshotPullHost {

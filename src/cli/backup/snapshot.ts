@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { Readable } from "node:stream";
 import { decodeBlock } from "../../../chain/block/block.ts";
-import { snapshotOfferMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
+import { snapshotOfferMessage } from "../../../consensus/sync/snapshotMessages.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { disableImageCache } from "../../runtime/isolation/loadMachine.ts";
 import type { Packed } from "../../runtime/loading/packedFile.ts";

@@ -1,6 +1,6 @@
 /** Formats a producer's vote record (its persistent consensus state) as text. */
 import type { BlockRef } from "../../../chain/block/header.ts";
-import type { EngineRecord } from "../../../consensus/engineChange.ts";
+import type { EngineRecord } from "../../../consensus/engines/engineChange.ts";
 import type { VoteRecord } from "../../inspect/chainDirectory.ts";
 import type { VoteRecordJson } from "../../inspect/source/voteRecordJson.ts";
 import { toPrintable, shortenId } from "../../system/displayText.ts";

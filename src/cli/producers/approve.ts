@@ -13,13 +13,13 @@ import {
 import { addApproval, readProposal, requireSafeToOverwrite, writeProposal } from "../../governance/proposalFile.ts";
 import { findProposal, isProposalId, publishProposal } from "../../governance/publishedProposals.ts";
 import { requireGovernanceKeys, signWithAsyncSigner, resolveSigners } from "../../governance/signer.ts";
-import { getGovernanceKey } from "../../../consensus/replica/gossip/storedProposals.ts";
+import { getGovernanceKey } from "../../../consensus/gossip/storedProposals.ts";
 import {
   listActiveApprovals,
   isLive,
   withApprovals,
   withWithdrawal,
-} from "../../../consensus/replica/gossip/signedProposal.ts";
+} from "../../../consensus/gossip/signedProposal.ts";
 import { shortenId } from "../../system/displayText.ts";
 import { type ClientFlags, createCliClient, type WithClientFlags } from "../client.ts";
 import { printBeforeConfirm } from "../confirm.ts";

@@ -1,5 +1,5 @@
 /** `cairn producers confirm-lost-record DIR`: lets a producer vote again after the loss of its vote record. */
-import type { LossRefusal } from "../../../consensus/record/lostVoteRecord.ts";
+import type { LossRefusal } from "../../../consensus/engines/lostVoteRecord.ts";
 import { DECISION_LOGS } from "../../directory/nodeDirectory.ts";
 import { replaceLostVoteRecord } from "../../recovery/lostVoteRecord.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";

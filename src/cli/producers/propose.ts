@@ -42,13 +42,13 @@ import {
   signWithAsyncSigner,
   resolveSigners,
 } from "../../governance/signer.ts";
-import { getGovernanceKey } from "../../../consensus/replica/gossip/storedProposals.ts";
+import { getGovernanceKey } from "../../../consensus/gossip/storedProposals.ts";
 import {
   listActiveApprovals,
   LIFETIME_MAX_MS,
   createSignedProposal,
   withApprovals,
-} from "../../../consensus/replica/gossip/signedProposal.ts";
+} from "../../../consensus/gossip/signedProposal.ts";
 import { Failure } from "../../system/failure.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import type { WithClientFlags } from "../client.ts";

@@ -28,8 +28,12 @@ import {
 } from "../../../chain/producers/producerSets.ts";
 import { type StoredSets, toStoredProducerSets } from "../../../chain/storedRecords.ts";
 import { listBlockSignatures, findRuleViolation } from "../../../chain/blockValidity.ts";
-import { findEngineAboveHeight } from "../../../consensus/engineChange.ts";
-import { type EngineAdapter, createEngineAdapter, getGenesisEngineEra } from "../../../consensus/engineAdapters.ts";
+import { findEngineAboveHeight } from "../../../consensus/engines/engineChange.ts";
+import {
+  type EngineAdapter,
+  createEngineAdapter,
+  getGenesisEngineEra,
+} from "../../../consensus/engines/engineAdapters.ts";
 import {
   type Check,
   type VerifiedCounts,

@@ -25,7 +25,7 @@ import type { HaltReason } from "../../../consensus/reasonCodes.ts";
 import type { CodeFacts, MissingCode } from "./codeProblems.ts";
 import { CodePreloader } from "./codePreloader.ts";
 import { ReferencedCodeHashes } from "./referencedCodeHashes.ts";
-import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
+import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/gossip/codeExchange.ts";
 
 /** Maximum number of installed code hashes that a health report lists. */
 export const REPORTED_CODES_MAX = 8;

@@ -8,7 +8,7 @@ import { DerivedStore } from "../../storage/derived/derivedStore.ts";
 import { describeWriteFault } from "../../storage/errors.ts";
 import type { JournalFault } from "../../storage/chain/journalReplay.ts";
 import { type CommitReport, StorageError, type WriterEvents } from "../../storage/types.ts";
-import { Pruning, type PruningHost } from "../../../consensus/replica/blocks/pruning.ts";
+import { Pruning, type PruningHost } from "../../../consensus/replica/pruning.ts";
 import { Archive } from "../../storage/archive.ts";
 
 export interface DiskEvents {

@@ -4,7 +4,7 @@ import { utf8 } from "../../../base/bytes.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { countFileParts } from "../../../chain/documents/fileChunks.ts";
 import { type DocumentRecord, isDocumentId, PART_BYTES } from "../../../chain/documents/records.ts";
-import type { DocumentsView, HolderReport } from "../../../consensus/replica/documents/types.ts";
+import type { DocumentsView, HolderReport } from "../../../consensus/documents/types.ts";
 import type {
   documentBackupRoute,
   DocumentStatus,

@@ -9,7 +9,7 @@ import {
   EMPTY_HOLDER_REPORT,
   type FileState,
   type HolderReport,
-} from "../../../consensus/replica/documents/types.ts";
+} from "../../../consensus/documents/types.ts";
 import type { NodeStatus } from "../../api/node.ts";
 import { readDocumentState } from "../../application/documents/documentState.ts";
 import { DocumentStore } from "../../storage/documents/documentStore.ts";

@@ -1,12 +1,8 @@
 /** Lists, discards and expires the uploads of a node's store, by the rules of `uploadRetention.ts`. */
 import { setImmediate } from "node:timers/promises";
 import { isDocumentId, type PendingOperation } from "../../../chain/documents/records.ts";
-import type { DocumentsView } from "../../../consensus/replica/documents/types.ts";
-import {
-  findExpiredUploads,
-  findPendingOperations,
-  isAttached,
-} from "../../../consensus/replica/documents/uploadRetention.ts";
+import type { DocumentsView } from "../../../consensus/documents/types.ts";
+import { findExpiredUploads, findPendingOperations, isAttached } from "../../../consensus/documents/uploadRetention.ts";
 import type { listUploadsRoute } from "../../api/documents/routes.ts";
 import type { RouteAnswer } from "../../api/route.ts";
 import type { DocumentStore } from "../../storage/documents/documentStore.ts";

@@ -3,7 +3,7 @@
  * it cannot tell an idle chain from stuck peers. But stuck peers still relay the reports of producers.
  */
 import type { PeerKey } from "../../../base/key.ts";
-import { type KnownReport, computeReportedHeight } from "../../../consensus/replica/gossip/healthReports.ts";
+import { type KnownReport, computeReportedHeight } from "../../../consensus/gossip/healthReports.ts";
 
 /**
  * Problems that mean a peer may lack the newest blocks. Excludes `NO_NEWS`, which peers in a cycle would echo for ever.

@@ -2,8 +2,8 @@
 import { ok, type Result } from "../../../base/result.ts";
 import { summarizeDifference } from "../../../chain/producers/producerDifference.ts";
 import type { ReplicaDriver } from "../../../consensus/replica/driver.ts";
-import type { ProposalBoard } from "../../../consensus/replica/gossip/storedProposals.ts";
-import { isLive } from "../../../consensus/replica/gossip/signedProposal.ts";
+import type { ProposalBoard } from "../../../consensus/gossip/storedProposals.ts";
+import { isLive } from "../../../consensus/gossip/signedProposal.ts";
 import type { Replica } from "../../../consensus/replica/replica.ts";
 import type { ProposalSummary, ProposalView, SignedProposal } from "../../api/proposals.ts";
 import type { Clock } from "../../system/clock.ts";

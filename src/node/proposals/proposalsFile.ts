@@ -1,7 +1,7 @@
 /** The file in which a node stores its proposals. */
 import { join } from "node:path";
 import { z } from "zod";
-import type { ProposalBoard } from "../../../consensus/replica/gossip/storedProposals.ts";
+import type { ProposalBoard } from "../../../consensus/gossip/storedProposals.ts";
 import { differenceSchema, endSchema, namedKeySchema, signedProposalSchema } from "../../api/proposals.ts";
 import { count, hex } from "../../api/schemas.ts";
 import { NotKeptError } from "../../directory/operatorBlocklist.ts";

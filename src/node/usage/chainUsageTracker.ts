@@ -6,7 +6,7 @@ import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import type { OwnReport } from "../../../consensus/replica/gossip/healthReports.ts";
+import type { OwnReport } from "../../../consensus/gossip/healthReports.ts";
 import type { Replica } from "../../../consensus/replica/replica.ts";
 import type { Usage } from "../../api/node.ts";
 import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";

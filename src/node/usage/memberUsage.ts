@@ -5,8 +5,8 @@
  */
 import { addCount } from "../../../base/counts.ts";
 import { ANONYMOUS_PAYER } from "../../../consensus/mempool/fairScheduler.ts";
-import { type NodeReport, REPORTED_PAYER_LIMITS } from "../../../consensus/replica/gossip/messages.ts";
-import { REPORTED_USE_FACTOR } from "../../../consensus/replica/gossip/healthReports.ts";
+import { type NodeReport, REPORTED_PAYER_LIMITS } from "../../../consensus/gossip/messages.ts";
+import { REPORTED_USE_FACTOR } from "../../../consensus/gossip/healthReports.ts";
 import { listTopConsumers, UNKNOWN_PAYER } from "./usageWindow.ts";
 
 type ReportedPayers = NonNullable<NodeReport["included"]>["payers"];

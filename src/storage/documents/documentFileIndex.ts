@@ -8,7 +8,7 @@ import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import type { DocumentState } from "../../../chain/documents/records.ts";
-import type { FileState, StoredFile } from "../../../consensus/replica/documents/types.ts";
+import type { FileState, StoredFile } from "../../../consensus/documents/types.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { checkpointWhenDue, type Connection, openReader, openWriter } from "../connection.ts";
 import type { DocumentFile } from "./encryptedFileStore.ts";

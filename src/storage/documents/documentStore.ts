@@ -12,7 +12,7 @@ import {
   FILE_OVERHEAD_BYTES,
   type FileState,
   type StoredFile,
-} from "../../../consensus/replica/documents/types.ts";
+} from "../../../consensus/documents/types.ts";
 import { DocumentFileIndex } from "./documentFileIndex.ts";
 import { listPendingFiles, type PendingFiles } from "./pendingFiles.ts";
 import { DocumentRefusal } from "./folder.ts";

@@ -8,7 +8,7 @@ import {
   createSignedProposal,
   decodeProposedChange,
   withWithdrawal,
-} from "../../../consensus/replica/gossip/signedProposal.ts";
+} from "../../../consensus/gossip/signedProposal.ts";
 import { EXIT } from "../../../src/cli/error.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { LightClient } from "../../../src/client/light/index.ts";

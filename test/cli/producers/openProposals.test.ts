@@ -10,7 +10,7 @@ import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { createNetwork } from "../../../src/directory/testnetDirectories.ts";
 import { readProposal } from "../../../src/governance/proposalFile.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
-import { computeProposalId, createSignedProposal } from "../../../consensus/replica/gossip/signedProposal.ts";
+import { computeProposalId, createSignedProposal } from "../../../consensus/gossip/signedProposal.ts";
 import { writeAtomically } from "../../../src/system/atomicFile.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { toBlockRef } from "../../../chain/block/header.ts";
-import { buildVoteRecordForNewEngine } from "../../../consensus/engineChange.ts";
+import { buildVoteRecordForNewEngine } from "../../../consensus/engines/engineChange.ts";
 import { checkEvidence, LightClient } from "../../../src/client/light/index.ts";
 import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
 import { parseBlockJson } from "../../../src/inspect/exportChain.ts";

@@ -6,7 +6,7 @@ import { headerMessage } from "../../../chain/block/header.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
-import { ackMessage } from "../../../consensus/leading/messages.ts";
+import { ackMessage } from "../../../consensus/messages/leading.ts";
 import { makeProducersProof } from "../../../consensus/proofs/producerChangeProof.ts";
 import { makeHeadProof } from "../../../consensus/proofs/proofs.ts";
 import { LightNode } from "../../../src/client/light/proofFetcher.ts";

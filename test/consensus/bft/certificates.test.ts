@@ -15,7 +15,7 @@ import {
   encodeTimeoutJustification,
 } from "../../../consensus/bft/certificates.ts";
 import { createStaticProducerLookup, makeSingleSet } from "../../../chain/producers/producerSets.ts";
-import { QC_MAX_BYTES, hashViewChange, hashVote } from "../../../consensus/bft/messages.ts";
+import { QC_MAX_BYTES, hashViewChange, hashVote } from "../../../consensus/messages/bft.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { CHAIN_ID, fakeSignature, KEYS, naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";

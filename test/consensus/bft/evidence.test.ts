@@ -14,7 +14,7 @@ import {
   encodeVoteEvidence,
   type SignedHeader,
 } from "../../../consensus/bft/evidence.ts";
-import { type SignedVote, hashViewChange, hashVote } from "../../../consensus/bft/messages.ts";
+import { type SignedVote, hashViewChange, hashVote } from "../../../consensus/messages/bft.ts";
 import { fromTrustedHex, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { FakeSignatures } from "../../../tools/sim/world/fakeSignatures.ts";

@@ -6,7 +6,7 @@ import {
   createBftRecord,
   isVoteUnrecorded,
 } from "../../../consensus/bft/bftVoteRecord.ts";
-import { decodeVoteRecord, buildVoteRecordForNewEngine } from "../../../consensus/engineChange.ts";
+import { decodeVoteRecord, buildVoteRecordForNewEngine } from "../../../consensus/engines/engineChange.ts";
 
 const root = { view: 9, height: 40, id: "aa".repeat(32) };
 

@@ -5,7 +5,7 @@ import type { BlockRef } from "../../../chain/block/header.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import { makeJointSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { Incarnations } from "../../../consensus/vsr/incarnations.ts";
-import type { Incarnation, RecoveryResponse } from "../../../consensus/vsr/messages.ts";
+import type { Incarnation, RecoveryResponse } from "../../../consensus/messages/vsr.ts";
 import { Recovery, RecoveryExchange } from "../../../consensus/vsr/recovery.ts";
 import { getPrimary } from "../../../consensus/leading/headerRules.ts";
 import { StartViewChanges, DoViewChanges } from "../../../consensus/vsr/viewChange.ts";

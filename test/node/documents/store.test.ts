@@ -2,7 +2,7 @@ import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, trunca
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
-import { FILE_OVERHEAD_BYTES } from "../../../consensus/replica/documents/types.ts";
+import { FILE_OVERHEAD_BYTES } from "../../../consensus/documents/types.ts";
 import { DocumentSubsystem } from "../../../src/node/documents/documentSubsystem.ts";
 import type { DocumentStore } from "../../../src/storage/documents/documentStore.ts";
 import { apply, findCopies, hold, makeFolder, makeSample, openStore, type Sample, upload } from "./fixture.ts";

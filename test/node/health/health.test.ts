@@ -6,7 +6,7 @@ import type { ProducerState, ReplicaStatus } from "../../../consensus/replica/ty
 import { type HealthFacts, computeHealth } from "../../../src/node/health/health.ts";
 import { OVERDUE_MS, toOverdueCall } from "../../../src/node/health/overdueCall.ts";
 import { estimateChainHeight } from "../../../src/node/health/heightEstimate.ts";
-import type { KnownReport } from "../../../consensus/replica/gossip/healthReports.ts";
+import type { KnownReport } from "../../../consensus/gossip/healthReports.ts";
 
 const DAY_MS = 24 * 3_600_000;
 const NOW = 1_800_000_000_000;

@@ -3,7 +3,7 @@ import type { Violation } from "../../sim/violation.ts";
 import type { Action } from "../run/runDescription.ts";
 import { describeAction, ENGINE_TEXT, type PlaygroundRun } from "../run/playgroundRun.ts";
 import { type BlockView, formatList, NetworkState, type NodeView } from "../run/runView.ts";
-import { LOG_MESSAGES } from "../../../consensus/replica/logMessages.ts";
+import { LOG_MESSAGES } from "../../../consensus/protocol/logMessages.ts";
 
 export interface Sentence {
   readonly text: string;

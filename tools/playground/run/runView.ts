@@ -4,7 +4,7 @@ import { compareBlockRefs } from "../../../chain/block/header.ts";
 import { listConfigurations } from "../../../chain/producers/producerSets.ts";
 import { ENGINE_RULES } from "../../../chain/versions.ts";
 import type { EngineStatus } from "../../../consensus/engine.ts";
-import { decodeVoteRecord } from "../../../consensus/engineChange.ts";
+import { decodeVoteRecord } from "../../../consensus/engines/engineChange.ts";
 import type { Lane } from "../../../net/types.ts";
 import { isPeriodicMessage, formatMessageLabel, formatProcessName } from "../../sim/pictures/sequenceDiagram.ts";
 import { START_TIME_MS } from "../../sim/world/clocks.ts";

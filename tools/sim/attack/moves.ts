@@ -1,5 +1,5 @@
 /** Lists all attack moves by name, and defines the moves that use consensus messages, duplicate nodes or links. */
-import type { Summary } from "../../../consensus/bft/messages.ts";
+import type { Summary } from "../../../consensus/messages/bft.ts";
 import { bftRecordMessage } from "../../../consensus/bft/bftVoteRecord.ts";
 import type { Attacker, AttackMove } from "./attacker.ts";
 import { BLOCK_MOVES } from "./blockMoves.ts";

@@ -8,7 +8,7 @@ import {
   entryMessage,
   encodeHandoffJustification,
 } from "../../../consensus/bft/certificates.ts";
-import { type ViewChange, hashViewChange } from "../../../consensus/bft/messages.ts";
+import { type ViewChange, hashViewChange } from "../../../consensus/messages/bft.ts";
 import type { Input } from "../../../consensus/replica/types.ts";
 import { decodeFramePayload } from "../byzantine/messageBehaviours.ts";
 import type { ByzantineToolkit } from "../byzantine/toolkit.ts";

@@ -16,7 +16,7 @@ import {
   encodeHandoffJustification,
   quorumCertificateMessage,
 } from "../../../consensus/bft/certificates.ts";
-import { type SignedVote, hashViewChange } from "../../../consensus/bft/messages.ts";
+import { type SignedVote, hashViewChange } from "../../../consensus/messages/bft.ts";
 import { WINDOW_BLOCKS } from "../../../consensus/constants.ts";
 import { decodePayload, decodeSyncMessage, encodeCertificatePayload } from "../../../consensus/messages.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";

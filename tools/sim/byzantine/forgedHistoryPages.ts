@@ -10,7 +10,7 @@ import {
   type PageEntry,
 } from "../../../chain/history/historyPage.ts";
 import { encodeHistoryChunk } from "../../../consensus/messages.ts";
-import type { HistoryPiece } from "../../../consensus/sync/bulk/historyMessages.ts";
+import type { HistoryPiece } from "../../../consensus/sync/historyMessages.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 
 /** Corrupts a valid history page at the entry with index `at`. */

@@ -8,7 +8,7 @@ import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import * as merkle from "../../../chain/history/merkle.ts";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { encodeBlockEvidence, encodeViewChangeEvidence, encodeVoteEvidence } from "../../../consensus/bft/evidence.ts";
-import { hashViewChange, hashVote } from "../../../consensus/bft/messages.ts";
+import { hashViewChange, hashVote } from "../../../consensus/messages/bft.ts";
 import { encodeEvidencePayload } from "../../../consensus/messages.ts";
 import type { BehaviourFactory, ByzantineToolkit, Signer } from "./toolkit.ts";
 

@@ -19,18 +19,14 @@ import {
   encodeSnapshotResponse,
 } from "../../../consensus/messages.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
-import type { RangeResponse } from "../../../consensus/sync/bulk/blockRange.ts";
-import {
-  PIECE_INDEX,
-  snapshotOfferMessage,
-  type SnapshotPiece,
-} from "../../../consensus/sync/bulk/snapshotMessages.ts";
+import type { RangeResponse } from "../../../consensus/sync/blockRange.ts";
+import { PIECE_INDEX, snapshotOfferMessage, type SnapshotPiece } from "../../../consensus/sync/snapshotMessages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../net/transport/envelope.ts";
 import { decodeRoutingMessage, encodeRouteUpdates } from "../../../net/transport/routeMessages.ts";
 import type { Lane } from "../../../net/types.ts";
 import { forgeHistoryResponse } from "./forgedHistoryPages.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
-import { findFrameFeature } from "../../../consensus/replica/gossip/messages.ts";
+import { findFrameFeature } from "../../../consensus/gossip/messages.ts";
 
 type FrameParts = readonly Uint8Array[];
 

@@ -12,9 +12,9 @@ import {
   type DocumentMessage,
   type DocumentQuery,
   hashDocumentRequest,
-} from "../../../consensus/replica/documents/messages.ts";
-import { findExpiredUploads } from "../../../consensus/replica/documents/uploadRetention.ts";
-import { encodeGossip } from "../../../consensus/replica/gossip/messages.ts";
+} from "../../../consensus/documents/messages.ts";
+import { findExpiredUploads } from "../../../consensus/documents/uploadRetention.ts";
+import { encodeGossip } from "../../../consensus/gossip/messages.ts";
 import type { Coroutine, Simulation } from "../simulation.ts";
 import { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";

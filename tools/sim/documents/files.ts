@@ -11,8 +11,8 @@ import {
   FILE_OVERHEAD_BYTES,
   type FileState,
   type StoredFile,
-} from "../../../consensus/replica/documents/types.ts";
-import type { UploadedFile } from "../../../consensus/replica/documents/uploadRetention.ts";
+} from "../../../consensus/documents/types.ts";
+import type { UploadedFile } from "../../../consensus/documents/uploadRetention.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 import { readKvDocuments } from "./state.ts";
 

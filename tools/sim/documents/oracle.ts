@@ -7,15 +7,15 @@ import {
   type DocumentQuery,
   hashDocumentRequest,
   PROBE_MARKS,
-} from "../../../consensus/replica/documents/messages.ts";
+} from "../../../consensus/documents/messages.ts";
 import {
   type DocumentTask,
   FILE_OVERHEAD_BYTES,
   type HolderReport,
   type StoredFile,
-} from "../../../consensus/replica/documents/types.ts";
-import type { UploadedFile } from "../../../consensus/replica/documents/uploadRetention.ts";
-import { findFrameFeature } from "../../../consensus/replica/gossip/messages.ts";
+} from "../../../consensus/documents/types.ts";
+import type { UploadedFile } from "../../../consensus/documents/uploadRetention.ts";
+import { findFrameFeature } from "../../../consensus/gossip/messages.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import type { Lane } from "../../../net/types.ts";
 import type { Listener } from "../oracles/oracles.ts";

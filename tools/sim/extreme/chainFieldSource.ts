@@ -16,10 +16,10 @@ import {
   readProducerSetRecord,
 } from "../../../chain/producers/producerChange.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
-import { type SignedVote, type ViewChange, hashViewChange } from "../../../consensus/bft/messages.ts";
-import { hashFollowerDecision, type SignedDecision } from "../../../consensus/replica/membership/followerList.ts";
+import { type SignedVote, type ViewChange, hashViewChange } from "../../../consensus/messages/bft.ts";
+import { hashFollowerDecision, type SignedDecision } from "../../../consensus/membership/followerList.ts";
 import { hashSnapshotRoot, type SignedRoot } from "../../../consensus/snapshotProof.ts";
-import { snapshotOfferMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
+import { snapshotOfferMessage } from "../../../consensus/sync/snapshotMessages.ts";
 import { nodeAddressesMessage } from "../../../net/transport/addressMessages.ts";
 import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
 import { drawExtremeMessage, drawBoundaryInteger, type PlausibleFieldSource } from "./fields.ts";

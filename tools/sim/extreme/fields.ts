@@ -6,7 +6,7 @@ import { EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
 import type { Field, FieldType, Message } from "../../../base/codec.ts";
 import { TIME_MAX_MS, VIEW_MAX } from "../../../chain/constants.ts";
 import { VERSION_MAX } from "../../../chain/versions.ts";
-import type { Shape } from "../../../consensus/replica/gossip/jsonShape.ts";
+import type { Shape } from "../../../consensus/gossip/jsonShape.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 import { drawExtremeBytes, drawExtremeText } from "./payloads.ts";
 

@@ -8,16 +8,16 @@ import { encodeList } from "../../../chain/block/byteList.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { producerChangeMessage } from "../../../chain/producers/producerChange.ts";
 import { evidenceMessage } from "../../../consensus/bft/evidence.ts";
-import { votesMessage } from "../../../consensus/bft/messages.ts";
+import { votesMessage } from "../../../consensus/messages/bft.ts";
 import * as wire from "../../../consensus/messages.ts";
-import { type NoticeKind, NOTICES } from "../../../consensus/livenessNotice.ts";
-import { encodeGossip, type GossipMessage, reportShape } from "../../../consensus/replica/gossip/messages.ts";
-import * as proposals from "../../../consensus/replica/gossip/signedProposal.ts";
+import { type NoticeKind, NOTICES } from "../../../consensus/peers/livenessNotice.ts";
+import { encodeGossip, type GossipMessage, reportShape } from "../../../consensus/gossip/messages.ts";
+import * as proposals from "../../../consensus/gossip/signedProposal.ts";
 import type { MessageKind } from "../../../consensus/replica/inbox/messageAccessTable.ts";
 import { signedRootMessage } from "../../../consensus/snapshotProof.ts";
-import { historyPieceMessage, historyRequestMessage } from "../../../consensus/sync/bulk/historyMessages.ts";
-import { rangeProofMessage, rangeRequestMessage } from "../../../consensus/sync/bulk/blockRange.ts";
-import { snapshotPieceMessage, snapshotRequestMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
+import { historyPieceMessage, historyRequestMessage } from "../../../consensus/sync/historyMessages.ts";
+import { rangeProofMessage, rangeRequestMessage } from "../../../consensus/sync/blockRange.ts";
+import { snapshotPieceMessage, snapshotRequestMessage } from "../../../consensus/sync/snapshotMessages.ts";
 import { proofRequestMessage, proofResponseMessage } from "../../../consensus/sync/catchUpProof.ts";
 import { KIND as ADDRESSES_KIND, addressRecordsMessage } from "../../../net/transport/addressMessages.ts";
 import { encodeEnvelope, envelopeMessage } from "../../../net/transport/envelope.ts";
@@ -27,7 +27,7 @@ import {
   documentAnswerMessage,
   documentQueryMessage,
   hashDocumentRequest,
-} from "../../../consensus/replica/documents/messages.ts";
+} from "../../../consensus/documents/messages.ts";
 import * as tree from "../../../net/transport/plumtreeMessages.ts";
 import { FRAME_BYTES, type Lane } from "../../../net/types.ts";
 import { decodeFramePayload } from "../byzantine/messageBehaviours.ts";

@@ -4,7 +4,7 @@ import { getElement } from "../../../chain/block/byteList.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { computeApprovalDigest, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { mayBeProducerChange } from "../../../chain/producers/transactionSignatures.ts";
-import { createSignedProposal, withApprovals } from "../../../consensus/replica/gossip/signedProposal.ts";
+import { createSignedProposal, withApprovals } from "../../../consensus/gossip/signedProposal.ts";
 import type { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
 import type { Simulation } from "../simulation.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";

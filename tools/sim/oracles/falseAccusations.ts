@@ -7,7 +7,7 @@ import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import type { Effect } from "../../../consensus/replica/types.ts";
 import { RuleBroken } from "../violation.ts";
 import { describeHalt } from "../../../src/node/health/reasonTexts.ts";
-import { LOG_MESSAGES } from "../../../consensus/replica/logMessages.ts";
+import { LOG_MESSAGES } from "../../../consensus/protocol/logMessages.ts";
 
 /** Disconnect reasons that indicate a faulty peer. A correct node must never use them for another correct node. */
 const FAULT_CLOSE_REASONS = new Set([

@@ -13,7 +13,7 @@ import {
   PRODUCER_SET_KEY,
   readProducerSetRecord,
 } from "../../../chain/producers/producerChange.ts";
-import type { ProposalBoard } from "../../../consensus/replica/gossip/storedProposals.ts";
+import type { ProposalBoard } from "../../../consensus/gossip/storedProposals.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import { RuleBroken } from "../violation.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";

@@ -18,11 +18,11 @@ import {
   QUORUM_READ_OVERLAP_MS,
   READS_MAX,
   SCORED_PEERS_MAX,
-} from "../../../consensus/replica/constants.ts";
-import { BAD_RANGES_MAX } from "../../../consensus/replica/catchUp/signatureRepair.ts";
+} from "../../../consensus/protocol/constants.ts";
+import { BAD_RANGES_MAX } from "../../../consensus/sync/catchUp/signatureRepair.ts";
 import { TRANSACTION_CACHE_SIZE } from "../../../consensus/replica/inbox/signatureClaims.ts";
-import { FLOWS } from "../../../consensus/replica/peers/peerWorkLimiter.ts";
-import { EVIDENCE_PER_PRODUCER } from "../../../consensus/replica/peers/evidenceStore.ts";
+import { FLOWS } from "../../../consensus/peers/peerWorkLimiter.ts";
+import { EVIDENCE_PER_PRODUCER } from "../../../consensus/peers/evidenceStore.ts";
 import {
   BULK_REQUESTS_MAX,
   PARTS_IN_FLIGHT_MAX,
@@ -35,14 +35,14 @@ import { ADDRESS_BOOK_MAX, RETURN_PATHS_MAX, EVICTED_FOLLOWERS_MAX } from "../..
 import { ARRIVALS_MAX } from "../../../net/transport/plumtreeLinks.ts";
 import { FRAME_BYTES, type Lane } from "../../../net/types.ts";
 import { RuleBroken } from "../violation.ts";
-import { CODE_FILES_MAX } from "../../../consensus/replica/gossip/codeExchange.ts";
-import { PAST_PROPOSALS_MAX, PROPOSALS_PER_PRODUCER } from "../../../consensus/replica/gossip/storedProposals.ts";
-import { FOLLOWER_REPORTS_MAX } from "../../../consensus/replica/gossip/healthReports.ts";
+import { CODE_FILES_MAX } from "../../../consensus/gossip/codeExchange.ts";
+import { PAST_PROPOSALS_MAX, PROPOSALS_PER_PRODUCER } from "../../../consensus/gossip/storedProposals.ts";
+import { FOLLOWER_REPORTS_MAX } from "../../../consensus/gossip/healthReports.ts";
 import { NODES_MAX, RECIPIENTS_MAX } from "../../../chain/documents/records.ts";
-import { SEARCHES_MAX } from "../../../consensus/replica/documents/documentCopyFinder.ts";
-import { OPEN_REQUEST_LIMITS } from "../../../consensus/replica/documents/exchange.ts";
-import { TRANSFER_LIMITS } from "../../../consensus/replica/documents/fetcher.ts";
-import { READ_TASKS_MAX } from "../../../consensus/replica/documents/documentStorageManager.ts";
+import { SEARCHES_MAX } from "../../../consensus/documents/documentCopyFinder.ts";
+import { OPEN_REQUEST_LIMITS } from "../../../consensus/documents/exchange.ts";
+import { TRANSFER_LIMITS } from "../../../consensus/documents/fetcher.ts";
+import { READ_TASKS_MAX } from "../../../consensus/documents/documentStorageManager.ts";
 
 /** Maximum number of simultaneous forks in a run. Each view may leave one fork of at most WINDOW_BLOCKS blocks. */
 const BRANCHES_MAX = 32;

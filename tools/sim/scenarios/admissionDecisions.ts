@@ -5,7 +5,7 @@
  * member's file contains.
  */
 import type { EngineName } from "../../../chain/genesis.ts";
-import type { FollowerDecision } from "../../../consensus/replica/membership/followerList.ts";
+import type { FollowerDecision } from "../../../consensus/membership/followerList.ts";
 import { RuleBroken } from "../violation.ts";
 import { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedAdmission } from "../world/simulatedAdmission.ts";

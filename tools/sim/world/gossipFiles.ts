@@ -4,8 +4,8 @@
  */
 import { utf8 } from "../../../base/bytes.ts";
 import type { PassThroughEffect } from "../../../consensus/replica/driver.ts";
-import type { CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
-import type { ProposalBoard } from "../../../consensus/replica/gossip/storedProposals.ts";
+import type { CodeStore } from "../../../consensus/gossip/codeExchange.ts";
+import type { ProposalBoard } from "../../../consensus/gossip/storedProposals.ts";
 
 export class GossipFiles implements CodeStore {
   board: ProposalBoard = [];

@@ -2,8 +2,8 @@
  * Runs the real admission control (`MemberAdmission`) for simulated nodes. A handshake takes no virtual time. Later frames
  * arrive in order with the link's latency, and wait while the link is blocked.
  */
-import type { FollowerDecision } from "../../../consensus/replica/membership/followerList.ts";
-import { MemberAdmission } from "../../../consensus/replica/membership/memberAdmission.ts";
+import type { FollowerDecision } from "../../../consensus/membership/followerList.ts";
+import { MemberAdmission } from "../../../consensus/membership/memberAdmission.ts";
 import type { AdmissionSession } from "../../../net/peerAdmission.ts";
 import type { LinkAdmissionPolicy } from "./network.ts";
 import type { SimulatedNode, SimulationContext } from "./simulatedNode.ts";

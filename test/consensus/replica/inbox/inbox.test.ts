@@ -7,7 +7,7 @@ import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { ENGINE_RULES, RULES_VERSION } from "../../../../chain/versions.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
-import { createEngineAdapter } from "../../../../consensus/engineAdapters.ts";
+import { createEngineAdapter } from "../../../../consensus/engines/engineAdapters.ts";
 import {
   BLOCK_PREFIX,
   BLOCK_RESPONSE_PREFIX,
@@ -26,7 +26,7 @@ import {
   type Hello,
 } from "../../../../consensus/messages.ts";
 import { PROOF_STEPS_MAX } from "../../../../consensus/sync/catchUpProof.ts";
-import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import type { Lane, PeerKey } from "../../../../net/types.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeAddressRecords, makeAddressRecord } from "../../../../net/transport/addressMessages.ts";
@@ -34,10 +34,10 @@ import { encodeRouteUpdates, encodeSeqno } from "../../../../net/transport/route
 import { RoutedTransport } from "../../../../net/transport/routedTransport.ts";
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../../../base/bytes.ts";
 import { err } from "../../../../base/result.ts";
-import type { FaultClass } from "../../../../consensus/replica/peers/faults.ts";
-import { SIGNATURE_QUEUE_LIMITS } from "../../../../consensus/replica/constants.ts";
+import type { FaultClass } from "../../../../consensus/protocol/faults.ts";
+import { SIGNATURE_QUEUE_LIMITS } from "../../../../consensus/protocol/constants.ts";
 import { STEPS_PER_MS } from "../../../../chain/execution/isolationLimits.ts";
-import { WORK_FEES, PeerWorkLimiter } from "../../../../consensus/replica/peers/peerWorkLimiter.ts";
+import { WORK_FEES, PeerWorkLimiter } from "../../../../consensus/peers/peerWorkLimiter.ts";
 import { VerifiedSignatures } from "../../../../consensus/replica/inbox/signatureClaims.ts";
 import { Inbox } from "../../../../consensus/replica/inbox/inbox.ts";
 import {

@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { headerMessage } from "../../../../chain/block/header.ts";
 import { createStaticProducerLookup } from "../../../../chain/producers/producerSets.ts";
-import { createEngineAdapter } from "../../../../consensus/engineAdapters.ts";
-import { decodeOffer, snapshotOfferMessage } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { createEngineAdapter } from "../../../../consensus/engines/engineAdapters.ts";
+import { decodeOffer, snapshotOfferMessage } from "../../../../consensus/sync/snapshotMessages.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
 import { fakeSignature, KEYS, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
 

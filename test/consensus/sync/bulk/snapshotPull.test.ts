@@ -9,7 +9,7 @@ import {
   PIECE_LOST_MS,
   PIECE_TIMEOUT_MS,
 } from "../../../../consensus/sync/constants.ts";
-import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import { SnapshotPull } from "../../../../consensus/sync/bulk/snapshotPull.ts";
 import { concatBytes } from "../../../../base/bytes.ts";
 

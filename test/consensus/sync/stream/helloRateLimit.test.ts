@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Hello } from "../../../../consensus/messages.ts";
 import { HELLO_INTERVAL_MS, HELLO_BURST } from "../../../../consensus/sync/constants.ts";
-import { HelloRateLimit } from "../../../../consensus/sync/blockSync.ts";
+import { HelloRateLimit } from "../../../../consensus/sync/stream/blockSync.ts";
 
 const REF = { view: 0, height: 0, id: "" };
 const hello = (seq: number): Hello => ({ seq, echo: 0, head: REF, certified: REF, locator: [] });

@@ -5,7 +5,7 @@ import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engin
 import type { BlockNode } from "../../../../chain/forkDatabase.ts";
 import { headerMessage } from "../../../../chain/block/header.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
-import { hashVote } from "../../../../consensus/bft/messages.ts";
+import { hashVote } from "../../../../consensus/messages/bft.ts";
 import { encodeHello } from "../../../../consensus/messages.ts";
 import { Cluster, startByzantineBehaviour } from "../../../../tools/sim/scenarios/cluster.ts";
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";

@@ -10,7 +10,7 @@ import { type BlockRef, headerMessage, toBlockRef } from "../../../../chain/bloc
 import type { SnapshotRoot } from "../../../../chain/snapshot.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { encodeQuorumCertificate, encodeTimeoutJustification } from "../../../../consensus/bft/certificates.ts";
-import { hashViewChange } from "../../../../consensus/bft/messages.ts";
+import { hashViewChange } from "../../../../consensus/messages/bft.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import {
   decodePayload,
@@ -19,7 +19,7 @@ import {
   encodeSnapshotRoot,
   type SignedContent,
 } from "../../../../consensus/messages.ts";
-import { SnapshotServer } from "../../../../consensus/replica/catchUp/snapshotServer.ts";
+import { SnapshotServer } from "../../../../consensus/sync/catchUp/snapshotServer.ts";
 import { hashSnapshotRoot, signedRootMessage } from "../../../../consensus/snapshotProof.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import type { Lane } from "../../../../net/types.ts";
@@ -27,7 +27,7 @@ import { signCertificate } from "../../../../tools/sim/oracles/lightClient.ts";
 import type { HostileNode } from "../../../../tools/sim/byzantine/hostileNodes.ts";
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/replica/constants.ts";
+import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/protocol/constants.ts";
 import { Cluster, type ClusterOptions, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { SnapshotDisk } from "../../../../tools/sim/world/snapshots.ts";

@@ -10,7 +10,7 @@ import { encodeTransaction, computeTransactionId } from "../../../../chain/block
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
-import { hashVote } from "../../../../consensus/bft/messages.ts";
+import { hashVote } from "../../../../consensus/messages/bft.ts";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
 import {
   decodeSyncMessage,

@@ -1,6 +1,6 @@
 /** A prepare beyond the quorum is taken unchecked from its signer's link, and checked before any other node sees it. */
 import { expect, it } from "vitest";
-import type { SignedVote } from "../../../../consensus/bft/messages.ts";
+import type { SignedVote } from "../../../../consensus/messages/bft.ts";
 import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { withFaultyLeader } from "../guarantees/faultyLeader.ts";

@@ -11,7 +11,7 @@ import {
   encodeRangeRequestPayload,
   encodeRangeResponsePayload,
 } from "../../../../consensus/messages.ts";
-import type { RangeRequest } from "../../../../consensus/sync/bulk/blockRange.ts";
+import type { RangeRequest } from "../../../../consensus/sync/blockRange.ts";
 import { RANGE_TIMEOUT_MS } from "../../../../consensus/sync/constants.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";

@@ -8,7 +8,7 @@ import {
   OUTBOUND_PEERS,
   ADDRESS_RECORDS_PER_SECOND,
   ADDRESS_RECORD_BURST,
-} from "../../../../consensus/replica/constants.ts";
+} from "../../../../consensus/protocol/constants.ts";
 import { encodeAddressRecords, makeAddressRecord, RECORDS_MAX } from "../../../../net/transport/addressMessages.ts";
 import { DIAL_CANDIDATE_TIMEOUT_MS, RECORDS_PER_NEIGHBOUR_MAX } from "../../../../net/transport/constants.ts";
 import { measureFollowerTraffic } from "../../../../tools/bench/broadcast.ts";

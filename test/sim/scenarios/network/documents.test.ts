@@ -1,9 +1,9 @@
 /** Private documents in whole replicas. Nodes 0 to 3 hold for north, south, east and west, and node 4 for north. */
 import { expect, test } from "vitest";
 import { NODES_MAX, PART_BYTES } from "../../../../chain/documents/records.ts";
-import { OPEN_REQUEST_LIMITS } from "../../../../consensus/replica/documents/exchange.ts";
-import { FILE_OVERHEAD_BYTES } from "../../../../consensus/replica/documents/types.ts";
-import { encodeGossip } from "../../../../consensus/replica/gossip/messages.ts";
+import { OPEN_REQUEST_LIMITS } from "../../../../consensus/documents/exchange.ts";
+import { FILE_OVERHEAD_BYTES } from "../../../../consensus/documents/types.ts";
+import { encodeGossip } from "../../../../consensus/gossip/messages.ts";
 import { readDocumentFrame } from "../../../../tools/sim/documents/oracle.ts";
 import { DocumentWorkload } from "../../../../tools/sim/documents/documentWorkload.ts";
 import { DocumentEdit } from "../../../../tools/sim/documents/state.ts";

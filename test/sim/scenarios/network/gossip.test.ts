@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
-import { encodeGossip, findFrameFeature } from "../../../../consensus/replica/gossip/messages.ts";
+import { encodeGossip, findFrameFeature } from "../../../../consensus/gossip/messages.ts";
 import { ProposalWorkload } from "../../../../tools/sim/proposalWorkload.ts";
 import { runSimulation } from "../../../../tools/sim/run.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";

@@ -1,8 +1,8 @@
 /** Only admitted nodes get links on a private chain (docs/design/network.md, "Private chains"). */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
-import { hashFollowerDecision } from "../../../../consensus/replica/membership/followerList.ts";
-import { type GateFrame, gateFrameMessage } from "../../../../consensus/replica/membership/memberAdmission.ts";
+import { hashFollowerDecision } from "../../../../consensus/membership/followerList.ts";
+import { type GateFrame, gateFrameMessage } from "../../../../consensus/membership/memberAdmission.ts";
 import { describeFailure } from "../../../../tools/sim/command.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 import { planSweep, runPlannedSimulation } from "../../../../tools/sim/sweep/plan.ts";

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { encodeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { decodePayload, encodeProofResponse, encodeSnapshotResponse } from "../../../../consensus/messages.ts";
-import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import { PIECE_LOST_MS } from "../../../../consensus/sync/constants.ts";
 import { buildCatchUpProof } from "../../../../consensus/sync/catchUpProof.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";

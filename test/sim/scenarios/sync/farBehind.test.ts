@@ -7,7 +7,7 @@ import { concatBytes } from "../../../../base/bytes.ts";
 import { FORWARD_RETRY_MS } from "../../../../consensus/constants.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { CHAIN_PROOF_WAIT_MS, GAP_MIN_BLOCKS } from "../../../../consensus/replica/constants.ts";
+import { CHAIN_PROOF_WAIT_MS, GAP_MIN_BLOCKS } from "../../../../consensus/protocol/constants.ts";
 import { RANGE_TIMEOUT_MAX_MS } from "../../../../consensus/sync/constants.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { awaitQuiescence } from "../../../../tools/sim/run.ts";

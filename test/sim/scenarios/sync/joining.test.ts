@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { decodePayload, encodeSnapshotResponse } from "../../../../consensus/messages.ts";
-import { PIECE_INDEX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";

@@ -1,7 +1,7 @@
 /** A new node joins a chain whose producers have changed more often than one page of a proof shows. */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES } from "../../../../chain/genesis.ts";
-import { OFFER_STEPS_MAX } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { OFFER_STEPS_MAX } from "../../../../consensus/sync/snapshotMessages.ts";
 import { PROOF_STEPS_MAX } from "../../../../consensus/sync/catchUpProof.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 

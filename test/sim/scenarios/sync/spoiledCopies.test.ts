@@ -8,7 +8,7 @@ import { type Block, decodeBlock } from "../../../../chain/block/block.ts";
 import { getElement } from "../../../../chain/block/byteList.ts";
 import { hasInvalidSignature } from "../../../../chain/blockValidity.ts";
 import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
-import { PROGRESS_INTERVAL_BLOCKS } from "../../../../consensus/replica/catchUp/signatureRepair.ts";
+import { PROGRESS_INTERVAL_BLOCKS } from "../../../../consensus/sync/catchUp/signatureRepair.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { withInvalidSignature } from "../../../../tools/sim/byzantine/hostileNodes.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";

@@ -1,0 +1,75 @@
+/**
+ * Connects the private document protocol to the replica (docs/design/network.md, "Documents"). It runs only on its own
+ * inputs and timer. A node that is not configured to hold documents, and never held any, has no timer and only relays.
+ */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
+import type { Core } from "../protocol/context.ts";
+import { DocumentCopyFinder } from "./documentCopyFinder.ts";
+import { DocumentExchange, type ExchangeDependencies } from "./exchange.ts";
+import { DocumentFetcher } from "./fetcher.ts";
+import { DocumentStorageManager, type HolderDependencies } from "./documentStorageManager.ts";
+import { type DocumentInput, type DocumentsView, EMPTY_HOLDER_REPORT } from "./types.ts";
+
+/**
+ * Timer intervals of a node that stores documents, ms: the regular one, and the minimum when a new block triggers the
+ * timer.
+ */
+const TICK_MS = { idle: 250, afterBlock: 50 } as const;
+
+export class DocumentProtocol {
+  readonly exchange: DocumentExchange;
+  deadline = Number.POSITIVE_INFINITY;
+  readonly #core: Core;
+  readonly #holder: DocumentStorageManager | undefined;
+  readonly #fetcher: DocumentFetcher | undefined;
+  readonly #copies: DocumentCopyFinder | undefined;
+  /**
+   * Earliest time at which a new irreversible block triggers a tick, ms; Infinity while this node tracks no
+   * organisation's documents.
+   */
+  #blockTickAt = Number.POSITIVE_INFINITY;
+
+  constructor(core: Core, parts: ExchangeDependencies & HolderDependencies) {
+    this.#core = core;
+    const { documents, self } = core.start;
+    const holder = documents && new DocumentStorageManager(core, documents, parts, () => (this.deadline = core.now()));
+    this.exchange = new DocumentExchange(core, parts, (query, request, reply) =>
+      holder === undefined ? reply(EMPTY_BYTES) : holder.serve(query, request, reply),
+    );
+    this.#holder = holder;
+    this.#fetcher = holder && new DocumentFetcher(self, core.now, holder, this.exchange);
+    this.#copies = holder && new DocumentCopyFinder(core, holder, this.exchange);
+    if (documents && documents.organisations.length + documents.index.readCursors().size > 0)
+      this.deadline = core.now();
+  }
+
+  get view(): DocumentsView | undefined {
+    return this.#holder;
+  }
+
+  get sizes(): Readonly<Record<string, number>> {
+    const [documentTasks, documentTransfers] = [this.#holder?.openTasks ?? 0, this.#fetcher?.size ?? 0];
+    return { ...this.exchange.sizes, documentTasks, documentTransfers };
+  }
+
+  onInput(input: DocumentInput): void {
+    if (input.kind === "documentTaskDone") this.#holder?.onTaskDone(input.request, input.ok, input.data);
+    else if (this.#copies !== undefined) this.#copies.find(input.request, input.id);
+    else this.#core.effects.add({ kind: "documentCopies", request: input.request, ...EMPTY_HOLDER_REPORT });
+  }
+
+  onIrreversible(): void {
+    if (this.#blockTickAt < this.deadline) this.deadline = Math.max(this.#blockTickAt, this.#core.now());
+  }
+
+  tick(): void {
+    const now = this.#core.now();
+    if (now < this.deadline || this.#holder === undefined) return;
+    this.deadline = now + TICK_MS.idle;
+    this.#holder.tick();
+    this.#copies?.tick();
+    if (this.#holder.listFollowedOrganisations().length === 0) return;
+    this.#blockTickAt = now + TICK_MS.afterBlock;
+    this.#fetcher?.tick();
+  }
+}

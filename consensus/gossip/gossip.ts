@@ -1,0 +1,232 @@
+/**
+ * Connects the gossip protocols to the replica: health reports, open proposals and code (docs/design/network.md,
+ * "Gossip"). They affect no vote, so they keep running in a halted replica, which can thus report its halt and fetch
+ * missing code.
+ */
+import type { PeerKey } from "../../base/key.ts";
+import { getCodeHash } from "../../chain/execution/codeSelection.ts";
+import type { BlockNode } from "../../chain/forkDatabase.ts";
+import { getGovernedSettings, findProducerEntry } from "../../chain/producers/governedSettings.ts";
+import {
+  PRODUCER_SET_KEY,
+  readProducerSetRecord,
+  getPendingConfiguration,
+} from "../../chain/producers/producerChange.ts";
+import { isMember, computeQuorumSize, hasQuorumInEachSet } from "../../chain/producers/producerSets.ts";
+import type { Transport } from "../../net/transport/types.ts";
+import { getMaxFaults } from "../bft/safetyRules.ts";
+import type { Engine } from "../engine.ts";
+import type { Core } from "../protocol/context.ts";
+import type { DocumentProtocol } from "../documents/documentProtocol.ts";
+import type { PeerScore } from "../peers/peerScore.ts";
+import type { ProducerMonitor } from "../peers/producerMonitor.ts";
+import type { TransactionIntake } from "../mempool/transactionIntake.ts";
+import { listChangesAcceptedIn, ProducerChangeSubmitter } from "./producerChangeSubmitter.ts";
+import { CODE_FILES_MAX, CodeExchange } from "./codeExchange.ts";
+import { GOSSIP_TICK_MS, type GossipHost } from "./host.ts";
+import { type Feature, GOSSIP_FEATURES, type GossipMessage } from "./messages.ts";
+import { OpenProposals } from "./openProposals.ts";
+import type { GovernanceState } from "./storedProposals.ts";
+import { computeReportedHeight, HealthReports } from "./healthReports.ts";
+
+/** The parts of the replica that gossip uses. */
+interface GossipDependencies {
+  readonly peerScore: PeerScore;
+  readonly transport: Transport;
+  readonly watch: ProducerMonitor;
+  readonly submissions: TransactionIntake;
+  readonly documents: DocumentProtocol;
+  readonly getEngine: () => Engine;
+  readonly isSynced: () => boolean;
+}
+
+/** A gossip protocol. It is notified only of neighbours that support its feature. */
+interface GossipProtocol {
+  onPeerUp(peer: PeerKey): void;
+  onPeerDown(peer: PeerKey): void;
+  tick?(): void;
+}
+
+export class Gossip {
+  readonly reports: HealthReports;
+  readonly proposals: OpenProposals;
+  readonly #code: CodeExchange;
+  readonly #protocols: Readonly<Record<Feature, GossipProtocol>>;
+  readonly #core: Core;
+  readonly #around: GossipDependencies;
+  readonly #submitter: ProducerChangeSubmitter;
+  /** The gossip protocols that each neighbour supports. Neighbours that support none have no entry. */
+  readonly #features = new Map<PeerKey, readonly Feature[]>();
+  #tickAt = 0;
+
+  constructor(core: Core, around: GossipDependencies) {
+    this.#core = core;
+    this.#around = around;
+    this.#submitter = new ProducerChangeSubmitter(core, around.submissions);
+    const { start, effects, ledger, now, getCommonTime: time } = core;
+    const { self, verify } = start;
+    const host: GossipHost = {
+      now,
+      // Gossip frames contain no votes, so they are sent without waiting for the step's disk write.
+      send: (to, { lane, frame }) => effects.add({ kind: "send", to, lane, parts: [frame] }),
+      reportFault: (peer, what, detail) => around.peerScore.reportFault(peer, what, detail),
+    };
+    this.reports = new HealthReports({
+      ...host,
+      chainId: start.genesis.chainId,
+      self,
+      sign: start.sign,
+      verify,
+      getCommonTime: time,
+      getChainHeight: () => this.#getChainHeight(),
+      isProducer: (key) => isMember(ledger.head.setsAfter, key),
+    });
+    this.proposals = new OpenProposals(
+      {
+        ...host,
+        self,
+        verify,
+        getCommonTime: time,
+        getGovernanceState: () => readGovernanceState(core),
+        canChainCommit: () => this.#canChainCommit(),
+        submitter: this.#submitter,
+        saveProposals: (board) => effects.add({ kind: "keepProposals", board }),
+        log: (level, message, fields) => effects.log(level, "node", message, fields),
+      },
+      start.proposals ?? [],
+    );
+    this.#code = new CodeExchange({
+      ...host,
+      store: start.code,
+      listReferencedCodeHashes: () => this.#listReferencedCodeHashes(),
+      storeCode: (code, file) => effects.add({ kind: "keepCode", code, file, named: this.#listReferencedCodeHashes() }),
+    });
+    this.#protocols = {
+      "reports/1": this.reports,
+      "code/1": this.#code,
+      "proposals/1": this.proposals,
+      "documents/1": around.documents.exchange,
+    };
+  }
+
+  get deadline(): number {
+    return this.#features.size > 0 || this.proposals.hasCurrent ? this.#tickAt : Number.POSITIVE_INFINITY;
+  }
+
+  get sizes(): Readonly<Record<string, number>> {
+    return { reports: this.reports.size, proposals: this.proposals.size, codeRequests: this.#code.size };
+  }
+
+  onPeerUp(peer: PeerKey, features: readonly string[]): void {
+    const spoken = GOSSIP_FEATURES.filter((feature) => features.includes(feature));
+    if (spoken.length > 0) this.#features.set(peer, spoken);
+    for (const feature of spoken) this.#protocols[feature].onPeerUp(peer);
+  }
+
+  onPeerDown(peer: PeerKey): void {
+    for (const feature of this.#features.get(peer) ?? []) this.#protocols[feature].onPeerDown(peer);
+    this.#features.delete(peer);
+  }
+
+  /**
+   * Hashes of the code that more than a third of the producers report running. At least one of them is honest, so the
+   * chain references that code.
+   */
+  get reportedCode(): string[] {
+    const { members } = this.#core.ledger.head.setsAfter;
+    const codes = this.reports.current.flatMap(
+      ([key, { application }]) => (members.includes(key) && application?.code) || [],
+    );
+    return [...new Set(codes)].filter((code) => 3 * codes.filter((each) => each === code).length > members.length);
+  }
+
+  supportsFeature(peer: PeerKey, feature: Feature): boolean {
+    return this.#features.get(peer)?.includes(feature) === true;
+  }
+
+  tick(): void {
+    const now = this.#core.now();
+    if (now < this.deadline) return;
+    this.#tickAt = now + GOSSIP_TICK_MS;
+    for (const protocol of Object.values(this.#protocols)) protocol.tick?.();
+  }
+
+  /** Dispatches a gossip message that the access table has accepted. */
+  onMessage(from: PeerKey, message: GossipMessage): void {
+    switch (message.kind) {
+      case "report":
+        return this.reports.onReport(from, message);
+      case "codeRequest":
+        return this.#code.onRequest(from, message);
+      case "codeResponse":
+        return this.#code.onResponse(from, message);
+      case "position":
+        return this.proposals.onPeerGovernanceEpoch(from, message.position);
+      case "proposal":
+        return this.proposals.onProposal(from, message.signed);
+      case "documentRequest":
+        return this.#around.documents.exchange.onRequest(from, message);
+      case "documentAnswer":
+        return this.#around.documents.exchange.onAnswer(from, message);
+      default:
+        return message satisfies never;
+    }
+  }
+
+  onIrreversible(nodes: readonly BlockNode[]): void {
+    if (!this.proposals.hasCurrent) return;
+    this.#submitter.onIrreversible(nodes);
+    this.proposals.closeDecidedProposals(() => listChangesAcceptedIn(nodes));
+  }
+
+  /** Height of the newest irreversible block that this node has, or that producers have reported. */
+  #getChainHeight(): number {
+    const { ledger, getEngineAdapter: kit } = this.#core;
+    const { members, current } = ledger.head.setsAfter;
+    const byzantine = kit().trustsProducers ? 0 : getMaxFaults(current);
+    return Math.max(ledger.irreversible.height, computeReportedHeight(this.reports.all, members, byzantine));
+  }
+
+  #listReferencedCodeHashes(): string[] {
+    const { ledger, start } = this.#core;
+    const sets = ledger.head.setsAfter;
+    const { waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "head"));
+    const committed = sets.next?.configuration.code ?? waiting?.configuration.code;
+    const named = [getCodeHash(sets, start.genesis), committed, ...this.proposals.listCodeHashes()];
+    return [...new Set(named.filter((code) => code !== undefined))].slice(0, CODE_FILES_MAX);
+  }
+
+  /** Whether this node is synced, knows the time, and sees enough voting producers for a commit. */
+  #canChainCommit(): boolean {
+    const { ledger, start, effects, commonTime } = this.#core;
+    const { transport, watch, getEngine: engine, isSynced } = this.#around;
+    if (effects.halted !== undefined || commonTime.agreed === undefined || !isSynced()) return false;
+    const { notVoting } = this.reports;
+    const others = watch
+      .listStates()
+      .filter(({ key, state }) => state === "active" && transport.canReach(key) && !notVoting.has(key));
+    const votes = (key: PeerKey): boolean =>
+      key === start.self ? engine().knowsPromises : others.some((each) => each.key === key);
+    return hasQuorumInEachSet(ledger.head.setsAfter, (set) => computeQuorumSize(start.genesis.engine, set), votes);
+  }
+}
+
+function readGovernanceState({ start: { genesis, firstProducers = [] }, ledger }: Core): GovernanceState {
+  const { chainId, engine, limits, versions, terms } = genesis;
+  const { height, setsAfter } = ledger.irreversible;
+  const { current, next } = setsAfter;
+  const record = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
+  const { changes, waiting } = record;
+  const rules = { engine, limits, versions, terms };
+  return {
+    chainId,
+    height,
+    base: { ...rules, configuration: current, isUnderWay: next !== undefined, changes, waiting },
+    get governed() {
+      return getGovernedSettings(current, genesis, (key) =>
+        findProducerEntry(key, record, { producers: firstProducers }),
+      );
+    },
+    newest: (waiting === undefined ? (next?.configuration ?? current) : getPendingConfiguration(waiting)).hash,
+  };
+}

@@ -1,0 +1,120 @@
+/** Refuses transactions that no block could include, before they enter the mempool. */
+import { err, ok, type Result } from "../../base/result.ts";
+import { decodeTransaction, type Transaction } from "../../chain/block/transaction.ts";
+import { readTransaction } from "../../chain/execution/execution.ts";
+import {
+  CHANGE_REFUSALS,
+  isProducerChange,
+  validateProducerChange,
+  PRODUCER_SET_KEY,
+  readProducerSetRecord,
+} from "../../chain/producers/producerChange.ts";
+import { EXPIRY_SLACK_MS } from "../protocol/constants.ts";
+import type { Core } from "../protocol/context.ts";
+
+interface Fault {
+  readonly code: string;
+  readonly detail: string;
+}
+
+/** The result of a transaction's check: an optional warning for its submitter, or the reason for its refusal. */
+export type CheckResult = Result<string | undefined, Fault>;
+
+/**
+ * Checks the format, expiry and payload of a submitted transaction.
+ * @param isAwaited whether somebody waits for its outcome
+ */
+export function checkSubmitted(
+  core: Core,
+  bytes: Uint8Array,
+  isAwaited: boolean,
+  decoded = decodeTransaction(bytes),
+): CheckResult {
+  const read = readTransaction(bytes, core.ledger.nextLimits, core.ledger.nextVersions.rules, decoded);
+  if (!read.ok) return read;
+  const fault = findExpiryFault(core, read.value.expiresAt, isAwaited);
+  return fault === undefined ? checkTransactionPayload(core, read.value) : err(fault);
+}
+
+/** Checks the payload of a transaction against the state after the head. */
+export function checkTransactionPayload(core: Core, { payload, author }: Transaction, stepsMax?: number): CheckResult {
+  const { start, ledger } = core;
+  const { genesis, application } = start;
+  if (isProducerChange(payload)) {
+    const fault = findProducerChangeError(core, payload, author);
+    return fault === undefined ? ok(undefined) : err(fault);
+  }
+  const view = {
+    get: (key: string) => ledger.read(key, "head"),
+    range: (start: string, end: string | undefined, limit: number, reverse?: boolean) =>
+      ledger.readRange(start, end, limit, "head", reverse),
+  };
+  const { application: version, rules } = ledger.nextVersions;
+  const height = (genesis.continues?.applicationHeight ?? 0) + ledger.head.height + 1;
+  try {
+    const checked =
+      application.screen?.(payload, view, { author, height, time: core.getCommonTime(), version, rules, stepsMax }) ??
+      application.check(payload, view, version, rules, core.getCommonTime());
+    return checked.ok ? checked : err({ code: checked.error.code, detail: checked.error.message });
+  } catch (error) {
+    ledger.containException(error);
+    return err({ code: "PROCESSING_FAILED", detail: "its check caused an exception on this node; try another node" });
+  }
+}
+
+/** Checks a change of the producer set by the rules for the next block. */
+function findProducerChangeError(
+  { start, ledger, getCommonTime: time }: Core,
+  payload: Uint8Array,
+  author: string | undefined,
+): Fault | undefined {
+  const { engine, limits, versions, terms } = start.genesis;
+  const { current, next } = ledger.head.setsAfter;
+  const { changes, waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "head"));
+  const judged = validateProducerChange(payload, {
+    engine,
+    limits,
+    versions,
+    terms,
+    configuration: current,
+    isUnderWay: next !== undefined,
+    changes,
+    waiting,
+    author,
+    time: time(),
+  });
+  return judged.ok ? undefined : { code: judged.error, detail: CHANGE_REFUSALS[judged.error] };
+}
+
+/**
+ * Checks a transaction's expiry. The transaction is always refused if an irreversible block is past the expiry, since
+ * the chain may have included it long ago. If only the clock is past the expiry, it is refused unless the submitter
+ * awaits the outcome: it may be a retry of a transaction in a block that this node lacks.
+ */
+function findExpiryFault(core: Core, expiresAt: number, isAwaited: boolean): Fault | undefined {
+  const time = core.getCommonTime();
+  const { expiryAheadMs } = core.ledger.nextLimits;
+  if (expiresAt < (isAwaited ? core.ledger.irreversible.block.header.time : time)) {
+    const detail = `expiresAt ${expiresAt} is ${(time - expiresAt) / 1000} s before the chain's time, ${time}`;
+    return { code: "TRANSACTION_EXPIRED", detail: `${detail}${WRONG_CLOCK_HINT}` };
+  }
+  if (expiresAt <= time + expiryAheadMs + EXPIRY_SLACK_MS) return undefined;
+  const detail = `expiresAt ${expiresAt} is ${(expiresAt - time) / 1000} s after the chain's time, ${time}`;
+  return {
+    code: "EXPIRES_TOO_LATE",
+    detail: `${detail}, and at most ${expiryAheadMs / 1000} s are allowed${WRONG_CLOCK_HINT}`,
+  };
+}
+
+const WRONG_CLOCK_HINT = "; the clock of the machine that chose it may be wrong";
+
+/**
+ * Whether a forwarded transaction's expiry allows retaining it. A transaction expired only by the clock is retained,
+ * because the leader must produce the block that proves the expiry to its submitter.
+ */
+export function shouldRetainForwarded(core: Core, expiresAt: number): boolean {
+  const provenMs = core.ledger.irreversible.block.header.time;
+  return (
+    expiresAt >= provenMs && expiresAt <= core.getCommonTime() + core.ledger.nextLimits.expiryAheadMs + EXPIRY_SLACK_MS
+  );
+}

@@ -1,0 +1,215 @@
+/**
+ * Detects faulty producers (docs/design/network.md, "Silent producers"). Each producer announces its presence every
+ * three seconds, and counts as faulty after ten seconds without a signed message, until the next arrives. A producer
+ * that announced its stop is stopped, not faulty. Time in which this node had no links or was suspended does not count.
+ */
+import { encodeLivenessNotice } from "../messages.ts";
+import type { Notice, NoticeKind } from "./livenessNotice.ts";
+import type { BlockSync } from "../sync/stream/blockSync.ts";
+import type { Transport } from "../../net/transport/types.ts";
+import type { PeerKey } from "../../base/key.ts";
+import {
+  NOTICE_SKEW_MAX_MS,
+  PRESENCE_INTERVAL_MS,
+  SILENT_AFTER_MS,
+  START_NOTICE_WINDOW_MS,
+  SILENCE_CHECK_INTERVAL_MS,
+} from "../protocol/constants.ts";
+import type { Core } from "../protocol/context.ts";
+import type { ProducerState } from "../replica/types.ts";
+
+interface MonitoredProducer {
+  /** Time of the producer's last signed message, ms. */
+  heardAt: number;
+  /** Timestamp in the producer's newest liveness announcement. An older announcement is treated as a replay. */
+  announcedAt: number;
+  state: ProducerState["state"];
+  /** Time at which the state began, ms. */
+  since: number;
+  /**
+   * Description of the producer's misbehaviour, if there is evidence of any. Once set, the producer stays marked as
+   * faulty.
+   */
+  evidence: string | undefined;
+}
+
+export class ProducerMonitor {
+  readonly #core: Core;
+  readonly #transport: Transport;
+  readonly #sync: BlockSync;
+  readonly #watched = new Map<PeerKey, MonitoredProducer>();
+  readonly #startedAt: number;
+  #announces = false;
+  #lookedAt: number;
+  #presenceAt: number;
+  #startingAt = Number.NEGATIVE_INFINITY;
+  #lastAt = 0;
+  #isStopping = false;
+
+  constructor(core: Core, transport: Transport, sync: BlockSync) {
+    this.#core = core;
+    this.#transport = transport;
+    this.#sync = sync;
+    const now = core.now();
+    this.#startedAt = this.#lookedAt = now;
+    this.#presenceAt = now + PRESENCE_INTERVAL_MS;
+    this.onProducersChanged();
+  }
+
+  /** Updates the monitored producers. A new one gets a full timeout before it counts as silent. */
+  onProducersChanged(): void {
+    const { start, ledger } = this.#core;
+    const { self } = start;
+    const now = this.#core.now();
+    const producers = new Set(ledger.head.setsAfter.members);
+    // If this node has just become a producer, it announces its presence at once.
+    if (producers.has(self) && !this.#announces && now > this.#startedAt) this.#presenceAt = now;
+    this.#announces = producers.has(self);
+    producers.delete(self);
+    for (const key of this.#watched.keys()) if (!producers.has(key)) this.#watched.delete(key);
+    for (const key of producers) {
+      if (this.#watched.has(key)) continue;
+      this.#watched.set(key, { heardAt: now, announcedAt: 0, state: "active", since: now, evidence: undefined });
+    }
+  }
+
+  get deadline(): number {
+    return this.#watched.size === 0 ? Number.POSITIVE_INFINITY : this.#lookedAt + SILENCE_CHECK_INTERVAL_MS;
+  }
+
+  /** States of all other producers. */
+  listStates(): ProducerState[] {
+    const aheadMs = this.#core.commonTime.now - this.#core.now();
+    return [...this.#watched].map(([key, { state, since, heardAt, evidence }]) => ({
+      key,
+      state,
+      since: since + aheadMs,
+      heardAt: heardAt + aheadMs,
+      ...(state === "faulty" && { because: evidence ?? "silent" }),
+    }));
+  }
+
+  /**
+   * Schedules a presence announcement after a peer connects. A producer that has just started announces its start at
+   * once.
+   */
+  onPeerUp(): void {
+    const now = this.#core.now();
+    this.#presenceAt = now;
+    if (!this.#announces || this.#isStopping || now > this.#startedAt + START_NOTICE_WINDOW_MS) return;
+    if (now < this.#startingAt + SILENCE_CHECK_INTERVAL_MS) return;
+    this.#startingAt = now;
+    this.#broadcastLivenessNotice("nodeStarting");
+  }
+
+  tick(): void {
+    const now = this.#core.now();
+    const sleptMs = now - this.#lookedAt;
+    if (sleptMs < SILENCE_CHECK_INTERVAL_MS) return;
+    this.#lookedAt = now;
+    const isBlind = sleptMs > 2 * SILENCE_CHECK_INTERVAL_MS || this.#sync.getConnections().size === 0;
+    for (const [key, watched] of this.#watched) {
+      if (watched.state !== "active") continue;
+      if (isBlind) watched.heardAt = now;
+      else if (now >= watched.heardAt + SILENT_AFTER_MS) this.#markFaulty(key, watched, undefined);
+    }
+    if (!this.#announces || this.#isStopping || now < this.#presenceAt) return;
+    this.#presenceAt = now + PRESENCE_INTERVAL_MS;
+    this.#broadcastLivenessNotice("nodePresence");
+  }
+
+  /** Records that a producer is alive, because its signed message arrived over the direct connection. */
+  onSignedMessage(signer: PeerKey): void {
+    const watched = this.#watched.get(signer);
+    // Messages still in flight must not reactivate a producer that announced its stop.
+    if (watched === undefined || watched.state === "stopped") return;
+    watched.heardAt = this.#core.now();
+    this.#markActive(signer, watched);
+  }
+
+  /**
+   * Whether a liveness announcement is newer than the signer's last one and dated close to this node's time. Any other
+   * may be a replay.
+   */
+  isFreshLivenessNotice({ signer, at }: Notice): boolean {
+    const announcedAt = this.#watched.get(signer)?.announcedAt;
+    if (announcedAt === undefined) return false;
+    if (this.#core.commonTime.agreed === undefined) return at > announcedAt;
+    const time = this.#core.commonTime.now;
+    if (Math.abs(at - time) > NOTICE_SKEW_MAX_MS) return false;
+    // Also accept an earlier timestamp if the signer's last announcement is dated far ahead, which can be accepted
+    // before the cluster's time is known.
+    return at > announcedAt || announcedAt > time + NOTICE_SKEW_MAX_MS;
+  }
+
+  /**
+   * Updates a producer's state from its verified liveness announcement.
+   * @returns whether the announcement was new
+   */
+  onLivenessNotice(notice: Notice): boolean {
+    if (!this.isFreshLivenessNotice(notice)) return false;
+    const { kind, signer, at } = notice;
+    const watched = this.#watched.get(signer) as MonitoredProducer;
+    watched.announcedAt = at;
+    watched.heardAt = this.#core.now();
+    if (kind !== "nodeStopping") {
+      this.#markActive(signer, watched);
+      if (kind === "nodeStarting") this.#core.effects.add({ kind: "redial", peer: signer });
+    } else if (watched.state !== "stopped" && watched.evidence === undefined) {
+      this.#setState(watched, "stopped");
+      this.#core.effects.log("info", "consensus", "a producer stops", { producer: signer });
+    }
+    return true;
+  }
+
+  /** Marks a producer as faulty until this process ends, because there is evidence against it. */
+  markByzantine(producer: PeerKey, what: string): void {
+    const watched = this.#watched.get(producer);
+    if (watched === undefined || watched.evidence !== undefined) return;
+    this.#markFaulty(producer, watched, what);
+  }
+
+  /** Announces that this node is about to stop. */
+  announceStop(): void {
+    if (!this.#announces || this.#isStopping) return;
+    this.#broadcastLivenessNotice("nodeStopping");
+    this.#isStopping = true;
+  }
+
+  #broadcastLivenessNotice(kind: NoticeKind): void {
+    const { start, commonTime } = this.#core;
+    const time = commonTime.now;
+    // If the last announcement was dated far ahead, peers have dropped it, so restart from the current time.
+    const isBelieved = this.#lastAt <= time + NOTICE_SKEW_MAX_MS;
+    this.#lastAt = isBelieved ? Math.max(this.#lastAt + 1, time) : time;
+    const notice = { kind, signer: start.self, at: this.#lastAt, clock: commonTime.reading };
+    this.#transport.broadcast("urgent", encodeLivenessNotice(start.genesis.chainId, notice, start.sign));
+  }
+
+  #markFaulty(producer: PeerKey, watched: MonitoredProducer, evidence: string | undefined): void {
+    watched.evidence = evidence;
+    this.#setState(watched, "faulty");
+    const silentMs = Math.round(this.#core.now() - watched.heardAt);
+    this.#core.effects.log("warn", "consensus", "a producer is faulty", {
+      producer,
+      because: evidence ?? "silent",
+      silentMs,
+    });
+  }
+
+  #markActive(producer: PeerKey, watched: MonitoredProducer): void {
+    if (watched.state === "active" || watched.evidence !== undefined) return;
+    const { state, since } = watched;
+    this.#setState(watched, "active");
+    this.#core.effects.log("info", "consensus", "a producer is back", {
+      producer,
+      was: state,
+      forMs: Math.round(this.#core.now() - since),
+    });
+  }
+
+  #setState(watched: MonitoredProducer, state: MonitoredProducer["state"]): void {
+    watched.state = state;
+    watched.since = this.#core.now();
+  }
+}

@@ -1,0 +1,48 @@
+/**
+ * Checks this producer's own votes and acks when peers send them back over a new connection or in a certificate. If the
+ * vote record lacks one of them, the record is an old backup (docs/design/protocol.md, section 4, "Lost and old
+ * records").
+ *
+ * Neighbours send them back only once per connection, when a catching-up node may still run an earlier engine or not be
+ * a producer yet. So they are retained, and checked again when the producers or the engine change.
+ */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
+import type { Certificate } from "../certificate.ts";
+import type { Engine } from "../engine.ts";
+import type { ConsensusMessage } from "../messages.ts";
+import { LatestVoteCache } from "../record/latestVoteCache.ts";
+import { isBindingVote } from "../record/voteRecord.ts";
+
+export class StaleVoteRecordDetector {
+  readonly #self: string;
+  readonly #engine: () => Engine;
+  /** This node's newest vote or ack of each kind that a peer has sent back. */
+  readonly #newest = new LatestVoteCache<ConsensusMessage>();
+
+  constructor(self: string, engine: () => Engine) {
+    this.#self = self;
+    this.#engine = engine;
+  }
+
+  /** Handles a message that this node has signed and a peer has returned. */
+  onOwnVoteReturned(message: ConsensusMessage): void {
+    if (!isBindingVote(message) || !("view" in message.content)) return;
+    this.#newest.record(this.#self, message.kind, message.content, message);
+    this.#engine().onMessage(message);
+  }
+
+  /**
+   * Treats this producer's signature in an irreversible block's certificate as its ack of that block, and checks it
+   * against the vote record.
+   */
+  onCertificate({ height, id, header: { view }, claims }: Certificate): void {
+    const signature = claims.find(({ key }) => key === this.#self)?.signature;
+    if (signature === undefined) return;
+    const content = { view, height, id };
+    this.onOwnVoteReturned({ kind: "ack", signer: this.#self, signature, content, attachment: EMPTY_BYTES });
+  }
+
+  onProducersChanged(): void {
+    for (const message of this.#newest.listBySigner(this.#self)) this.#engine().onMessage(message);
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Prepares a node for shutdown: a leader hands over to another producer, and locally submitted transactions reach a
+ * block or the next leader. After a bounded time the node stops anyway.
+ */
+import type { Engine } from "../engine.ts";
+import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
+import { SHUTDOWN_TIMEOUTS } from "../protocol/constants.ts";
+import type { Core } from "../protocol/context.ts";
+import type { ProducerMonitor } from "../peers/producerMonitor.ts";
+
+export class GracefulShutdown {
+  readonly #core: Core;
+  readonly #engine: () => Engine;
+  readonly #watch: ProducerMonitor;
+  readonly #certificates: CertificateBroadcast;
+  /**
+   * Time at which the node stops even if the leadership transfer is unfinished, ms; undefined unless a shutdown has
+   * begun.
+   */
+  #forceStopAt: number | undefined;
+
+  constructor(core: Core, engine: () => Engine, watch: ProducerMonitor, certificates: CertificateBroadcast) {
+    this.#core = core;
+    this.#engine = engine;
+    this.#watch = watch;
+    this.#certificates = certificates;
+  }
+
+  get deadline(): number {
+    return this.#forceStopAt ?? Number.POSITIVE_INFINITY;
+  }
+
+  begin(): void {
+    this.#forceStopAt ??= this.#core.now() + SHUTDOWN_TIMEOUTS * this.#core.start.settings.electionTimeoutMs;
+    this.#engine().lead.transferLeadership();
+  }
+
+  /** Repeats a running leadership transfer on a newly started engine. */
+  onEngineChanged(): void {
+    if (this.#forceStopAt !== undefined) this.#engine().lead.transferLeadership();
+  }
+
+  /**
+   * Finishes the shutdown preparation when the leadership transfer is complete or has timed out. Called after each
+   * input that the node handles.
+   */
+  onStepEnd(): void {
+    if (this.#forceStopAt === undefined) return;
+    const { mempool, effects } = this.#core;
+    const isDone = !this.#engine().lead.isTransferring && !mempool.hasLocalTransactions();
+    if (!isDone && this.#core.now() < this.#forceStopAt) return;
+    this.#forceStopAt = undefined;
+    // Send any delayed certificate before stopping, because other nodes may still lack it.
+    this.#certificates.flush();
+    this.#watch.announceStop();
+    effects.add({ kind: "handedOver", uncommitted: mempool.listLocalTransactions().length });
+  }
+}

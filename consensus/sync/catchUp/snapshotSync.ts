@@ -1,0 +1,454 @@
+/**
+ * Joins a chain from a snapshot (docs/design/protocol.md, section 8) when that is faster than replay. First fetches the
+ * blocks that the snapshot needs, because neighbours may prune them soon, and then the snapshot's chunks ("parts"). The
+ * shell (the node's I/O layer) stores both, replaces the databases, and starts a new replica on them.
+ */
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import type { Block } from "../../../chain/block/block.ts";
+import { type Header, isRankGreater } from "../../../chain/block/header.ts";
+import { encodeRangeRequestPayload, encodeSnapshotRequest } from "../../messages.ts";
+import { signedRootMessage } from "../../snapshotProof.ts";
+import {
+  ANCHOR_TIMEOUT_MS,
+  BLOCKS_UNAVAILABLE_MS,
+  SNAPSHOT_SYNC_RETRY_MS,
+  SNAPSHOT_SYNC_LAG_BLOCKS,
+  SNAPSHOT_SYNC_MIN_GAIN_MS,
+  SNAPSHOT_SYNC_STALL_MS,
+  SNAPSHOT_SYNC_MARGIN_MS,
+  OFFER_WAIT_MS,
+  SKIP_PER_PART_MIN_MS,
+  PIECE_LOST_MS,
+  PIECE_TIMEOUT_MS,
+} from "../constants.ts";
+import type { Anchor, RangeProof, RangeResponse } from "../blockRange.ts";
+import { RangePull, type RangePullHost } from "../bulk/rangePull.ts";
+import type { OfferBase, SnapshotOffer, SnapshotPiece } from "../snapshotMessages.ts";
+import { SnapshotPull } from "../bulk/snapshotPull.ts";
+import type { Transport } from "../../../net/transport/types.ts";
+import type { PeerKey } from "../../../base/key.ts";
+import type { BlockSync } from "../stream/blockSync.ts";
+import type { Core } from "../../protocol/context.ts";
+import type { PeerScore } from "../../peers/peerScore.ts";
+import type { SyncTargetSelector } from "./syncTarget.ts";
+import type { ReplicaStatus } from "../../replica/types.ts";
+import { toStoredBlock } from "../../../chain/storedRecords.ts";
+import { hasInvalidSignature } from "../../../chain/blockValidity.ts";
+import type { HeightAndTime } from "../../../chain/history/retention.ts";
+import { estimateBackfillMs, PART_COST_MS, ReplaySpeedMeter } from "./catchUpCosts.ts";
+import { findPeerDedupExtensionMs } from "../chainComparison.ts";
+
+/** Maximum number of remembered invalid snapshots. Each has cost this node a whole download. */
+const INVALID_ROOTS_MAX = 16;
+/** Maximum number of consecutive snapshot downloads that get no further than an earlier one. */
+const FUTILE_FETCHES_MAX = 2;
+
+export class SnapshotSync {
+  readonly #core: Core;
+  readonly #chains: SyncTargetSelector;
+  readonly #snapshot: SnapshotPull;
+  readonly #blocks: RangePull;
+  /** The phase `snapshot` occurs twice: to choose an offer, and, after `blocks`, to download its parts. */
+  #phase: "idle" | "snapshot" | "blocks" | "installing" = "idle";
+  #triedAt = Number.NEGATIVE_INFINITY;
+  /** Height above which neighbours report having no blocks, and the time of the first such report, ms. */
+  #blocksUnavailable = { height: -1, since: 0 };
+  /** Whether a snapshot is accepted regardless of its cost, because no peer has the next blocks any more. */
+  #acceptsAnySnapshot = false;
+  /**
+   * Whether a snapshot's cost is not compared with replay, because this node has no blocks and no neighbour has block
+   * 1.
+   */
+  #cannotReplay = false;
+  /** Minimum time that an offered snapshot must save compared with replay, ms. */
+  #minGainMs = 0;
+  readonly #pace = new ReplaySpeedMeter();
+  /** Time of the snapshot sync's last progress, ms. */
+  #lastProgressAt = 0;
+  /** The most snapshot parts that any attempt has stored, and the number of attempts since. */
+  #bestAttempt = { held: 0, fetchesSince: 0 };
+  /** One byte for each snapshot part: 1 if the disk has it from an earlier attempt. */
+  #storedParts: Uint8Array = EMPTY_BYTES;
+  /**
+   * Roots of snapshots found invalid, which are not fetched again. A signature check would not exclude them, since
+   * their signers may still be the newest known producers.
+   */
+  readonly #invalidRoots = new Set<string>();
+  /** True while fetched blocks are being written to disk. Further blocks wait in the range pull. */
+  #isWritingBlocks = false;
+
+  constructor(core: Core, peerScore: PeerScore, transport: Transport, sync: BlockSync, chains: SyncTargetSelector) {
+    this.#core = core;
+    this.#chains = chains;
+    const { now, effects } = core;
+    this.#snapshot = new SnapshotPull({
+      now,
+      listNeighbours: () => sync.getConnections().keys(),
+      expectOffer: (peer) => chains.expectSnapshotOffer(peer),
+      isWorthFetching: (offer) => this.#isWorthFetching(offer),
+      isCanonicalChainKnown: () => chains.anchor !== undefined,
+      request: (peer, request) => transport.sendToNeighbour(peer, "bulk", encodeSnapshotRequest(request)),
+      reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
+      prepareStore: ({ signed }, hashes) => {
+        const { height, parts } = signed.root;
+        effects.log("info", "sync", "goes on from a snapshot that others have", { height, parts });
+        effects.add({ kind: "join", proof: signedRootMessage.encode(signed), hashes });
+      },
+      storePart: (index, part) => effects.add({ kind: "keepPart", index, part }),
+    });
+    this.#blocks = new RangePull({
+      ...createRangePullHost(core, peerScore, transport, sync),
+      getNewestCertifiedBlock: () => this.#anchor,
+    });
+  }
+
+  get isActive(): boolean {
+    return this.#phase !== "idle";
+  }
+  /**
+   * Whether the snapshot is replacing this node's databases, which can take minutes. No block may be accepted
+   * meanwhile, because an acknowledged block would be lost [T4].
+   */
+  get isInstalling(): boolean {
+    return this.#phase === "installing";
+  }
+  /**
+   * True if the operator wants this node to replay all blocks. False for a producer, which accepts a snapshot as a last
+   * resort because the chain may need its votes.
+   */
+  get mustReplay(): boolean {
+    const { start, ledger } = this.#core;
+    return start.snapshots?.everyMs === Number.POSITIVE_INFINITY && !ledger.isProducer(start.self);
+  }
+  /**
+   * True if neighbours have sent nothing for longer than a slow link needs, or keep forcing the download to restart.
+   */
+  get isStuck(): boolean {
+    if (this.#bestAttempt.fetchesSince > FUTILE_FETCHES_MAX) return this.#isWaiting;
+    // The list of part hashes is small, so it gets a shorter timeout than ranges and parts.
+    const waitMs = this.#snapshot.chosen === undefined ? PIECE_TIMEOUT_MS : PIECE_LOST_MS;
+    return this.#isWaiting && this.#core.now() >= this.#lastProgressAt + waitMs;
+  }
+  get deadline(): number {
+    return Math.min(
+      this.#snapshot.deadline,
+      this.#blocks.deadline,
+      this.#isWaiting ? this.#lastProgressAt + this.#stallTimeoutMs : Number.POSITIVE_INFINITY,
+    );
+  }
+  /** Number of snapshot parts that are requested or waiting to be written. */
+  get parts(): number {
+    return this.#snapshot.underWay;
+  }
+  get progress(): ReplicaStatus["sync"]["joining"] {
+    return this.#snapshot.progress;
+  }
+
+  /**
+   * Requests snapshot offers if a snapshot may reach this height faster than replay, unless an attempt has just failed.
+   * @param isDenied a neighbour reports that it lacks the next blocks, and no other has sent them
+   * @param isStarved no neighbour is left to request them from
+   */
+  startIfFasterThanReplay(height: number, isDenied: boolean, isStarved = false): void {
+    const { snapshots } = this.#core.start;
+    if (this.isActive || snapshots === undefined || this.mustReplay || this.#chains.isProving) return;
+    const [now, own] = [this.#core.now(), this.#core.ledger.committed.height];
+    if (isDenied && this.#blocksUnavailable.height !== own) this.#blocksUnavailable = { height: own, since: now };
+    this.#acceptsAnySnapshot = isDenied && now >= this.#blocksUnavailable.since + BLOCKS_UNAVAILABLE_MS;
+    const cannotReplay =
+      own === 0 &&
+      isDenied &&
+      isStarved &&
+      now >= this.#blocksUnavailable.since + OFFER_WAIT_MS &&
+      snapshots.kept !== undefined;
+    // Replay has become impossible, so snapshots that were just refused as too expensive are requested again at once.
+    if (cannotReplay && !this.#cannotReplay) this.#triedAt = Number.NEGATIVE_INFINITY;
+    this.#cannotReplay = cannotReplay;
+    if (this.#acceptsAnySnapshot || cannotReplay || height - own >= (snapshots.joinBlocks ?? SNAPSHOT_SYNC_LAG_BLOCKS))
+      this.#requestOffers(-SNAPSHOT_SYNC_MARGIN_MS);
+    else if (this.#canSnapshotSaveTime(height)) this.#requestOffers(SNAPSHOT_SYNC_MIN_GAIN_MS);
+  }
+
+  /** Measures a replay towards this height, and asks for offers if it turns out slow. */
+  onReplayProgress(height: number): void {
+    const { ledger, now } = this.#core;
+    this.#pace.sample(now(), ledger.head.height, !ledger.isCommittedExecuted);
+    if (this.isActive || !this.#canSnapshotSaveTime(height)) return;
+    this.#acceptsAnySnapshot = this.#cannotReplay = false;
+    this.#requestOffers(SNAPSHOT_SYNC_MIN_GAIN_MS);
+  }
+
+  #canSnapshotSaveTime(height: number): boolean {
+    const { start, getCommonTime: time } = this.#core;
+    return (
+      start.snapshots?.kept !== undefined &&
+      this.#estimateTimeSavedMs({ height, time: time() }, 0) >= SNAPSHOT_SYNC_MIN_GAIN_MS
+    );
+  }
+
+  /** Estimates the time that a snapshot saves against replay. */
+  #estimateTimeSavedMs(snapshot: HeightAndTime, parts: number): number {
+    const { start, ledger } = this.#core;
+    const kept = start.snapshots?.kept;
+    if (kept === undefined) return 0;
+    const replayMs = (snapshot.height - ledger.committed.height) * this.#pace.blockMs;
+    return replayMs - parts * PART_COST_MS - estimateBackfillMs(kept, snapshot, start.genesis.time);
+  }
+
+  #requestOffers(leastGainMs: number): void {
+    const now = this.#core.now();
+    if (now < this.#triedAt + SNAPSHOT_SYNC_RETRY_MS) return;
+    this.#triedAt = now;
+    this.#minGainMs = leastGainMs;
+    this.#phase = "snapshot";
+    this.#lastProgressAt = now;
+    this.#bestAttempt = { held: 0, fetchesSince: 0 };
+    this.#snapshot.begin();
+  }
+
+  tick(): void {
+    if (this.#phase === "snapshot") this.#snapshot.tick();
+    if (this.#phase === "blocks") this.#blocks.tick();
+    if (!this.#isWaiting || this.#core.now() < this.#lastProgressAt + this.#stallTimeoutMs) return;
+    // No peer has proven the snapshot's block against the chosen chain, so that chain is abandoned.
+    if (this.#isSought) this.#chains.abandon();
+    this.#tryAnotherSnapshot(() => this.#snapshot.abandonSources());
+  }
+
+  onPeerUp(peer: PeerKey): void {
+    this.#snapshot.onPeerUp(peer);
+  }
+
+  onPeerDown(peer: PeerKey): void {
+    this.#snapshot.onPeerDown(peer);
+    this.#blocks.onPeerDown(peer);
+  }
+
+  awaitsResponse(peer: PeerKey, request: Pick<SnapshotPiece, "height" | "piece">): boolean {
+    return this.#snapshot.awaitsResponse(peer, request);
+  }
+  awaitsRange(peer: PeerKey, { from, anchorHeight }: Pick<RangeProof, "from" | "anchorHeight">): boolean {
+    return this.#blocks.awaitsRange(peer, from, anchorHeight);
+  }
+
+  findOfferProofBase(peer: PeerKey): OfferBase | undefined {
+    return this.#chains.findOfferProofBase(peer);
+  }
+
+  /** @param offer undefined: the neighbour has none */
+  onOffer(from: PeerKey, request: Pick<SnapshotPiece, "height" | "piece">, offer: SnapshotOffer | undefined): void {
+    this.#snapshot.onOffer(from, request, offer);
+  }
+  onSnapshotResponse(from: PeerKey, piece: SnapshotPiece): void {
+    this.#snapshot.onSnapshotResponse(from, piece);
+  }
+  onRangeResponse(from: PeerKey, range: RangeResponse): void {
+    this.#blocks.onResponse(from, range);
+  }
+
+  /** @param held one byte per part: 1 if an earlier attempt has stored the part on disk */
+  onStoreReady(held: Uint8Array): void {
+    this.#phase = "blocks";
+    this.#lastProgressAt = this.#core.now();
+    this.#isWritingBlocks = false;
+    this.#storedParts = held;
+    this.#bestAttempt.fetchesSince++;
+  }
+  onBlocksStored(): void {
+    this.#lastProgressAt = this.#core.now();
+    this.#isWritingBlocks = false;
+  }
+  onPartStored(index: number): void {
+    this.#lastProgressAt = this.#core.now();
+    this.#snapshot.onPartStored(index);
+    const held = this.progress?.held ?? 0;
+    if (held > this.#bestAttempt.held) this.#bestAttempt = { held, fetchesSince: 0 };
+  }
+
+  /** Handles a snapshot that does not match its block's state [T6]: tries another snapshot, or falls back to blocks. */
+  onInvalidSnapshot(why: string): void {
+    if (this.#phase !== "installing") return;
+    const { root } = (this.#snapshot.chosen as SnapshotOffer).signed;
+    this.#invalidRoots.add(root.root);
+    if (this.#invalidRoots.size > INVALID_ROOTS_MAX)
+      this.#invalidRoots.delete(this.#invalidRoots.values().next().value as string);
+    const { offeringPeer: from } = this.#snapshot;
+    this.#core.effects.log("error", "sync", "producers have signed a false snapshot: looks for another one", {
+      height: root.height,
+      root: root.root,
+      ...(from !== undefined && { from }),
+      why,
+    });
+    this.#tryAnotherSnapshot(() => this.#snapshot.rejectOffer(why));
+  }
+
+  step(): void {
+    if (this.#phase === "blocks") this.#pullBlocks(this.#anchor as Anchor);
+    if (this.#phase !== "snapshot") return;
+    // Snapshot offers cannot be evaluated while a long chain proof is still downloading, so abort and allow an
+    // immediate retry.
+    if (this.progress === undefined && this.#chains.isProving) {
+      this.#triedAt = Number.NEGATIVE_INFINITY;
+      return this.#abort();
+    }
+    this.#snapshot.scheduleRequests();
+    if (this.#snapshot.isIdle) this.#phase = "idle";
+    else if (this.#snapshot.done !== undefined) this.#install(this.#snapshot.done.header);
+  }
+
+  /** The snapshot's block, against which the blocks below it are verified. */
+  get #anchor(): Anchor | undefined {
+    const { chosen } = this.#snapshot;
+    return (
+      chosen && { height: chosen.header.height, id: chosen.signed.root.id, historyRoot: chosen.header.historyRoot }
+    );
+  }
+
+  /**
+   * Whether a snapshot is worth downloading. If it skips few blocks, replay is quicker. The chain grows during a large
+   * download, so a node that always took the next snapshot would never catch up.
+   */
+  #isWorthFetching({ signed, header, chain }: SnapshotOffer): boolean {
+    const { height, parts } = signed.root;
+    const { ledger } = this.#core;
+    const { committed } = ledger;
+    if (this.#invalidRoots.has(signed.root.root)) return false;
+    // A snapshot signed by producers that this node knows as replaced is forged, unless a later change has brought them
+    // back.
+    const isFormer =
+      ledger.isFormerProducerSet(header.configuration) && (chain.ends.at(-1)?.height ?? 0) <= committed.height;
+    if (height <= committed.height || isFormer || !this.#chains.isCompatibleWithTarget(chain)) return false;
+    if (this.#acceptsAnySnapshot) return true;
+    if (this.#chains.hasReplacedProducers(chain)) return false;
+    if (this.#cannotReplay) return true;
+    if (this.#estimateTimeSavedMs(header, parts) < this.#minGainMs) return false;
+    return header.time - committed.block.header.time >= parts * SKIP_PER_PART_MIN_MS;
+  }
+
+  /** Whether snapshot sync is waiting for neighbours rather than for the disk. */
+  get #isWaiting(): boolean {
+    if (this.#isWritingBlocks) return false;
+    return this.#phase === "blocks" || (this.#phase === "snapshot" && this.#snapshot.isWaiting);
+  }
+
+  /** Whether the proof is still missing that the snapshot's block is on the chosen chain. */
+  get #isSought(): boolean {
+    return this.#phase === "blocks" && !this.#blocks.isPulling;
+  }
+  get #stallTimeoutMs(): number {
+    return this.#isSought ? ANCHOR_TIMEOUT_MS : SNAPSHOT_SYNC_STALL_MS;
+  }
+
+  #pullBlocks(anchor: Anchor): void {
+    // Abort if this node has meanwhile committed blocks up to the snapshot's height.
+    if (this.#core.ledger.committed.height >= anchor.height) return this.#abort();
+    const { firstHeight, chain } = this.#snapshot.chosen as SnapshotOffer;
+    if (!this.#blocks.isPulling) {
+      const isThere = this.#chains.containsBlock(anchor);
+      if (isThere === undefined) return;
+      // Recheck the offer: the chosen chain may since have shown that its signers were replaced.
+      if (!this.#acceptsAnySnapshot && this.#chains.hasReplacedProducers(chain)) return this.#abort();
+      if (!isThere) return this.#tryAnotherSnapshot(() => this.#snapshot.rejectOffer("it is of another chain"));
+      this.#lastProgressAt = this.#core.now();
+      this.#blocks.begin(firstHeight - 1);
+    }
+    this.#blocks.scheduleRequests();
+    while (!this.#isWritingBlocks) {
+      const blocks = this.#blocks.pollBlocks();
+      if (blocks === undefined) break;
+      const wrong = blocks.find(({ header }) => !this.#fitsOfferFirstHeight(header));
+      if (wrong !== undefined) {
+        const detail = `the blocks that it needs do not begin at ${firstHeight}: see block ${wrong.header.height}`;
+        return this.#tryAnotherSnapshot(() => this.#snapshot.rejectOffer(detail));
+      }
+      this.#storeBlocks(blocks);
+    }
+    if (this.#isWritingBlocks || !this.#blocks.isDone) return;
+    this.#blocks.end();
+    this.#phase = "snapshot";
+    this.#snapshot.onStoreReady(this.#storedParts);
+  }
+
+  /**
+   * Checks a block against the offer's `firstHeight`, which is not signed. The blocks that come with a snapshot must
+   * begin with the newest block outside the duplicate window, or with block 1.
+   */
+  #fitsOfferFirstHeight(block: Header): boolean {
+    const { firstHeight, header, chain } = this.#snapshot.chosen as SnapshotOffer;
+    const { ledger, start } = this.#core;
+    // Try the local chain first: the offer proves only later producer changes, and the needed blocks may begin before
+    // them.
+    const longerMs =
+      ledger.findDedupExtensionMs(block) ?? findPeerDedupExtensionMs(chain, ledger.irreversible.setsAfter, block);
+    const time = block.time + longerMs;
+    const isOld = time < header.time - start.genesis.limits.expiryAheadMs;
+    return block.height === firstHeight ? isOld || block.height === 1 : !isOld;
+  }
+
+  #tryAnotherSnapshot(begin: () => void): void {
+    this.#blocks.abort();
+    this.#phase = "snapshot";
+    this.#lastProgressAt = this.#core.now();
+    begin();
+  }
+
+  #abort(): void {
+    this.#phase = "idle";
+    this.#snapshot.abort();
+    this.#blocks.abort();
+  }
+
+  #install(header: Header): void {
+    const { height } = header;
+    const { ledger, finality, effects } = this.#core;
+    if (this.#chains.dispute !== undefined) return this.#abort();
+    // Abort if the replay that ran in parallel with the download has already reached the snapshot's height.
+    if (ledger.committed.height >= height) return this.#abort();
+    // Installing discards local blocks that this node may have acknowledged. That is safe only if a committed block
+    // ranks above them all: each is then an ancestor of that block, or can never be committed [T4].
+    const greatest = [...ledger.listNodes()].reduce((a, b) => (isRankGreater(b, a) ? b : a));
+    const committed = this.#chains.anchor ?? finality.newest ?? header;
+    if (!isRankGreater(header, greatest) && !isRankGreater(committed, greatest)) return this.#abort();
+    this.#phase = "installing";
+    effects.log("info", "sync", "has all of the snapshot, and begins with it", { height });
+    effects.add({ kind: "install" });
+  }
+
+  #storeBlocks(blocks: readonly Block[]): void {
+    this.#lastProgressAt = this.#core.now();
+    this.#isWritingBlocks = true;
+    this.#core.effects.add({ kind: "keepBlocks", blocks: blocks.map(toStoredBlock) });
+  }
+}
+
+/** Creates the host functions that all range downloads share. */
+export function createRangePullHost(
+  { start, syncLimits, now, effects, ledger }: Core,
+  peerScore: PeerScore,
+  transport: Transport,
+  sync: BlockSync,
+): Omit<RangePullHost, "getNewestCertifiedBlock"> {
+  return {
+    limits: syncLimits,
+    now,
+    listSources: () => listSourcePeers(sync, ledger),
+    request: (peer, request) => transport.sendToNeighbour(peer, "bulk", encodeRangeRequestPayload(request)),
+    reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
+    hasBadSignature: (peer, block) => {
+      if (!hasInvalidSignature(start.genesis.chainId, block, start.verify)) return false;
+      const fields = { peer, height: block.header.height };
+      effects.log("warn", "sync", "a peer's copy of a block has a wrong signature: asks other peers", fields);
+      return true;
+    },
+  };
+}
+
+/**
+ * Yields neighbours with their head heights, which may include uncommitted blocks. Producers come first, because any
+ * number of followers may be silent on purpose.
+ */
+function* listSourcePeers(sync: BlockSync, ledger: Core["ledger"]): Generator<readonly [PeerKey, number]> {
+  for (const isVoter of [true, false])
+    for (const [peer, { peerHeight }] of sync.getConnections())
+      if (peerHeight !== undefined && ledger.isVoter(peer) === isVoter) yield [peer, peerHeight];
+}

@@ -1,0 +1,310 @@
+/**
+ * Decides what enters the ledger: live blocks, blocks proven by a certificate, and certificates. Also applies the
+ * operator's rejection of a block.
+ */
+import type { Block } from "../../../chain/block/block.ts";
+import type { Header } from "../../../chain/block/header.ts";
+import { findAncestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
+import type { AddOutcome, CommitFault } from "../../../chain/ledger.ts";
+import type { Certificate } from "../../certificate.ts";
+import type { Engine } from "../../engine.ts";
+import type { BlockSync } from "./blockSync.ts";
+import { toBase64Url } from "../../../base/base64url.ts";
+import type { PeerKey } from "../../../base/key.ts";
+import type { Result } from "../../../base/result.ts";
+import { HEAD_OVERDUE_MS, DEFERRED_BLOCKS_MAX } from "../../protocol/constants.ts";
+import { isTimestampFarAhead, isOverQuota } from "./uncommittedBlockQuota.ts";
+import type { Core } from "../../protocol/context.ts";
+import type { StaleVoteRecordDetector } from "../../peers/staleVoteRecordDetector.ts";
+import { toStoredBlock } from "../../../chain/storedRecords.ts";
+import { toInvalidBlockHaltReason, toRefusedBlockHaltReason } from "../../reasonCodes.ts";
+import { LOG_MESSAGES } from "../../protocol/logMessages.ts";
+
+/** Dependencies that are constructed later, and used only while the replica runs. */
+interface AdmissionDependencies {
+  readonly getEngine: () => Engine;
+  readonly getSync: () => BlockSync;
+  /** Whether blocks are ignored, because this node is about to restore a snapshot or is still choosing its chain. */
+  readonly shouldIgnoreBlocks: () => boolean;
+  /** Whether a block would raise this node's view further than a single producer is allowed to. */
+  readonly isViewTooHigh: (header: Header) => boolean;
+}
+
+/** Outcomes after which a block may enter the ledger later. */
+const DEFERRED_OUTCOMES: ReadonlySet<AddOutcome["kind"]> = new Set(["surplus", "orphan", "ofNextEngine"]);
+
+export class BlockAdmission {
+  readonly #core: Core;
+  readonly #returned: Pick<StaleVoteRecordDetector, "onCertificate">;
+  readonly #later: AdmissionDependencies;
+  readonly #senders = new BlockSenders();
+  /** Certified blocks of the next consensus engine, which are added to the ledger once that engine starts. */
+  #nextEngineBlocks: readonly Block[] = [];
+  /** Hashes of former producer sets that have contradicted the chain. */
+  readonly #byzantineFormerSets = new Set<string>();
+
+  constructor(core: Core, returned: Pick<StaleVoteRecordDetector, "onCertificate">, later: AdmissionDependencies) {
+    this.#core = core;
+    this.#returned = returned;
+    this.#later = later;
+  }
+
+  isKnown(id: string): boolean {
+    const { ledger } = this.#core;
+    return ledger.get(id) !== undefined || ledger.isOrphan(id);
+  }
+
+  /** Loads the stored blocks into the ledger. They were verified before they were written. */
+  restore(): void {
+    const { ledger, effects, finality, start, getEngineAdapter: kit, stepTime } = this.#core;
+    for (const block of start.blocks) {
+      // Exclude blocks dated far in the future, which releases up to 0.4.0 may have stored.
+      const outcome = ledger.add(block, isTimestampFarAhead);
+      if (outcome.kind === "rejected")
+        effects.log("error", "storage", LOG_MESSAGES.invalidStoredBlock, { ...outcome.reason });
+    }
+    // Under BFT, limit the execution time at startup, since a Byzantine leader's blocks can take hours. The remaining
+    // blocks are executed after startup, so that a later view can replace them.
+    const isLong = (): boolean => !kit().trustsProducers && stepTime.lastedMs >= HEAD_OVERDUE_MS;
+    for (let more = true; more && !isLong();) more = ledger.executeBlocks(Number.POSITIVE_INFINITY, isLong).more;
+    // Apply the newest commit certificate in the stored blocks, since the irreversible height on disk may lag.
+    // Otherwise former producers could certify another chain [P1].
+    let proving: BlockNode | undefined = ledger.best;
+    while (proving !== undefined && proving.block.proof === undefined) proving = proving.parent;
+    if (proving !== undefined) this.haltOnError(finality.onBlockAdded(proving));
+  }
+
+  /** Adds a streamed or requested block with a valid signature to the ledger. */
+  accept(from: PeerKey, block: Block): AddOutcome {
+    const isIgnored = this.#later.shouldIgnoreBlocks() || this.#later.isViewTooHigh(block.header);
+    const outcome: AddOutcome = isIgnored ? { kind: "surplus" } : this.#core.ledger.add(block, this.#isSurplus);
+    if (outcome.kind === "ofNextEngine") this.#finalizeLastBlockOfEngine(block);
+    if (outcome.kind === "added") this.#onBlocksAdded(outcome.nodes);
+    else if (outcome.kind === "rejected") this.#senders.remove(block.id);
+    // The block may enter the ledger later.
+    else if (DEFERRED_OUTCOMES.has(outcome.kind)) this.#senders.add(block.id, from);
+    else this.#creditEarlierSenders(block);
+    return outcome;
+  }
+
+  /** Records the sender of a dropped block, because the block may enter the ledger later. */
+  onBlockDropped(from: PeerKey, { id }: Block): void {
+    this.#senders.add(id, from);
+  }
+
+  onPeerDown(peer: PeerKey): void {
+    this.#senders.onPeerDown(peer);
+  }
+
+  /**
+   * Handles a newly added block and the orphans that it has connected to the chain. Each block may have come from
+   * several peers.
+   */
+  #onBlocksAdded(nodes: readonly BlockNode[]): void {
+    for (const node of nodes) this.onBlockAdded(node);
+    for (const { block } of nodes) this.#creditEarlierSenders(block);
+    for (const node of nodes)
+      for (const first of this.#core.ledger.listNextEngineBlocks(node)) this.#finalizeLastBlockOfEngine(first);
+  }
+
+  #creditEarlierSenders(block: Block): void {
+    const before = this.#senders.remove(block.id);
+    if (before.length > 0) this.#later.getSync().onBlockAcceptedLate(before, block);
+  }
+
+  /** Adds and commits blocks with valid signatures that are ancestors of a certified block. */
+  acceptCertifiedBlocks(blocks: readonly Block[]): void {
+    const { ledger, effects } = this.#core;
+    const proven = new Set(blocks.map(({ id }) => id));
+    for (const [index, block] of blocks.entries()) {
+      const outcome = ledger.add(block, (each, parent) => !proven.has(each.id) && this.#isSurplus(each, parent));
+      if (outcome.kind === "ofNextEngine") {
+        this.#nextEngineBlocks = blocks.slice(index);
+        return this.#finalizeLastBlockOfEngine(block);
+      }
+      if (outcome.kind === "added") this.#onBlocksAdded(outcome.nodes);
+      else if (outcome.kind !== "known") {
+        const unlinked = { code: "NOT_LINKED", detail: `it does not extend this node's chain (${outcome.kind})` };
+        return effects.halt(
+          toRefusedBlockHaltReason(block.id, outcome.kind === "rejected" ? outcome.reason : unlinked),
+        );
+      }
+    }
+    const top = blocks.at(-1) as Block;
+    const last = ledger.get(top.id);
+    if (last !== undefined) this.haltOnError(ledger.commit(last));
+  }
+
+  /**
+   * Applies the certificate in the next engine's first block, which makes the current engine's last block irreversible
+   * [E2].
+   */
+  #finalizeLastBlockOfEngine(first: Block): void {
+    const { getEngineAdapter: kit, start } = this.#core;
+    const proof = kit().readBlockProof(first);
+    // The signatures are verified here, because their producer set may have been unknown when the block arrived.
+    if (proof?.id === first.header.parent && proof.claims.every(start.verify)) this.applyCertificate(proof);
+  }
+
+  /** Adds the blocks of the new engine that arrived before it started. */
+  onEngineChanged(): void {
+    this.#onBlocksAdded(this.#core.ledger.addNextEngineBlocks(this.#isSurplus));
+    const proven = this.#nextEngineBlocks;
+    this.#nextEngineBlocks = [];
+    if (proven.length > 0) this.acceptCertifiedBlocks(proven);
+  }
+
+  /**
+   * Stores a block that has entered the ledger, reports it to the engine, and applies the commit certificate that it
+   * contains.
+   */
+  onBlockAdded(node: BlockNode): void {
+    this.#core.effects.persistBlock(toStoredBlock(node.block));
+    this.#later.getEngine().onHeader(node.block.header, node);
+    const proof = this.#core.getEngineAdapter().readBlockProof(node.block);
+    if (proof !== undefined) this.applyCertificate(proof);
+    this.haltOnError(this.#core.finality.onBlockAdded(node));
+  }
+
+  /** Applies a certificate with valid signatures. @returns whether it was new */
+  applyCertificate(certificate: Certificate): boolean {
+    const { height, id, header, bytes, isFinal } = certificate;
+    const { finality, effects } = this.#core;
+    if (!isFinal)
+      return this.#later.getEngine().bft?.onPrepareCertificate({ ...certificate, bytes: bytes.slice() }) === true;
+    this.#returned.onCertificate(certificate);
+    if (this.contradictsChain(certificate)) {
+      const own = this.getIrreversibleId(height) as string;
+      effects.halt({ code: "FINALITY_CONFLICT", own, other: id }, [...finality.certificates, bytes.slice()]);
+      return false;
+    }
+    if (this.#isNewForkByFormerProducers(certificate)) this.#reportForkByFormerProducers(certificate);
+    if (!finality.isNewCertificate(height, id)) return false;
+    // Copy the bytes: a view would keep the whole frame in memory.
+    const { view, historyRoot, configuration } = header;
+    this.haltOnError(finality.addCertificate({ height, id, view, historyRoot, configuration, bytes: bytes.slice() }));
+    const { oldest } = this.#core.ledger;
+    if (id === oldest.id) effects.persistFirstCertificate(oldest, bytes.slice());
+    return true;
+  }
+
+  /** Whether a certificate is useful enough to verify its signatures. */
+  isNewCertificate(certificate: Certificate): boolean {
+    if (this.#core.finality.isNewCertificate(certificate.height, certificate.id)) return true;
+    // Raft and VSR assume no Byzantine producers, so they do not verify a certificate that contradicts the chain.
+    return (
+      !this.#core.getEngineAdapter().trustsProducers &&
+      (this.contradictsChain(certificate) || this.#isNewForkByFormerProducers(certificate))
+    );
+  }
+
+  /** Marks a block as invalid at the operator's request. */
+  reject(id: string): void {
+    const { ledger, effects } = this.#core;
+    const rejected = ledger.reject(id);
+    if (!rejected.ok) return effects.log("error", "chain", "a block cannot be rejected", { ...rejected.error });
+    const node = rejected.value;
+    effects.log("warn", "chain", "the operator rejected a block", { id, ...(node && { height: node.height }) });
+    if (node !== undefined) this.#later.getEngine().onBlockRejected();
+  }
+
+  haltOnError(outcome: Result<undefined, CommitFault>): void {
+    if (outcome.ok) return;
+    const { error } = outcome;
+    this.#core.effects.halt(
+      error.code === "FINALITY_CONFLICT" ? error : toInvalidBlockHaltReason(error.node),
+      this.#core.finality.certificates,
+    );
+  }
+
+  /**
+   * Returns the id of this chain's block at a height up to the committed height; undefined if it is not stored locally.
+   */
+  getIrreversibleId(height: number): string | undefined {
+    const { ledger, start } = this.#core;
+    return height < ledger.oldest.height
+      ? start.blockLog.getIdAt(height)
+      : findAncestorAt(ledger.committed, height)?.id;
+  }
+
+  /**
+   * Whether current producers have certified a block as irreversible at a height where this node has a different block.
+   * Certificates of former producers do not count [P2].
+   */
+  contradictsChain(certificate: Certificate): boolean {
+    return (
+      !this.#core.ledger.isFormerProducerSet(certificate.header.configuration) &&
+      this.#certifiesConflictingBlock(certificate)
+    );
+  }
+
+  #certifiesConflictingBlock({ height, id, isFinal }: Certificate): boolean {
+    if (!isFinal || height > this.#core.ledger.committed.height) return false;
+    const mine = this.getIrreversibleId(height);
+    return mine !== undefined && mine !== id;
+  }
+
+  /** Whether this is the first certificate by which a former producer set contradicts the chain. */
+  #isNewForkByFormerProducers(certificate: Certificate): boolean {
+    const { configuration } = certificate.header;
+    const isFormer =
+      this.#core.ledger.isFormerProducerSet(configuration) && !this.#byzantineFormerSets.has(configuration);
+    return isFormer && this.#certifiesConflictingBlock(certificate);
+  }
+
+  #reportForkByFormerProducers({ height, id, header, bytes, claims }: Certificate): void {
+    this.#byzantineFormerSets.add(header.configuration);
+    this.#core.effects.log("warn", "consensus", LOG_MESSAGES.formerProducersBlock, {
+      height,
+      id,
+      irreversible: this.getIrreversibleId(height),
+      producers: [...new Set(claims.map(({ key }) => key))],
+      certificate: toBase64Url(bytes),
+    });
+  }
+
+  readonly #isSurplus = (block: Block, parent: BlockNode): boolean => {
+    const { bft } = this.#later.getEngine();
+    return bft === undefined ? isTimestampFarAhead(block, parent) : isOverQuota(this.#core, bft, block, parent);
+  };
+}
+
+/**
+ * Remembers the senders of blocks that could not enter the ledger at once (too early, orphaned or over quota). If the
+ * block enters later, it is not sent back to them [H3]. A sender is forgotten when its link closes, which bounds the
+ * senders per block.
+ */
+class BlockSenders {
+  /** Senders by the id of the block; the oldest block comes first. */
+  readonly #senders = new Map<string, PeerKey[]>();
+
+  /** Records a sender. At the limit the oldest block is forgotten, so its senders may receive that block needlessly. */
+  add(id: string, from: PeerKey): void {
+    const known = this.#senders.get(id);
+    if (known !== undefined) {
+      if (!known.includes(from)) known.push(from);
+      return;
+    }
+    this.#senders.set(id, [from]);
+    if (this.#senders.size > DEFERRED_BLOCKS_MAX) this.#senders.delete(this.#senders.keys().next().value as string);
+  }
+
+  /**
+   * Removes a peer from the recorded senders. If it crashed before storing the blocks, it needs them again when it
+   * reconnects.
+   */
+  onPeerDown(peer: PeerKey): void {
+    for (const [id, from] of this.#senders) {
+      const index = from.indexOf(peer);
+      if (index !== -1) from.splice(index, 1);
+      if (from.length === 0) this.#senders.delete(id);
+    }
+  }
+
+  /** Removes and returns the distinct senders of a block, in order of arrival. */
+  remove(id: string): readonly PeerKey[] {
+    const from = this.#senders.get(id) ?? [];
+    this.#senders.delete(id);
+    return from;
+  }
+}

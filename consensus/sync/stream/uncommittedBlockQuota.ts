@@ -1,0 +1,62 @@
+/**
+ * Limits the blocks that a Byzantine leader can make a node store (docs/design/protocol.md, section 7, "Blocks that a
+ * node keeps"). Requested blocks count too, because a sender can provoke a request. Only a quorum's signatures exempt a
+ * block [B14].
+ */
+import { type Block, estimateBlockBytes } from "../../../chain/block/block.ts";
+import { TIME_MAX_MS } from "../../../chain/constants.ts";
+import { findAncestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
+import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../bft/guarantees.ts";
+import type { BftEngine } from "../../engine.ts";
+import type { Core } from "../../protocol/context.ts";
+
+/**
+ * Maximum time by which an uncertified block may be dated after both its parent and the clocks, ms. Far more than
+ * voters tolerate, which is a minute at most.
+ */
+const AHEAD_MAX_MS = 24 * 3_600_000;
+
+/**
+ * Whether a block is dated so far ahead that it gets no honest vote.
+ * @param time the common time, ms, if it is known
+ */
+export function isTimestampFarAhead({ header }: Block, parent: BlockNode, time = TIME_MAX_MS): boolean {
+  return header.time > Math.max(parent.block.header.time, time) + AHEAD_MAX_MS;
+}
+
+/**
+ * Whether an uncertified block is kept out of the ledger: it cannot commit, is dated far ahead, or exceeds its leader's
+ * storage limit. It can enter later, once it or a descendant is certified.
+ */
+export function isOverQuota(core: Core, bft: BftEngine, block: Block, parent: BlockNode): boolean {
+  // A block of an earlier view than the committed block can never be committed.
+  const mayCommit = block.header.view >= core.ledger.committed.view && bft.hasValidViewJustification(block);
+  const isTimely = !isTimestampFarAhead(block, parent, core.commonTime.agreed);
+  if (isTimely && mayCommit && !isQuotaExhausted(core, bft, block, parent)) return false;
+  return !listCertifiedIds(core, bft).some((id) => core.ledger.findMissingAncestor(id) === block.id);
+}
+
+function isQuotaExhausted(core: Core, bft: BftEngine, { header }: Block, parent: BlockNode): boolean {
+  const { ledger } = core;
+  const uncommitted = ledger.blockCount - (ledger.committed.height - ledger.oldest.height + 1);
+  if (uncommitted < UNCERTIFIED_BLOCKS_MAX && ledger.blockBytes < UNCERTIFIED_BYTES_MAX) return false;
+  // Count the ancestor that the parent declares irreversible as certified: buffered orphans are added in one batch,
+  // before their certificates are applied.
+  const proven = findAncestorAt(parent, parent.block.header.irreversibleHeight);
+  const certified = new Set<BlockNode>();
+  for (const top of [ledger.committed, proven, ...listCertifiedIds(core, bft).map((id) => ledger.get(id))])
+    for (let at = top; at !== undefined && !certified.has(at); at = at.parent) certified.add(at);
+  let [count, bytes] = [0, 0];
+  for (const node of ledger.listNodes()) {
+    if (node.view !== header.view || node.block.header.producer !== header.producer || certified.has(node)) continue;
+    count++;
+    bytes += estimateBlockBytes(node.block);
+  }
+  return count >= UNCERTIFIED_BLOCKS_MAX || bytes >= UNCERTIFIED_BYTES_MAX;
+}
+
+/** Lists the ids of blocks that a quorum has prepared or committed, including blocks not stored locally. */
+function listCertifiedIds({ finality }: Core, bft: BftEngine): string[] {
+  const committed = finality.newest === undefined ? finality.waiting : [...finality.waiting, finality.newest];
+  return [...bft.listPreparedIds(), ...committed.map(({ id }) => id)];
+}

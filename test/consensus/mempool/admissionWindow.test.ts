@@ -1,0 +1,115 @@
+/** A node accepts what the chain can finish well before it expires. */
+import { expect, it } from "vitest";
+import { AdmissionWindow } from "../../../consensus/mempool/admissionWindow.ts";
+
+const STEPS = 60_000;
+
+function open() {
+  const world = { now: 0 };
+  const now = () => world.now;
+  const workload = new AdmissionWindow({ start: { application: { usedSteps: () => 0 } }, now, getCommonTime: now });
+  const waiting = [];
+  /** @returns the time to retry */
+  const submit = (author = "loop", bytes = 40, lifeMs = 30_000): number => {
+    const transaction = { author, payload: new Uint8Array(bytes), expiresAt: world.now + lifeMs };
+    const retryMs = workload.estimateRetryAfterMs(transaction, 0);
+    if (retryMs > 0) return retryMs;
+    waiting.push({ bytes: transaction.payload, arrivedAt: world.now, place: { index: 0 } });
+    workload.add(waiting.at(-1), transaction);
+    return 0;
+  };
+  const fill = (nameAuthor = () => "loop", ...rest): number => {
+    while (submit(nameAuthor(), ...rest) === 0 && waiting.length < 100_000);
+    return waiting.length;
+  };
+  /** Lets time pass, in which the chain finishes some transactions. @returns how long the first of them has waited, ms */
+  const finish = (count: number, ms = 1_000): number => {
+    world.now += ms;
+    const outcomes = waiting.splice(0, count).map((entry) => ({ entry, status: "irreversible" }));
+    workload.onIrreversible({ execution: { transactionSteps: [STEPS] } }, outcomes);
+    return world.now - outcomes[0].entry.arrivedAt;
+  };
+  return { workload, submit, fill, finish };
+}
+
+it.each([30, 300, 3_000])(
+  "At %i transactions a second, an overloaded node keeps about 4 s of work",
+  { tags: ["slow"] },
+  (perSecond) => {
+    for (const isOneAuthor of [true, false]) {
+      const { fill, finish } = open();
+      let [authors, waitedMs] = [0, 0];
+      for (let second = 0; second < 40; second++) {
+        fill(() => (isOneAuthor ? "loop" : `author ${authors++}`));
+        waitedMs = finish(perSecond);
+      }
+      expect(Math.abs(waitedMs - 4_000)).toBeLessThanOrEqual(1_000);
+    }
+  },
+);
+
+it("A node with one transaction of any cost accepts another one", () => {
+  const { workload, submit } = open();
+  const payload = new Uint8Array(40);
+  workload.add({ bytes: payload }, { author: "loop", payload }, 1e9);
+  expect([submit(), submit() > 0]).toEqual([0, true]);
+});
+
+it("A node whose checks show that it is ten times slower accepts much less before the first block", () => {
+  const slow = open();
+  slow.workload.onAdmissionCheckTimed(40_000_000, 5_000);
+  expect(slow.fill()).toBeLessThan(open().fill() / 7);
+});
+
+it("A node accepts fewer transactions of a kind until one of them has run", () => {
+  const { fill, finish } = open();
+  const untried = fill();
+  finish(untried);
+  const tried = fill();
+  finish(tried);
+  expect([untried, tried]).toEqual([240, 991]);
+  expect(fill(undefined, 80)).toBeLessThan(tried);
+});
+
+it("A node that has just lost most of its CPU accepts much less", () => {
+  const fillAfter = (stepsAMs: number): number => {
+    const { workload, fill, finish } = open();
+    for (let second = 0; second < 20; second++) {
+      finish(Math.min(100, fill()));
+      workload.onAdmissionCheckTimed(500 * (second < 18 ? 80_000 : stepsAMs), 500);
+    }
+    finish(fill());
+    return fill();
+  };
+  expect(fillAfter(8_000)).toBeLessThan(fillAfter(80_000) / 2);
+});
+
+it("A slow node whose commits are all late still accepts enough for a block", () => {
+  const { workload, fill, finish } = open();
+  workload.onAdmissionCheckTimed(80_000_000, 50_000);
+  for (let round = 0; round < 20; round++) finish(fill(), 8_000);
+  expect(fill()).toBe(34);
+});
+
+it("A node accepts less of what expires sooner", () => {
+  expect(open().fill(undefined, 40, 3_000)).toBeLessThan(open().fill() / 7);
+});
+
+it.each([40, 40_000])(
+  "Retry loops with %i bytes are told when to come back, and leave room for another author",
+  (bytes) => {
+    const { submit, fill } = open();
+    for (const author of ["loop", "second loop"]) fill(() => author, bytes);
+    expect(submit("loop", bytes)).toBeGreaterThan(500);
+    expect([submit("admin"), submit("admin")]).toEqual([0, 0]);
+  },
+);
+
+it("Against a cap, an operation counts as slow until it has run", () => {
+  const { workload, submit, finish } = open();
+  submit();
+  expect(workload.waiting.steps).toBeGreaterThan(10_000_000);
+  finish(1);
+  submit();
+  expect(workload.waiting.steps).toBeLessThan(2 * STEPS);
+});
