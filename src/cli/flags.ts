@@ -1,63 +1,15 @@
-/** Helpers for declaring commands: lazily loaded actions, examples, and shared flags. */
-import { type Command, type CommandUnknownOpts, Option, type OptionValues } from "@commander-js/extra-typings";
-import type { ExitStatus } from "./error.ts";
+/** Helpers for declaring commands: the types of their flags, examples, and shared flags. */
+import { type Command, Option, type OptionValues } from "@commander-js/extra-typings";
 
 /** Default node URL of all commands: the HTTP address of the first node of a local network. */
 export const DEFAULT_URL = "http://127.0.0.1:26601";
 
 type DeclaredFlags<Declared> = Declared extends { opts(): infer Flags } ? Readonly<Flags> : never;
 
-/**
- * Infers the flag types of each command that `addCommands` returns. Attach such a command's action in a separate
- * statement, or its type becomes circular.
- */
+/** Infers the flag types of each command that `addCommands` returns. */
 export type InferFlags<Add extends (...given: never[]) => object> = {
   [Name in keyof ReturnType<Add>]: DeclaredFlags<ReturnType<Add>[Name]>;
 };
-
-type CommandResult = ExitStatus | Promise<ExitStatus>;
-
-/**
- * Checks at compile time that a command's function matches its declaration. Evaluates to `unknown` if so, and otherwise
- * to a type that describes the mismatch. Flag names are compared both ways, since an undeclared optional flag is
- * assignable.
- */
-type MatchesDeclaration<Run, Args extends unknown[], Flags, More extends unknown[]> = Run extends (
-  ...given: infer Taken
-) => CommandResult
-  ? AssertNoNames<"readsUndeclaredFlag", Exclude<keyof Taken[Args["length"]], keyof Flags>> &
-      AssertNoNames<"ignoresDeclaredFlag", Exclude<keyof Flags, keyof Taken[Args["length"]]>> &
-      ([...Args, Flags, ...More] extends Taken ? unknown : { mustTake: [...Args, Flags, ...More] })
-  : never;
-
-type AssertNoNames<Fault extends string, Names> = [Names] extends [never] ? unknown : Record<Fault, Names>;
-
-/**
- * Creates a command's action from a lazily imported function, which receives the command's arguments, its flags and
- * `more`. Lazy loading spares a simple client command from loading modules such as the database.
- */
-export type ActionFactory = <Module, Name extends keyof Module, Given extends unknown[], More extends unknown[]>(
-  load: () => Promise<Module>,
-  name: Name &
-    NoInfer<
-      Given extends [...infer Args, infer Flags, unknown] ? MatchesDeclaration<Module[Name], Args, Flags, More> : never
-    >,
-  ...more: More
-) => (...given: Given) => Promise<void>;
-
-/**
- * Creates the factory of lazily loaded command actions.
- * @param finish receives the command's exit status
- */
-export function createActionFactory(finish: (status: ExitStatus) => void): ActionFactory {
-  return (load, name, ...more) =>
-    async (...given) => {
-      const command = given.at(-1) as CommandUnknownOpts;
-      const run = (await load())[name] as (...given: unknown[]) => CommandResult;
-      // Include the parent's options, because commander assigns an option that both commands declare to the parent.
-      finish(await run(...command.processedArgs, command.optsWithGlobals(), ...more));
-    };
-}
 
 /** Formats examples for the end of a help text: `.addHelpText(...formatExamples("cairn devnet"))`. */
 export function formatExamples(...lines: readonly string[]): ["after", string] {

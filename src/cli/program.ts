@@ -2,39 +2,11 @@
 import { Command, type CommandUnknownOpts } from "@commander-js/extra-typings";
 import { VERSION } from "../node/release.ts";
 import { redactSecrets } from "../system/displayText.ts";
-import * as backup from "./backup/commands.ts";
-import * as code from "./code/commands.ts";
-import * as documents from "./documents/commands.ts";
-import * as followers from "./followers/commands.ts";
-import * as founding from "./founding/commands.ts";
-import * as inspect from "./inspect/commands.ts";
-import * as operate from "./operate/commands.ts";
-import * as producers from "./producers/commands.ts";
-import * as proofs from "./proofs/commands.ts";
-import * as recover from "./recover/commands.ts";
-import * as run from "./run/commands.ts";
-import * as setup from "./setup/commands.ts";
-import * as transactions from "./transactions/commands.ts";
+import { addAllCommands } from "./actions.ts";
 import { printCompletion } from "./completion.ts";
 import type { ExitStatus } from "./error.ts";
-import { ALIAS_PREFIX, formatExamples, createActionFactory } from "./flags.ts";
+import { ALIAS_PREFIX, formatExamples } from "./flags.ts";
 import { colourize } from "./terminal.ts";
-
-const COMMAND_MODULES = [
-  backup,
-  code,
-  documents,
-  followers,
-  founding,
-  inspect,
-  operate,
-  producers,
-  proofs,
-  recover,
-  run,
-  setup,
-  transactions,
-];
 
 /**
  * Builds the commander program with all commands.
@@ -52,8 +24,7 @@ export function makeProgram(finish: (status: ExitStatus) => void): Command {
         write(colourize("red", redactSecrets(text).replace(/^(error: unknown option '[^=\n]*)=.*/, "$1'"))),
     })
     .addHelpText("after", HELP);
-  const runs = createActionFactory(finish);
-  for (const folder of COMMAND_MODULES) folder.addCommands(program, runs);
+  addAllCommands(program, finish);
   program
     .command("completion")
     .description("print a shell completion script")

@@ -145,6 +145,12 @@ describe("the import rule", () => {
     ]);
   });
 
+  test("A cycle that only `import()` closes fails the check", () => {
+    const files = { "src/cli/a.ts": `await import("./b.ts");`, "src/cli/b.ts": `import type {} from "./a.ts";` };
+    const { status, output } = check(plant("lazy", files));
+    expect([status, output]).toEqual([1, expect.stringContaining("src/cli/a.ts: imports itself, by src/cli/b.ts")]);
+  });
+
   describe("names", () => {
     // Each in a file of its own, all in one tree: a check is a process.
     const planted = FORBIDDEN_IMPORTS.map(([file, source, why], i) => {

@@ -1,13 +1,6 @@
 /** Declares `cairn backup`, `import` and `snapshot`. */
 import type { Command, OptionValues } from "@commander-js/extra-typings";
-import {
-  APPLICATION_HELP,
-  AUDIT_HELP,
-  formatExamples,
-  type ActionFactory,
-  withNewNodeFlags,
-  type InferFlags,
-} from "../flags.ts";
+import { APPLICATION_HELP, AUDIT_HELP, formatExamples, withNewNodeFlags, type InferFlags } from "../flags.ts";
 
 const GENESIS_HELP = "the genesis to trust (default: the genesis in the backup)";
 
@@ -25,11 +18,11 @@ function withVerificationFlags<Opts extends OptionValues>(command: Command<[], O
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
-  return { ...addBackupCommands(program, runs), ...addSnapshotCommands(program, runs) };
+export function addCommands(program: Command) {
+  return { ...addBackupCommands(program), ...addSnapshotCommands(program) };
 }
 
-function addBackupCommands(program: Command, runs: ActionFactory) {
+function addBackupCommands(program: Command) {
   const backup = program
     .command("backup")
     .description("back up the whole history of a chain, verify the backup, or restore a node from it");
@@ -47,14 +40,12 @@ function addBackupCommands(program: Command, runs: ActionFactory) {
         "cairn backup create http://10.0.0.1:26601 backup",
       ),
     );
-  create.action(runs(() => import("./create.ts"), "backupCreateCommand"));
   const verify = withVerificationFlags(backup.command("verify"))
     .description("verify a whole backup: hashes, signatures, certificates and every transaction's result")
     .argument("<folder>", "a folder from backup create")
     .option("--genesis <file>", GENESIS_HELP)
     .option("--audit <folder>", AUDIT_HELP)
     .addHelpText(...formatExamples("cairn backup verify /backup/cairn --genesis genesis.json"));
-  verify.action(runs(() => import("./restore.ts"), "backupVerifyCommand"));
   const restore = withNewNodeFlags(withVerificationFlags(backup.command("restore")))
     .description("create the directory of a follower with a new key from the snapshot and the blocks of a backup")
     .argument("<folder>", "a folder from backup create")
@@ -62,7 +53,6 @@ function addBackupCommands(program: Command, runs: ActionFactory) {
     .option("--genesis <file>", GENESIS_HELP)
     .option("--execute", "execute all blocks, not only those after the snapshot")
     .addHelpText(...formatExamples("cairn backup restore /backup/cairn me --genesis genesis.json"));
-  restore.action(runs(() => import("./restore.ts"), "backupRestoreCommand"));
   const fill = backup
     .command("fill")
     .description("give a node the old blocks and receipts that it lacks")
@@ -70,7 +60,6 @@ function addBackupCommands(program: Command, runs: ActionFactory) {
     .argument("<dir>", "a node's directory, running or stopped")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn backup fill /backup/cairn /var/lib/cairn"));
-  fill.action(runs(() => import("./fill.ts"), "backupFillCommand"));
   const importBlocks = withNewNodeFlags(withVerificationFlags(program.command("import")))
     .description("verify exported blocks, and create the directory of a follower with a new key and these blocks")
     .argument("<file>", "output of inspect export, in either format; - for standard input")
@@ -82,11 +71,10 @@ function addBackupCommands(program: Command, runs: ActionFactory) {
         "cat 2025.jsonl 2026.jsonl | cairn import - me --genesis genesis.json",
       ),
     );
-  importBlocks.action(runs(() => import("./restore.ts"), "importCommand"));
   return { create, verify, restore, fill, importBlocks };
 }
 
-function addSnapshotCommands(program: Command, runs: ActionFactory) {
+function addSnapshotCommands(program: Command) {
   const snapshot = program
     .command("snapshot")
     .description("save the state of a chain to a file, or create a node from that file");
@@ -112,17 +100,14 @@ function addSnapshotCommands(program: Command, runs: ActionFactory) {
         "cairn snapshot create http://127.0.0.1:26641 --out - > state.snapshot",
       ),
     );
-  snapshotCreate.action(runs(() => import("./snapshot.ts"), "snapshotCreateCommand"));
   const snapshotVerify = trusting(snapshot.command("verify"))
     .description("verify that a snapshot is intact, and show how much of it a quorum has signed")
     .argument("<file>", "a file from snapshot create; - for standard input")
     .addHelpText(...formatExamples("cairn snapshot verify devnet-120.snapshot --genesis genesis.json"));
-  snapshotVerify.action(runs(() => import("./snapshot.ts"), "snapshotVerifyCommand"));
   const snapshotRestore = withNewNodeFlags(trusting(snapshot.command("restore")))
     .description("create the directory of a new follower from a snapshot")
     .argument("<from>", "a file, - for standard input, or a node's URL")
     .argument("<dir>", "a new or empty directory")
     .addHelpText(...formatExamples("cairn snapshot restore http://10.0.0.1:26601 me --genesis genesis.json"));
-  snapshotRestore.action(runs(() => import("./snapshot.ts"), "snapshotRestoreCommand"));
   return { snapshotCreate, snapshotVerify, snapshotRestore };
 }

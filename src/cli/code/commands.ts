@@ -1,14 +1,13 @@
 /** Declares the commands for packed applications: `pack`, `freeze`, `code fetch` and `code install`. */
 import type { Command } from "@commander-js/extra-typings";
-import { DEFAULT_URL, formatExamples, type ActionFactory, type InferFlags } from "../flags.ts";
+import { DEFAULT_URL, formatExamples, type InferFlags } from "../flags.ts";
 
 const URL_HELP = `a node that has the file (default: CAIRN_URL, or ${DEFAULT_URL})`;
 const TOKEN_HELP = "token of that node (default: CAIRN_TOKEN)";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
-  const commands = () => import("./code.ts");
+export function addCommands(program: Command) {
   const pack = program
     .command("pack")
     .description("bundle an application into one file, and print the hash that identifies it on a chain")
@@ -17,14 +16,12 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--trusted", "write code that runs faster, without isolation; each operator has to consent to it")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn pack", "cairn pack ./src/application.ts --out tickets.cairn"));
-  pack.action(runs(() => import("./pack.ts"), "packCommand"));
   const freeze = program
     .command("freeze")
     .description("keep a copy of the application's version that is in force, and start the next one")
     .option("--trusted", "load the application as trusted code, as cairn pack --trusted does")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn freeze"));
-  freeze.action(runs(() => import("./freeze.ts"), "freezeCommand"));
   const code = program.command("code").description("fetch and install packed applications");
   const fetch = code
     .command("fetch")
@@ -37,8 +34,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .addHelpText(
       ...formatExamples("cairn code fetch HASH --out proposed.cairn && diff tickets-1.cairn proposed.cairn"),
     );
-  fetch.action(runs(commands, "codeFetchCommand"));
-  code
+  const install = code
     .command("install")
     .description("consent to trusted code, or supply a file that no peer has; the node may be running")
     .argument("<dir>", "a node's directory")
@@ -46,7 +42,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--url <url>", "a node from which to fetch the file, if the directory lacks it")
     .option("--token <token>", TOKEN_HELP)
     .option("--json", "print JSON")
-    .addHelpText(...formatExamples("cairn code install node4 tickets-2.cairn", "cairn code install node4 HASH"))
-    .action(runs(commands, "codeInstallCommand"));
-  return { pack, freeze, fetch };
+    .addHelpText(...formatExamples("cairn code install node4 tickets-2.cairn", "cairn code install node4 HASH"));
+  return { pack, freeze, fetch, install };
 }

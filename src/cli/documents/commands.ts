@@ -6,7 +6,6 @@ import {
   DEFAULT_URL,
   formatExamples,
   KEY_HELP,
-  type ActionFactory,
   SIGNER_HELP,
   type InferFlags,
 } from "../flags.ts";
@@ -41,18 +40,17 @@ function withSecretKeyFlags(command: Command) {
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
+export function addCommands(program: Command) {
   const documents = program.command("documents").description("attach, open and prove private documents");
   return {
-    ...addTransferCommands(documents, runs),
-    ...addUploadCommands(documents, runs),
-    ...addGrantCommands(documents, runs),
-    ...addProofCommands(documents, runs),
+    ...addTransferCommands(documents),
+    ...addUploadCommands(documents),
+    ...addGrantCommands(documents),
+    ...addProofCommands(documents),
   };
 }
 
-function addTransferCommands(documents: Command, runs: ActionFactory) {
-  const commands = () => import("./documents.ts");
+function addTransferCommands(documents: Command) {
   const attach = withAccountFlags(documents.command("attach"))
     .description("encrypt a file, upload it to your node, and print the reference for an operation's input")
     .argument("<file>", "at most 1 GiB; - for standard input")
@@ -62,7 +60,6 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
     .addHelpText(
       ...formatExamples("cairn documents attach bill.pdf --about north/17 --to south --key ann > reference.json"),
     );
-  attach.action(runs(commands, "attachCommand"));
   const open = withSecretKeyFlags(documents.command("open"))
     .description("download and decrypt a document, and check it against its hash")
     .argument("<id>", `${ID_HELP}; or the reference as JSON, which also opens your organisation's upload`)
@@ -74,7 +71,6 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
     .addHelpText(
       ...formatExamples("cairn documents open north-4f0c... --key sam --identity south.agekey --out bill.pdf"),
     );
-  open.action(runs(commands, "openCommand"));
   const status = withAccountFlags(documents.command("status"))
     .description("show a document's recipients, and which of them confirm a copy, or its erasure")
     .argument("<id>", ID_HELP)
@@ -87,7 +83,6 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
         "cairn documents status north-4f0c... --wait-erased --key ann",
       ),
     );
-  status.action(runs(commands, "statusCommand"));
   const list = withAccountFlags(documents.command("list"))
     .description("list your organisation's documents with id, state, size and purpose")
     .addOption(
@@ -99,43 +94,35 @@ function addTransferCommands(documents: Command, runs: ActionFactory) {
         "cairn documents list --key sam --json | jq -r .id",
       ),
     );
-  list.action(runs(commands, "listCommand"));
   return { attach, open, status, list };
 }
 
-function addUploadCommands(documents: Command, runs: ActionFactory) {
-  const commands = () => import("./uploads.ts");
+function addUploadCommands(documents: Command) {
   const uploads = withAccountFlags(documents.command("uploads"))
     .description("list your organisation's uploads on a node that no operation has attached")
     .addHelpText(...formatExamples("cairn documents uploads --key ann"));
-  uploads.action(runs(commands, "uploadsCommand"));
   const discard = withAccountFlags(documents.command("discard"))
     .description("delete an upload, unless a request, a scheduled call or a job may still attach it")
     .argument("<id>", "id of the upload, as its reference or documents uploads has it")
     .addHelpText(...formatExamples("cairn documents discard north-4f0c... --key ann"));
-  discard.action(runs(commands, "discardCommand"));
   return { uploads, discard };
 }
 
-function addGrantCommands(documents: Command, runs: ActionFactory) {
-  const commands = () => import("./grants.ts");
+function addGrantCommands(documents: Command) {
   const grant = withSecretKeyFlags(documents.command("grant"))
     .description("encrypt a document's key for new recipients, and print the grant for an operation's input")
     .argument("<id>", ID_HELP)
     .requiredOption("--to <organisation>", "a new recipient; may be repeated", collectOrganisations)
     .addHelpText(...formatExamples("cairn documents grant north-4f0c... --to audit --key ann --identity north.agekey"));
-  grant.action(runs(commands, "grantCommand"));
   const renew = withSecretKeyFlags(documents.command("renew"))
     .description("as an administrator, let an organisation's new key open the documents that you share with it")
     .requiredOption("--for <organisation>", "the organisation that has replaced its encryption key")
     .addHelpText("after", "\nExit status 1: some documents are not renewed. A further run takes only those.")
     .addHelpText(...formatExamples("cairn documents renew --for south --key ann --identity north.agekey"));
-  renew.action(runs(commands, "renewCommand"));
   return { grant, renew };
 }
 
-function addProofCommands(documents: Command, runs: ActionFactory) {
-  const commands = () => import("./proofs.ts");
+function addProofCommands(documents: Command) {
   const prove = withSecretKeyFlags(documents.command("prove"))
     .description("write the proof that a file is the document that the chain names")
     .argument("<id>", ID_HELP)
@@ -143,8 +130,7 @@ function addProofCommands(documents: Command, runs: ActionFactory) {
     .addHelpText(
       ...formatExamples("cairn documents prove north-4f0c... --key sam --identity south.agekey --out proof.json"),
     );
-  prove.action(runs(commands, "proveCommand"));
-  documents
+  const verify = documents
     .command("verify")
     .description("check a file against the proof of a document, offline")
     .argument("<file>", "the document; - for standard input")
@@ -153,7 +139,6 @@ function addProofCommands(documents: Command, runs: ActionFactory) {
     .option("--producers <file>", CHANGES_FILE_HELP)
     .option("--json", "print JSON")
     .addHelpText("after", "\nExit status: 0 proven; 1 not proven; 3 a file cannot be read.")
-    .addHelpText(...formatExamples("cairn documents verify bill.pdf proof.json --genesis genesis.json"))
-    .action(runs(commands, "verifyCommand"));
-  return { prove };
+    .addHelpText(...formatExamples("cairn documents verify bill.pdf proof.json --genesis genesis.json"));
+  return { prove, verify };
 }

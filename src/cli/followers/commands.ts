@@ -1,10 +1,10 @@
 /** Declares `cairn followers`, by which a producer admits nodes to a private chain. */
 import type { Command } from "@commander-js/extra-typings";
-import { formatExamples, type ActionFactory, type InferFlags } from "../flags.ts";
+import { formatExamples, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
+export function addCommands(program: Command) {
   const followers = program
     .command("followers")
     .description("admit followers to a private chain, and revoke them")
@@ -15,7 +15,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .argument("[dir]", "a node's directory", ".")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn followers node"));
-  list.action(runs(() => import("./followers.ts"), "followersListCommand"));
   const admit = followers
     .command("admit")
     .description("allow a node to connect, so that it can read everything and submit transactions")
@@ -24,7 +23,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--name <name>", "name of the follower (default: from the member file)")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn followers admit node auditor.member.json"));
-  admit.action(runs(() => import("./followers.ts"), "followersAdmitCommand"));
   const revoke = followers
     .command("revoke")
     .description("revoke an admission: all nodes disconnect the follower")
@@ -32,16 +30,13 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .argument("<node>", "the follower's name, its key or the first 8 digits of it, or its NAME.member.json")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn followers revoke node auditor"));
-  revoke.action(runs(() => import("./followers.ts"), "followersRevokeCommand"));
-  withFormerKeyArguments(followers.command("keep"))
+  const keep = withFormerKeyArguments(followers.command("keep"))
     .description("admit the followers that your former key, or another producer, has admitted and not revoked")
-    .addHelpText(...formatExamples("cairn followers keep node", "cairn followers keep node south"))
-    .action(runs(() => import("./followers.ts"), "followersKeepCommand"));
-  withFormerKeyArguments(followers.command("drop"))
+    .addHelpText(...formatExamples("cairn followers keep node", "cairn followers keep node south"));
+  const drop = withFormerKeyArguments(followers.command("drop"))
     .description("revoke all followers of your former key, also those that followers.json has brought along")
-    .addHelpText(...formatExamples("cairn followers drop node"))
-    .action(runs(() => import("./followers.ts"), "followersDropCommand"));
-  return { list, admit, revoke };
+    .addHelpText(...formatExamples("cairn followers drop node"));
+  return { list, admit, revoke, keep, drop };
 }
 
 function withFormerKeyArguments(command: Command) {

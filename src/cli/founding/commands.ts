@@ -1,10 +1,10 @@
 /** Declares the commands by which several organisations found a chain and join it: `member`, `found` and `join`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { APPLICATION_HELP, collectRepeatedOption, type ActionFactory, type InferFlags } from "../flags.ts";
+import { APPLICATION_HELP, collectRepeatedOption, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
+export function addCommands(program: Command) {
   const member = program
     .command("member")
     .description("create the key and settings of your organisation's producer, and its public member file")
@@ -29,7 +29,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--encryption-key <recipient>", "age recipient of the organisation, for applications with accounts/v2")
     .option("--json", "print JSON")
     .addHelpText("after", MEMBER_HELP);
-  member.action(runs(() => import("./member.ts"), "memberCommand"));
   const found = program
     .command("found")
     .description("create the genesis of a new chain from the member files of its producers")
@@ -55,7 +54,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--out <file>", "a new file", "genesis.json")
     .option("--json", "print JSON")
     .addHelpText("after", FOUND_HELP);
-  found.action(runs(() => import("./found.ts"), "foundCommand"));
   const join = program
     .command("join")
     .description("review a genesis, and set up a directory as a node of its chain")
@@ -89,7 +87,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     )
     .option("--json", "print JSON")
     .addHelpText("after", JOIN_HELP);
-  join.action(runs(() => import("./join.ts"), "joinCommand"));
   return { member, found, join };
 }
 

@@ -1,11 +1,10 @@
 /** Declares `cairn inspect`. Users name the node before the subcommand: `cairn inspect WHERE blocks`. */
 import { Argument, type Command, Option, type OptionValues } from "@commander-js/extra-typings";
-import { AUDIT_HELP, formatExamples, type ActionFactory, type InferFlags } from "../flags.ts";
+import { AUDIT_HELP, formatExamples, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
-  const commands = () => import("./inspect.ts");
+export function addCommands(program: Command) {
   const inspect = program
     .command("inspect")
     .description("show a chain's blocks, transactions, history and forks; prove, verify or export it")
@@ -32,24 +31,24 @@ export function addCommands(program: Command, runs: ActionFactory) {
       .addHelpText(...formatExamples(...lines.map((line) => `cairn inspect ${line}`)));
 
   const summary = subcommand("summary", "show the chain, its producers and its head; the default", "node0");
-  summary.action(runs(commands, "summaryCommand"));
   const blocks = withRangeFlags(
     subcommand("blocks", "list blocks", "http://127.0.0.1:26601 blocks --from 10 --limit 5"),
   );
-  blocks.action(runs(commands, "blocksCommand"));
-  subcommand("block", "show a block, its transactions and its signers", "node0 block head --json")
-    .argument("<ref>", "a height, a block's id or at least its first 8 digits, head or irreversible")
-    .action(runs(commands, "blockCommand"));
-  subcommand("tx", "show a transaction and its receipt", "node0 tx 4f0c81d2a7e3")
-    .argument("<id>", "the transaction's id, or at least its first 8 digits")
-    .action(runs(commands, "txCommand"));
+  const block = subcommand(
+    "block",
+    "show a block, its transactions and its signers",
+    "node0 block head --json",
+  ).argument("<ref>", "a height, a block's id or at least its first 8 digits, head or irreversible");
+  const tx = subcommand("tx", "show a transaction and its receipt", "node0 tx 4f0c81d2a7e3").argument(
+    "<id>",
+    "the transaction's id, or at least its first 8 digits",
+  );
   const transactions = withRangeFlags(
     subcommand("transactions", "search transactions, newest first", "node0 transactions --author 9be1440c"),
   )
     .option("--author <key>", "the key that signed them, or at least its first 8 digits")
     .option("--text <text>", "a string that they contain");
-  transactions.action(runs(commands, "transactionsCommand"));
-  withKeyFlags(
+  const history = withKeyFlags(
     withRangeFlags(
       subcommand(
         "history",
@@ -58,9 +57,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
         "node0 history 7 --collection tickets",
       ),
     ),
-  )
-    .argument("<key>", "a key of the key-value store, or of --collection")
-    .action(runs(commands, "historyCommand"));
+  ).argument("<key>", "a key of the key-value store, or of --collection");
   const proof = withKeyFlags(
     subcommand(
       "proof",
@@ -71,20 +68,17 @@ export function addCommands(program: Command, runs: ActionFactory) {
   )
     .addArgument(new Argument("<kind>", "what to prove").choices(["tx", "block", "key"]))
     .argument("<which>", "as for the commands tx, block and history");
-  proof.action(runs(commands, "proofCommand"));
-  subcommand("forks", "draw the uncommitted blocks, and list the blocks that lost", "node0 forks").action(
-    runs(commands, "forksCommand"),
-  );
-  subcommand("lost", "show why blocks lost, and what became of their transactions", "node0 lost 77d0c2b1")
-    .argument("[id]", "a block's id, or at least its first 8 digits (default: all lost blocks)")
-    .action(runs(commands, "lostCommand"));
-  withRangeFlags(
+  const forks = subcommand("forks", "draw the uncommitted blocks, and list the blocks that lost", "node0 forks");
+  const lost = subcommand(
+    "lost",
+    "show why blocks lost, and what became of their transactions",
+    "node0 lost 77d0c2b1",
+  ).argument("[id]", "a block's id, or at least its first 8 digits (default: all lost blocks)");
+  const certificates = withRangeFlags(
     subcommand("certificates", "list certificates and their signers", "node0 certificates --limit 5"),
-  ).action(runs(commands, "certificatesCommand"));
-  subcommand("votes", "show the vote record; needs a directory", "node0 votes").action(runs(commands, "votesCommand"));
-  subcommand("evidence", "verify and show the evidence against Byzantine producers", "node0 evidence").action(
-    runs(commands, "evidenceCommand"),
   );
+  const votes = subcommand("votes", "show the vote record; needs a directory", "node0 votes");
+  const evidence = subcommand("evidence", "verify and show the evidence against Byzantine producers", "node0 evidence");
   const verify = subcommand(
     "verify",
     "verify all blocks, and execute them from the genesis or, on a pruned node, from its snapshot",
@@ -99,7 +93,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     )
     .option("--to <height>", "verify only the blocks up to this height, for example those before a damage")
     .addOption(new Option("--audit <folder>", AUDIT_HELP).conflicts("against"));
-  verify.action(runs(commands, "verifyCommand"));
   const exportBlocks = withRangeFlags(
     subcommand(
       "export",
@@ -114,8 +107,22 @@ export function addCommands(program: Command, runs: ActionFactory) {
       "JSON lines as in the HTTP API (the default), or length-prefixed protobuf messages",
     ).choices(["jsonl", "protobuf"]),
   );
-  exportBlocks.action(runs(commands, "exportCommand"));
-  return { summary, blocks, transactions, proof, verify, exportBlocks };
+  return {
+    summary,
+    blocks,
+    block,
+    tx,
+    transactions,
+    history,
+    proof,
+    forks,
+    lost,
+    certificates,
+    votes,
+    evidence,
+    verify,
+    exportBlocks,
+  };
 }
 
 function withRangeFlags<Opts extends OptionValues>(

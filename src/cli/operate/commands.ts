@@ -1,11 +1,10 @@
 /** Declares the commands that monitor and steer a node: `status`, `wait`, `doctor`, `peers`, `routes` and `blocks`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { formatExamples, withClientFlags, type ActionFactory, withSettingFlags, type InferFlags } from "../flags.ts";
+import { formatExamples, withClientFlags, withSettingFlags, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
-  const operator = () => import("./nodeCommands.ts");
+export function addCommands(program: Command) {
   const status = withClientFlags(program.command("status"))
     .description("show a node's health, role, height and problems")
     .option("--all", "show a row for every known node; asks each --url")
@@ -21,7 +20,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
         "cairn status --all --url http://10.0.0.1:26601 --url http://10.0.0.2:26611",
       ),
     );
-  status.action(runs(operator, "statusCommand"));
   const wait = withClientFlags(program.command("wait"))
     .description("wait until a node answers, is synced, or votes; exit status 1 on timeout")
     .addOption(
@@ -29,45 +27,39 @@ export function addCommands(program: Command, runs: ActionFactory) {
     )
     .option("--timeout <duration>", "maximum time to wait; a bare number is seconds", "60s")
     .addHelpText(...formatExamples("cairn wait --until votes --timeout 5m --url http://127.0.0.1:26611"));
-  wait.action(runs(() => import("./wait.ts"), "waitCommand"));
   const peers = withClientFlags(program.command("peers"))
     .description("list a node's peers, banned peers and refused connections")
-    .addHelpText(...formatExamples("cairn peers --json", "cairn peers off 4f0c63a1"))
-    .action(runs(operator, "peersCommand"));
-  for (const [word, text] of [
-    ["off", "ban a peer: disconnect it and refuse it, also after a restart"],
-    ["on", "lift the ban on a peer"],
-  ] as const)
+    .addHelpText(...formatExamples("cairn peers --json", "cairn peers off 4f0c63a1"));
+  const declareBan = (word: string, text: string) =>
     withClientFlags(peers.command(word))
       .description(text)
       .argument("<key>", "64 hex digits; the first 8 are enough for a peer that cairn peers shows")
-      .addHelpText(...formatExamples(`cairn peers ${word} 4f0c63a1 --url http://127.0.0.1:26611`))
-      .action(runs(operator, "peersBanOrUnbanCommand", word));
-  withClientFlags(program.command("routes"))
+      .addHelpText(...formatExamples(`cairn peers ${word} 4f0c63a1 --url http://127.0.0.1:26611`));
+  const peersOff = declareBan("off", "ban a peer: disconnect it and refuse it, also after a restart");
+  const peersOn = declareBan("on", "lift the ban on a peer");
+  const routes = withClientFlags(program.command("routes"))
     .description("show the peer through which a node reaches each producer")
-    .addHelpText(...formatExamples("cairn routes --url http://127.0.0.1:26611 --json"))
-    .action(runs(operator, "routesCommand"));
+    .addHelpText(...formatExamples("cairn routes --url http://127.0.0.1:26611 --json"));
   const blocks = program.command("blocks").description("reject a block manually (to list blocks, use cairn inspect)");
-  for (const [word, text] of [
-    ["reject", "refuse a block and its descendants, unless it is already irreversible"],
-    ["accept", "undo the rejection of a block"],
-  ] as const)
+  const declareVerdict = (word: string, text: string) =>
     withClientFlags(blocks.command(word))
       .description(text)
       .argument("<id>", "64 hex digits; cairn inspect URL forks --json shows them")
-      .addHelpText(...formatExamples(`cairn blocks ${word} 4f0c... --url http://127.0.0.1:26611`))
-      .action(runs(operator, "blocksAcceptOrRejectCommand", word));
-  withClientFlags(blocks.command("rejected"))
+      .addHelpText(...formatExamples(`cairn blocks ${word} 4f0c... --url http://127.0.0.1:26611`));
+  const blocksReject = declareVerdict(
+    "reject",
+    "refuse a block and its descendants, unless it is already irreversible",
+  );
+  const blocksAccept = declareVerdict("accept", "undo the rejection of a block");
+  const rejected = withClientFlags(blocks.command("rejected"))
     .description("list the ids of the manually rejected blocks")
-    .addHelpText(...formatExamples("cairn blocks rejected --json"))
-    .action(runs(operator, "blocksRejectedCommand"));
+    .addHelpText(...formatExamples("cairn blocks rejected --json"));
   const doctor = withSettingFlags(program.command("doctor"))
     .description("diagnose a node's settings, disk, clock and network, and suggest fixes")
     .argument("<dir>", "a node's directory")
     .option("--json", "print JSON")
     .addHelpText("after", DOCTOR_HELP);
-  doctor.action(runs(() => import("./doctor.ts"), "doctorCommand"));
-  return { status, wait, doctor };
+  return { status, wait, peers, peersOff, peersOn, routes, blocksReject, blocksAccept, rejected, doctor };
 }
 
 const DOCTOR_HELP = `

@@ -5,26 +5,22 @@ import {
   collectRepeatedOption,
   formatExamples,
   withClientFlags,
-  type ActionFactory,
   withGovernanceKey,
   type InferFlags,
 } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
-  const commands = () => import("./producers.ts");
+export function addCommands(program: Command) {
   const producers = program
     .command("producers")
     .description("show and change the producers, the engine and the versions");
-  withClientFlags(producers.command("show", { isDefault: true }))
+  const show = withClientFlags(producers.command("show", { isDefault: true }))
     .description("show the producers, open proposals, and the progress of a change")
-    .addHelpText(...formatExamples("cairn producers", "cairn producers show --url http://127.0.0.1:26611 --json"))
-    .action(runs(commands, "producersShowCommand"));
-  withClientFlags(producers.command("pass-lead"))
+    .addHelpText(...formatExamples("cairn producers", "cairn producers show --url http://127.0.0.1:26611 --json"));
+  const passLead = withClientFlags(producers.command("pass-lead"))
     .description("transfer leadership to another producer, for example before a restart; not under BFT")
-    .addHelpText(...formatExamples("cairn producers pass-lead --url http://127.0.0.1:26611"))
-    .action(runs(commands, "producersPassLeadCommand"));
+    .addHelpText(...formatExamples("cairn producers pass-lead --url http://127.0.0.1:26611"));
   const propose = withGovernanceKey(withClientFlags(producers.command("propose")))
     .description("propose new producers, other terms or an upgrade; it takes effect when enough producers approve")
     .argument("[dirs...]", "directories of the producers whose keys approve the proposal")
@@ -91,8 +87,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
         "would be trusted",
     )
     .addHelpText("after", PROPOSE_HELP);
-  propose.action(runs(() => import("./propose.ts"), "producersProposeCommand"));
-  const approvals = () => import("./approve.ts");
   const approve = withGovernanceKey(withClientFlags(producers.command("approve")))
     .description("show what a proposal changes, and sign it with a producer's key")
     .argument("<proposal>", "the id of an open proposal, or a proposal file")
@@ -102,28 +96,24 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--out <file>", "write the signed proposal to this file, and leave the original unchanged")
     .option("--force", "sign even if a check fails, as with propose")
     .addHelpText("after", APPROVE_HELP);
-  approve.action(runs(approvals, "producersApproveCommand"));
-  withGovernanceKey(withClientFlags(producers.command("withdraw")))
+  const withdraw = withGovernanceKey(withClientFlags(producers.command("withdraw")))
     .description("withdraw this producer's proposal, or its approval of another proposal")
     .argument("<id>", "the id of the proposal")
     .argument("<dir>", "the directory of a producer")
-    .addHelpText("after", WITHDRAW_HELP)
-    .action(runs(approvals, "producersWithdrawCommand"));
-  withClientFlags(producers.command("save"))
+    .addHelpText("after", WITHDRAW_HELP);
+  const save = withClientFlags(producers.command("save"))
     .description("write an open proposal to a file, for a key that is kept offline")
     .argument("<id>", "the id of the proposal")
     .argument("<file>", "a new file")
-    .addHelpText(...formatExamples("cairn producers save 4f0c63a1 proposal.json"))
-    .action(runs(approvals, "producersSaveCommand"));
-  withClientFlags(producers.command("prove"))
+    .addHelpText(...formatExamples("cairn producers save 4f0c63a1 proposal.json"));
+  const prove = withClientFlags(producers.command("prove"))
     .description("print a proof of all changes of the producers, for offline verification")
     .addHelpText(
       ...formatExamples(
         "cairn producers prove > producers.json",
         "cairn tx verify proof.json --genesis genesis.json --producers producers.json",
       ),
-    )
-    .action(runs(commands, "producersProveCommand"));
+    );
   const confirmLostRecord = producers
     .command("confirm-lost-record")
     .description("let a producer vote again after it has lost its vote record; dangerous, see --help")
@@ -132,8 +122,7 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--alone", "confirm that the chain has no other producer")
     .option("--json", "print JSON")
     .addHelpText("after", LOST_RECORD_HELP);
-  confirmLostRecord.action(runs(() => import("./lostVoteRecord.ts"), "confirmLostRecordCommand"));
-  return { propose, approve, confirmLostRecord };
+  return { show, passLead, propose, approve, withdraw, save, prove, confirmLostRecord };
 }
 
 const PROPOSE_HELP = `

@@ -1,18 +1,10 @@
 /** Declares `cairn audit`. */
 import type { Command } from "@commander-js/extra-typings";
-import {
-  CHANGES_FILE_HELP,
-  collectRepeatedOption,
-  formatExamples,
-  type ActionFactory,
-  TOKENS_HELP,
-  type InferFlags,
-} from "../flags.ts";
+import { CHANGES_FILE_HELP, collectRepeatedOption, formatExamples, TOKENS_HELP, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
-  const commands = () => import("./audit.ts");
+export function addCommands(program: Command) {
   const audit = program
     .command("audit")
     .description("verify the proofs of several nodes continuously, and raise an alarm if their histories differ")
@@ -30,7 +22,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
         "cairn audit verify cairn-audit/fork-7.json --genesis genesis.json",
       ),
     );
-  audit.action(runs(commands, "auditCommand"));
   const verify = audit
     .command("verify")
     .description("verify evidence of two histories or of a Byzantine producer, offline")
@@ -39,6 +30,5 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--producers <file>", CHANGES_FILE_HELP)
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn audit verify fork-7.json --genesis genesis.json"));
-  verify.action(runs(() => import("./verifyEvidence.ts"), "auditVerifyCommand"));
   return { audit, verify };
 }

@@ -1,10 +1,10 @@
 /** Declares `cairn recover`. */
 import type { Command } from "@commander-js/extra-typings";
-import { collectRepeatedOption, type ActionFactory, type InferFlags } from "../flags.ts";
+import { collectRepeatedOption, type InferFlags } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
+export function addCommands(program: Command) {
   const recover = program
     .command("recover")
     .description("continue a chain that has permanently lost its quorum as a new chain; see --help")
@@ -28,7 +28,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--confirm", "proceed: you have read the conditions below")
     .option("--json", "print JSON")
     .addHelpText("after", RECOVER_HELP);
-  recover.action(runs(() => import("./recover.ts"), "recoverCommand"));
   return { recover };
 }
 

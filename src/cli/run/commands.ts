@@ -5,14 +5,13 @@ import {
   BASE_PORT,
   createEngineOption,
   formatExamples,
-  type ActionFactory,
   withSettingFlags,
   type InferFlags,
 } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
+export function addCommands(program: Command) {
   const dev = program
     .command("dev")
     .description("run one node with your application, and replay the chain whenever its files change")
@@ -26,7 +25,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .addOption(new Option("--replay").hideHelp())
     .addOption(new Option("--serve").hideHelp())
     .addHelpText(...formatExamples("cairn dev --application ./src/application.ts", "cairn dev --run vite"));
-  dev.action(runs(() => import("./dev.ts"), "devCommand"));
   const clock = program
     .command("clock")
     .description("show the clock of cairn dev, or move it forward and run the scheduled calls that fall due")
@@ -34,7 +32,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--dir <dir>", "directory of cairn dev", ".cairn")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn clock 30d", "cairn clock 2040-01-31"));
-  clock.action(runs(() => import("./clock.ts"), "clockCommand"));
   const devnet = program
     .command("devnet")
     .description("run a cluster on this machine, one process per node; Ctrl-C stops it, the same command resumes it")
@@ -49,7 +46,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
       `node i uses port + 10 i for peers, and the next port for HTTP (default: ${BASE_PORT})`,
     )
     .addHelpText(...formatExamples("cairn devnet", "cairn devnet --producers 3 --load 1000 --dir /tmp/net"));
-  devnet.action(runs(() => import("./devnet.ts"), "devnetCommand"));
   const start = withSettingFlags(program.command("start"))
     .description(
       "run a node; prints `listening URL` when it serves; SIGTERM or Ctrl-C stops it, SIGHUP reloads settings",
@@ -63,6 +59,5 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .addHelpText(
       ...formatExamples("cairn start devnet/node0", "cairn start me --log-format json --set consensus.heartbeatMs=50"),
     );
-  start.action(runs(() => import("./start.ts"), "startCommand"));
   return { dev, clock, devnet, start };
 }

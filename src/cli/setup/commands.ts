@@ -8,7 +8,6 @@ import {
   BASE_PORT,
   createEngineOption,
   formatExamples,
-  type ActionFactory,
   withNewNodeFlags,
   withSettingFlags,
   type InferFlags,
@@ -16,7 +15,7 @@ import {
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
+export function addCommands(program: Command) {
   const newProject = program
     .command("new")
     .description("create a project for your own application, in TypeScript")
@@ -28,7 +27,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     )
     .option("--no-install", "write the files, but do not run npm install")
     .addHelpText(...formatExamples("cairn new tickets && cd tickets && npm run dev", "cairn new board --template web"));
-  newProject.action(runs(() => import("./new.ts"), "newCommand"));
   const testnet = program
     .command("testnet")
     .description("create the directories of a cluster's nodes, ready to copy to their machines")
@@ -51,7 +49,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .addHelpText(
       ...formatExamples("cairn testnet net --producers 3 --followers 1 --host 10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4"),
     );
-  testnet.action(runs(() => import("./init.ts"), "testnetCommand"));
   const init = withNewNodeFlags(program.command("init"))
     .description("create a new chain and the directory of its only producer; for an existing chain, use cairn join")
     .argument("<dir>", "a new or empty directory")
@@ -66,7 +63,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--private", "only producers and admitted followers can connect (see cairn followers)")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn init node", "cairn init node --private --http 127.0.0.1:8080"));
-  init.action(runs(() => import("./init.ts"), "initCommand"));
   const keys = program.command("keys").description("generate, show, encrypt and rotate the keys of nodes and users");
   const keysGenerate = keys
     .command("generate")
@@ -75,14 +71,12 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--encrypt", "encrypt the file; the passphrase comes from CAIRN_PASSPHRASE_FILE or the terminal")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn keys generate producer.key", "cairn keys generate ann.key --encrypt"));
-  keysGenerate.action(runs(() => import("./generateKey.ts"), "keysGenerateCommand"));
   const keysShow = keys
     .command("show")
     .description("print the public key of a node's directory or of a key file")
     .argument("[path]", "directory or file", ".")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn keys show devnet/node0", "cairn keys show ~/.ssh/id_ed25519.pub"));
-  keysShow.action(runs(() => import("./keyFiles.ts"), "keysShowCommand"));
   const keysEncrypt = keys
     .command("encrypt")
     .description("encrypt a key file or the keys of a node's directory, or change their passphrase")
@@ -95,7 +89,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
         "CAIRN_PASSPHRASE_FILE=old.txt cairn keys encrypt node --new-passphrase-file new.txt",
       ),
     );
-  keysEncrypt.action(runs(() => import("./keyFiles.ts"), "keysEncryptCommand"));
   const keysRotate = keys
     .command("rotate")
     .description("rotate a node's key; a running producer proposes the new key, and switches when it is approved")
@@ -110,7 +103,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .option("--force", "for a stopped node: rotate even if the other producers have no quorum without it")
     .option("--json", "print JSON")
     .addHelpText("after", ROTATE_HELP);
-  keysRotate.action(runs(() => import("./rotateKey.ts"), "keysRotateCommand"));
   const configShow = withSettingFlags(
     program.command("config").description("show the settings of a node").command("show"),
   )
@@ -118,7 +110,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
     .argument("<dir>", "a node's directory")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("CAIRN_LOG_LEVEL=debug cairn config show devnet/node0"));
-  configShow.action(runs(() => import("./config.ts"), "configShowCommand"));
   return { newProject, testnet, init, keysGenerate, keysShow, keysEncrypt, keysRotate, configShow };
 }
 

@@ -6,7 +6,6 @@ import {
   formatExamples,
   withClientFlags,
   KEY_HELP,
-  type ActionFactory,
   SIGNER_HELP,
   SUBMIT_TIMEOUT,
   type InferFlags,
@@ -14,9 +13,9 @@ import {
 
 export type Flags = InferFlags<typeof addCommands>;
 
-export function addCommands(program: Command, runs: ActionFactory) {
-  const transactions = addTransactionCommands(program, runs);
-  const kv = addKvCommands(program, runs);
+export function addCommands(program: Command) {
+  const transactions = addTransactionCommands(program);
+  const kv = addKvCommands(program);
   const follow = withClientFlags(program.command("follow"))
     .description("copy the chain into PostgreSQL or SQLite, and keep the copy up to date")
     .requiredOption("--to <database>", "postgres://USER@HOST/DATABASE, sqlite:FILE or a file")
@@ -26,7 +25,6 @@ export function addCommands(program: Command, runs: ActionFactory) {
       "exit with status 3 when the copy has failed or stalled for this long; a bare number is seconds (default: keep trying)",
     )
     .addHelpText("after", FOLLOW_HELP);
-  follow.action(runs(() => import("./follow.ts"), "followCommand"));
   return { follow, ...transactions, ...kv };
 }
 
@@ -58,7 +56,7 @@ function withAtStateFlag(command: Command) {
   return withClientFlags(command).addOption(at.default("irreversible"));
 }
 
-function addTransactionCommands(program: Command, runs: ActionFactory) {
+function addTransactionCommands(program: Command) {
   const tx = program.command("tx").description("submit and show transactions, and verify proofs");
   const txSubmit = withSubmitFlags(tx.command("submit"))
     .description("submit transactions and print their outcomes")
@@ -67,13 +65,11 @@ function addTransactionCommands(program: Command, runs: ActionFactory) {
       "JSON (one transaction), JSON lines (one each), or an encoded transaction; - for standard input",
     )
     .addHelpText(...formatExamples(`echo '{"put": {"key": "a", "value": "b"}}' | cairn tx submit -`));
-  txSubmit.action(runs(() => import("./tx.ts"), "txSubmitCommand"));
   const txShow = withClientFlags(tx.command("show"))
     .description("show a transaction and its status")
     .argument("<id>", "64 hex digits")
     .option("--proof", "include a proof that anyone with the genesis can verify; prints JSON")
     .addHelpText(...formatExamples("cairn tx show 4f0c... --json", "cairn tx show 4f0c... --proof > proof.json"));
-  txShow.action(runs(() => import("./tx.ts"), "txShowCommand"));
   const txVerify = withVerifyFlags(tx.command("verify"))
     .description("verify the proof of a transaction, a block, a value or its absence, offline")
     .argument(
@@ -87,7 +83,6 @@ function addTransactionCommands(program: Command, runs: ActionFactory) {
         `cairn tx verify proof.json --genesis genesis.json --collection tickets --key '"a"'`,
       ),
     );
-  txVerify.action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
   const call = withSubmitFlags(program.command("call"))
     .description("submit an operation of the chain's application")
     .argument("<operation>", "name of the operation")
@@ -102,19 +97,16 @@ function addTransactionCommands(program: Command, runs: ActionFactory) {
         `cairn call remind '{"id": "a"}' --dry-run --scheduled --time 2040-01-31`,
       ),
     );
-  call.action(runs(() => import("./kv.ts"), "callOperationCommand"));
   const query = withReadFlags(program.command("query"))
     .description("run a query of the chain's application")
     .argument("<question>", "name of the query")
     .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
     .addHelpText(...formatExamples(`cairn query list '{"after": "a"}'`));
-  query.action(runs(() => import("./kv.ts"), "queryCommand"));
-  withClientFlags(program.command("console"))
+  const repl = withClientFlags(program.command("console"))
     .description("open a JavaScript REPL with a client of the application, or run a script")
     .argument("[file]", "a script whose default export is a function that receives the client")
-    .addHelpText("after", CONSOLE_HELP)
-    .action(runs(() => import("./console.ts"), "consoleCommand"));
-  return { txSubmit, txShow, txVerify, call, query };
+    .addHelpText("after", CONSOLE_HELP);
+  return { txSubmit, txShow, txVerify, call, query, repl };
 }
 
 function withVerifyFlags(command: Command) {
@@ -153,8 +145,7 @@ Examples:
   > await query.list()
   cairn console seed.ts`;
 
-function addKvCommands(program: Command, runs: ActionFactory) {
-  const commands = () => import("./kv.ts");
+function addKvCommands(program: Command) {
   const kv = program.command("kv").description("read and write keys of the built-in key-value store");
   const kvPut = withSubmitFlags(kv.command("put"))
     .description("write a key")
@@ -172,7 +163,6 @@ function addKvCommands(program: Command, runs: ActionFactory) {
     .addHelpText(
       ...formatExamples("cairn kv put greeting hello --if-version 0", "cairn kv put greeting hi --if-write 4f0c..."),
     );
-  kvPut.action(runs(commands, "kvPutCommand"));
   const kvGet = withReadFlags(kv.command("get"))
     .description("print the value of a key")
     .argument("<key>")
@@ -192,22 +182,18 @@ function addKvCommands(program: Command, runs: ActionFactory) {
         "cairn kv get greeting --verify --json > proof.json   for cairn tx verify",
       ),
     );
-  kvGet.action(runs(commands, "kvGetCommand"));
-  withVerifyFlags(kv.command("verify", { hidden: true }))
+  const kvVerify = withVerifyFlags(kv.command("verify", { hidden: true }))
     .description(`${ALIAS_PREFIX}cairn tx verify`)
-    .argument("<file>")
-    .action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
+    .argument("<file>");
   const kvList = withAtStateFlag(kv.command("list"))
     .description("list keys with their versions and values, in order")
     .argument("[prefix]", "list only keys with this prefix", "")
     .option("--limit <n>", "maximum number of keys (default: all)")
     .addHelpText(...formatExamples("cairn kv list user/", "cairn kv list --json | jq -r .key"));
-  kvList.action(runs(commands, "kvListCommand"));
-  withSubmitFlags(kv.command("delete"))
+  const kvDelete = withSubmitFlags(kv.command("delete"))
     .description("delete a key")
     .argument("<key>")
-    .addHelpText(...formatExamples("cairn kv delete greeting"))
-    .action(runs(commands, "kvDeleteCommand"));
+    .addHelpText(...formatExamples("cairn kv delete greeting"));
   const kvWatch = withClientFlags(kv.command("watch"))
     .description("print changes of keys as they become irreversible, until Ctrl-C")
     .argument("<prefix>", 'watch keys with this prefix; "" for all keys')
@@ -216,8 +202,7 @@ function addKvCommands(program: Command, runs: ActionFactory) {
     .addHelpText(
       ...formatExamples("cairn kv watch user/ --from 1 --json", "cairn kv watch user/ --after 812@20861894ca94f1d0"),
     );
-  kvWatch.action(runs(commands, "kvWatchCommand"));
-  return { kvPut, kvGet, kvList, kvWatch };
+  return { kvPut, kvGet, kvVerify, kvList, kvDelete, kvWatch };
 }
 
 const FOLLOW_HELP = `
