@@ -1,0 +1,107 @@
+/** The React hook under the real React. Its component renders nothing, so a stub stands in for the DOM. */
+import { act, createElement, StrictMode } from "react";
+import { createRoot } from "react-dom/client";
+import { renderToString } from "react-dom/server";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { ApplicationClient } from "../../src/client/application.ts";
+import { useLiveQuery } from "../../src/client/react/index.ts";
+
+const LOADING = { data: undefined, error: undefined, isLoading: true };
+
+/** Makes an application client whose live queries the test answers. */
+function createApp() {
+  const started = [];
+  const createLiveQuery = (query, onAnswer, options) => ({
+    start() {
+      const subscription = { ...query, ...options, onAnswer, isOpen: true };
+      started.push(subscription);
+      return () => void (subscription.isOpen = false);
+    },
+  });
+  const app = new ApplicationClient("tickets", { createLiveQuery }, {});
+  return { app, started, listOpen: () => started.filter(({ isOpen }) => isOpen) };
+}
+
+/** Mounts the hook in StrictMode. `render` returns the result of each render that it has caused. */
+function mountHook(...first) {
+  vi.stubGlobal("window", { HTMLIFrameElement: Map });
+  vi.stubGlobal("IS_REACT_ACT_ENVIRONMENT", true);
+  const root = createRoot({ nodeType: 1, tagName: "DIV", ownerDocument: null, addEventListener() {} });
+  const unmount = () => act(() => root.unmount());
+  onTestFinished(() => (unmount(), void vi.unstubAllGlobals()));
+  let states = [];
+  const Probe = ({ given }) => void states.push(useLiveQuery(...given));
+  const render = (...given) => {
+    states = [];
+    act(() => root.render(createElement(StrictMode, null, createElement(Probe, { given }))));
+    return states;
+  };
+  render(...first);
+  return { render, unmount, getState: () => states.at(-1) };
+}
+
+test("A component in StrictMode keeps one subscription, and ends it when it is unmounted", () => {
+  const { app, started, listOpen } = createApp();
+  const { getState, unmount } = mountHook(app, "list", { after: "a" }, { refreshMs: 200 });
+  expect(getState()).toEqual(LOADING);
+  expect(started).toHaveLength(2);
+  expect(listOpen()).toMatchObject([{ name: "list", input: '{"after":"a"}', refreshMs: 200 }]);
+  act(() => listOpen()[0].onAnswer(undefined));
+  expect(getState()).toEqual({ isLoading: false });
+  unmount();
+  expect(listOpen()).toEqual([]);
+});
+
+test("An equal input keeps the subscription and its answer", () => {
+  const { app, started, listOpen } = createApp();
+  const { render, getState } = mountHook(app, "list", { a: [{ x: 1, y: 2 }], b: "" });
+  act(() => listOpen()[0].onAnswer(7));
+  render(app, "list", { b: "", c: undefined, a: [{ y: 2, x: 1 }] }, {});
+  expect([getState().data, started.length]).toEqual([7, 2]);
+});
+
+test.each([
+  ["input", (app) => [app, "list", { ids: [2, 1] }]],
+  ["type of input", (app) => [app, "list", { ids: ["1", 2] }]],
+  ["query", (app) => [app, "count", { ids: [1, 2] }]],
+  ["client", () => [createApp().app, "list", { ids: [1, 2] }]],
+  ["client that is undefined", () => [undefined, "list", { ids: [1, 2] }]],
+])("No render shows the earlier answer after a change to another %s, or after the change back", (_, change) => {
+  const { app, listOpen } = createApp();
+  const { render } = mountHook(app, "list", { ids: [1, 2] });
+  const [first] = listOpen();
+  act(() => first.onAnswer(7));
+  const states = [...render(...change(app)), ...render(app, "list", { ids: [1, 2] })];
+  expect([...new Set(states)]).toEqual([LOADING]);
+  expect([first.isOpen, listOpen().length]).toEqual([false, 1]);
+});
+
+test("An error keeps the last answer, and the next answer clears the error", () => {
+  const { app, listOpen } = createApp();
+  const { getState } = mountHook(app, "list", {});
+  const [{ onAnswer, onError }] = listOpen();
+  act(() => onAnswer(7));
+  act(() => onError({ code: "STALE" }));
+  expect(getState()).toEqual({ data: 7, error: { code: "STALE" }, isLoading: false });
+  act(() => onAnswer(7));
+  expect(getState()).toEqual({ data: 7, isLoading: false });
+});
+
+test.each([
+  [Number.NaN, null],
+  [1n, 1],
+  [new Map(), {}],
+  [[undefined], []],
+])("The input %s gives an error, and not the answer for %j", (invalid, valid) => {
+  const { app, listOpen } = createApp();
+  const { render, getState } = mountHook(app, "list", { id: valid });
+  act(() => listOpen()[0].onAnswer(7));
+  render(app, "list", { id: invalid });
+  expect(getState()).toMatchObject({ data: undefined, error: { code: "INVALID_ARGUMENT" } });
+});
+
+test("A server renders the loading state, and subscribes to nothing", () => {
+  const { app, started } = createApp();
+  expect(renderToString(createElement(() => String(useLiveQuery(app, "list", {}).isLoading)))).toBe("true");
+  expect(started).toEqual([]);
+});
