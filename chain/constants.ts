@@ -47,6 +47,8 @@ export const BLOCK_OVERHEAD_BYTES = 64 * 1024 + ATTACHMENTS_MAX_BYTES;
  * Maximum size of a producer set. A certificate signed by all producers must fit into one high-priority network frame.
  */
 export const PRODUCERS_MAX = 200;
+/** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
+export const PROPOSAL_MAX_CHARACTERS = 100_000;
 
 /** Values for limits that a genesis file leaves out. */
 export const GENESIS_DEFAULTS = {

@@ -7,7 +7,7 @@ import { concatBytes, EMPTY_BYTES, fromTrustedHex, toHex, utf8 } from "../../bas
 import { HASH_BYTES } from "../../base/hash.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { isPrintable } from "../../base/printable.ts";
-import { PACKED_CODE_MAX_BYTES, PRODUCERS_MAX } from "../../chain/constants.ts";
+import { PACKED_CODE_MAX_BYTES, PRODUCERS_MAX, PROPOSAL_MAX_CHARACTERS } from "../../chain/constants.ts";
 import type { Lane } from "../../net/types.ts";
 import { signedMessage } from "../messages.ts";
 import { decodeDocumentMessage, type DocumentMessage, encodeDocumentMessage } from "../documents/messages.ts";
@@ -53,8 +53,6 @@ const REPORT_MAX_BYTES = 4 * 1024;
 export const REPORTED_PAYER_LIMITS = { count: 16, digits: 16 } as const;
 /** Maximum size of a frame with a governance position (producer set hash and number of changes). */
 const POSITION_MAX_BYTES = 256;
-/** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
-export const PROPOSAL_MAX_CHARACTERS = 100_000;
 /** Message kinds of the code exchange protocol, as encoded in the second byte of a frame. */
 const CODE_KINDS = { codeRequest: 0, codeResponse: 1 } as const;
 

@@ -1,7 +1,7 @@
 /** Routes for blocks: single ones, pages and the stream. */
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
-import { BLOCKS_LIMIT } from "../directory/httpLimits.ts";
+import { BLOCKS_LIMIT } from "./limits.ts";
 import { route } from "./route.ts";
 import {
   optionalInOldReleases,

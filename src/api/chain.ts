@@ -1,7 +1,6 @@
 /** Routes for the genesis, forks, lost blocks and snapshots. */
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
-import type { GenesisFile } from "../directory/genesisFile.ts";
 import { withValidationSchema, conformsToSchema } from "./responseValidation.ts";
 import { route } from "./route.ts";
 import {
@@ -32,7 +31,7 @@ export type GenesisAnswer = AnswerOf<typeof genesisSchema>;
 
 /** The part of a node's interface that these routes need. */
 export interface ChainReports {
-  readonly genesis: GenesisFile;
+  readonly genesis: { readonly value: unknown };
   forks(): ForkView;
   /** Returns the most recent blocks on abandoned forks, newest first. */
   lostBlocks(): readonly LostBlock[];

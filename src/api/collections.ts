@@ -1,6 +1,6 @@
 /** Routes for the state of an application that is not built in: its collections, their changes, and its operations. */
 import { z } from "zod";
-import { KV_LIMIT } from "../directory/httpLimits.ts";
+import { KV_LIMIT } from "./limits.ts";
 import { attachedProducersSchema, EXAMPLE_PROVEN_PAGE, attachedProofSchema } from "./proofs.ts";
 import { route } from "./route.ts";
 import {

@@ -1,7 +1,7 @@
 /** The route that runs a transaction without submitting it. */
 import { z } from "zod";
 import { TIME_MAX_MS } from "../../chain/constants.ts";
-import { QUERY_BODY_BYTES } from "../directory/httpLimits.ts";
+import { QUERY_BODY_BYTES } from "./limits.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,

@@ -1,6 +1,6 @@
 /** Routes for the history of collections that are `versioned()`. */
 import { z } from "zod";
-import { KV_LIMIT } from "../directory/httpLimits.ts";
+import { KV_LIMIT } from "./limits.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,

@@ -1,6 +1,6 @@
 /** The route for live queries, whose results are streamed again whenever they change. */
 import { z } from "zod";
-import { LIVE_QUERIES_PER_STREAM, QUERY_BODY_BYTES } from "../directory/httpLimits.ts";
+import { LIVE_QUERIES_PER_STREAM, QUERY_BODY_BYTES } from "./limits.ts";
 import { route } from "./route.ts";
 import { EVENT_STREAM } from "./schemas.ts";
 

@@ -4,7 +4,7 @@ import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
 import { PRODUCERS_PROOF_FORMAT } from "../../consensus/proofs/producerChangeProof.ts";
 import { BLOCK_PROOF_FORMAT, HEAD_PROOF_FORMAT } from "../../consensus/proofs/proofs.ts";
 import { STATE_PROOF_FORMAT } from "../../consensus/proofs/stateProof.ts";
-import { KV_LIMIT } from "../directory/httpLimits.ts";
+import { KV_LIMIT } from "./limits.ts";
 import { EXAMPLE_BLOCK, blockParams } from "./blocks.ts";
 import { route } from "./route.ts";
 import {

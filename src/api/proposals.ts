@@ -1,9 +1,9 @@
 /** Routes for the governance proposals that nodes store and gossip, and the schema of a proposal's diff. */
 import { z } from "zod";
 import type { Result } from "../../base/result.ts";
-import { PRODUCERS_MAX } from "../../chain/constants.ts";
+import { PRODUCERS_MAX, PROPOSAL_MAX_CHARACTERS } from "../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
-import { PROPOSAL_BODY_BYTES } from "../directory/httpLimits.ts";
+import { PROPOSAL_BODY_BYTES } from "./limits.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,
@@ -18,7 +18,6 @@ import {
   time,
   EXAMPLE_TIME,
 } from "./schemas.ts";
-import { PROPOSAL_MAX_CHARACTERS } from "../../consensus/gossip/messages.ts";
 
 export type SignedProposal = AnswerOf<typeof signedProposalSchema>;
 export type ProposalView = AnswerOf<typeof proposalSchema>;

@@ -1,6 +1,6 @@
 /** Routes for the queries of an application that is not built in. The input is in the URL, or in the body if it is long. */
 import { z } from "zod";
-import { QUERIES_PER_BATCH, QUERY_BODY_BYTES } from "../directory/httpLimits.ts";
+import { QUERIES_PER_BATCH, QUERY_BODY_BYTES } from "./limits.ts";
 import { route } from "./route.ts";
 import { atParam, height, linearizable, NDJSON } from "./schemas.ts";
 

@@ -3,10 +3,13 @@
  * (`paths.ts`, `src/client/callRoute.ts`) are derived from the declaration.
  */
 import type { z } from "zod";
-import type { Right } from "../directory/settings.ts";
 import { conformsToSchema } from "./responseValidation.ts";
 import { BODY_ERRORS, COMMON_ERRORS, type ErrorCode, WRITE_ERRORS } from "./errorCodes.ts";
 import type { AnswerOf } from "./schemas.ts";
+
+/** Rights of a token, weakest first. Each right includes all weaker rights. */
+export const RIGHTS = ["read", "write", "operate"] as const;
+export type Right = (typeof RIGHTS)[number];
 
 /** Tags group the routes in `/openapi.json`. */
 export const TAGS = {

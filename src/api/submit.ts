@@ -1,6 +1,6 @@
 /** Routes that submit transactions: one, a batch, or a stream. */
 import { z } from "zod";
-import { BATCH_BODY_BYTES, SINGLE_BODY_BYTES, WAIT_DEFAULT_MS, WAIT_MAX_MS } from "../directory/httpLimits.ts";
+import { BATCH_BODY_BYTES, SINGLE_BODY_BYTES, WAIT_DEFAULT_MS, WAIT_MAX_MS } from "./limits.ts";
 import type { ErrorCode } from "./errorCodes.ts";
 import { route } from "./route.ts";
 import {

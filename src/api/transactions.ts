@@ -1,7 +1,7 @@
 /** Routes that look up a transaction, and search for transactions. */
 import { z } from "zod";
 import { TRANSACTION_PROOF_FORMAT } from "../../consensus/proofs/proofs.ts";
-import { SEARCH_LIMIT } from "../directory/httpLimits.ts";
+import { SEARCH_LIMIT } from "./limits.ts";
 import { withValidationSchema } from "./responseValidation.ts";
 import { merklePathSchema, attachedProducersSchema, attachedProofSchema } from "./proofs.ts";
 import { route } from "./route.ts";

@@ -1,24 +1,11 @@
-/** Limits of the HTTP interface, each with its unit and reason. docs/reference/limits.md omits the internal limits. */
-import { HARD_LIMITS } from "../../chain/constants.ts";
+/** Limits of the HTTP server, each with its unit and reason. docs/reference/limits.md omits the internal limits. */
+import { BATCH_BODY_BYTES, WAIT_MAX_MS } from "../api/limits.ts";
 import { scaleToMemoryLimit } from "../system/memoryLimits.ts";
 
 const MIB = 1024 * 1024;
 
 // Limits on request bodies.
 
-/** Maximum body with one transaction: the largest transaction in base64url, plus the JSON around it. */
-export const SINGLE_BODY_BYTES = Math.ceil((HARD_LIMITS.transactionBytes * 4) / 3) + 64 * 1024;
-/**
- * Maximum body of a query, enough for 1,000 ids of 250 characters. The node does nothing else while it validates the
- * input.
- */
-export const QUERY_BODY_BYTES = 256 * 1024;
-/** Most queries in one request to /v1/queries. */
-export const QUERIES_PER_BATCH = 100;
-/** Maximum body with a batch of transactions. */
-export const BATCH_BODY_BYTES = 16 * MIB;
-/** Maximum body with a proposal, enough for 200 producers with all signatures. */
-export const PROPOSAL_BODY_BYTES = 256 * 1024;
 /** Total of the bodies not yet in the mempool. Above it, retry. Bodies up to 256 KiB may exceed it by an eighth. */
 export const BODIES_TOTAL_BYTES = Math.max(2 * BATCH_BODY_BYTES, scaleToMemoryLimit(64 * MIB));
 /**
@@ -72,10 +59,6 @@ export const TIMEOUT_CHECK_MS = 1_000;
  * closed.
  */
 export const KEEP_ALIVE_MS = 620_000;
-/** Maximum time that a submission waits for a block. */
-export const WAIT_MAX_MS = 300_000;
-/** Default time that a submission waits for a block. */
-export const WAIT_DEFAULT_MS = 10_000;
 /** Time after which a connection without any data is closed: longer than the longest wait. */
 export const IDLE_SOCKET_MS = WAIT_MAX_MS + 30_000;
 /** Interval at which the TLS certificate is reloaded. */
@@ -106,12 +89,6 @@ export const CLOSE_GRACE_MS = 1_000;
 
 // Limits on responses.
 
-/** Highest `limit` of a list of blocks. */
-export const BLOCKS_LIMIT = 100;
-/** Highest `limit` of a list of keys or entries. */
-export const KV_LIMIT = 1_000;
-/** Highest `limit` of a search. */
-export const SEARCH_LIMIT = 100;
 /** Size at which a list ends before its `limit`. The response says where the next page begins. */
 export const LIST_BYTES = 8 * MIB;
 /** Maximum threads for long queries and dry runs of isolated code: one fewer than the cores, and at least one. */
@@ -188,8 +165,6 @@ export const STREAM_RETRY_MS = 1_000;
 
 /** Default of `http.liveQueries`. */
 export const LIVE_QUERIES = 4_000;
-/** Maximum number of live queries in one stream. */
-export const LIVE_QUERIES_PER_STREAM = 100;
 /**
  * Total memory of the inputs, answers and read sets of live queries. If a query does not fit, its clients must poll.
  */

@@ -2,7 +2,7 @@
  * Checks the HTTP contract of real nodes from outside. Right and wrong requests are generated from the node's own
  * OpenAPI document, and every answer is compared with it. Then clients misbehave, and the node has to go on serving.
  */
-import { BATCH_BODY_BYTES, SINGLE_BODY_BYTES } from "../../src/directory/httpLimits.ts";
+import { BATCH_BODY_BYTES, SINGLE_BODY_BYTES } from "../../src/api/limits.ts";
 import { type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
 import type { SoakOptions, SoakReport } from "../soak/underLoad.ts";
 import { endlessBody, kernelBufferBytes, manyConnections, slowBody, type SlowEnd, slowHead } from "./abuse.ts";

@@ -1,8 +1,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { listRouteErrors, type Route } from "../../src/api/route.ts";
-import { RIGHTS } from "../../src/directory/settings.ts";
+import { listRouteErrors, type Route, RIGHTS } from "../../src/api/route.ts";
 import { makeHttpApp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { appOf, FakeNode } from "./fakeNode.ts";

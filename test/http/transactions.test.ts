@@ -4,7 +4,7 @@ import { decodeTransaction, encodeTransaction, computeTransactionId } from "../.
 import { fromUtf8, toHex, utf8 } from "../../base/bytes.ts";
 import type { SubmitResult } from "../../src/node/api.ts";
 import { decodeKvPayload, encodeKvPayload, encodeKvReceipt } from "../../src/kv/kvPayload.ts";
-import { SINGLE_BODY_BYTES } from "../../src/directory/httpLimits.ts";
+import { SINGLE_BODY_BYTES } from "../../src/api/limits.ts";
 import { makeHttpApp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { appOf, FakeNode, JSON_HEADERS, NOW, testGenesis } from "./fakeNode.ts";

@@ -8,6 +8,7 @@ import { makeProgram } from "../../src/cli/program.ts";
 import { toEnvironmentName, SETTINGS } from "../../src/directory/settings.ts";
 import { Metrics, type MetricSources } from "../../src/node/health/metrics.ts";
 import { ALIASES as BENCH_ALIASES } from "../../tools/bench/rates/command.ts";
+import * as routeLimits from "../../src/api/limits.ts";
 import * as limits from "../../src/directory/httpLimits.ts";
 
 const read = (file: string): string => readFileSync(join(import.meta.dirname, "..", "..", file), "utf8");
@@ -111,10 +112,12 @@ export function errorsPage(): string[] {
 }
 
 export function limitsPage(): string[] {
-  const values = new Map(Object.entries(limits));
-  const sections = read("src/directory/httpLimits.ts")
-    .split(/^\/\/ (.+)\.\n/m)
-    .slice(1);
+  const values = new Map(Object.entries({ ...routeLimits, ...limits }));
+  const sections = ["src/api/limits.ts", "src/directory/httpLimits.ts"].flatMap((file) =>
+    read(file)
+      .split(/^\/\/ (.+)\.\n/m)
+      .slice(1),
+  );
   const parts = sections.map((text, at) => {
     if (at % 2 === 0) return [`## ${text}`];
     const constants = [...text.matchAll(/^(?:\/\*\*((?:[^*]|\*(?!\/))*)\*\/\n)?export const (\w+)/gm)];

@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { CairnClient, type PreparedTransaction } from "../../src/client/index.ts";
 import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";
-import { BLOCKS_LIMIT } from "../../src/directory/httpLimits.ts";
+import { BLOCKS_LIMIT } from "../../src/api/limits.ts";
 import { makeOrder } from "../bench/orders.ts";
 import { signOperations } from "../bench/project.ts";
 import type { NodeProcess } from "../network/processes.ts";

@@ -2,7 +2,8 @@
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import { findToken, isSameNode } from "../../client/request/nodePool.ts";
 import { type Config, loadConfig } from "../../directory/config.ts";
-import { LOOPBACK, RIGHTS } from "../../directory/settings.ts";
+import { RIGHTS } from "../../api/route.ts";
+import { LOOPBACK } from "../../directory/settings.ts";
 import { readDirectoryGenesis } from "../../governance/signer.ts";
 import { findLockHolder } from "../../storage/lock.ts";
 import { type ClientFlags, createCliClient, resolveTokens, resolveUrls } from "../client.ts";

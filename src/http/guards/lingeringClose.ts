@@ -5,7 +5,8 @@
 import type { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import type { FastifyInstance } from "fastify";
-import { LINGER_IDLE_MS, LINGER_MS, SINGLE_BODY_BYTES } from "../../directory/httpLimits.ts";
+import { SINGLE_BODY_BYTES } from "../../api/limits.ts";
+import { LINGER_IDLE_MS, LINGER_MS } from "../../directory/httpLimits.ts";
 import { hasBody } from "../contentNegotiation.ts";
 import { awaits100Continue } from "./requestBodies.ts";
 

@@ -4,7 +4,8 @@
  */
 import { isUtf8 } from "node:buffer";
 import { type ByteRange, scanVarint } from "../../../chain/block/protobufScan.ts";
-import { BATCH_SLICE_BYTES, SINGLE_BODY_BYTES } from "../../directory/httpLimits.ts";
+import { SINGLE_BODY_BYTES } from "../../api/limits.ts";
+import { BATCH_SLICE_BYTES } from "../../directory/httpLimits.ts";
 import { parseStrictJson } from "../../application/parseJson.ts";
 import { transactionFromJson, type NoncePool } from "./transactionJson.ts";
 import { formatInvalidLine } from "./submitResultJson.ts";

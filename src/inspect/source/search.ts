@@ -4,7 +4,7 @@ import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { ForkView } from "../../api/chain.ts";
 import type { SearchAnswer, SearchQuery } from "../../api/transactions.ts";
-import { SEARCH_LIMIT } from "../../directory/httpLimits.ts";
+import { SEARCH_LIMIT } from "../../api/limits.ts";
 import { buildSearchFilter } from "../../http/routes/searchRoutes.ts";
 import { ClientError } from "../../client/errors.ts";
 import { SourceError } from "./error.ts";

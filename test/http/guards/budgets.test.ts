@@ -12,19 +12,16 @@ import { encodeTransaction, computeTransactionId } from "../../../chain/block/tr
 import { toHistoryStartKey } from "../../../src/application/history/entryVersions.ts";
 import { application, collection } from "../../../src/application/index.ts";
 import { encodeKey } from "../../../src/application/key.ts";
+import { BATCH_BODY_BYTES, PROPOSAL_BODY_BYTES, QUERY_BODY_BYTES, SINGLE_BODY_BYTES } from "../../../src/api/limits.ts";
 import {
   ANSWER_TEXT_BYTES,
   ANSWERS_TOTAL_BYTES,
-  BATCH_BODY_BYTES,
   BATCH_SLICE,
   BATCH_TRANSACTIONS,
   BODIES_TOTAL_BYTES,
   CHUNK_BYTES,
   ERROR_MESSAGE_LENGTH,
-  PROPOSAL_BODY_BYTES,
-  QUERY_BODY_BYTES,
   RESULT_BYTES,
-  SINGLE_BODY_BYTES,
   SMALL_ANSWER_BYTES,
   SMALL_BODY_BYTES,
   STREAM_SLICE,

@@ -1,7 +1,7 @@
 /** Web pages of other origins, and queries by POST, which pages send for long inputs. */
 import { text } from "node:stream/consumers";
 import { expect, test } from "vitest";
-import { QUERY_BODY_BYTES } from "../../../src/directory/httpLimits.ts";
+import { QUERY_BODY_BYTES } from "../../../src/api/limits.ts";
 import { webOrigin } from "../../../src/directory/settings.ts";
 import type { AccessSettings } from "../../../src/http/guards/access.ts";
 import { makeHttpApp, startHttp } from "../../../src/http/server.ts";

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
 import { INCLUSION_MAX_MS, RATE_SHARE_MIN } from "../../../consensus/bft/guarantees.ts";
 import { CairnClient } from "../../../src/client/index.ts";
-import { BLOCKS_LIMIT } from "../../../src/directory/httpLimits.ts";
+import { BLOCKS_LIMIT } from "../../../src/api/limits.ts";
 import { OrderWorkload } from "../../consortium/orderWorkload.ts";
 import { readAdminKey, withConsortium } from "../../consortium/consortium.ts";
 import type { NodeProcess } from "../../network/processes.ts";
