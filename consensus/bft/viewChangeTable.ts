@@ -2,6 +2,7 @@
  * Stores each producer's newest view change. A quorum of view changes for one view permits its leader to open that
  * view.
  */
+import { BoundedMap } from "../../base/boundedMap.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import type { BlockRef } from "../../chain/block/header.ts";
@@ -35,7 +36,7 @@ export interface OpeningPermit {
 }
 
 export class ViewChangeTable {
-  readonly #held = new Map<string, CheckedViewChange>();
+  readonly #held = new BoundedMap<string, CheckedViewChange>(SIGNERS_MAX);
 
   /**
    * Stores a view change, unless the signer has already requested this view or a higher view.
@@ -44,9 +45,7 @@ export class ViewChangeTable {
   record(signer: string, viewChange: CheckedViewChange): boolean {
     const before = this.#held.get(signer);
     if (before !== undefined && before.view >= viewChange.view) return false;
-    this.#held.delete(signer);
-    this.#held.set(signer, viewChange);
-    if (this.#held.size > SIGNERS_MAX) this.#held.delete(this.#held.keys().next().value as string);
+    this.#held.setNewest(signer, viewChange);
     return true;
   }
 

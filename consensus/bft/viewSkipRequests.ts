@@ -3,6 +3,7 @@
  * producers then advance to that view, even with nothing to commit. Against Byzantine abuse, a request may skip only a
  * few views, and each producer's waiting time doubles with every request.
  */
+import { BoundedMap } from "../../base/boundedMap.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 
 /**
@@ -17,7 +18,7 @@ const INITIAL_BACKOFF_MS = 10_000;
 export class ViewSkipRequests {
   /** Highest view that was requested and granted. */
   #highestGranted = 0;
-  readonly #granted = new Map<string, { readonly at: number; readonly pauseMs: number }>();
+  readonly #granted = new BoundedMap<string, { readonly at: number; readonly pauseMs: number }>(2 * PRODUCERS_MAX);
 
   /** Whether a producer waits for a view above this one. */
   hasRequestAbove(view: number): boolean {
@@ -34,9 +35,7 @@ export class ViewSkipRequests {
     if (wanted <= Math.max(view, this.#highestGranted) || wanted > view + 2 * (faults + 2)) return false;
     const last = this.#granted.get(producer);
     if (last !== undefined && now < last.at + last.pauseMs) return false;
-    this.#granted.delete(producer);
-    this.#granted.set(producer, { at: now, pauseMs: last === undefined ? INITIAL_BACKOFF_MS : 2 * last.pauseMs });
-    if (this.#granted.size > 2 * PRODUCERS_MAX) this.#granted.delete(this.#granted.keys().next().value as string);
+    this.#granted.setNewest(producer, { at: now, pauseMs: last === undefined ? INITIAL_BACKOFF_MS : 2 * last.pauseMs });
     this.#highestGranted = wanted;
     return true;
   }

@@ -3,6 +3,7 @@
  * connects. If its vote record lacks any of them, it knows that the record was restored from an old backup
  * (docs/design/protocol.md, section 4).
  */
+import { BoundedMap } from "../../base/boundedMap.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { type BlockRank, isRankAtLeast, isRankGreater } from "../../chain/block/header.ts";
 import type { PeerKey } from "../../base/key.ts";
@@ -16,7 +17,7 @@ interface StoredPromise<P> {
 }
 
 export class LatestVoteCache<P> {
-  readonly #bySigner = new Map<PeerKey, Map<string, StoredPromise<P>>>();
+  readonly #bySigner = new BoundedMap<PeerKey, Map<string, StoredPromise<P>>>(SIGNERS_MAX);
 
   /**
    * Records a vote, ack or view change if it is the signer's newest of that kind. Its signature may stay unverified
@@ -26,7 +27,6 @@ export class LatestVoteCache<P> {
   record(signer: PeerKey, kind: string, about: Partial<BlockRank> & Pick<BlockRank, "view">, promise: P): void {
     let newest = this.#bySigner.get(signer);
     if (newest === undefined) {
-      if (this.#bySigner.size >= SIGNERS_MAX) this.#bySigner.delete(this.#bySigner.keys().next().value as PeerKey);
       newest = new Map();
       this.#bySigner.set(signer, newest);
     }

@@ -2,6 +2,7 @@
  * Failure detector of one link: sends pings, repeats them with growing timeouts, and measures the round-trip time. All
  * data from the peer counts as a sign of life, so a peer that is busy sending is never considered dead.
  */
+import { BoundedMap } from "../../base/boundedMap.ts";
 
 /**
  * Weight of a longer sample in the smoothed round-trip time (alpha in RFC 6298). A shorter sample replaces the value
@@ -31,7 +32,7 @@ export interface PingerOptions {
 
 export class Pinger {
   readonly #options: PingerOptions;
-  readonly #sentAtMs = new Map<number, number>();
+  readonly #sentAtMs = new BoundedMap<number, number>(MAX_OUTSTANDING);
   #nextId = 1;
   #timer: NodeJS.Timeout | undefined;
   /** Number of pings answered in time. */
@@ -141,12 +142,6 @@ export class Pinger {
     const nowMs = performance.now();
     this.#sentAtMs.set(id, nowMs);
     this.#firstUnansweredAtMs ??= nowMs;
-    if (this.#sentAtMs.size > MAX_OUTSTANDING) {
-      for (const oldest of this.#sentAtMs.keys()) {
-        this.#sentAtMs.delete(oldest);
-        break;
-      }
-    }
     this.#options.send(id);
     return nowMs;
   }

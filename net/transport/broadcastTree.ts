@@ -6,6 +6,7 @@
  * New broadcasts, such as certificates, make older broadcasts obsolete. So when a limit is reached, the oldest are
  * dropped.
  */
+import { BoundedMap } from "../../base/boundedMap.ts";
 import { sha256Hex } from "../../base/hash.ts";
 import type { Lane, PeerKey } from "../types.ts";
 import type { PlumtreeLinks } from "./plumtreeLinks.ts";
@@ -59,7 +60,7 @@ export class BroadcastTree {
   /** Cache of sent and relayed broadcasts, oldest first, from which peers' requests (grafts) are answered. */
   readonly #messageCache = new Map<string, { readonly lane: Lane; readonly payload: Uint8Array }>();
   #keptBytes = 0;
-  readonly #awaited = new Map<string, AwaitedBroadcast>();
+  readonly #awaited = new BoundedMap<string, AwaitedBroadcast>(AWAITED_MAX);
   /** Ids of the broadcasts still to be announced, for each peer that receives only announcements. */
   readonly #toAnnounce = new Map<PeerKey, string[]>();
   #announceAt = Number.POSITIVE_INFINITY;
@@ -141,7 +142,6 @@ export class BroadcastTree {
     if (this.#host.links.getFirstSender(id) !== undefined) return;
     const awaited = this.#awaited.get(id);
     if (awaited === undefined) {
-      if (this.#awaited.size >= AWAITED_MAX) this.#awaited.delete(this.#awaited.keys().next().value as string);
       this.#awaited.set(id, { announcers: [from], asked: 0, at: this.#host.now() + GRAFT_AFTER_MS });
     } else if (!awaited.announcers.includes(from) && awaited.announcers.length < ANNOUNCERS_MAX)
       awaited.announcers.push(from);

@@ -4,6 +4,7 @@
  * evicted once it knows other nodes and has had time to dial them. If it reconnects, it found no other link, and its
  * grace period doubles.
  */
+import { BoundedMap } from "../../base/boundedMap.ts";
 import type { Random } from "../../base/random.ts";
 import type { PeerKey } from "../types.ts";
 import {
@@ -34,7 +35,7 @@ export interface FollowerLinkLimiterHost {
 export class FollowerLinkLimiter {
   readonly #host: FollowerLinkLimiterHost;
   /** Number of evictions of each follower, least recently evicted first. */
-  readonly #evictionCounts = new Map<PeerKey, number>();
+  readonly #evictionCounts = new BoundedMap<PeerKey, number>(EVICTED_FOLLOWERS_MAX);
 
   constructor(host: FollowerLinkLimiterHost) {
     this.#host = host;
@@ -104,9 +105,6 @@ export class FollowerLinkLimiter {
 
   #recordEviction(node: PeerKey): void {
     const times = this.#evictionCounts.get(node) ?? 0;
-    this.#evictionCounts.delete(node);
-    this.#evictionCounts.set(node, Math.min(times + 1, GRACE_DOUBLINGS_MAX));
-    if (this.#evictionCounts.size > EVICTED_FOLLOWERS_MAX)
-      this.#evictionCounts.delete(this.#evictionCounts.keys().next().value as PeerKey);
+    this.#evictionCounts.setNewest(node, Math.min(times + 1, GRACE_DOUBLINGS_MAX));
   }
 }

@@ -5,6 +5,7 @@
  */
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from "node:crypto";
 import { createRequire } from "node:module";
+import { BoundedMap } from "../../base/boundedMap.ts";
 import { KEY_BYTES, SIGNATURE_BYTES } from "../../chain/constants.ts";
 
 export interface Ed25519Library {
@@ -21,7 +22,7 @@ const PKCS8_PREFIX = Buffer.from("302e020100300506032b657004220420", "hex");
 
 /** Maximum number of cached key objects. It is bounded because the set of transaction authors keeps changing. */
 const KEYS_MAX = 4096;
-const keyObjectCache = new Map<string, KeyObject>();
+const keyObjectCache = new BoundedMap<string, KeyObject>(KEYS_MAX);
 
 export const NODE_CRYPTO: Ed25519Library = {
   name: "node:crypto",
@@ -41,7 +42,6 @@ function getKeyObject(key: string): KeyObject {
   if (known !== undefined) return known;
   const der = Buffer.concat([SPKI_PREFIX, Buffer.from(key, "hex")]);
   const keyObject = createPublicKey({ key: der, format: "der", type: "spki" });
-  if (keyObjectCache.size >= KEYS_MAX) keyObjectCache.delete(keyObjectCache.keys().next().value as string);
   keyObjectCache.set(key, keyObject);
   return keyObject;
 }

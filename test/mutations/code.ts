@@ -20,7 +20,7 @@ export const CODE: readonly MutationSpec[] = [
     name: "a reopened proposal makes nodes load its code again",
     file: "src/node/code/codePreloader.ts",
     find: "if (this.#worker !== undefined) return;",
-    replace: "if (this.#worker !== undefined) return; if (expected.length === 0) this.#attempted = [];",
+    replace: "if (this.#worker !== undefined) return; if (expected.length === 0) this.#attempted.clear();",
     tests: PRELOADER,
   },
   {

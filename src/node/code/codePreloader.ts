@@ -4,6 +4,7 @@
  * that needs the code reports them.
  */
 import { Worker } from "node:worker_threads";
+import { BoundedMap } from "../../../base/boundedMap.ts";
 import { restoreMachine } from "../../runtime/isolation/loadMachine.ts";
 import type { Packed } from "../../runtime/loading/packedFile.ts";
 
@@ -17,7 +18,7 @@ export class CodePreloader {
    * Hashes of code whose one preload attempt has been made. They are retained after the proposal ends, so that a
    * producer cannot force repeated preloads by reopening it.
    */
-  #attempted: string[] = [];
+  readonly #attempted = new BoundedMap<string, true>(ATTEMPTS_MAX);
   #worker: Worker | undefined;
   readonly #system: typeof SYSTEM;
 
@@ -32,9 +33,9 @@ export class CodePreloader {
   update(expected: readonly string[], findFile: (code: string) => Packed | undefined): void {
     if (this.#worker !== undefined) return;
     for (const code of expected) {
-      const file = this.#attempted.includes(code) ? undefined : findFile(code);
+      const file = this.#attempted.has(code) ? undefined : findFile(code);
       if (file === undefined) continue;
-      this.#attempted = [...this.#attempted, code].slice(-ATTEMPTS_MAX);
+      this.#attempted.set(code, true);
       if (file.isIsolated) return ignoreErrors(() => this.#preload(file));
     }
   }

@@ -1,5 +1,6 @@
 /** Loads isolated code into a {@link Machine}, an instance of the runtime, and caches the result. */
 import { join } from "node:path";
+import { BoundedMap } from "../../../base/boundedMap.ts";
 import { CALL_STEPS_MAX, RUNTIME_HASH } from "../../../chain/execution/isolationLimits.ts";
 import { VERSION } from "../../node/release.ts";
 import { createHostFunctions } from "./hostFunctions.ts";
@@ -19,7 +20,7 @@ export interface IsolatedCode extends Program {
 /** Maximum number of loaded QuickJS instances in the cache. Evicted code is loaded again when it is needed. */
 const MACHINES_MAX = 4;
 /** LRU cache of loaded QuickJS instances by code hash, the most recently used last. */
-const machines = new Map<string, Machine>();
+const machines = new BoundedMap<string, Machine>(MACHINES_MAX);
 
 let cache = openImageCache();
 
@@ -47,9 +48,7 @@ export function getMachine(isolated: IsolatedCode): Machine {
   const { code } = isolated;
   const machine = machines.get(code) ?? loadMachine(isolated, cache);
   if (machines.size === 1 && machines.has(code)) return machine;
-  machines.delete(code);
-  machines.set(code, machine);
-  for (const old of machines.keys()) if (machines.size > MACHINES_MAX) machines.delete(old);
+  machines.setNewest(code, machine);
   return machine;
 }
 

@@ -2,6 +2,7 @@
  * Byzantine behaviours that involve blocks: equivocation, withheld blocks, invalid blocks, and blocks that open a view
  * against the rules.
  */
+import { BoundedMap } from "../../../base/boundedMap.ts";
 import { concatBytes, fromTrustedHex } from "../../../base/bytes.ts";
 import type { Decoded } from "../../../base/codec.ts";
 import { sha256Hex } from "../../../base/hash.ts";
@@ -219,8 +220,8 @@ const CERTIFICATES_MAX = 16;
 class IllegalViewOpener {
   readonly #toolkit: ByzantineToolkit;
   /** Prepare certificates by block id. `#committed` has the commit certificates. */
-  readonly #prepared = new Map<string, Uint8Array>();
-  readonly #committed = new Map<string, Uint8Array>();
+  readonly #prepared = new BoundedMap<string, Uint8Array>(CERTIFICATES_MAX);
+  readonly #committed = new BoundedMap<string, Uint8Array>(CERTIFICATES_MAX);
 
   constructor(toolkit: ByzantineToolkit) {
     this.#toolkit = toolkit;
@@ -338,7 +339,6 @@ class IllegalViewOpener {
     const { commit, header } = certificate.value;
     const kept = commit ? this.#committed : this.#prepared;
     kept.set(sha256Hex(header), bytes.slice());
-    if (kept.size > CERTIFICATES_MAX) kept.delete(kept.keys().next().value as string);
   }
 }
 
