@@ -3,12 +3,12 @@
  * They run in a thread, one at a time.
  */
 import { getHeapStatistics } from "node:v8";
-import { Worker } from "node:worker_threads";
 import { getAvailableMemoryBytes } from "../system/memoryLimits.ts";
 import { getErrorMessage, getSystemErrorCode } from "../system/systemError.ts";
+import { locateWorker, Thread } from "../system/thread.ts";
 import type { UpgradeReport, UpgradeTask } from "./upgradeWorker.ts";
 
-const WORKER = new URL(import.meta.url.endsWith(".ts") ? "./upgradeWorker.ts" : "./upgradeWorker.js", import.meta.url);
+const WORKER = locateWorker("./upgradeWorker.js", import.meta.url);
 
 /** Time limit of a trial, ms. A real migration of that length would delay the new version's first block equally. */
 const TRIAL_MAX_MS = 240_000;
@@ -31,7 +31,7 @@ export class UpgradeTrials {
   readonly #memoryMb: number | undefined;
   readonly #roomBytes: () => number;
   #running:
-    { readonly application: string; readonly worker: Worker; readonly report: Promise<UpgradeReport> } | undefined;
+    { readonly application: string; readonly worker: Thread; readonly report: Promise<UpgradeReport> } | undefined;
 
   /**
    * Creates the trial runner. By default, a trial's memory limit is derived from the memory available to the process.
@@ -58,7 +58,7 @@ export class UpgradeTrials {
       const growthMb = Math.floor(this.#roomBytes() / 2 / MB);
       const memoryMb = this.#memoryMb ?? computeTrialHeapMb(growthMb);
       const resourceLimits = { maxOldGenerationSizeMb: memoryMb, maxYoungGenerationSizeMb: 8 };
-      const worker = new Worker(WORKER, { workerData: task, execArgv: [], resourceLimits });
+      const worker = new Thread(WORKER, task, resourceLimits);
       const report = this.#awaitReport(worker, memoryMb, growthMb).finally(() => (this.#running = undefined));
       this.#running = { application, worker, report };
     }
@@ -69,7 +69,7 @@ export class UpgradeTrials {
     await this.#running?.worker.terminate();
   }
 
-  #awaitReport(worker: Worker, memoryMb: number, growthMb: number): Promise<UpgradeReport> {
+  #awaitReport(worker: Thread, memoryMb: number, growthMb: number): Promise<UpgradeReport> {
     return new Promise((resolve) => {
       const fail = (because: string): void => resolve({ state: "fails", because });
       const timer = setTimeout(() => {

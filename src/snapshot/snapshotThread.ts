@@ -1,13 +1,10 @@
 /** The node's handle on a thread that makes a snapshot, or builds databases from one. */
-import { Worker } from "node:worker_threads";
 import type { SnapshotRoot } from "../../chain/snapshot.ts";
 import { deserializeStorageError } from "../storage/errors.ts";
+import { locateWorker, Thread } from "../system/thread.ts";
 import type { FromSnapshotWorker, SnapshotTask, SnapshotWorkerData } from "./snapshotWorker.ts";
 
-const WORKER = new URL(
-  import.meta.url.endsWith(".ts") ? "./snapshotWorker.ts" : "./snapshotWorker.js",
-  import.meta.url,
-);
+const WORKER = locateWorker("./snapshotWorker.js", import.meta.url);
 /** Heap limits of the thread. Verifying a state needs 10 bytes per entry, and everything else needs a few MB. */
 const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 1_024 };
 
@@ -20,7 +17,7 @@ export interface SnapshotOutcome {
 }
 
 export class SnapshotThread {
-  readonly #worker: Worker;
+  readonly #worker: Thread;
   readonly #stop = new Int32Array(new SharedArrayBuffer(4));
   /** Resolves when the thread has ended. Rejects with a StorageError. */
   readonly outcome: Promise<SnapshotOutcome>;
@@ -31,21 +28,17 @@ export class SnapshotThread {
    */
   constructor(task: SnapshotTask, holds: () => void = () => undefined) {
     const workerData: SnapshotWorkerData = { task, stop: this.#stop };
-    this.#worker = new Worker(WORKER, { workerData, execArgv: [], resourceLimits: WORKER_LIMITS });
-    this.outcome = new Promise((resolve, reject) => {
-      let end = (): void => reject(new Error("a thread for snapshots ended early"));
-      this.#worker.on("message", (message: FromSnapshotWorker) => {
-        if (message.kind === "holds") holds();
-        else if (message.kind === "done") end = () => resolve(message);
-        else if (message.kind === "false")
-          end = () => resolve({ isWhole: false, root: undefined, falseBecause: message.why });
-        else end = () => reject(deserializeStorageError(message.error));
-      });
-      this.#worker.on("error", (error) => (end = () => reject(error as Error)));
-      this.#worker.on("exit", () => {
-        holds();
-        end();
-      });
+    this.#worker = new Thread(WORKER, workerData, WORKER_LIMITS);
+    let last: Exclude<FromSnapshotWorker, { kind: "holds" }> | undefined;
+    this.#worker.on("message", (message: FromSnapshotWorker) =>
+      message.kind === "holds" ? holds() : (last = message),
+    );
+    this.outcome = this.#worker.ended.then((error) => {
+      holds();
+      if (error !== undefined || last === undefined) throw error ?? new Error("a thread for snapshots ended early");
+      if (last.kind === "done") return last;
+      if (last.kind === "false") return { isWhole: false, root: undefined, falseBecause: last.why };
+      throw deserializeStorageError(last.error);
     });
   }
 

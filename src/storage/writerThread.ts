@@ -1,6 +1,6 @@
 /** A store's handle on its writer thread, with a bounded queue, requests and a clean shutdown. */
-import type { Worker } from "node:worker_threads";
 import { scaleToMemoryLimit } from "../system/memoryLimits.ts";
+import type { Thread } from "../system/thread.ts";
 import { deserializeStorageError } from "./errors.ts";
 import { startThread } from "./threadStart.ts";
 import { StorageError } from "./types.ts";
@@ -29,7 +29,7 @@ interface PendingRequest {
 type ThreadState = "starting" | "open" | "failed" | "closing" | "ended";
 
 export class WriterThread {
-  readonly #worker: Worker;
+  readonly #worker: Thread;
   readonly #file: string;
   readonly #events: ThreadEvents;
   readonly #onCommitted: (through: number, diskMs: number) => void;

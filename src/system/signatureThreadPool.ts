@@ -1,15 +1,12 @@
 /** Checks Ed25519 signatures: a few on the calling thread, and many on other threads, so that the event loop stays free. */
 import { availableParallelism } from "node:os";
-import { Worker } from "node:worker_threads";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import { packSignatureClaims, verifySignature } from "./signatureCheck.ts";
+import { locateWorker, Thread } from "./thread.ts";
 
 export { verifySignature };
 
-const WORKER = new URL(
-  import.meta.url.endsWith(".ts") ? "./signatureWorker.ts" : "./signatureWorker.js",
-  import.meta.url,
-);
+const WORKER = locateWorker("./signatureWorker.js", import.meta.url);
 const WORKER_LIMITS = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 32 };
 
 /**
@@ -51,7 +48,7 @@ interface Job {
 
 /** A thread that answers batches in their order. It keeps the process alive only while it has work. */
 class SignatureThread {
-  readonly #worker = new Worker(WORKER, { execArgv: [], resourceLimits: WORKER_LIMITS });
+  readonly #worker = new Thread(WORKER, undefined, WORKER_LIMITS);
   readonly #jobs: Job[] = [];
   readonly #idle = setTimeout(() => this.#jobs.length === 0 && this.#end(), IDLE_MS).unref();
 

@@ -5,15 +5,12 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
-import { Worker } from "node:worker_threads";
 import type { Config } from "../../directory/config.ts";
 import type { StartOptions } from "../../node/startTypes.ts";
+import { locateWorker, Thread } from "../../system/thread.ts";
 import type { StartupMonitorData } from "./startWatchWorker.ts";
 
-const WORKER = new URL(
-  import.meta.url.endsWith(".ts") ? "./startWatchWorker.ts" : "./startWatchWorker.js",
-  import.meta.url,
-);
+const WORKER = locateWorker("./startWatchWorker.js", import.meta.url);
 const LOG_INTERVAL_MS = 2_000;
 /** If all of a node's files are smaller than this, its startup is expected to be quick. */
 const SMALL_FILE_BYTES = 64 * 1024 * 1024;
@@ -35,8 +32,7 @@ export async function monitorStartup(
   const isLarge = hasLargeFile(dir);
   const servesAfterMs = isLarge ? 0 : logEveryMs;
   const workerData: StartupMonitorData = { host, port, tls, log: { ...log, colours }, logEveryMs, servesAfterMs };
-  const worker = new Worker(WORKER, { workerData, execArgv: [] });
-  worker.on("error", () => undefined); // The node starts even if the monitor thread fails.
+  const worker = new Thread(WORKER, workerData);
   // As PID 1 in a container, the process would ignore signals without a handler, so the listeners stay installed.
   const listenAgain = process.pid !== 1 && isLarge ? await useDefaultSignalHandling() : () => undefined;
   return {

@@ -3,15 +3,15 @@
  * otherwise delay writes at the upgrade block. Preloading affects no result, so its failures are ignored: the block
  * that needs the code reports them.
  */
-import { Worker } from "node:worker_threads";
 import { BoundedMap } from "../../../base/boundedMap.ts";
 import { restoreMachine } from "../../runtime/isolation/loadMachine.ts";
 import type { Packed } from "../../runtime/loading/packedFile.ts";
+import { locateWorker, Thread } from "../../system/thread.ts";
 
-const WORKER = new URL(import.meta.url.endsWith(".ts") ? "./imageWorker.ts" : "./imageWorker.js", import.meta.url);
+const WORKER = locateWorker("./imageWorker.js", import.meta.url);
 /** Maximum number of remembered preload attempts. Each attempt requires approvals from several producers. */
 const ATTEMPTS_MAX = 256;
-const SYSTEM = { Worker, restoreMachine };
+const SYSTEM = { Thread, restoreMachine };
 
 export class CodePreloader {
   /**
@@ -19,7 +19,7 @@ export class CodePreloader {
    * producer cannot force repeated preloads by reopening it.
    */
   readonly #attempted = new BoundedMap<string, true>(ATTEMPTS_MAX);
-  #worker: Worker | undefined;
+  #worker: Thread | undefined;
   readonly #system: typeof SYSTEM;
 
   constructor(system = SYSTEM) {
@@ -46,8 +46,7 @@ export class CodePreloader {
 
   #preload(file: Packed): void {
     if (this.#system.restoreMachine(file.code)) return;
-    this.#worker = new this.#system.Worker(WORKER, { workerData: file, execArgv: [] });
-    this.#worker.on("error", () => undefined);
+    this.#worker = new this.#system.Thread(WORKER, file);
     this.#worker.on("exit", (status) => {
       this.#worker = undefined;
       if (status === 0) ignoreErrors(() => this.#system.restoreMachine(file.code));

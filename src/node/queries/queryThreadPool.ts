@@ -2,15 +2,16 @@
  * The thread pool for long queries and dry runs. It starts a new thread whenever all are busy, so callers must limit
  * concurrency.
  */
-import { MessageChannel, Worker } from "node:worker_threads";
+import { MessageChannel } from "node:worker_threads";
 import type { IsolatedCallHandle } from "../../runtime/isolation/isolatedApplication.ts";
 import type { Logger } from "../../system/logging.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
+import { locateWorker, Thread } from "../../system/thread.ts";
 import type { CallWithContext } from "./readOnlyCall.ts";
 import type { ReaderReport, ReaderTask } from "./readerWorker.ts";
 import { ReadInterrupted, type StatePin } from "./statePins.ts";
 
-const WORKER = new URL(import.meta.url.endsWith(".ts") ? "./readerWorker.ts" : "./readerWorker.js", import.meta.url);
+const WORKER = locateWorker("./readerWorker.js", import.meta.url);
 const WORKER_LIMITS = { maxYoungGenerationSizeMb: 8, maxOldGenerationSizeMb: 1_024 };
 /** Time after which an idle thread ends and gives its memory back. */
 const IDLE_MS = 5 * 60_000;
@@ -58,14 +59,14 @@ export class QueryThreadPool {
 
 class QueryThread {
   readonly ended: Promise<void>;
-  readonly #worker: Worker;
+  readonly #worker: Thread;
   readonly #idle: NodeJS.Timeout;
   #running: { resolve(report: ReaderReport): void; reject(error: Error): void } | undefined;
   #loaded: IsolatedCallHandle | undefined;
   #isEnding = false;
 
   constructor(dir: string, log: Logger) {
-    this.#worker = new Worker(WORKER, { workerData: dir, execArgv: [], resourceLimits: WORKER_LIMITS });
+    this.#worker = new Thread(WORKER, dir, WORKER_LIMITS);
     this.#idle = setTimeout(() => this.isFree && this.end(), IDLE_MS).unref();
     this.#worker.on("message", (report: ReaderReport) => {
       this.#running?.resolve(report);
@@ -75,12 +76,9 @@ class QueryThread {
     this.#worker.on("error", (error) =>
       log.write("warn", "application", "a thread for queries has failed", { why: getErrorMessage(error) }),
     );
-    this.ended = new Promise((resolve) => {
-      this.#worker.once("exit", () => {
-        clearTimeout(this.#idle);
-        this.#running?.reject(new ReadInterrupted("its thread has failed, as the node's log says"));
-        resolve();
-      });
+    this.ended = this.#worker.ended.then(() => {
+      clearTimeout(this.#idle);
+      this.#running?.reject(new ReadInterrupted("its thread has failed, as the node's log says"));
     });
   }
 

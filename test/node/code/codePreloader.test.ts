@@ -4,22 +4,22 @@ import { beforeEach, expect, test, vi } from "vitest";
 import { CodePreloader } from "../../../src/node/code/codePreloader.ts";
 import { isolatedToy, packedToy } from "./packedToy.ts";
 
-const [Worker, restoreMachine] = [vi.fn(), vi.fn()];
+const [Thread, restoreMachine] = [vi.fn(), vi.fn()];
 const FILES = [packedToy(2), isolatedToy(2, 1), isolatedToy(2, 2)];
 const [TRUSTED, FIRST, SECOND] = FILES.map(({ code }) => code);
 const findFile = (code: string) => FILES.find((file) => file.code === code);
-const listStarted = () => Worker.mock.calls.map(([, { workerData }]) => workerData.code);
-const endWorker = () => Worker.mock.results.at(-1).value.emit("exit", 0);
+const listStarted = () => Thread.mock.calls.map(([, file]) => file.code);
+const endWorker = () => Thread.mock.results.at(-1).value.emit("exit", 0);
 
 beforeEach(() => {
   restoreMachine.mockReset();
-  Worker.mockReset().mockImplementation(function () {
+  Thread.mockReset().mockImplementation(function () {
     return new EventEmitter();
   });
 });
 
 test("Only isolated code is preloaded, one file at a time, as soon as its file has arrived", () => {
-  const preloader = new CodePreloader({ Worker, restoreMachine });
+  const preloader = new CodePreloader({ Thread, restoreMachine });
   preloader.update([FIRST], () => undefined);
   for (let i = 0; i < 3; i++) preloader.update([TRUSTED, FIRST, SECOND], findFile);
   expect(listStarted()).toEqual([FIRST]);
@@ -29,7 +29,7 @@ test("Only isolated code is preloaded, one file at a time, as soon as its file h
 });
 
 test("A proposal that is withdrawn and reopened does not make a node read or load its code again", () => {
-  const [preloader, find] = [new CodePreloader({ Worker, restoreMachine }), vi.fn(findFile)];
+  const [preloader, find] = [new CodePreloader({ Thread, restoreMachine }), vi.fn(findFile)];
   for (const expected of [[TRUSTED, FIRST], [], [TRUSTED, FIRST]]) {
     preloader.update(expected, find);
     endWorker();
@@ -41,8 +41,8 @@ test("A node keeps running if the system refuses a thread or memory for preloadi
   function refuse(): never {
     throw new Error("no room");
   }
-  const preloader = new CodePreloader({ Worker, restoreMachine });
-  Worker.mockImplementationOnce(refuse);
+  const preloader = new CodePreloader({ Thread, restoreMachine });
+  Thread.mockImplementationOnce(refuse);
   for (let i = 0; i < 2; i++) preloader.update([FIRST, SECOND], findFile);
   expect(listStarted()).toEqual([FIRST, SECOND]);
   restoreMachine.mockImplementationOnce(refuse);
