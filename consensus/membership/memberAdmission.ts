@@ -65,17 +65,19 @@ export interface MemberGateHost extends MembersHost {
   readonly pageSteps?: number | undefined;
 }
 
+/**
+ * A connection moves only forward. It is `admitted` once this node admits the peer, and `open` once the peer admits
+ * this node, too, or at once on a link without that handshake.
+ */
+type ConnectionState = "unproven" | "admitted" | "open";
+
 interface Connection {
   readonly link: AdmissionLink;
-  /** True once this node has admitted the peer. */
-  isAdmitted: boolean;
-  hasPassed: boolean;
+  state: ConnectionState;
   handshakeBytes: number;
-  /**
-   * Version of the producer change proofs that the peer was last sent. The field `told` has the follower lists that it
-   * was last sent.
-   */
+  /** Version of the producer change proofs that the peer was last sent. */
   stage: string | undefined;
+  /** Follower lists that the peer was last sent. */
   readonly told: Map<PeerKey, FollowerList>;
   /** Height up to which the peer was sent this node's stored changes of the producers. */
   toldHeight: number;
@@ -122,8 +124,7 @@ export class MemberAdmission implements PeerAdmission {
   connect(link: AdmissionLink): AdmissionSession {
     const connection: Connection = {
       link,
-      isAdmitted: false,
-      hasPassed: false,
+      state: "unproven",
       handshakeBytes: 0,
       stage: undefined,
       told: new Map(),
@@ -164,7 +165,7 @@ export class MemberAdmission implements PeerAdmission {
     if (this.#version === members.version) return;
     this.#version = members.version;
     for (const connection of this.#connections) {
-      if (!connection.isAdmitted) continue;
+      if (connection.state === "unproven") continue;
       const refusal = members.describeRefusal(connection.link.peer);
       if (refusal === undefined) this.#sendUpdates(connection);
       else this.#close(connection, "notAdmitted", refusal);
@@ -198,7 +199,7 @@ export class MemberAdmission implements PeerAdmission {
   #onFrame(connection: Connection, bytes: Uint8Array): void {
     if (!this.#connections.has(connection)) return;
     connection.handshakeBytes += Math.max(bytes.length, FRAME_MIN_BYTES);
-    if (!connection.hasPassed && connection.handshakeBytes > HANDSHAKE_MAX_BYTES)
+    if (connection.state !== "open" && connection.handshakeBytes > HANDSHAKE_MAX_BYTES)
       return this.#close(connection, "misbehaviour", "more proofs and lists than a node can have");
     // The frame is copied, because a retained proof would keep the link's larger buffer in memory.
     const frame = gateFrameMessage.decode(new Uint8Array(bytes));
@@ -221,16 +222,16 @@ export class MemberAdmission implements PeerAdmission {
       return;
     }
     connection.hasAsked ||= asks;
-    if (!connection.isAdmitted) this.#admit(connection);
-    if (admits && !connection.hasPassed) this.#completeHandshake(connection);
+    if (connection.state === "unproven") this.#admit(connection);
+    if (admits && connection.state === "admitted") this.#completeHandshake(connection);
   }
 
-  #requestProofPage({ link, isAdmitted, hasPassed, handshakeBytes }: Connection): void {
+  #requestProofPage({ link, state, handshakeBytes }: Connection): void {
     // Request no more pages after half of the handshake's byte limit. The handshake then times out, and the next
     // connection resumes from the saved height.
-    if (!hasPassed && handshakeBytes > HANDSHAKE_MAX_BYTES / 2) return;
+    if (state !== "open" && handshakeBytes > HANDSHAKE_MAX_BYTES / 2) return;
     // Do not reveal this node's height to a peer that is not admitted.
-    const own = isAdmitted ? this.#host.replica.ledger.irreversible.height : 0;
+    const own = state !== "unproven" ? this.#host.replica.ledger.irreversible.height : 0;
     link.send(encodeFrame({ above: Math.max(own, this.#cursors.get(link.peer) ?? 0) }));
   }
 
@@ -273,13 +274,13 @@ export class MemberAdmission implements PeerAdmission {
 
   #admit(connection: Connection): void {
     const { link } = connection;
-    connection.isAdmitted = true;
+    connection.state = "admitted";
     if (link.hasGate) link.sendUnredactedInit();
     this.#sendUpdates(connection, link.isVeiled);
   }
 
   #completeHandshake(connection: Connection): void {
-    connection.hasPassed = true;
+    connection.state = "open";
     connection.link.admit();
   }
 

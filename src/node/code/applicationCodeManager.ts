@@ -62,6 +62,17 @@ export interface RunningCode {
   readonly installed: readonly string[];
 }
 
+/** The node has halted for the missing `code`. `awaitsAnyFile` is true if it has not even a substitute. */
+interface HaltedForCode {
+  readonly kind: "halted";
+  readonly code: string;
+  readonly awaitsAnyFile: boolean;
+  readonly logHalt: () => void;
+}
+
+/** A `resuming` node restarts in-process, and serves its last status meanwhile. */
+type CodeState = { readonly kind: "running" } | HaltedForCode | { readonly kind: "resuming"; readonly code: string };
+
 export class ApplicationCodeManager implements CodeStore {
   readonly #options: StartOptions;
   readonly #genesis: Genesis;
@@ -69,18 +80,9 @@ export class ApplicationCodeManager implements CodeStore {
   readonly #host: CodeHost;
   readonly #named: ReferencedCodeHashes;
   readonly #preloader = new CodePreloader();
-  /** Hash of the missing code because of which the node has halted. */
-  #awaitedCode: string | undefined;
-  /**
-   * True while the node restarts in-process. The node serves its last status during the restart, so `#awaitedCode`
-   * stays set.
-   */
-  #isResuming = false;
-  /** True if the node has halted because no code file, not even a substitute, could execute the next block. */
-  #awaitsAnyFile = false;
+  #state: CodeState = { kind: "running" };
   /** The last logged state of the awaited code. */
   #lastLoggedState: MissingCode["state"] | undefined;
-  #logHalt: () => void = () => undefined;
   /** The file that the chain needs next, and since when this node has lacked it. */
   #neededCode: { readonly code: string; readonly since: number } | undefined;
   /** The kind of each code file received from peers, by hash. */
@@ -122,8 +124,7 @@ export class ApplicationCodeManager implements CodeStore {
     const lacking = [this.#host.getApprovedCodeHash(), this.inForce].find(
       (code) => code !== undefined && !this.canRun(code),
     );
-    if (this.#awaitedCode !== undefined)
-      return { awaited: this.#describeMissing(this.#awaitedCode), lacking: undefined };
+    if (this.#state.kind !== "running") return { awaited: this.#describeMissing(this.#state.code), lacking: undefined };
     return { awaited: undefined, lacking: lacking === undefined ? undefined : this.#describeMissing(lacking) };
   }
 
@@ -241,11 +242,11 @@ export class ApplicationCodeManager implements CodeStore {
     this.#preloader.update(this.#host.listNearlyApprovedCodeHashes(), (code) =>
       this.has(code) ? this.findFile(code) : undefined,
     );
-    if (this.#awaitedCode === undefined || this.#isResuming) return;
-    if (!this.canRun(this.#awaitedCode) && !(this.#awaitsAnyFile && this.#installed.current().ok))
-      return this.#logWaitReason(this.#awaitedCode);
-    this.#options.log.write("info", "application", "continues with the installed code", { code: this.#awaitedCode });
-    this.#isResuming = true;
+    if (this.#state.kind !== "halted") return;
+    const { code, awaitsAnyFile } = this.#state;
+    if (!this.canRun(code) && !(awaitsAnyFile && this.#installed.current().ok)) return this.#logWaitReason(this.#state);
+    this.#options.log.write("info", "application", "continues with the installed code", { code });
+    this.#state = { kind: "resuming", code };
     this.#host.restart();
   }
 
@@ -260,22 +261,20 @@ export class ApplicationCodeManager implements CodeStore {
     const isAwaited = reason.code === "CODE_MISSING" ? reason.hash === code : reason.code === "EXECUTION_DIFFERS";
     // Checks whether the code lookup failed, not whether the file exists, because the file may have arrived since.
     if (!isAwaited || code === undefined || this.#installed?.wasNeededWhileMissing(code) !== true) return false;
-    this.#awaitedCode = code;
-    this.#logHalt = logHalt;
-    this.#awaitsAnyFile = !this.#installed.current().ok;
-    this.#logWaitReason(code);
+    this.#state = { kind: "halted", code, logHalt, awaitsAnyFile: !this.#installed.current().ok };
+    this.#logWaitReason(this.#state);
     return true;
   }
 
   /** Logs why the node waits for code, if the reason has changed. */
-  #logWaitReason(code: string): void {
+  #logWaitReason({ code, logHalt }: HaltedForCode): void {
     const { dir, log } = this.#options;
     const { state } = this.#describeMissing(code);
     if (state === this.#lastLoggedState) return;
     this.#lastLoggedState = state;
     if (state === "fetching")
       return log.write("info", "application", "fetches the code that the chain names from its peers", { code });
-    this.#logHalt();
+    logHalt();
     const until = "HALTED until the application code that the chain names is installed";
     const advice =
       state === "notInstalled"
