@@ -65,7 +65,7 @@ test("A file that was not asked for is dropped, and counts against its sender", 
   expect([files.me, faults]).toEqual([{}, ["peer unrequested"]]);
 });
 
-test("A neighbour gets no file that nothing names", () => {
+test("A node serves only code that the chain or a proposal names", () => {
   const { nodes, sent } = linked({ me: { [CODE]: FILE, [CODES[1]]: FILES[1] } });
   for (const code of [CODES[1], CODE]) nodes.me.onRequest("silent", { kind: "codeRequest", code });
   expect(sent).toEqual(["me>silent", "me>silent file"]);

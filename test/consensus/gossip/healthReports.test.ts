@@ -69,7 +69,7 @@ test("A new neighbour hears of all producers at once, and its neighbour hears of
   expect(nodes[2].all.has(keys[3] as string)).toBe(true);
 });
 
-test("A leader reports its payers within a second only if their use has grown by a quarter", () => {
+test("A leader sends an early report only if its payers' usage has grown by a quarter", () => {
   const { nodes, keys, own, pass } = makeLine();
   const heard = [100, 120, 130].map((steps) => {
     own[0] = { ...own[0], included: { payers: [{ payer: "unproven", steps }] } };
@@ -89,7 +89,7 @@ test("A node whose clock was wrong is heard as soon as its time is right", () =>
   expect(nodes[1].all.has(keys[0] as string)).toBe(true);
 });
 
-test("A producer that ceases to vote says so within a second, and its word counts only while it reports", () => {
+test("A producer reports within a second that it has stopped voting, and that report expires", () => {
   const { nodes, keys, own, pass, clock } = makeLine();
   pass(1_000);
   own[2] = { ...(own[2] as OwnReport), notVotingBecause: "recovering" };
@@ -103,7 +103,7 @@ test("A producer that ceases to vote says so within a second, and its word count
   expect(nodes[0].notVoting.size).toBe(0);
 });
 
-test("A name may be of every script, and one that harms a terminal is refused", () => {
+test("A node's name may use any alphabet, but no control characters", () => {
   const { nodes, keys, own, pass } = makeLine();
   own[0] = { ...(own[0] as OwnReport), name: "نود\u200cها" };
   own[2] = { ...(own[2] as OwnReport), name: "\x1b[2J" };
@@ -152,7 +152,7 @@ describe("A report is not taken", () => {
   });
 });
 
-test("A new height is reported within a second, a growing chain seldom, and an old report shows no lag", () => {
+test("A new height is reported within a second, further growth seldom, and no lag is derived from an old report", () => {
   const { nodes, keys, own, sent, pass } = makeLine();
   const grow = (height: number, ...stuck: readonly number[]): void => {
     for (const [i, each] of own.entries()) if (!stuck.includes(i)) own[i] = { ...each, height };

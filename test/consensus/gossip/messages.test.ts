@@ -35,7 +35,7 @@ test.for([
   expect([encoded.lane, toHex(encoded.frame), decoded(encoded)]).toEqual([lane, bytes, message]);
 });
 
-test("The longest envelope is not taken for gossip, nor is gossip on another lane", () => {
+test("Neither the longest envelope nor a frame on the wrong lane is mistaken for gossip", () => {
   const destinations = Array.from({ length: 400 }, () => HASH);
   const longest = encodeEnvelopePrefix({ source: HASH, destinations, ttl: 64, broadcast: true });
   expect([findFrameFeature("urgent", longest), findFrameFeature("chain", json({}))]).toEqual([undefined, undefined]);
@@ -74,7 +74,7 @@ describe("JSON in gossip", () => {
       }
   });
 
-  test("A report is read without the members of later releases", () => {
+  test("A report decodes although it has fields of later releases", () => {
     const report = { at: 1, name: "n", version: "9.0.0", height: 2, problems: [], snapshot: { height: 1, time: 1 } };
     const later = { ...report, mood: "good", snapshot: { ...report.snapshot, parts: 3 } };
     expect(readJson(reportShape, utf8(JSON.stringify(later)))).toEqual(report);

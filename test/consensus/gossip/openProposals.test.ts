@@ -165,7 +165,7 @@ describe("Open proposals", () => {
     expect(expected).toEqual([[], [code], []]);
   });
 
-  it("Approvals from both ends add up everywhere, and are repeated ever more rarely", () => {
+  it("Approvals given at different nodes reach every node, and are resent at growing intervals", () => {
     const line = new Line();
     line.publish(0, approvedBy(open(), A));
     line.publish(3, approvedBy(open(), D, D));
@@ -277,7 +277,7 @@ describe("Open proposals", () => {
     expect(line.submitted).toEqual([{ by: 0, approvals: 3 }]);
   });
 
-  it("A producer has a bounded number of places, and a proposal that lost its place cannot return", () => {
+  it("A node keeps a bounded number of proposals per producer, and refuses one that it has evicted", () => {
     const line = new Line();
     const [node] = line.nodes;
     for (let at = 0; at < PROPOSALS_PER_PRODUCER; at++) line.publish(0, open(at));
@@ -347,7 +347,7 @@ describe("Open proposals", () => {
     ).toBe("53421");
   });
 
-  it("One node submits at once; after a crash and a standstill only the first producer does", () => {
+  it("An approved proposal is submitted at once by one node, and after a crash only by the first producer", () => {
     const line = new Line();
     line.pass();
     line.publish(2, approvedBy(open(), A, B, C));
@@ -363,7 +363,7 @@ describe("Open proposals", () => {
     expect([line.submitted.map(({ by }) => by), line.seen]).toEqual([[2, 0], all("accepted 0")]);
   });
 
-  it("A node that the chain refuses says why, and does not try again", () => {
+  it("A node whose submission of a proposal is refused reports why, and does not retry", () => {
     const line = new Line();
     line.refusal = "the transaction is too large";
     line.publish(0, approvedBy(open(), A, B, C));

@@ -74,7 +74,7 @@ it(
   },
 );
 
-it("Nodes that have all changes send each other none", () => {
+it("Two nodes that know all producer changes exchange no proofs", () => {
   const { events, frames } = shakeHands(makeGates(500, 500).gates);
   expect([events, frames.filter(({ step }) => step)]).toEqual([["pass", "pass"], []]);
 });
@@ -84,7 +84,7 @@ it("A node does not tell its height to a peer that it has not admitted yet", () 
   expect([events, frames.find(({ above }) => above !== undefined).above]).toEqual([["pass", "pass"], 0]);
 });
 
-it("A peer without pages gets the proofs at once, and no field that it cannot decode", () => {
+it("A peer that does not support paging gets all proofs at once, and no field that it cannot decode", () => {
   const { events, frames } = shakeHands(makeGates(500).gates, { hasPages: false });
   expect([events, frames.filter((frame) => "hasMore" in frame || "above" in frame)]).toEqual([["pass", "pass"], []]);
 });

@@ -6,12 +6,12 @@ const admitted = (key: string, at: number) => ({ key, name: "", at, admitted: tr
 const revoked = (key: string, at: number) => ({ key, name: "", at, admitted: false });
 const revocations = (count: number) => Array.from({ length: count }, (_, i) => revoked(`x${i}`, 500 - i));
 
-test("A key follows the keys that it replaces, or else all that had left before it", () => {
+test("A key's predecessors are the keys that it replaces, or else all keys that left before it joined", () => {
   const history = ["ab", "ac", "a", "ad", "d"].map((set) => set.split(""));
   expect("abcdz".split("").map((key) => listPredecessorKeys(history, key).join(""))).toEqual(["", "", "b", "cb", ""]);
 });
 
-test("A key takes the newer revocations of an earlier key, and none of its admissions", () => {
+test("A key inherits the newer revocations of its predecessor, and none of its admissions", () => {
   const earlier = [revoked("a", 5), revoked("b", 5), admitted("c", 5)];
   expect(withInheritedRevocations([admitted("a", 4), admitted("b", 6)], [earlier], 9)).toEqual([
     admitted("b", 6),

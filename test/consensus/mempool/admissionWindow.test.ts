@@ -48,7 +48,7 @@ it.each([30, 300, 3_000])(
   },
 );
 
-it("A node with one transaction of any cost accepts another one", () => {
+it("A node with only one pending transaction accepts another, whatever the first one costs", () => {
   const { workload, submit } = open();
   const payload = new Uint8Array(40);
   workload.add({ bytes: payload }, { author: "loop", payload }, 1e9);
@@ -91,7 +91,7 @@ it("A slow node whose commits are all late still accepts enough for a block", ()
   expect(fill()).toBe(34);
 });
 
-it("A node accepts less of what expires sooner", () => {
+it("A node accepts a smaller backlog of transactions that expire sooner", () => {
   expect(open().fill(undefined, 40, 3_000)).toBeLessThan(open().fill() / 7);
 });
 
@@ -105,7 +105,7 @@ it.each([40, 40_000])(
   },
 );
 
-it("Against a cap, an operation counts as slow until it has run", () => {
+it("An operation counts as expensive towards a usage cap until it has run once", () => {
   const { workload, submit, finish } = open();
   submit();
   expect(workload.waiting.steps).toBeGreaterThan(10_000_000);

@@ -162,7 +162,7 @@ describe("Submitted transactions", () => {
     expect(submissions.submit([put(1), put(2)]).map(({ status }) => status)).toEqual(["accepted", "full"]);
   });
 
-  it("A transaction that is in the chain is answered with its place", () => {
+  it("Submitting a transaction that is in the chain returns its position", () => {
     const { submissions, apply, commit, told } = makeNode();
     const block = apply([put(1), put(2)]);
     const id = idOf(put(2));
@@ -217,17 +217,20 @@ describe("Signed transactions that expire soon", () => {
     [3_000, 12_000, {}],
     [60_000, 20_000, { expiryAheadMs: 600_000 }],
     [3_000, 2_000, { expiryAheadMs: 6_000 }],
-  ])("During and after a commit of %i ms they need %i ms, with %j", (waitMs, marginMs, limits) => {
-    const { world, apply, commit, isRefused } = open(limits);
-    const block = apply([]);
-    world.now += 1 + waitMs;
-    const lives = [-waitMs - 2, -1, marginMs - 1, marginMs];
-    expect(lives.map(isRefused)).toEqual([false, true, true, false]);
-    commit(block);
-    expect(lives.map(isRefused)).toEqual([false, true, true, false]);
-    world.now += marginMs;
-    expect(lives.filter(isRefused)).toEqual([]);
-  });
+  ])(
+    "During and after a commit of %i ms, a transaction needs %i ms until its expiry, with the limits %j",
+    (waitMs, marginMs, limits) => {
+      const { world, apply, commit, isRefused } = open(limits);
+      const block = apply([]);
+      world.now += 1 + waitMs;
+      const lives = [-waitMs - 2, -1, marginMs - 1, marginMs];
+      expect(lives.map(isRefused)).toEqual([false, true, true, false]);
+      commit(block);
+      expect(lives.map(isRefused)).toEqual([false, true, true, false]);
+      world.now += marginMs;
+      expect(lives.filter(isRefused)).toEqual([]);
+    },
+  );
 
   it("An idle pause does not count as a slow commit", () => {
     const { world, apply, commit, isRefused } = open();
@@ -352,7 +355,7 @@ describe("Forwarding to the leader", () => {
     expect(forwarded()).toEqual([[idOf(put(1))]]);
   });
 
-  it("Postponed transactions are no backlog that keeps other submitters out", () => {
+  it("Postponed transactions do not count towards the backlog that limits submissions", () => {
     const { submissions, mempool } = makeNode({}, { maxBytes: 1e8, maxCount: 1e6 }, true);
     const soon = (n: number) => put(n, START_TIME + 100);
     let count = 0;
@@ -364,7 +367,7 @@ describe("Forwarding to the leader", () => {
   });
 
   it(
-    "Transactions that a dispute leaves out are no backlog that keeps other submitters out",
+    "Transactions that a dispute excludes do not count towards the backlog that limits submissions",
     { tags: ["slow"] },
     () => {
       const { submissions, mempool, genesis, naive } = makeNode({}, { maxBytes: 1e8, maxCount: 1e6 }, true);
@@ -379,7 +382,7 @@ describe("Forwarding to the leader", () => {
     },
   );
 
-  it("Under BFT a node keeps no forwarded transaction that is far too early, and its own is not work", () => {
+  it("Under BFT a transaction that expires too far ahead is dropped if forwarded, and causes no block if local", () => {
     const { submissions, mempool, genesis } = makeNode({}, undefined, true);
     const early = START_TIME + genesis.limits.expiryAheadMs + 900;
     submissions.onForwardedTransactions(LEADER, encodeList([put(1, early)]));
@@ -440,7 +443,7 @@ describe("Forwarding to the leader", () => {
     expect(forwarded().flat()).toContain(idOf(signed));
   });
 
-  it("A leader that reads nothing does not keep transactions from the next one", () => {
+  it("Transactions that an unresponsive leader has not read are forwarded to the next leader", () => {
     const { submissions, forwarded, engine } = makeNode(
       { transactionBytes: 70_000 },
       { maxBytes: 64e6, maxCount: 1e3 },
@@ -746,7 +749,7 @@ describe("Transactions of an isolated application", () => {
   const accepted = (answers: readonly { status: string }[]): number =>
     answers.filter(({ status }) => status === "accepted").length;
 
-  it("A node refuses submissions beyond the work that may wait, until a block has taken some", () => {
+  it("A node refuses submissions while its backlog is full, until a block reduces it", () => {
     const { submissions, apply, commit, core } = meteredNode();
     const transactions = costing(1, 500);
     const answers = submissions.submit(transactions);
@@ -784,7 +787,7 @@ describe("Transactions of an isolated application", () => {
     expect(200 - mempool.pendingCount).toBe(STEP_BUDGET_MS);
   });
 
-  it("Neither the transactions of other nodes nor a full node keep a change of the producers out", () => {
+  it("A producer change is accepted despite other nodes' transactions and a full backlog", () => {
     const { submissions, genesis } = meteredNode();
     submissions.onForwardedTransactions(OTHER, encodeList(costing(1, 2_000, 9_000)));
     const fill = (node) => accepted(node.submit(costing(1, 500)));

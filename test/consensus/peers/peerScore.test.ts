@@ -52,7 +52,7 @@ describe("Scores of peers", () => {
     expect(node.disconnected).toEqual([[PRODUCER, "undecodable"]]);
   });
 
-  it("Lesser faults add up: half the bound slows a peer, and the bound costs its link", () => {
+  it("Minor faults add up: a peer is throttled at half the maximum score, and disconnected at the maximum", () => {
     const node = new Node();
     node.fault(PEER, "refusedMessage", 4);
     expect([node.peerScore.isThrottled(PEER), node.disconnected]).toEqual([false, []]);
@@ -62,7 +62,7 @@ describe("Scores of peers", () => {
     expect(node.disconnected).toEqual([[PEER, "misbehaviour"]]);
   });
 
-  it("A score halves in each half-life, so rare faults never cost a link", () => {
+  it("A score halves in each half-life, so rare faults never disconnect a peer", () => {
     const node = new Node();
     node.fault(PEER, "refusedMessage", 8);
     node.now += SCORE_HALF_LIFE_MS;
@@ -96,7 +96,7 @@ describe("Scores of peers", () => {
     expect([node.peerScore.isThrottled(PEER), node.disconnected]).toEqual([false, []]);
   });
 
-  it("Duplicates are a fault when there are many more than news explains", () => {
+  it("Duplicates count as a fault when they far outnumber new messages", () => {
     const node = new Node();
     for (let i = 0; i < 10 * EXCESS_DUPLICATES_MAX; i++) {
       node.peerScore.onNewMessage();

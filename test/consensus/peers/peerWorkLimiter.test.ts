@@ -19,7 +19,7 @@ function countChecks(peers: readonly string[], checkMs = 0.1): number[] {
   return checks;
 }
 
-test("The flows of an account share it alike, except that of a slowed peer", () => {
+test("The flows of a work account get equal shares, except that of a throttled peer", () => {
   const [one, other, slowed] = countChecks(["one", "other", "slowed"]);
   expect([one / other, one / slowed]).toEqual([expect.closeTo(1), expect.closeTo(16, 0)]);
 });

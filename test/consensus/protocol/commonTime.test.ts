@@ -84,7 +84,7 @@ class Nodes {
   }
 }
 
-it("A producer tells the chain's time while that is ahead of the clocks, which leaders of 0.3.0 wait for", () => {
+it("A producer reports the chain's time while that is ahead of the clocks, because leaders of 0.3.0 wait for it", () => {
   const [self, other] = ["0", "1"].map((digit) => digit.repeat(64)) as [string, string];
   const clocks = { now: () => 5_000, getWallTime: () => TRUE_TIME };
   const ledger = {
@@ -97,7 +97,7 @@ it("A producer tells the chain's time while that is ahead of the clocks, which l
 });
 
 describe("The common time", () => {
-  it("A node with a wrong clock goes by the time of the right ones, also after its clock was set", () => {
+  it("A node with a wrong clock follows the accurate clocks, also after its own is adjusted", () => {
     const nodes = new Nodes([0, 0, HOUR_MS, -HOUR_MS], 3);
     expect([nodes.error(2), nodes.error(3), nodes.knows(2)]).toEqual([HOUR_MS, -HOUR_MS, false]);
     for (const off of [HOUR_MS, -HOUR_MS, 5_000, -5_000]) {
@@ -107,7 +107,7 @@ describe("The common time", () => {
     }
   });
 
-  it("The common time is between right clocks when most clocks are right", () => {
+  it("The common time lies between accurate clocks if most clocks are accurate", () => {
     const world = fc.array(fc.integer({ min: -100 * HOUR_MS, max: 100 * HOUR_MS }), { maxLength: 3 }).chain((wrong) => {
       const right = fc.array(fc.integer({ min: -400, max: 400 }), {
         minLength: wrong.length + 1,
@@ -150,7 +150,7 @@ describe("The common time", () => {
     }
   });
 
-  it("The message that was least late tells a producer's clock", () => {
+  it("A producer's clock is estimated from its least delayed message", () => {
     const nodes = new Nodes([0, 0, 0]);
     for (const lateMs of [300, 10, 500]) for (const from of [0, 1]) nodes.tell(from, 2, lateMs);
     expect(nodes.error(2)).toBe(-10);
@@ -233,7 +233,7 @@ describe("The report of a wrong clock", () => {
   });
 });
 
-it("A replayed notice from a time when a clock was wrong does not count while the producer's own link tells its clock", () => {
+it("A replayed notice with a wrong time is ignored while a direct link reports the producer's clock", () => {
   const nodes = new Nodes([0, HOUR_MS, 0]);
   const wrong = nodes.reading(1);
   nodes.off[1] = 0;

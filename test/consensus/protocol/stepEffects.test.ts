@@ -155,7 +155,7 @@ describe("The record that a block is irreversible", () => {
 });
 
 describe("Actions that wait for the disk [S5]", () => {
-  it("An action comes back once, in order, when its write is on disk", () => {
+  it("Each deferred action is returned once, in order, when its write is durable", () => {
     const step = fc.record({
       kind: fc.constantFrom("persist", "after", "finish", "finish", "persisted"),
       n: fc.nat(3),
@@ -195,11 +195,11 @@ describe("Actions that wait for the disk [S5]", () => {
     );
   });
 
-  it("A token that was never given out throws", () => {
+  it("Confirming a write that was never issued throws", () => {
     expect(() => new StepEffects(() => 0).onPersisted(1)).toThrow();
   });
 
-  it("The time that the disk takes is that of the slowest recent write, not that until the replica hears of it", () => {
+  it("The disk's latency is that of the slowest recent write, without the delay of its notification", () => {
     let now = 0;
     const step = new StepEffects(() => now);
     step.persistRecord();
@@ -211,7 +211,7 @@ describe("Actions that wait for the disk [S5]", () => {
     expect(step.diskMs).toBe(4);
   });
 
-  it("The time that the disk takes is that of the slowest recent write, or of the one that is under way", () => {
+  it("The disk's latency is that of the slowest recent write, or of the pending one", () => {
     let now = 0;
     const step = new StepEffects(() => now);
     let token = 0;

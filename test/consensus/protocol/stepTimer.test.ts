@@ -23,13 +23,13 @@ function open() {
   return { timer, call, beginStep };
 }
 
-it("A reading before the first step says nothing about the speed", () => {
+it("A measurement before the first step does not change the machine's estimated speed", () => {
   const { timer, call } = open();
   call(0, 0);
   expect(timer.slowness).toBe(1);
 });
 
-it("One slow transaction decides the speed, in either direction", () => {
+it("One long transaction is enough to raise or lower the machine's estimated speed", () => {
   const { timer, call, beginStep } = open();
   beginStep();
   call(80_000_000, 10_000);

@@ -60,7 +60,7 @@ class Node {
   }
 }
 
-it("Numbers of questions cannot be foretold without the node's key", () => {
+it("The numbers of read index requests cannot be predicted without the node's key", () => {
   const numbersOf = (secret: string): number[] => {
     const sign = (digest: Uint8Array): Uint8Array => fakeSignature(`${secret} ${toHex(digest)}`);
     const numbers = createRequestIdGenerator({ seed: 7, sign });
@@ -86,7 +86,7 @@ describe("A node that asks for a read index", () => {
     expect(node.told).toEqual([{ requests: [1, 2], height: 7 }]);
   });
 
-  it("An answer counts only from the leader that was asked, and for this question", () => {
+  it("A read index is accepted only from the leader that was asked, and for the pending request", () => {
     const node = new Node();
     node.read(1);
     node.reply(1, 5, "another");
@@ -96,7 +96,7 @@ describe("A node that asks for a read index", () => {
     expect(node.told).toEqual([{ requests: [1], height: 5 }]);
   });
 
-  it("A node repeats its question with the same number, so that a slow answer counts", () => {
+  it("A node repeats a read index request with the same number, so that a slow answer is accepted", () => {
     const node = new Node();
     node.read(1);
     for (let i = 0; i < 3; i++) node.pass(READ_RETRY_MS);
@@ -137,7 +137,7 @@ describe("A node that asks for a read index", () => {
 });
 
 describe("A leader that is asked for a read index", () => {
-  it("A leader asks its engine once per peer, and then for the newest question since", () => {
+  it("A leader confirms one read index request per peer at a time, and then that peer's newest one", () => {
     const node = new Node();
     node.reads.onReadIndexRequest(A, 1);
     node.reads.onReadIndexRequest(A, 1);
@@ -171,7 +171,7 @@ describe("A leader that is asked for a read index", () => {
     expect([node.sent, node.reads.askers]).toEqual([[], 0]);
   });
 
-  it("A leader keeps questions of a bounded number of peers", () => {
+  it("A leader keeps read index requests of a bounded number of peers", () => {
     const node = new Node();
     for (let i = 0; i <= READ_REQUESTERS_MAX; i++) node.reads.onReadIndexRequest(`asker ${i}`, 1);
     expect([node.reads.askers, node.engine.length]).toEqual([READ_REQUESTERS_MAX, READ_REQUESTERS_MAX]);

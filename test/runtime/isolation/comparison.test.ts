@@ -38,7 +38,7 @@ async function expectSame(bodies: readonly string[]): Promise<readonly string[]>
   return inNode?.receipts ?? [];
 }
 
-it("The built-ins that come from Node.js give its results", async () => {
+it("Built-ins that the runtime takes from Node.js give the same results as there", async () => {
   const receipts = await expectSame(
     [
       "['hex', 'base64', 'base64url', 'latin1', 'utf16le', 'utf8'].map((to) => Buffer.from('Käse ~?> 🧀').toString(to))",
@@ -96,7 +96,7 @@ it("Dates, sorting, maps and locales give the results of Node.js", async () => {
   expect(receipts.filter((each) => !each.startsWith('{"ok":true,"result"'))).toEqual([]);
 });
 
-it("Failures have the same receipts", async () => {
+it("Failed transactions have the same receipts in the runtime and in Node.js", async () => {
   const receipts = await expectSame([
     "fail('NO', 'because ä')",
     "fail(404, 'a number')",
@@ -119,7 +119,7 @@ it("Failures have the same receipts", async () => {
   expect(receipts.filter((each) => each.startsWith("{"))).toEqual([]);
 });
 
-it("Checks and queries give the same answers", async () => {
+it("Admission checks and queries give the same answers in the runtime and in Node.js", async () => {
   const [inRuntime, inNode] = (
     await both(`export default application("odd", { rows: collection() })
       .operation("put", { "~standard": { version: 1, vendor: "none", validate: ({ key }) => (key ? { value: { key } } : { issues: [{ message: "no key" }] }) } }, () => {})

@@ -73,7 +73,7 @@ it.each(["host.put(key, '1')", "host.delete('a')", "host.propose('[]')"])(
 it.each([
   ["host.put(key, JSON.stringify('a'.repeat(2 ** 20)))", "TOO_MUCH_MEMORY: more than 1048576 bytes in a value"],
   ["host.range('[' + '{},'.repeat(6e5) + '0]')", "TOO_MANY_STEPS: more than 100000000 steps"],
-])("`%s` is too much for the node", (call, failure) => {
+])("`%s` exceeds a limit of the host, and fails the transaction", (call, failure) => {
   expect(outcomeOf(evaluating, `${call}; ${DONE}`)).toBe(failure);
 });
 
@@ -101,7 +101,7 @@ it("A disk error reaches the node, and isolated code cannot pretend one", () => 
   expect(evaluating.check(pretending, newState(), 1)).toMatchObject({ error: { code: "INVALID_INPUT" } });
 });
 
-it("A description with a name that no collection can have is dropped", () => {
+it("An application's description is dropped if it has an invalid collection name", () => {
   const described = (name: string) => {
     const answer = JSON.stringify({ operations: {}, queries: {}, collections: [name], keyNames: {} });
     return hostile(`() => ${JSON.stringify(`+${answer}`)}`).describe?.().collections;
@@ -109,12 +109,12 @@ it("A description with a name that no collection can have is dropped", () => {
   expect([described("rows"), described('"; DROP')]).toEqual([["rows"], undefined]);
 });
 
-it("Code with another version than its first line is unfit", () => {
+it("Code is unfit if its version differs from the one in its file's header", () => {
   const outline = JSON.stringify({ name: "odd", version: 2, screens: false });
   expect(fromScript(`globalThis.cairnGuest = () => '+${outline}'`).unfit).toContain("another name or version");
 });
 
-it("Only code whose first line says so can propose producers", async () => {
+it("Code can propose producers only if its file's header declares that", async () => {
   const proposing = (name: string) => packSource(sourceOfBodies([`return context[${name}](["cd".repeat(32)]).ok`]));
   const [open, hidden] = [await proposing('"proposeProducers"'), await proposing('"propose" + "Producers"')];
   expect([open.changesProducers, hidden.changesProducers]).toEqual([true, undefined]);

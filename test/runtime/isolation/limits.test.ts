@@ -116,7 +116,7 @@ describe("the stack of V8", () => {
       expect(() => below(depth, recur(body)), body).toThrow(expect.objectContaining({ code: "TOO_DEEP" }));
   });
 
-  it("An overflow is a fault of the node, and gives no receipt", () => {
+  it("A stack overflow of the host is a fault of the node, and gives no receipt", () => {
     expect(() => below(Math.floor(0.93 * fullDepth()), recur(RECURSIONS[2] as string))).toThrow(NodeFault);
     expect(twice("return ++calls")).toContain('"result":1');
   });
@@ -189,7 +189,7 @@ describe("a scheduled call", () => {
     cancel: () => false,
   });
 
-  it("The terms of a call cross the border, and the runtime stops the call at its steps", async () => {
+  it("The options of a scheduled call reach the host, and the runtime enforces its step limit", async () => {
     const source = `const guard = { run: (_, __, ___, next) => next({}, { author: "a", party: "north" }) };
 export default application("odd", {}).operation("run", any, guard, (count, _, { schedule }) => {
   for (let i = 0; i < count; i++);
@@ -205,7 +205,7 @@ export default application("odd", {}).operation("run", any, guard, (count, _, { 
   });
 
   it.each(['{"at":"9"}', '{"at":9,"steps":"1"}', '{"at":9,"party":{}}', "9 "])(
-    "The border refuses the terms %s",
+    "The host refuses a scheduled call with the options %s",
     (terms) => {
       const application = hostile(`() => host.schedule("key", ${JSON.stringify(`${terms}\n{}`)})`);
       const run = () => application.execute(encodePayload({}), newState(), { ...BLOCK, scheduler: scheduler([]) });

@@ -40,7 +40,7 @@ function traceCalls(memo: RuntimeCallCache | undefined): unknown[] {
   return trace;
 }
 
-test("Calls with a memo have the results, steps, reads, writes and output of calls without one", () => {
+test("Cached calls have the same results, steps, reads, writes and output as uncached ones", () => {
   const expected = traceCalls(undefined);
   for (const text of ["it is one", "over budget", "steps", "listing"]) expect(expected.join()).toContain(text);
   expect(traceCalls(new RuntimeCallCache())).toEqual(expected);

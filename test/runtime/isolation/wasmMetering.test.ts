@@ -48,7 +48,7 @@ function metered(...body: Code[]) {
   return exports;
 }
 
-it("The pinned package and the meter give the runtime that the rules name", () => {
+it("Metering the pinned QuickJS package yields the runtime that the rules name", () => {
   expect(sha256Hex(buildRuntime())).toBe(RUNTIME_HASH);
 });
 
@@ -64,7 +64,7 @@ it.each([
   expect(exports.limit.value).toBe(EXCEEDED_LIMIT[limit]);
 });
 
-it("A function that returns from within blocks gives its frame back", () => {
+it("A function that returns from nested blocks releases its stack frame", () => {
   const exports = metered(OP.block, TYPE.none, OP.block, TYPE.none, OP.return, OP.end, OP.call, 0, OP.end);
   exports.run();
   expect([exports.steps.value, exports.stack.value]).toEqual([999, 100]);

@@ -92,7 +92,7 @@ it("The guide's due date skips weekends and follows summer time, in a small part
   expect(pack(recipe?.slice(2).replace("Berlin", "Munich") ?? "", []).ok).toBe(false);
 });
 
-it("The manual lists these results", () => {
+it("The manual lists the results of the tested packages", () => {
   const writeRow = (subject: string, name: string, result: string): string =>
     `| ${subject} | \`${name}\` ${JSON.parse(read(`node_modules/${name}/package.json`)).version} | ${result} |`;
   const rows = Object.entries(SAMPLES).flatMap(([subject, samples]) =>

@@ -120,30 +120,36 @@ if (hasEscape)
       ["return new Float16Array(1).length", "", 1, "ReferenceError", /lacks Float16Array/],
       ['return /(?i:a)/.test("A")', "", true, "SyntaxError", /lacks the regular expression/],
       ["using a = null; return 1", "", 1, "NOT_DETERMINISTIC", /lacks the declaration using/],
-    ])("`%s` keeps its result there, and no new chain begins with it", (body, head, earlier, present, refusal) => {
-      const application = load(dir, body, head);
-      beginChain(application, 4);
-      expect([outcome(application, 4), outcome(application), outcome(application, 4)]).toEqual([
-        earlier,
-        present,
-        earlier,
-      ]);
-      expect(() => beginChain(application, 5)).toThrow(refusal);
-    });
+    ])(
+      "`%s` keeps its result under earlier rules, and a new chain refuses it",
+      (body, head, earlier, present, refusal) => {
+        const application = load(dir, body, head);
+        beginChain(application, 4);
+        expect([outcome(application, 4), outcome(application), outcome(application, 4)]).toEqual([
+          earlier,
+          present,
+          earlier,
+        ]);
+        expect(() => beginChain(application, 5)).toThrow(refusal);
+      },
+    );
 
     it.each([
       ["return isThere", 'const isThere = typeof RegExp.escape === "function" && !!RegExp.escape("a");', true, false],
       ["return[...[2,1]].sort()", "", "ReferenceError", [1, 2]],
       ["return structuredClone(new Date(0)) instanceof Date", "", false, true],
       ["return [].constructor === Array", "", false, true],
-    ])("`%s` keeps its result there, and is right from version 5 on", (body, head, earlier, present) => {
-      const application = load(dir, body, head);
-      beginChain(application, 5);
-      expect([outcome(application, 4), outcome(application)]).toEqual([earlier, present]);
-    });
+    ])(
+      "`%s` keeps its result under earlier rules, and is correct from version 5 on",
+      (body, head, earlier, present) => {
+        const application = load(dir, body, head);
+        beginChain(application, 5);
+        expect([outcome(application, 4), outcome(application)]).toEqual([earlier, present]);
+      },
+    );
   });
 
-it("Both editions end a loop at the same iteration", () => {
+it("Versions 4 and 5 of the rules stop a loop at the same iteration", () => {
   const application = load(
     dir,
     'for (let i = 0; i < input; i++) [..."ab".repeat(2)].concat([i]).map((a) => a); return 1',

@@ -53,7 +53,7 @@ it.each([
   "const k='a',o={a(){return this===o}},p={};[p[k]]=[1];({x:p[k+k]=2,...p[k+1]}={});(p[k])++;for(p[k+2] of[1]);return[(o[k])(),o?.[k](),o[k]``,delete o?.[k],o,p]",
   "class A{#a;static has(o){return #a in o}}return[A.has(new A),'a'/* in */in{a:1}in{true:1}]",
   "try{missing}catch(error){return[error.message,typeof missing,typeof(missing)]}",
-])("`%s` means the same", (source) => {
+])("Rewriting preserves the meaning of `%s`", (source) => {
   expect(expectSame(source)).not.toMatch(/^throws/);
 });
 
@@ -83,7 +83,7 @@ function programOf(choices: readonly number[]): string {
   return expand("var a=0,k='b',o={},log=[];S;S;return[log,a,o]", 3);
 }
 
-it("Generated programs mean the same", { tags: ["slow"] }, () => {
+it("Rewriting preserves the meaning of generated programs", { tags: ["slow"] }, () => {
   let ended = 0;
   fc.assert(
     fc.property(fc.noBias(fc.array(fc.nat(9_999), { minLength: 97, maxLength: 97 })), (choices) => {
@@ -105,14 +105,14 @@ const fileOf = (specifier: string): string => fileURLToPath(import.meta.resolve(
 it.each([
   ["acorn", 'exports.parse("class A{#a=/(?<b>c)/v;*d(){yield`${1n}`}}",{ecmaVersion:2024})'],
   ["smol-toml", 'exports.stringify(exports.parse("a=[1,2.5,{b=true}]\\n[c.d]\\ne=\\"f\\""))'],
-])("The library %s means the same after it is minified", async (name, use) => {
+])("Rewriting preserves the meaning of the library %s after it is minified", async (name, use) => {
   const build = await rolldown({ input: fileOf(name) });
   const { output } = await build.generate({ format: "cjs", exports: "named", minify: true });
   await build.close();
   expect(expectSame(`${output[0].code};return ${use}`).length).toBeGreaterThan(30);
 });
 
-it("A library that is published minified means the same", { tags: ["slow"] }, () => {
+it("Rewriting preserves the meaning of a library that is published minified", { tags: ["slow"] }, () => {
   const library = readFileSync(fileOf("prettier/plugins/meriyah").replace(/mjs$/, "js"), "utf8");
   const use = 'module.exports.parsers.meriyah.parse("for (const a of [1]) b?.(`${a}`) // c", {})';
   expect(expectSame(`${library}\nreturn ${use}`)).toContain("ForOfStatement");

@@ -184,7 +184,7 @@ describe("Signed roots of snapshots", () => {
     expect(done.halted).toEqual([expect.stringContaining("from part 2 on")]);
   });
 
-  it("A root is news once, from producers only, and not faster than snapshots are made", () => {
+  it("A root's signature is accepted once, only from a producer, and at a limited rate", () => {
     const { roots, clock } = make();
     const news = (height, signer) =>
       roots.filterNewSignatures({ root: rootOf(height), signatures: [signatureOf(signer)] });

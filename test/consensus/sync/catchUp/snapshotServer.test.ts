@@ -31,7 +31,7 @@ function offerAfter(changes, certificateBytes) {
   return sent[0];
 }
 
-it("An offer shows the changes of the producers, and there is none when they do not fit into a message", () => {
+it("A snapshot offer proves the producer changes, and is not made if they exceed one message", () => {
   expect(offerAfter(3, 100).length).toBeGreaterThan(300);
   expect(offerAfter(OFFER_STEPS_MAX + 1, 100)).toHaveLength(0);
   expect(offerAfter(OFFER_STEPS_MAX, ATTACHMENTS_MAX_BYTES / 4)).toHaveLength(0);

@@ -149,7 +149,7 @@ it.each([
   },
 );
 
-it("A snapshot that is false, though producers have signed it, is not taken again, and the next one is", () => {
+it("A node skips a signed snapshot that has proven invalid, and fetches the next one", () => {
   const node = begin();
   giveBlocks(node);
   givePart(node);
@@ -225,7 +225,7 @@ it("A snapshot that is only a few blocks ahead is not fetched", () => {
   expect(joins(SKIP_PER_PART_MIN_MS - 1, BLOCKS_UNAVAILABLE_MS)).toBe(true);
 });
 
-it("A node leaves a snapshot when its own chain has come as far", () => {
+it("A node abandons a snapshot when its own chain reaches that height", () => {
   const node = begin({ own: { ...OWN } });
   node.own.committed = blockAt(20);
   node.joining.step();

@@ -104,7 +104,7 @@ it.each([
   expect([bench.look(), bench.pass(CHAIN_PROOF_WAIT_MS - 1), bench.pass(1)]).toEqual([undefined, undefined, 900]);
 });
 
-it("A node that has lost all links waits anew", () => {
+it("A node that has lost all links restarts its wait before it chooses a chain", () => {
   const bench = heardBy();
   bench.look();
   bench.chains.abandon();
@@ -139,7 +139,7 @@ it("A node does not wait longer for a silent neighbour, or when all have answere
   expect(linked.look()).toBe(800);
 });
 
-it("A node leaves a chain of former producers when a neighbour shows where they ended [J1]", () => {
+it("A node abandons a chain of former producers when a neighbour proves that they were replaced [J1]", () => {
   const bench = new Bench("byzantine");
   bench.chains.onChainProof("byzantine", chainOf(900));
   expect(bench.pass(CHAIN_PROOF_WAIT_MS)).toBe(900);
@@ -185,7 +185,7 @@ it("A higher block does not replace the anchor while its blocks still come", () 
   expect(bench.look(800)).toBe(1_000_000);
 });
 
-it("A neighbour that shows blocks that nobody has is believed last [J2]", () => {
+it("The chain of a neighbour whose blocks could not be fetched is chosen last [J2]", () => {
   const bench = new Bench("byzantine", "honest");
   bench.chains.onChainProof("honest", chainOf(800));
   bench.chains.onChainProof("byzantine", chainOf(900));
@@ -264,7 +264,7 @@ it("A node halts when its own chain was continued by former producers", () => {
   );
 });
 
-it("A chain in which the first producers end later is forgotten once this node has passed their end", () => {
+it("A chain that replaces the first producers later is dropped once this node has passed their real handover", () => {
   const { chains } = new Bench();
   chains.onPeerUp("former");
   chains.onChainProof("former", chainOf(300, 17));
@@ -275,7 +275,7 @@ it("A chain in which the first producers end later is forgotten once this node h
 it.each([
   ["waits", [], true],
   ["goes on if a third neighbour shows that the set came back between them", ["honest"], false],
-])("Two neighbours show different ends of one set: the node %s", (_, honest, waits) => {
+])("If two neighbours prove different handovers of one producer set, the node %s", (_, honest, waits) => {
   const [first, third] = [makeConfiguration(KEYS.slice(0, 3)), makeConfiguration(KEYS.slice(2, 5))];
   const [away, back, last] = chainOf(0, 10, 20, 30).ends;
   const ends = [
@@ -358,7 +358,7 @@ it.each([
 it.each([
   ["goes on if they show that it returned", true],
   ["waits if they show no return", false],
-])("One set has two ends while pages still come: the node %s", (_, returns) => {
+])("If one producer set has two handovers while a proof is still arriving, the node %s", (_, returns) => {
   const [first, third] = [makeConfiguration(KEYS.slice(0, 3)), makeConfiguration(KEYS.slice(2, 5))];
   const ends = pagesUpTo(80).ends.map((end, i) => ({ ...end, of: i === 0 ? first.hash : SECOND.hash }));
   const last = { ...ends[79], of: first.hash, next: third };
@@ -414,7 +414,7 @@ it("Two neighbours that omit different returns of a set halt no node while an ho
   expect([bench.look(), bench.halted]).toEqual([800, []]);
 });
 
-it("Neighbours that link again and again do not put off the choice, once a whole proof explains two ends [J5]", () => {
+it("Reconnecting neighbours do not delay the choice of a chain once a complete proof explains two handovers [J5]", () => {
   const bench = new Bench("omitting", "honest", "relinking 1");
   bench.chains.onChainProof("omitting", parseChain("AC30", 700));
   for (const peer of ["honest", "relinking 1"]) bench.chains.onChainProof(peer, parseChain("AB10"));

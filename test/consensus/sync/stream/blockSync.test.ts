@@ -135,7 +135,7 @@ describe("a request for a single block (docs/design/protocol.md, section 3)", ()
     expect(node.blocks.map(({ to }) => to)).toEqual([A, B, A]);
   });
 
-  it("Only so many requests wait for the budget, and later ones do not displace them", () => {
+  it("A bounded number of requests wait for the send budget, and later ones do not displace them", () => {
     node.bytesABlock = SEND_BUDGET_BYTES;
     const ids = [STORED.id, STORED.id, ...Array.from({ length: 2 * ANNOUNCED_BLOCKS_MAX }, (_, index) => `${index}`)];
     for (const id of ids) node.sync.onMessage(A, { kind: "blockRequest", id });
@@ -424,7 +424,7 @@ describe("orphans", () => {
     expect(node.sync.wasRequested(third.id)).toBe(true);
   });
 
-  it("Requests of the engine have an allowance of their own", () => {
+  it("The engine's block requests have a quota of their own", () => {
     for (const peer of [A, B, C]) for (let i = 0; i < REQUESTS_PER_PEER; i++) node.block(peer, lone(i));
     node.sync.requestBlock(third.id);
     for (let i = 0; i <= REQUESTS_PER_PEER; i++) node.block(A, lone(i + 100));
@@ -445,7 +445,7 @@ describe("orphans", () => {
     expect([node.ledger.head.id, node.sync.wasRequested(third.id)]).toEqual([fourth.id, true]);
   });
 
-  it("Requests of disconnected peers continue, with one common allowance", () => {
+  it("Requests that disconnected peers have caused continue, under one shared quota", () => {
     node.block(A, fourth);
     node.sync.onPeerDown(A);
     node.pass(REQUEST_RETRY_MS);
