@@ -52,8 +52,10 @@ export class UnflushedBlocks {
     return undefined;
   }
 
-  /** Adds blocks, oldest first. They must follow the newest unflushed block. */
+  /** Adds one or more blocks, oldest first. */
   add(nodes: readonly BlockNode[]): void {
+    const newest = this.#waiting.at(-1) ?? this.#flushing?.at(-1);
+    invariant(newest === undefined || nodes[0]?.height === newest.height + 1, "unflushed blocks have no gap");
     this.#waiting.push(...nodes);
     for (const { block } of nodes) this.#transactions += block.transactions.count;
   }

@@ -8,6 +8,7 @@
  * Senders can choose transactions whose ids collide in some leading bits. So the table slot depends on 64 bits of the
  * id, mixed with a secret seed. The seed never affects the result of a lookup.
  */
+import { invariant } from "../../base/invariant.ts";
 
 const ID_BYTES = 32;
 const NO_IDS = new Uint8Array(0);
@@ -336,8 +337,9 @@ export class DuplicateWindow {
     slots[gap] = 0;
   }
 
-  /** Copies ids into the ring after the newest id. The caller has reserved the capacity. */
+  /** Copies ids into the ring after the newest id. */
   #copyIdsIntoRing(ids: Uint8Array): void {
+    invariant(this.size + ids.length / ID_BYTES <= this.#capacity, "new ids overwrite none in the ring");
     const at = this.#toRingIndex(this.#next) * ID_BYTES;
     const untilWrap = Math.min(ids.length, this.#ring.length - at);
     this.#ring.set(ids.subarray(0, untilWrap), at);

@@ -60,7 +60,7 @@ export interface DialerOptions {
   readonly log: LinkLog;
   readonly random: () => number;
   /** Whether an address is dialed through a proxy. Default: none is. */
-  readonly isProxied?: (address: string) => boolean;
+  readonly isProxied: (address: string) => boolean;
   /** Dials a target. The link layer reports the result to the dialer. */
   readonly dial: (target: Target, peer: PeerKey | undefined) => void;
   /** Resolves the DNS name of a target. The link layer reports the result to the dialer. */
@@ -152,7 +152,7 @@ export class Dialer {
       address,
       origin,
       resolvedFrom,
-      isProxied: resolvedFrom === undefined && this.#options.isProxied?.(address) === true,
+      isProxied: resolvedFrom === undefined && this.#options.isProxied(address),
       pinned,
       learned: undefined,
       failures: 0,

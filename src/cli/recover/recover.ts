@@ -1,5 +1,5 @@
 /**
- * `cairn writeSuccessorChainFiles DIR`: creates a new chain that continues the state of a chain that has permanently lost its quorum.
+ * `cairn recover DIR`: creates a new chain that continues the state of a chain that has permanently lost its quorum.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";

@@ -23,6 +23,7 @@ class Bench {
     resolve: (target) => this.dialer.onDnsResolved(target, this.addresses),
     shouldSkipPeer: (peer) => this.linked.has(peer),
     isAtPeerLimit: () => false,
+    isProxied: () => false,
   });
 
   get target(): TargetInfo {
@@ -80,6 +81,7 @@ describe("redialing", () => {
       },
       shouldSkipPeer: () => false,
       isAtPeerLimit: () => false,
+      isProxied: () => false,
     });
     dialer.setConfiguredAddress(ADDRESS, undefined);
     return vi.advanceTimersByTimeAsync(10 * 60_000).then(() => {

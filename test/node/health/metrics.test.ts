@@ -44,6 +44,7 @@ function make() {
       ...seen,
     }),
     getHealth: () => health,
+    getDocumentStore: () => undefined,
     getUsage: () => EXAMPLE_STATUS.usage,
     getScheduledCalls: () => ({ total: 0 }),
     getCertificateExpiry: () => undefined,
