@@ -41,7 +41,7 @@ const GIVEN_BACK_BYTES = "131072";
 const OWN_NODE = "../../../cairn-node";
 
 /** All that end a process and can be caught, and those that people try. A node gives them their meaning. */
-const SIGNALS = ["INT", "TERM", "HUP", "QUIT", "PWR", "XCPU", "ALRM", "VTALRM", "IO", "USR1", "USR2"];
+const SIGNALS = ["INT", "TERM", "HUP", "QUIT", "BREAK", "PWR", "XCPU", "ALRM", "VTALRM", "IO", "USR1", "USR2"];
 
 // Node opens its debugger at this signal unless somebody listens.
 process.on("SIGUSR1", () => undefined);

@@ -1,6 +1,7 @@
 /** Asks the user to confirm a step that cannot be undone, such as a signature. */
-import { closeSync, fstatSync, openSync, writeSync } from "node:fs";
+import { fstatSync } from "node:fs";
 import { createInterface } from "node:readline";
+import { hasTerminal, writeToTerminal } from "../system/controllingTerminal.ts";
 import { escapeKeepingColours } from "../system/displayText.ts";
 import { CliError, EXIT } from "./error.ts";
 import { print } from "./terminal.ts";
@@ -18,7 +19,7 @@ const SOCKET_TIMEOUT_MS = 250;
 /** Prints the text to be confirmed. Also writes it to the terminal if standard output is JSON or redirected. */
 export function printBeforeConfirm(text: string, { yes, json }: ConfirmFlags): void {
   if (json !== true) print(text);
-  if (yes !== true && process.stdin.isTTY && (json === true || !process.stdout.isTTY)) writeToTerminal(`${text}\n`);
+  if (yes !== true && process.stdin.isTTY && (json === true || !process.stdout.isTTY)) showToUser(`${text}\n`);
 }
 
 /**
@@ -44,7 +45,7 @@ export async function confirm(
 /** Reads an answer from the terminal. Ctrl-D is an empty answer. */
 function readTerminalAnswer(prompt: string): Promise<string> {
   const lines = createInterface({ input: process.stdin, terminal: false });
-  writeToTerminal(prompt);
+  showToUser(prompt);
   return new Promise<string>((resolve) => lines.once("line", resolve).once("close", () => resolve(""))).finally(() =>
     lines.close(),
   );
@@ -54,7 +55,8 @@ function readTerminalAnswer(prompt: string): Promise<string> {
 function readPipedAnswer(prompt: string, isExplicit: boolean): Promise<string | undefined> {
   const { stdin } = process;
   if (!stdin.readable) return Promise.resolve(undefined);
-  const isPipe = fstatSync(0).isFIFO();
+  // On Windows, Node.js reports no descriptor as a pipe, and a late "no" must not pass for empty input.
+  const isPipe = process.platform === "win32" || fstatSync(0).isFIFO();
   return new Promise((resolve) => {
     let text: string | undefined;
     const end = (): void => {
@@ -78,18 +80,7 @@ function readPipedAnswer(prompt: string, isExplicit: boolean): Promise<string | 
 }
 
 /** Writes to the user's terminal, even if the command's output is redirected. */
-function writeToTerminal(text: string): void {
-  try {
-    if (!process.stderr.isTTY) {
-      const terminal = openSync("/dev/tty", "r+");
-      try {
-        return void writeSync(terminal, escapeKeepingColours(text));
-      } finally {
-        closeSync(terminal);
-      }
-    }
-  } catch {
-    // The process has no controlling terminal.
-  }
-  process.stderr.write(escapeKeepingColours(text));
+function showToUser(text: string): void {
+  if (!process.stderr.isTTY && hasTerminal()) writeToTerminal(text);
+  else process.stderr.write(escapeKeepingColours(text));
 }

@@ -1,6 +1,6 @@
 /** Handles operating system signals for a long-running process. */
-import { closeSync, openSync } from "node:fs";
 import { isatty } from "node:tty";
+import { hasTerminal } from "./controllingTerminal.ts";
 
 /**
  * Signals that trigger a clean shutdown. The list includes those sent for power failures, resource limits and timers,
@@ -10,6 +10,7 @@ export const TERMINATION_SIGNALS = [
   "SIGTERM",
   "SIGINT",
   "SIGQUIT",
+  "SIGBREAK",
   "SIGPWR",
   "SIGXCPU",
   "SIGALRM",
@@ -40,6 +41,8 @@ export function listenToSignals(end: (signal: string) => void, readAgain: () => 
     end(signal);
   };
   const hangUp = (): void => {
+    // Windows sends this signal only when the console closes, and kills the process some seconds later.
+    if (process.platform === "win32") return endBy("SIGHUP");
     if (!isOnTerminal) return readAgain();
     timer ??= setTimeout(() => {
       timer = undefined;
@@ -58,17 +61,4 @@ export function listenToSignals(end: (signal: string) => void, readAgain: () => 
     clearTimeout(timer);
     for (const [signal, listener] of listeners) process.off(signal, listener);
   };
-}
-
-/**
- * Whether the process has a controlling terminal. It loses it when the terminal closes or the session's first shell
- * exits.
- */
-function hasTerminal(): boolean {
-  try {
-    closeSync(openSync("/dev/tty", "r"));
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -1,10 +1,7 @@
 /** Reads a key file's passphrase from the file in CAIRN_PASSPHRASE_FILE, or else from the terminal. */
-// oxlint-disable-next-line no-restricted-imports -- This file reads the terminal.
-import { closeSync, openSync, readSync, writeSync } from "node:fs";
-import { ReadStream } from "node:tty";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { escapeKeepingColours } from "../../system/displayText.ts";
+import { readHiddenKeys } from "../../system/controllingTerminal.ts";
 import { describeReadError } from "../../system/systemError.ts";
 import { type FirstLine, readFirstLine } from "../../system/textFile.ts";
 
@@ -70,24 +67,13 @@ export function listPassphraseEncodings(passphrase: Uint8Array): Uint8Array[] {
 
 /** Asks on the controlling terminal, without echo, so that standard input stays free for data. */
 function promptPassphrase(prompt: string): Result<Uint8Array, string> {
-  let mode: ReadStream;
+  let line: number[] | undefined;
   try {
-    // Use this descriptor only to turn off echo. The stream makes it non-blocking, so a second descriptor reads the
-    // input.
-    mode = new ReadStream(openSync("/dev/tty", "r")).setRawMode(true);
+    line = applyLineEditing(readHiddenKeys(prompt));
   } catch {
     return err(`there is no terminal to ask for the passphrase; put it into a file, and set ${PASSPHRASE_VARIABLE}`);
   }
-  try {
-    return withOpenFile("/dev/tty", "r+", (terminal) => {
-      writeSync(terminal, escapeKeepingColours(prompt));
-      const line = applyLineEditing(readByteByByte(terminal));
-      writeSync(terminal, "\r\n");
-      return line === undefined ? err("no passphrase was given") : validatePassphrase(line, "the passphrase");
-    });
-  } finally {
-    mode.setRawMode(false).destroy();
-  }
+  return line === undefined ? err("no passphrase was given") : validatePassphrase(line, "the passphrase");
 }
 
 /** Turns keystrokes into a line, with backspace and Ctrl-U applied; undefined after Ctrl-C or Ctrl-D. */
@@ -110,18 +96,4 @@ function validatePassphrase(line: ArrayLike<number>, what: string): Result<Uint8
   return line.length > PASSPHRASE_MAX_BYTES
     ? err(`${what} is longer than ${PASSPHRASE_MAX_BYTES} bytes`)
     : ok(Uint8Array.from(line));
-}
-
-function* readByteByByte(descriptor: number): Generator<number> {
-  const byte = Buffer.alloc(1);
-  while (readSync(descriptor, byte) === 1) yield byte.readUInt8();
-}
-
-function withOpenFile<T>(file: string, flags: string, use: (descriptor: number) => T): T {
-  const descriptor = openSync(file, flags);
-  try {
-    return use(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
 }

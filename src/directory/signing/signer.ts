@@ -6,7 +6,7 @@ import { verifySignature } from "../../system/signatureCheck.ts";
 import { readNodeKey } from "../keys.ts";
 import { findPublicKey } from "./publicKey.ts";
 import { signWithProgram } from "./signingProgram.ts";
-import { signWithAgent } from "./sshAgent.ts";
+import { findAgentSocket, signWithAgent } from "./sshAgent.ts";
 
 export interface Signer {
   /** Ed25519 public key, hex. */
@@ -34,7 +34,7 @@ export function openSigner(key: string, program?: string): Signer {
     return createVerifyingSigner(publicKey, shown, "the program of --signer", (bytes) =>
       signWithProgram(program, bytes),
     );
-  const socket = process.env["SSH_AUTH_SOCK"];
+  const socket = findAgentSocket();
   if (socket)
     return createVerifyingSigner(publicKey, shown, "ssh-agent", (bytes) =>
       signWithAgent(socket, publicKey, shown, bytes),

@@ -12,6 +12,12 @@ const SIGNATURE_BYTES = 64;
 /** Size limit of the agent's response. A response with an Ed25519 signature has 92 bytes. */
 const RESPONSE_MAX_BYTES = 1024;
 
+/** Returns the address of ssh-agent, if it has one. The agent of Windows has a fixed pipe, and sets no variable. */
+export function findAgentSocket(): string | undefined {
+  const standard = process.platform === "win32" ? String.raw`\\.\pipe\openssh-ssh-agent` : undefined;
+  return process.env["SSH_AUTH_SOCK"] || standard;
+}
+
 /** Encodes an Ed25519 public key in the SSH wire format (RFC 8709). */
 export function encodeSshKeyBlob(publicKey: string): Buffer {
   return Buffer.concat([encodeSshString(Buffer.from("ssh-ed25519")), encodeSshString(Buffer.from(publicKey, "hex"))]);
@@ -44,7 +50,10 @@ export async function signWithAgent(
       if (answer.length >= 4 && answer.length >= Math.min(4 + answer.readUInt32BE(), RESPONSE_MAX_BYTES)) break;
     }
   } catch (error) {
-    throw new Failure("unavailable", `ssh-agent does not answer at SSH_AUTH_SOCK: ${getErrorMessage(error)}`);
+    throw new Failure(
+      "unavailable",
+      `ssh-agent does not answer: ${getErrorMessage(error)}; start it, or correct SSH_AUTH_SOCK`,
+    );
   } finally {
     socket.destroy();
   }
