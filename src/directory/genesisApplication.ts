@@ -1,8 +1,9 @@
 /** The application of a new chain, as it appears in the genesis and in the settings of its nodes. */
-import { isAbsolute, relative, sep } from "node:path";
+import { isAbsolute, relative, resolve, sep } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { KV_VERSION } from "../kv/kv.ts";
 import { APPLICATION_NAMES } from "../runtime/loading/applicationByName.ts";
+import { isSamePath, toRealPath } from "../system/realPath.ts";
 import type { GenesisFile } from "./genesisFile.ts";
 import type { Packed } from "../runtime/loading/packedFile.ts";
 
@@ -40,5 +41,7 @@ export function toApplicationSetting(
   if (chosen === undefined || APPLICATION_NAMES.includes(chosen.module)) return {};
   if (!isAbsolute(chosen.module)) return { "application.module": chosen.module };
   const path = relative(dir, chosen.module).split(sep).join("/");
+  // Below a link, such as /tmp on macOS, ".." leads elsewhere for a node that is started inside its directory.
+  if (!isSamePath(resolve(toRealPath(dir), path), chosen.module)) return { "application.module": chosen.module };
   return { "application.module": path.startsWith("../") || isAbsolute(path) ? path : `./${path}` };
 }

@@ -2,10 +2,11 @@
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, join, relative, resolve } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { type FrozenVersion, listEditedFiles } from "../../runtime/packing/frozenVersions.ts";
 import { findProjectFolder } from "../../runtime/packing/sourceFiles.ts";
 import { toPrintable } from "../../system/displayText.ts";
+import { isSamePath } from "../../system/realPath.ts";
 import { CliError, EXIT } from "../error.ts";
 import { printError } from "../terminal.ts";
 
@@ -49,7 +50,7 @@ export function assertTypesFit(file: string): void {
       "Fix these errors of tsc. A property that upgradeFrom misses is a collection or job that needs a conversion";
     throw new CliError(EXIT.usage, [...messages, remedy].join("\n"));
   }
-  if (!lines.some((line) => resolve(line) === file))
+  if (!lines.some((line) => isSamePath(line, file)))
     throw new CliError(EXIT.usage, `tsc does not check ${relative("", file)}; add it to "include" in tsconfig.json`);
 }
 
