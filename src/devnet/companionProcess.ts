@@ -2,12 +2,13 @@
  * Runs the program passed to `cairn dev --run`. The program starts when the node is first ready, survives node
  * restarts, and stops with `cairn dev`.
  */
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 
 /** Grace period between SIGTERM and SIGKILL. */
 const STOP_TIMEOUT_MS = 5_000;
-/** Exit status of a program that has ended because of Ctrl-C. */
-const INTERRUPTED_STATUS = 130;
+const IS_WINDOWS = process.platform === "win32";
+/** Exit statuses of a program that has ended well, or because of Ctrl-C on Unix and on Windows. */
+const FINE_STATUSES: readonly (number | null)[] = [0, 130, 0xc000_013a];
 
 export class CompanionProcess {
   readonly #command: string | undefined;
@@ -35,14 +36,16 @@ export class CompanionProcess {
     if (program === undefined || this.#child !== undefined) return;
     const env = { ...process.env, CAIRN_URL: url, CAIRN_GENESIS: this.#genesisFile };
     // Use a shell on Windows, where package commands are shell scripts.
-    const child = spawn(program, args, { env, stdio: "inherit", shell: process.platform === "win32" });
+    const child = IS_WINDOWS
+      ? spawn([program, ...args].join(" "), { env, stdio: "inherit", shell: true })
+      : spawn(program, args, { env, stdio: "inherit" });
     this.#child = child;
     this.#ended = new Promise<string | undefined>((resolve) => {
       child.on("error", ({ message }) =>
         resolve(`cannot be started (${message}); npm run and npx find a project's programs`),
       );
       child.on("exit", (status, signal) => {
-        const isFine = status === 0 || status === INTERRUPTED_STATUS || signal === "SIGINT";
+        const isFine = FINE_STATUSES.includes(status) || signal === "SIGINT";
         resolve(isFine ? undefined : `has ended: ${signal ?? `exit status ${status}`}`);
       });
     }).then((fault) => {
@@ -53,6 +56,8 @@ export class CompanionProcess {
 
   async stop(): Promise<void> {
     this.#isStopping = true;
+    // On Windows a signal ends only the shell, and the program would keep its port.
+    if (IS_WINDOWS && this.#child?.exitCode === null) spawnSync("taskkill", ["/pid", `${this.#child.pid}`, "/t", "/f"]);
     this.#child?.kill();
     const timer = setTimeout(() => this.#child?.kill("SIGKILL"), STOP_TIMEOUT_MS);
     await this.#ended;

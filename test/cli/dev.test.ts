@@ -1,7 +1,8 @@
 /** `cairn dev` leaves others' data alone. `test/installed/changingProject.ts` tests its normal work. */
-import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import fs, { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { dirname, join } from "node:path";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { devCommand } from "../../src/cli/run/dev.ts";
 import { makeNetwork, parseNetworkPlan } from "../../src/cli/setup/init.ts";
 import { parseTime } from "../../src/cli/input.ts";
@@ -70,6 +71,19 @@ it("A chain comes back after a replay was killed between its two renames", async
   rollBackInterruptedReplay(node);
   await replayChain(node);
   expect(readdirSync(dirname(node))).toEqual(["node0"]);
+});
+
+it("A replay waits while another program holds a file of the chain, as virus scanners do on Windows", async () => {
+  const node = join(makeChain("scanned"), "node0");
+  const [held, rename] = [new Set([node, `${node}.cairn-new`]), fs.renameSync];
+  const spy = vi.spyOn(fs, "renameSync").mockImplementation((from, to) => {
+    if (held.delete(String(from))) throw Object.assign(new Error("operation not permitted"), { code: "EPERM" });
+    rename(from, to);
+  });
+  syncBuiltinESMExports();
+  onTestFinished(() => (spy.mockRestore(), syncBuiltinESMExports()));
+  await replayChain(node);
+  expect([held.size, readdirSync(dirname(node))]).toEqual([0, ["node0"]]);
 });
 
 it("Only a chain that cairn dev has made can have a clock that moves", () => {

@@ -4,6 +4,7 @@ import { print } from "../terminal.ts";
 
 /** Prints the node's URL, with a hint to set CAIRN_URL if it is not the default. */
 export function printReadyMessage(url: string): void {
-  if (url !== DEFAULT_URL) print(`to point other commands at it: export CAIRN_URL=${url}`);
+  const command = process.platform === "win32" ? `$env:CAIRN_URL="${url}"` : `export CAIRN_URL=${url}`;
+  if (url !== DEFAULT_URL) print(`to point other commands at it: ${command}`);
   print(`ready ${url}`);
 }
