@@ -81,7 +81,8 @@ function serializeArray(values: readonly unknown[], path: string, depth: number)
  */
 function serializeObject(object: object, path: string, depth: number): string {
   const prototype: unknown = Object.getPrototypeOf(object);
-  if (prototype !== Object.prototype && prototype !== null) throw new Refusal(path, "not a plain object");
+  // An object of another realm, as from `fetch` under Jest, has another `Object.prototype`.
+  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) throw new Refusal(path, "not a plain object");
   const members = Object.keys(object)
     .sort()
     .map((name) => {

@@ -42,6 +42,7 @@ function build() {
   writeRelease();
   run("scripts/build-runtime.mjs");
   run("scripts/build-browser.mjs", "--quiet");
+  run("scripts/build-client.mjs");
   run("scripts/build-playground.mjs", "--quiet");
   run("scripts/build-command.mjs");
   writeFileSync(stamp, sources);

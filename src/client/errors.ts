@@ -1,4 +1,5 @@
 /** Error codes of the client. Their meanings are stable, and documented in docs/reference/errors.md. */
+import { isError, shareErrorClass } from "../../base/errorClasses.ts";
 
 export type ClientErrorCode =
   | "UNREACHABLE"
@@ -69,16 +70,17 @@ export class ClientError extends Error {
     return { code: this.code, message: this.message, ...this.details };
   }
 }
+shareErrorClass(ClientError, "ClientError");
 
 /** Returns the Node.js error code behind a failed `fetch`, if there is one. */
 export function findSystemErrorCode(error: unknown): string | undefined {
-  const code = error instanceof Error ? (error.cause as { readonly code?: unknown } | undefined)?.code : undefined;
+  const code = isError(error) ? (error.cause as { readonly code?: unknown } | undefined)?.code : undefined;
   return typeof code === "string" ? code : undefined;
 }
 
 /** Short message of anything that was thrown. */
 export function formatShortMessage(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!isError(error)) return String(error);
   // The message of `fetch` is only "fetch failed"; its cause has the reason.
   const { cause } = error;
   const code = findSystemErrorCode(error);
@@ -89,5 +91,5 @@ export function formatShortMessage(error: unknown): string {
   if (status === "407" || status === "401")
     return `the proxy requires a valid user and password in its URL (${status})`;
   if (status !== undefined) return `the proxy does not connect to it (${status})`;
-  return cause instanceof Error ? cause.message || (code ?? error.message) : error.message;
+  return isError(cause) ? cause.message || (code ?? error.message) : error.message;
 }

@@ -4,7 +4,6 @@
  * differ, so all nodes accept the same signatures.
  */
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from "node:crypto";
-import { createRequire } from "node:module";
 import { BoundedMap } from "../../base/boundedMap.ts";
 import { KEY_BYTES, SIGNATURE_BYTES } from "../../chain/constants.ts";
 
@@ -53,11 +52,16 @@ interface Sodium {
   crypto_sign_verify_detached(signature: Uint8Array, message: Uint8Array, publicKey: Uint8Array): boolean;
 }
 
+/** A bundler does not see this import, so it does not fail where the package is missing. */
+function requireSodium(): unknown {
+  return process.getBuiltinModule("node:module").createRequire(import.meta.url)("sodium-native");
+}
+
 /**
  * Loads libsodium, or falls back to node:crypto.
  * @param load loads the package, and throws if it has no binary for this platform
  */
-export function loadBestLibrary(load = (): unknown => createRequire(import.meta.url)("sodium-native")): Ed25519Library {
+export function loadBestLibrary(load = requireSodium): Ed25519Library {
   let sodium: Sodium;
   try {
     sodium = load() as Sodium;

@@ -1,10 +1,11 @@
 /** Explains errors of files and sockets. */
 
 import { constants } from "node:os";
+import { isError } from "../../base/errorClasses.ts";
 
 /** Stable code of a thrown system error, such as `ENOENT`; undefined for other values. */
 export function getSystemErrorCode(error: unknown): string | undefined {
-  if (!(error instanceof Error) || !("code" in error) || typeof error.code !== "string") return undefined;
+  if (!isError(error) || !("code" in error) || typeof error.code !== "string") return undefined;
   // Node.js reports an exceeded quota only by its errno, without a code.
   const isQuota = "errno" in error && error.errno === -constants.errno.EDQUOT;
   return isQuota ? "EDQUOT" : error.code;
@@ -49,5 +50,5 @@ export function describeWriteError(path: string, error: unknown): string {
 }
 
 export function getErrorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return isError(error) ? error.message : String(error);
 }

@@ -13,8 +13,8 @@ const FILES = [
 ];
 /** The name as an argument of npm or npx, as a dependency with a version, and in a link. */
 const BY_NAME = [
-  /\bnp[mx] [-\w @]*(?<= )cairn-ledger(?![-/])/,
-  /"cairn-ledger": "(?!file:)/,
+  /\bnp[mx] [-\w @]*(?<= )cairn-ledger(?:-client)?(?![-/])/,
+  /"cairn-ledger(?:-client)?": "(?!file:)/,
   /https:\S+\/cairn-ledger\b/,
 ];
 

@@ -93,7 +93,11 @@ test("imports", () => {
   };
   const imports = found(/^import (?:type )?\{[^}]+\} from "cairn-ledger.*";$/gm).flatMap(({ file, name: line }) => {
     const [, names = "", entry = ""] = /\{(.*)\} from "cairn-ledger(.*)"/.exec(line) ?? [];
-    const source = exports[`.${entry}`]?.default.replace("./dist/", "").replace(/js$/, "ts");
+    const source = (
+      exports[`.${entry.replace("-client", "/client")}`] ?? exports[`.${entry.replace("-client", "")}`]
+    )?.default
+      .replace("./dist/", "")
+      .replace(/js$/, "ts");
     const words = source === undefined ? [] : read(source).split(/\W+/);
     return names
       .split(",")

@@ -21,7 +21,7 @@ const MEMBERS: Readonly<Record<string, Role>> = {
   "context.call": "call",
 };
 
-const LIBRARIES: readonly unknown[] = ["cairn-ledger/application", "cairn-ledger/accounts/v2"];
+const LIBRARY = /^cairn-ledger(?:-client)?\/(?:application|accounts\/v2)$/;
 /** The methods whose functions run outside operations, and so need not declare their codes. */
 const OTHER_HANDLERS: readonly unknown[] = [
   "query",
@@ -109,7 +109,7 @@ function enterScope(node: AnyNode, outer: Scope, isHandler: boolean): Scope {
     for (const name of declaredBy(child)) roles.set(name, undefined);
     if (child.type === "VariableDeclaration" && child.kind === "const")
       for (const { id, init } of child.declarations) bind(id, findRole(init, scope));
-    if (child.type === "ImportDeclaration" && LIBRARIES.includes(child.source.value))
+    if (child.type === "ImportDeclaration" && LIBRARY.test(String(child.source.value)))
       for (const each of child.specifiers)
         bind(each.local, each.type === "ImportSpecifier" ? MEMBERS[`library.${boundBy(each.imported)[0]}`] : "library");
   }

@@ -23,7 +23,8 @@ export function assertUnedited(frozen: readonly FrozenVersion[]): void {
 /** Runs `tsc` on the project of a module. Throws a usage error with the compiler's messages. */
 export function assertTypesFit(file: string): void {
   const folder = findProjectFolder(file);
-  const isInstalled = ["cairn-ledger", "typescript"].every((name) => findPackage(name, file));
+  const isInstalled =
+    findPackage("typescript", file) && (findPackage("cairn-ledger", file) ?? findPackage("cairn-ledger-client", file));
   if (!file.endsWith("ts") || !existsSync(join(folder, "tsconfig.json")) || !isInstalled)
     return printError(
       "warning: types are not checked, so a missing conversion goes unnoticed. " +

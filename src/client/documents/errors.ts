@@ -1,3 +1,5 @@
+import { shareErrorClass } from "../../../base/errorClasses.ts";
+
 /** Error codes of a node that the client passes on unchanged. */
 export const NODE_CODES = [
   "ACCOUNT_REQUIRED",
@@ -34,6 +36,7 @@ export class DocumentError extends Error {
     this.code = code;
   }
 }
+shareErrorClass(DocumentError, "DocumentError");
 
 export function createInvalidDocumentError(why: string): DocumentError {
   return new DocumentError("DOCUMENT_BROKEN", `the document is not valid: ${why}; do not agree to it`);

@@ -1,4 +1,5 @@
 /** Error codes of the light client. Their meanings are stable, and documented in docs/reference/errors.md. */
+import { shareErrorClass } from "../../../base/errorClasses.ts";
 import type { ForkEvidence } from "./evidence.ts";
 
 export type LightErrorCode = "GENESIS_INVALID" | "STATE_INVALID" | "NOT_PROVEN" | "FORKED";
@@ -41,3 +42,4 @@ export class LightError extends Error {
     this.details = details;
   }
 }
+shareErrorClass(LightError, "LightError");

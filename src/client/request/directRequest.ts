@@ -129,7 +129,7 @@ class ResponseCollector {
     const zlib = process.getBuiltinModule("node:zlib");
     (zlib[decompress] as typeof zlib.unzip)(body, { maxOutputLength }, (error, plain) => {
       if (error === null) this.#resolve(plain);
-      else if (error instanceof RangeError) this.#resolve(undefined);
+      else if (error.name === "RangeError") this.#resolve(undefined);
       else this.onError(error);
     });
   }

@@ -17,6 +17,7 @@ import {
 } from "../../accounts/v2/sealedFormat.ts";
 import { findJsonLoss } from "../../application/jsonLoss.ts";
 import { type Schema, validate } from "../../application/schema.ts";
+import { shareErrorClass } from "../../../base/errorClasses.ts";
 import { newSalt } from "../salt.ts";
 import { isObject, isText, parseJson } from "../jsonGuards.ts";
 import { INVALID_IDENTITY_MESSAGE, createDecrypterFromKeys } from "./secretKeys.ts";
@@ -35,6 +36,7 @@ export class SealError extends Error {
     this.code = code;
   }
 }
+shareErrorClass(SealError, "SealError");
 
 /** Organisations with their public encryption keys, as the query `listOrganisations` returns them. */
 export type EncryptionKeys = readonly { readonly name: string; readonly encryptionKey?: string | undefined }[];

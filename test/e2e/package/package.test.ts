@@ -39,6 +39,8 @@ describe("exports of package.json", () => {
       "./client/light",
       "./client/sealed",
       "./client/documents",
+      "./client/react",
+      "./keys",
       "./application",
       "./accounts/v1",
       "./accounts/v2",

@@ -1,0 +1,59 @@
+# Publishes both packages to npm when a release is published on GitHub. Its tag is `v` and the version of package.json.
+name: Release
+
+on:
+  release:
+    types: [published]
+
+permissions:
+  contents: read
+
+jobs:
+  pack:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - name: Compare the tag with the version
+        run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
+      - run: npm ci
+      - run: npx vitest run test/installed/clientPackage.test.ts
+      # Provenance needs the field `repository`. It is set after the build, so that `cairn --version` is that of the tag.
+      - name: Pack both packages
+        run: |
+          for folder in . dist/client; do
+            (cd "$folder" && npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git")
+          done
+          npm pack --ignore-scripts . ./dist/client
+      - uses: actions/upload-artifact@v4
+        with:
+          name: tarballs
+          path: "*.tgz"
+
+  # Each package has a job of its own, so a failed one can be repeated alone.
+  publish:
+    needs: pack
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    permissions:
+      id-token: write
+    strategy:
+      fail-fast: false
+      matrix:
+        package: [cairn-ledger, cairn-ledger-client]
+    steps:
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - uses: actions/download-artifact@v4
+        with:
+          name: tarballs
+      - run: |
+          registry=$(npm config get registry)
+          echo "${registry#*:}"':_authToken=${NPM_TOKEN}' >> ~/.npmrc
+          npm publish "./${{ matrix.package }}-${GITHUB_REF_NAME#v}.tgz"
+        env:
+          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
