@@ -99,12 +99,12 @@ export class BlockCallSchedule {
   /** Lists the scheduled calls that may be the block's next transaction [Q2]. */
   #listAllowedCalls(): NextCall[] {
     if (this.#isCallPhaseOver) return [];
-    const { state, time, knowsSteps, limits, countWindowTransactions: windowCount, hasShares } = this.#setting;
+    const { state, time, knowsSteps, limits, countWindowTransactions, hasShares } = this.#setting;
     const due = findDueCalls(state, time);
     if (due[0]?.tier === "priority") return due;
     // Before rules version 7, calls without priority stop once the duplicate window is half full. Otherwise repeating
     // calls would fill it and lock out submitted transactions.
-    if (!hasShares && 2 * (windowCount() + 1) > limits.duplicateWindowCount) return [];
+    if (!hasShares && 2 * (countWindowTransactions() + 1) > limits.duplicateWindowCount) return [];
     const hasSteps = this.#pacedSteps < SCHEDULE_LIMITS.blockSteps || !knowsSteps;
     return this.#tiers.length < this.#blockCallsMax && hasSteps ? due : [];
   }

@@ -37,7 +37,7 @@ type ElectionTimerHost = Pick<EngineHost, "settings" | "now" | "random" | "getDi
 export class ElectionTimer {
   readonly #host: ElectionTimerHost;
   #at = Number.POSITIVE_INFINITY;
-  readonly #patience: AdaptiveTimeout;
+  readonly #timeout: AdaptiveTimeout;
   readonly #attemptMaxMs: number;
   #growth: number;
   /** Time of the last heartbeat, ms. */
@@ -63,7 +63,7 @@ export class ElectionTimer {
     this.#host = host;
     const { electionTimeoutMs } = host.settings;
     const maxMs = SILENCE_TIMEOUTS_MAX * electionTimeoutMs;
-    this.#patience = new AdaptiveTimeout({ minMs: timeouts * electionTimeoutMs, maxMs, ...TIMEOUT_TUNING });
+    this.#timeout = new AdaptiveTimeout({ minMs: timeouts * electionTimeoutMs, maxMs, ...TIMEOUT_TUNING });
     this.#attemptMaxMs = maxMs;
     this.#growth = STARTUP_TIMEOUT_FACTOR / timeouts;
   }
@@ -78,14 +78,14 @@ export class ElectionTimer {
 
   /** Silence after which the leader counts as gone, ms. */
   get maxSilenceMs(): number {
-    return this.#patience.ms + this.#idleMs;
+    return this.#timeout.ms + this.#idleMs;
   }
 
   /** Lengthens the running timeout, too, because the leader's messages have waited while this node was blocked. */
   onEventLoopStall(ms: number): void {
-    const beforeMs = this.#patience.ms;
-    this.#patience.onEventLoopStall(ms);
-    if (!this.#isLeaderLost) this.#at += this.#patience.ms - beforeMs;
+    const beforeMs = this.#timeout.ms;
+    this.#timeout.onEventLoopStall(ms);
+    if (!this.#isLeaderLost) this.#at += this.#timeout.ms - beforeMs;
   }
 
   /**
@@ -118,7 +118,7 @@ export class ElectionTimer {
   onLeaderContact(): void {
     const now = this.#host.now();
     if (this.#lastHeartbeatAt !== undefined)
-      this.#patience.onMessageGap(Math.max(0, now - this.#lastHeartbeatAt - this.#idleMs));
+      this.#timeout.onMessageGap(Math.max(0, now - this.#lastHeartbeatAt - this.#idleMs));
     this.#lastHeartbeatAt = now;
     this.#idleMs =
       now < this.#lastActivityAt + IDLE_EXPECTED_AFTER_MS ? 0 : computeIdleHeartbeatExtraMs(this.#host.settings);
@@ -156,7 +156,7 @@ export class ElectionTimer {
 export function areAllProducersReachable({
   ledger,
   self,
-  canReach: reaches,
+  canReach,
 }: Pick<EngineHost, "ledger" | "self" | "canReach">): boolean {
-  return ledger.head.setsAfter.members.every((key) => key === self || reaches(key));
+  return ledger.head.setsAfter.members.every((key) => key === self || canReach(key));
 }

@@ -78,14 +78,14 @@ interface Connection {
   /** Version of the producer change proofs that the peer was last sent. */
   stage: string | undefined;
   /** Follower lists that the peer was last sent. */
-  readonly told: Map<PeerKey, FollowerList>;
+  readonly sentLists: Map<PeerKey, FollowerList>;
   /** Height up to which the peer was sent this node's stored changes of the producers. */
-  toldHeight: number;
+  sentHeight: number;
   /** Height above which the next proof page begins; undefined unless the peer still has to request that page. */
   nextPage: number | undefined;
   /** Hash of the producer set for which this node has received the peer's follower lists. */
   producersHash: string;
-  hasAsked: boolean;
+  wantsLists: boolean;
   /** The peer's newest follower lists that exceeded the rate limit, by producer. They are applied at the next tick. */
   readonly deferred: Map<PeerKey, FollowerList>;
 }
@@ -127,11 +127,11 @@ export class MemberAdmission implements PeerAdmission {
       state: "unproven",
       handshakeBytes: 0,
       stage: undefined,
-      told: new Map(),
-      toldHeight: 0,
+      sentLists: new Map(),
+      sentHeight: 0,
       nextPage: undefined,
       producersHash: this.members.producersHash,
-      hasAsked: false,
+      wantsLists: false,
       deferred: new Map(),
     };
     this.#connections.add(connection);
@@ -189,9 +189,9 @@ export class MemberAdmission implements PeerAdmission {
     }
     this.refresh();
     for (const connection of this.#connections) {
-      if (!connection.hasAsked) continue;
-      connection.hasAsked = false;
-      connection.told.clear();
+      if (!connection.wantsLists) continue;
+      connection.wantsLists = false;
+      connection.sentLists.clear();
       this.#sendUpdates(connection);
     }
   }
@@ -221,7 +221,7 @@ export class MemberAdmission implements PeerAdmission {
       if (admits || !connection.link.isDialed) this.#close(connection, "notAdmitted", refusal);
       return;
     }
-    connection.hasAsked ||= asks;
+    connection.wantsLists ||= asks;
     if (connection.state === "unproven") this.#admit(connection);
     if (admits && connection.state === "admitted") this.#completeHandshake(connection);
   }
@@ -290,32 +290,32 @@ export class MemberAdmission implements PeerAdmission {
    */
   #sendUpdates(connection: Connection, isAwaited = false): void {
     const { members } = this;
-    const { link, told } = connection;
+    const { link, sentLists } = connection;
     if (!link.hasGate || connection.nextPage !== undefined) return;
     const frames: Partial<GateFrame>[] = [];
     if ((members.isPrivate || link.isVeiled) && connection.stage !== members.stage) {
       connection.stage = members.stage;
-      const { toldHeight } = connection;
+      const { sentHeight } = connection;
       const stored = members.loadStoredChangeProofs();
-      connection.toldHeight = stored.height;
+      connection.sentHeight = stored.height;
       const { page, hasMore } = link.hasPages
-        ? this.#readProofPage(toldHeight)
+        ? this.#readProofPage(sentHeight)
         : collectProofPage(
-            members.listChangeProofsAbove(Math.max(toldHeight, stored.above)),
+            members.listChangeProofsAbove(Math.max(sentHeight, stored.above)),
             RECENT_STEPS_BYTES + 8 * PAGE_BYTES,
           );
       if (hasMore && link.hasPages) {
         // Only announce that proofs are available: most peers have nearly all producer changes, so even the first page
         // is sent on request.
-        connection.nextPage = toldHeight;
+        connection.nextPage = sentHeight;
         return link.send(encodeFrame({ hasMore }));
       }
       frames.push(...page.map((step) => ({ step })));
     }
     const { shownLists: lists, producersHash } = members;
-    frames.push(...lists.filter((list) => told.get(list.producer) !== list).map((list) => ({ list })));
-    told.clear();
-    for (const list of lists) told.set(list.producer, list);
+    frames.push(...lists.filter((list) => sentLists.get(list.producer) !== list).map((list) => ({ list })));
+    sentLists.clear();
+    for (const list of lists) sentLists.set(list.producer, list);
     const asks = connection.producersHash !== producersHash;
     connection.producersHash = producersHash;
     if (frames.length > 0 || asks || isAwaited) frames.push({ admits: true, asks });

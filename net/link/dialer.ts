@@ -283,11 +283,11 @@ export class Dialer {
   }
 
   #attemptDial(target: Target): void {
-    const { shouldSkipPeer: needless, isAtPeerLimit: full, dial, resolve } = this.#options;
+    const { shouldSkipPeer, isAtPeerLimit, dial, resolve } = this.#options;
     const peer = getTargetPeer(target);
     // Skip a linked peer without rescheduling: it is dialed again when its link goes down.
-    if (target.busy || (peer !== undefined && needless(peer))) return;
-    if (full()) {
+    if (target.busy || (peer !== undefined && shouldSkipPeer(peer))) return;
+    if (isAtPeerLimit()) {
       target.lastError = "no room: as many links as allowed";
       this.#reschedule(target);
       return;

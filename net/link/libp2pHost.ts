@@ -34,7 +34,7 @@ export interface HostOptions {
  * `BAD_OPTIONS` for a bad seed.
  */
 export async function createHost(options: HostOptions): Promise<Libp2p> {
-  const { privateKeySeed, listen, maxPeers, limits, shouldDropConnection: drops, tunnels } = options;
+  const { privateKeySeed, listen, maxPeers, limits, shouldDropConnection, tunnels } = options;
   if (privateKeySeed.length !== 32) throw new LinkError("BAD_OPTIONS", "the private key seed is not 32 bytes");
   const privateKey = derivePrivateKey(privateKeySeed);
   const connections = maxPeers + limits.maxHandshakes;
@@ -60,7 +60,7 @@ export async function createHost(options: HostOptions): Promise<Libp2p> {
     connectionMonitor: { enabled: false },
     connectionGater: {
       denyDialMultiaddr: () => false,
-      denyInboundConnection: ({ remoteAddr }) => drops(remoteAddr.toString()),
+      denyInboundConnection: ({ remoteAddr }) => shouldDropConnection(remoteAddr.toString()),
       denyInboundEncryptedConnection: notEd25519,
       denyOutboundEncryptedConnection: notEd25519,
     },

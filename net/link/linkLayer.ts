@@ -68,7 +68,7 @@ export class LinkLayer {
   readonly #tunnels: ProxyTunnels;
   readonly #dialer: Dialer;
   readonly #counters = new LinkCounters();
-  readonly #refusals = new ConnectFailureLog();
+  readonly #failureLog = new ConnectFailureLog();
   readonly #stopping = new AbortController();
   /** All open connections, by libp2p's connection id. */
   readonly #sessions = new Map<string, Session>();
@@ -217,7 +217,7 @@ export class LinkLayer {
   removeDialTarget(address: string): void {
     const { text } = parseAddress(address);
     this.#dialer.remove(text);
-    this.#refusals.onAddressRemoved(text);
+    this.#failureLog.onAddressRemoved(text);
   }
 
   /** Dials the peer's addresses now, regardless of earlier failures, if it has no link. */
@@ -250,7 +250,7 @@ export class LinkLayer {
 
   /** Lists, per address or peer, the latest reason why no link exists. */
   listConnectFailures(): Refusal[] {
-    return this.#refusals.list();
+    return this.#failureLog.list();
   }
 
   /** Lists the peer keys that answered at the configured addresses; undefined until every such address has answered. */
@@ -344,7 +344,7 @@ export class LinkLayer {
   async #resolveDnsTarget(target: Target): Promise<void> {
     try {
       this.#dialer.onDnsResolved(target, await resolveDnsAddress(target.address));
-      this.#refusals.onAddressRemoved(target.address);
+      this.#failureLog.onAddressRemoved(target.address);
     } catch (error) {
       this.#onDialFailed(target, error);
     }
@@ -407,7 +407,7 @@ export class LinkLayer {
   #recordDialFailure({ origin, address, pinned: key }: Target, reason: Refusal["reason"], detail: string): void {
     if (origin !== "configured" || (key !== undefined && this.#selectedSessions.has(key))) return;
     const by = reason === "otherKey" || reason === "selfLink" ? "us" : "network";
-    this.#refusals.add({
+    this.#failureLog.add({
       key,
       name: undefined,
       address,
@@ -445,16 +445,16 @@ export class LinkLayer {
     const decides = this.key < peer;
     const incumbent = this.#selectedSessions.get(peer);
     if (incumbent === session) {
-      if (session.theyAreReady) this.#activateLink(session);
+      if (session.isPeerReady) this.#activateLink(session);
     } else if (incumbent !== undefined && (decides || !isSameProcess(session, incumbent))) {
       void this.#resolveDuplicateSession(session, incumbent);
-    } else if (decides ? !this.#shouldAwaitOwnDial(session) : session.theyAreReady) {
+    } else if (decides ? !this.#shouldAwaitOwnDial(session) : session.isPeerReady) {
       // The peer with the smaller key chooses the connection. If that is the remote peer, its choice replaces any
       // existing link.
       incumbent?.end("connectionLost", "the peer replaced this connection");
       this.#selectedSessions.set(peer, session);
       session.sendReady();
-      if (session.theyAreReady) this.#activateLink(session);
+      if (session.isPeerReady) this.#activateLink(session);
       for (const rival of this.#listSessions(peer)) if (rival !== session) this.#acceptOrRefuseSession(rival);
     }
   }
@@ -463,10 +463,10 @@ export class LinkLayer {
     if (this.#off.has(session.peer)) return ["switchedOff", "links to this peer are switched off"];
     const lacking = session.theirs && this.#options.findIncompatibility?.(session.theirs);
     if (lacking !== undefined) return ["wrongVersion", lacking];
-    const { maxPeers, countReservedLinks: reserved } = this.#options;
+    const { maxPeers, countReservedLinks } = this.#options;
     if (
       !this.#selectedSessions.has(session.peer) &&
-      this.#selectedSessions.size >= maxPeers - (reserved?.(session.peer) ?? 0)
+      this.#selectedSessions.size >= maxPeers - (countReservedLinks?.(session.peer) ?? 0)
     ) {
       const { size } = this.#selectedSessions;
       const rest = size < maxPeers ? `, and keeps the other ${maxPeers - size} for nodes that need them more` : "";
@@ -512,7 +512,7 @@ export class LinkLayer {
     this.#counters.linksOpened += 1;
     const target = this.#targetOf.get(session);
     if (target !== undefined) this.#dialer.onLinkUp(target, session.peer);
-    this.#refusals.onLinkUp(session.peer, target?.address);
+    this.#failureLog.onLinkUp(session.peer, target?.address);
     const { theirs, peer, direction } = session;
     if (theirs === undefined) throw new Error("a link came up without an Init");
     this.#options.log("info", "link up", { peer, name: theirs.name, direction });
@@ -545,7 +545,7 @@ export class LinkLayer {
     if (!NORMAL_CLOSE_REASONS.has(reason) && !this.#off.has(peer)) {
       const [address, isConfigured] = [target?.address ?? session.address, target?.origin === "configured"];
       const { direction, theirs } = session;
-      this.#refusals.add({ key: peer, name: theirs?.name, address, direction, isConfigured, reason, detail, by });
+      this.#failureLog.add({ key: peer, name: theirs?.name, address, direction, isConfigured, reason, detail, by });
     }
     // Re-evaluate the peer's other sessions, which may have waited for the ended session, and schedule a redial if
     // needed.

@@ -123,7 +123,7 @@ export class Pinger {
 
   #onPingTimeout(sentAtMs: number, resend: number): void {
     if (this.#stopped) return;
-    const { intervalMs, onUnresponsive: onSilent } = this.#options;
+    const { intervalMs, onUnresponsive } = this.#options;
     if (this.#heardAtMs > sentAtMs) {
       if (resend === 0) this.#pongCount++;
       if (resend === 0 && this.#pongCount < WARMUP_PINGS) return this.#ping(0);
@@ -132,7 +132,7 @@ export class Pinger {
     } else if (resend + 1 < this.#pingsMax) {
       this.#ping(resend + 1);
     } else {
-      onSilent(resend + 1);
+      onUnresponsive(resend + 1);
     }
   }
 

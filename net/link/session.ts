@@ -94,9 +94,9 @@ export class Session {
   phase: Phase = "opening";
   theirs: Init | undefined;
   /** Whether the other side accepts data. */
-  theyAreReady = false;
+  isPeerReady = false;
   /** Whether this side accepts data. */
-  weAreReady = false;
+  isReady = false;
   readonly #init: Init;
   /** The Init message that was last sent to the peer. */
   #sentInit: Init;
@@ -212,8 +212,8 @@ export class Session {
 
   /** Sends `ready`, which signals that this side accepts data. The link is up when both sides have sent it. */
   sendReady(): void {
-    if (this.phase !== "complete" || this.weAreReady) return;
-    this.weAreReady = true;
+    if (this.phase !== "complete" || this.isReady) return;
+    this.isReady = true;
     this.#sendControlFrame(FRAME.ready, new Uint8Array(0));
   }
 
@@ -344,7 +344,7 @@ export class Session {
     if (type !== FRAME.init && type !== FRAME.close && isFirst) {
       return { reason: "undecodable", detail: `frame of type ${type} before Init` };
     }
-    if (type === FRAME.data && !this.weAreReady) return { reason: "undecodable", detail: "data before the link is up" };
+    if (type === FRAME.data && !this.isReady) return { reason: "undecodable", detail: "data before the link is up" };
     return undefined;
   }
 
@@ -474,8 +474,8 @@ export class Session {
   }
 
   #onPeerReady(): void {
-    if (this.theyAreReady) return;
-    this.theyAreReady = true;
+    if (this.isPeerReady) return;
+    this.isPeerReady = true;
     if (this.phase === "complete") this.#events.onPeerReady(this);
   }
 

@@ -108,12 +108,12 @@ async function copyBlockRange(run: BackupRun, start: StartFrontier, range: Heigh
 export async function addReceipts(run: BackupRun, end: number): Promise<void> {
   const gaps = await run.source.listMissingRanges();
   for (const part of run.manifest.parts) {
-    const { lacksReceipts: lacking } = part;
-    if (lacking === undefined || part.height > end) continue;
-    const from = (findRangeContaining(gaps, lacking.from)?.to ?? lacking.from - 1) + 1;
+    const { lacksReceipts } = part;
+    if (lacksReceipts === undefined || part.height > end) continue;
+    const from = (findRangeContaining(gaps, lacksReceipts.from)?.to ?? lacksReceipts.from - 1) + 1;
     // A node stores all receipts from some height on, so if it lacks the last block's, it has none in this range.
-    if (from <= lacking.to && (await fetchBlock(run, lacking.to))?.receipts !== undefined)
-      await fillMissingBlockFileData(run, part, { from, to: lacking.to }, "receipts");
+    if (from <= lacksReceipts.to && (await fetchBlock(run, lacksReceipts.to))?.receipts !== undefined)
+      await fillMissingBlockFileData(run, part, { from, to: lacksReceipts.to }, "receipts");
   }
 }
 

@@ -109,17 +109,17 @@ async function checkSnapshotRecords(
   chainId: string,
   bytes: AsyncIterable<Uint8Array>,
 ): Promise<CheckedSnapshot> {
-  let check: SignedSnapshotVerifier | undefined;
+  let verifier: SignedSnapshotVerifier | undefined;
   let [code, time] = [new Set<string>(), 0];
   for await (const record of readSnapshot(bytes)) {
-    if (check !== undefined) time = check.verifyRecord(record)?.header.time ?? time;
+    if (verifier !== undefined) time = verifier.verifyRecord(record)?.header.time ?? time;
     else if (record.kind === "offer")
-      [check, code] = [new SignedSnapshotVerifier(record.offer), listUpgradeCodeHashes(record)];
+      [verifier, code] = [new SignedSnapshotVerifier(record.offer), listUpgradeCodeHashes(record)];
     else break;
   }
-  check?.finish();
-  if (check?.genesis.chainId !== chainId || check.anchor === undefined) throw new SnapshotError(UNSIGNED_MESSAGE);
-  const { height, id } = check.signed.root;
+  verifier?.finish();
+  if (verifier?.genesis.chainId !== chainId || verifier.anchor === undefined) throw new SnapshotError(UNSIGNED_MESSAGE);
+  const { height, id } = verifier.signed.root;
   const entry = {
     file: basename(file),
     height,
@@ -128,5 +128,5 @@ async function checkSnapshotRecords(
     certifiedHeight: height,
     ...(await computeSizeAndChecksum(file)),
   };
-  return { entry, deleted: check.anchor.deleted, producerSets: check.anchor.producerSets, code };
+  return { entry, deleted: verifier.anchor.deleted, producerSets: verifier.anchor.producerSets, code };
 }

@@ -140,10 +140,10 @@ async function replayBlocks(
       chain?.writeIrreversible(verifier, certificate);
       onProgress(verifier.counts);
     },
-    async onEnd(run) {
-      const { verifier, execution } = run;
+    async onEnd(replay) {
+      const { verifier, execution } = replay;
       const irreversibleHeight = verifier.height;
-      for (const read of uncommitted) await run.add(read, false);
+      for (const read of uncommitted) await replay.add(read, false);
       const { id, header } = verifier.block;
       for (const { height } of listTrustedBlocks(log))
         if (height > header.height)
@@ -162,7 +162,7 @@ async function replayBlocks(
         name: findProducerEntry(key, record, log.genesis).name,
       }));
       end = { id, time: header.time, irreversibleHeight, evidence, signers };
-      await log.onEnd?.(run);
+      await log.onEnd?.(replay);
     },
   }).finally(() => chain?.close());
   return { ...report, ...end, ...(spoiled && { spoiled }) };

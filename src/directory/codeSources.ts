@@ -167,7 +167,7 @@ interface FileCodeSourceOptions {
 export function createFileCodeSource({
   files = [],
   given,
-  findUnapprovedFile: received = () => undefined,
+  findUnapprovedFile = () => undefined,
   advice = () => "",
 }: FileCodeSourceOptions): CodeSource {
   const byCode = new Map([...files, ...(given ? [given] : [])].map((file) => [file.code, file]));
@@ -179,7 +179,7 @@ export function createFileCodeSource({
     },
     readHeader: (code) => byCode.get(code),
     canReplaceEarlierVersion: (code) => code === given?.code,
-    findUnapprovedFile: received,
+    findUnapprovedFile,
     formatMissingFileAdvice: advice,
   };
 }

@@ -60,7 +60,7 @@ export interface ConsentSteps<T> {
 export async function withOperatorConsent<T extends object>(
   proposal: ProducerProposal,
   dirs: readonly string[],
-  { application, difference, force, check, showCodeChange: show, confirm }: ConsentSteps<T>,
+  { application, difference, force, check, showCodeChange, confirm }: ConsentSteps<T>,
 ): Promise<T & { readonly codeChange?: CodeChange }> {
   const { code } = proposal;
   if (dirs.length === 0 && application !== undefined)
@@ -76,7 +76,7 @@ export async function withOperatorConsent<T extends object>(
   const [first] = added;
   const shown = (): CodeChange => {
     const change = computeCodeChange(dirs[0] as string, packed, difference, force);
-    show(change);
+    showCodeChange(change);
     return change;
   };
   const isolated = packed.isIsolated ? shown() : undefined;

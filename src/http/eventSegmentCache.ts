@@ -56,17 +56,17 @@ const SEGMENT_BLOCKS = 50;
 export class EventSegmentCache {
   readonly #limits: StreamCacheLimits;
   readonly #source: SegmentSource;
-  readonly #pacer: EventLoopThrottle;
+  readonly #throttle: EventLoopThrottle;
   /** Segments by {@link toSegmentKey}, the oldest first. */
   readonly #segments = new Map<string, Segment>();
   #bytes = 0;
   #oversized: Segment | undefined;
 
-  /** @param pacer spreads the serialization over turns of the event loop */
-  constructor(limits: StreamCacheLimits, source: SegmentSource, pacer: EventLoopThrottle) {
+  /** @param throttle spreads the serialization over turns of the event loop */
+  constructor(limits: StreamCacheLimits, source: SegmentSource, throttle: EventLoopThrottle) {
     this.#limits = limits;
     this.#source = source;
-    this.#pacer = pacer;
+    this.#throttle = throttle;
   }
 
   get bytes(): number {
@@ -102,7 +102,7 @@ export class EventSegmentCache {
     let end = first;
     this.#addBytes(segment, SEGMENT_OVERHEAD_BYTES);
     while (end <= this.#source.getLastHeight() && end < first + SEGMENT_BLOCKS && segment.bytes < CHUNK_BYTES) {
-      await this.#pacer.waitForSlot();
+      await this.#throttle.waitForSlot();
       let view: BlockView;
       try {
         view = this.#source.readBlock(end);
@@ -118,7 +118,7 @@ export class EventSegmentCache {
         if (this.#segments.get(key) !== segment) return { pieces: [], end };
         pieces.push(piece);
         this.#addBytes(segment, piece.length);
-        await this.#pacer.waitForSlot();
+        await this.#throttle.waitForSlot();
       }
       end++;
     }

@@ -113,12 +113,12 @@ export class TlsCertificateReloader {
   }
 
   #reportState(): void {
-    const { log, now, onState: told } = this.#host;
+    const { log, now, onState } = this.#host;
     const why = findValidityError(this.#held.cert, now());
     if (why !== undefined && !this.#isInvalidLogged)
       log.write("error", "http", `clients refuse the certificate ${this.#files.certificate}: ${why}; renew it`);
     this.#isInvalidLogged = why !== undefined;
-    told({ ...getValidityPeriod(this.#held.cert), trouble: this.#lastError });
+    onState({ ...getValidityPeriod(this.#held.cert), trouble: this.#lastError });
   }
 
   stop(): void {

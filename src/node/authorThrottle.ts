@@ -33,7 +33,7 @@ export class AuthorThrottle {
   }
 
   /**
-   * Calls `pass` once the submission is admitted, after earlier submissions of the same authors. The HTTP server's
+   * Calls `onAdmitted` once the submission is admitted, after earlier submissions of the same authors. The HTTP server's
    * limits bound the queue. The caller calls `leave` when the replica has answered; further calls are ignored.
    */
   acquire(transactions: readonly Uint8Array[], pass: QueuedSubmission["onAdmitted"]): void {
@@ -54,12 +54,12 @@ export class AuthorThrottle {
   }
 
   #admitOrQueue(submission: QueuedSubmission): void {
-    const { counts, onAdmitted: pass } = submission;
+    const { counts, onAdmitted } = submission;
     if (!this.#isStopped && counts.keys().some((author) => this.#mustWait(author))) {
       for (const author of counts.keys()) this.#waitingAuthors.add(author);
       return void this.#waiting.push(submission);
     }
-    pass(this.#occupy(counts));
+    onAdmitted(this.#occupy(counts));
   }
 
   #mustWait(author: string): boolean {

@@ -29,19 +29,15 @@ interface TrialBounds {
 export class UpgradeTrials {
   readonly #maxMs: number;
   readonly #memoryMb: number | undefined;
-  readonly #roomBytes: () => number;
+  readonly #getFreeMemoryBytes: () => number;
   #running:
     { readonly application: string; readonly worker: Thread; readonly report: Promise<UpgradeReport> } | undefined;
 
   /**
    * Creates the trial runner. By default, a trial's memory limit is derived from the memory available to the process.
    */
-  constructor({
-    maxMs = TRIAL_MAX_MS,
-    memoryMb,
-    getFreeMemoryBytes: roomBytes = getAvailableMemoryBytes,
-  }: TrialBounds = {}) {
-    this.#roomBytes = roomBytes;
+  constructor({ maxMs = TRIAL_MAX_MS, memoryMb, getFreeMemoryBytes = getAvailableMemoryBytes }: TrialBounds = {}) {
+    this.#getFreeMemoryBytes = getFreeMemoryBytes;
     this.#maxMs = maxMs;
     this.#memoryMb = memoryMb;
   }
@@ -55,7 +51,7 @@ export class UpgradeTrials {
     if (this.#running === undefined) {
       // Allow half of the free memory: the real migration needs about twice as much, because it also writes the
       // changes.
-      const growthMb = Math.floor(this.#roomBytes() / 2 / MB);
+      const growthMb = Math.floor(this.#getFreeMemoryBytes() / 2 / MB);
       const memoryMb = this.#memoryMb ?? computeTrialHeapMb(growthMb);
       const resourceLimits = { maxOldGenerationSizeMb: memoryMb, maxYoungGenerationSizeMb: 8 };
       const worker = new Thread(WORKER, task, resourceLimits);

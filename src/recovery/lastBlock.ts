@@ -101,20 +101,20 @@ export async function withStateAfterLastBlock<T>(
   await rebuildState(dir, genesis, application, SILENT);
   let failure: StorageError | undefined;
   const failed = (error: StorageError): void => void (failure ??= error);
-  const disk = await NodeDatabases.open(
+  const databases = await NodeDatabases.open(
     { dir, chainId: genesis.chainId, index: false },
     { onFatalError: failed },
     SILENT,
   );
   try {
-    const { chain, derived } = disk;
+    const { chain, derived } = databases;
     const damaged: string[] = [];
     const log = {
       ...SILENT,
       write: (level: string, layer: string, text: string) =>
         level === "error" && layer === "storage" && damaged.push(text),
     };
-    const restored = await restoreFromDisk(genesis, application, disk, log, { checksWholeState: true });
+    const restored = await restoreFromDisk(genesis, application, databases, log, { checksWholeState: true });
     const { height } = restored.oldest.block.header;
     if (derived.readAppliedHeight() !== height) throw failure ?? new Error(`the state is not that of block ${height}`);
     const lookup: ProducerLookup = {
@@ -128,16 +128,16 @@ export async function withStateAfterLastBlock<T>(
       const stored = chain.reader.readBlockAt(at);
       return stored && toBlockRef({ ...decodeStoredBlock(chain.reader.file, stored).header, id: stored.id });
     };
-    const kit = createEngineAdapter(
+    const adapter = createEngineAdapter(
       genesis,
       genesisId,
       lookup,
       findEngineAboveHeight(height, getGenesisEngineEra(genesis, genesisId), producerSets, refAt),
     );
     const rejected = OperatorBlocklist.open(REJECTED_BLOCKS, dir).ids;
-    const ledger: Ledger = new Ledger(restored.execution, restored.oldest, kit.headerRule, rejected);
+    const ledger: Ledger = new Ledger(restored.execution, restored.oldest, adapter.headerRule, rejected);
     for (const block of restored.blocks) ledger.add(block, isTimestampFarAhead);
-    const certified = kit.trustsProducers ? undefined : findHighestCertifiedBlock(ledger, restored);
+    const certified = adapter.trustsProducers ? undefined : findHighestCertifiedBlock(ledger, restored);
     if (certified !== undefined) ledger.restrictForkChoice(certified, true);
     while (ledger.executeBlocks(Number.POSITIVE_INFINITY).more);
     const last = ledger.head;
@@ -154,7 +154,7 @@ export async function withStateAfterLastBlock<T>(
       damaged,
     });
   } finally {
-    await disk.close();
+    await databases.close();
   }
 }
 

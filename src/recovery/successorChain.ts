@@ -226,11 +226,13 @@ function encodeOldChainOutcomes(
     since = time;
   }
   if (continues === undefined) return collector.encode(0);
-  let earlier: PredecessorTransactions | undefined;
+  let predecessors: PredecessorTransactions | undefined;
   try {
-    earlier = PredecessorTransactions.open(dir, continues);
+    predecessors = PredecessorTransactions.open(dir, continues);
   } catch {
     // If the outcomes of an earlier chain cannot be read, the new chain goes without them.
   }
-  return collector.encode(earlier !== undefined && collector.addInheritedOutcomes(earlier) ? earlier.since : since);
+  return collector.encode(
+    predecessors !== undefined && collector.addInheritedOutcomes(predecessors) ? predecessors.since : since,
+  );
 }

@@ -83,17 +83,17 @@ export function buildDatabasesFromSnapshot(
     if (sets.ok) return sets.value;
     throw new FalseSnapshotError(`the producer sets from height ${sets.error} on do not decode`);
   };
-  const check = new StateVerifier(genesis, history, height);
+  const verifier = new StateVerifier(genesis, history, height);
   try {
     for (const part of readSnapshotParts(joined.parts, joined.hashes)) {
       if (!goesOn()) return false;
-      check.add(state.insertPart(part));
+      verifier.add(state.insertPart(part));
     }
     const header = state.anchor?.header ?? EMPTY_BYTES;
     const decoded = headerMessage.decode(header);
-    if (sha256Hex(header) !== id || !decoded.ok || !check.matchesHeader(decoded.value))
+    if (sha256Hex(header) !== id || !decoded.ok || !verifier.matchesHeader(decoded.value))
       throw new FalseSnapshotError(`it has a false state of block ${height}`);
-    state.insertTreeRows(check.buildTreeRows());
+    state.insertTreeRows(verifier.buildTreeRows());
     for (const block of readBlocksFile(joined.blocks)) databases.chain.addBlock(block);
     databases.finish(signed.value, joined.parts, joined.hashes);
     return true;

@@ -46,13 +46,13 @@ export async function copyHistory(
       indexFrom: findFirstIndexedBlock(chain.reader),
     };
     derived = await DerivedStore.open(dir, events, { chainId, ...index });
-    const history = new BackfillWriter({ chain, derived });
-    const local = new LocalBackfill(history, { dir, chainId, archive, takesSpoiled: true, onFault });
+    const writer = new BackfillWriter({ chain, derived });
+    const local = new LocalBackfill(writer, { dir, chainId, archive, takesSpoiled: true, onFault });
     await local.pages.refresh();
-    while (await local.copyPage(() => true)) onProgress(history.firstBlock);
-    while (await history.fillTransactionIndex());
+    while (await local.copyPage(() => true)) onProgress(writer.firstBlock);
+    while (await writer.fillTransactionIndex());
     await local.removeCopiedSources(chain.reader.readMeta().irreversible?.height ?? 0);
-    return { firstHeight: history.firstBlock, firstReceiptHeight: history.firstWithReceipts, faults };
+    return { firstHeight: writer.firstBlock, firstReceiptHeight: writer.firstWithReceipts, faults };
   } finally {
     archive.close();
     await Promise.all([derived?.close(), chain.close()]);

@@ -51,7 +51,7 @@ export async function createAgedChain(
   const changes = new GovernanceChangeGenerator(genesis, nodes.slice(0, options.producers));
   const { application } = openInstalledCode(genesis.application.name, undefined, dir);
   const { keys } = changes;
-  const filler = await OfflineChainBuilder.open({
+  const builder = await OfflineChainBuilder.open({
     dir,
     genesis,
     application,
@@ -65,9 +65,9 @@ export async function createAgedChain(
     const signed = content.map(
       ({ author, payload }) => signPayload(genesis.chainId, author, payload, time + EXPIRES_MS).bytes,
     );
-    const block = filler.makeBlock(0, () => signed, ++time);
+    const block = builder.makeBlock(0, () => signed, ++time);
     requireAllReceiptsOk(block);
-    await filler.commitBlocks([block], isLast);
+    await builder.commitBlocks([block], isLast);
     onProgress(block.height);
     return block;
   };
@@ -83,7 +83,7 @@ export async function createAgedChain(
       }
     }
   } finally {
-    await filler.close();
+    await builder.close();
   }
   return nodes.map((node, index) => {
     const key = changes.seats[index]?.key;

@@ -31,8 +31,8 @@ const BATCH_BLOCKS = 250;
 export async function generateChainOffline(options: OfflineChainOptions): Promise<void> {
   const directories = options.producers.map(openDirectory);
   const [first] = directories as [NodeDirectory, ...NodeDirectory[]];
-  const { blocks, transactionsPerBlock, transactionBytes: bytes, onProgress: note } = options;
-  const filler = await OfflineChainBuilder.open({
+  const { blocks, transactionsPerBlock, transactionBytes: bytes, onProgress } = options;
+  const builder = await OfflineChainBuilder.open({
     dir: first.dir,
     genesis: first.genesis,
     keys: directories.map(({ key }) => key),
@@ -43,12 +43,14 @@ export async function generateChainOffline(options: OfflineChainOptions): Promis
   const began = performance.now();
   for (let made = 0; made < blocks;) {
     const run: BlockNode[] = [];
-    for (; run.length < BATCH_BLOCKS && made < blocks; made++) run.push(filler.makeBlock(transactionsPerBlock));
-    await filler.commitBlocks(run, made === blocks);
+    for (; run.length < BATCH_BLOCKS && made < blocks; made++) run.push(builder.makeBlock(transactionsPerBlock));
+    await builder.commitBlocks(run, made === blocks);
     if (made % (BATCH_BLOCKS * 40) === 0)
-      note(`${made} blocks, ${Math.round((made * transactionsPerBlock * 1000) / (performance.now() - began))} tx/s`);
+      onProgress(
+        `${made} blocks, ${Math.round((made * transactionsPerBlock * 1000) / (performance.now() - began))} tx/s`,
+      );
   }
-  await filler.close();
+  await builder.close();
   for (const dir of [...options.producers.slice(1), ...options.followers]) copyDatabases(first.dir, dir);
 }
 

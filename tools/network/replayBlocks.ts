@@ -24,13 +24,13 @@ const BLOCK_FULL_REFUSALS: readonly TransactionRefusal["code"][] = [
 export class BlockReplay {
   readonly submitted = { count: 0, failed: 0 };
   readonly calls = { count: 0, failed: 0 };
-  readonly #filler: OfflineChainBuilder;
+  readonly #builder: OfflineChainBuilder;
   /** The blocks that are not written yet. */
   #unwrittenBlocks: BlockNode[] = [];
   #addedBlocks = 0;
 
-  constructor(filler: OfflineChainBuilder) {
-    this.#filler = filler;
+  constructor(builder: OfflineChainBuilder) {
+    this.#builder = builder;
   }
 
   /**
@@ -51,12 +51,12 @@ export class BlockReplay {
   }
 
   async end(): Promise<void> {
-    if (this.#unwrittenBlocks.length > 0) await this.#filler.commitBlocks(this.#unwrittenBlocks, true);
+    if (this.#unwrittenBlocks.length > 0) await this.#builder.commitBlocks(this.#unwrittenBlocks, true);
   }
 
   async #runScheduledCallsBefore(time: number): Promise<void> {
     for (; this.#addedBlocks < CALL_BLOCKS_MAX; this.#addedBlocks++) {
-      const { head, nextCallTime } = this.#filler.ledger;
+      const { head, nextCallTime } = this.#builder.ledger;
       if (isChangingProducers(head) || Math.max(nextCallTime, head.block.header.time + 1) >= time) return;
       await this.#addBlock(nextCallTime, []);
     }
@@ -67,13 +67,13 @@ export class BlockReplay {
    * @returns the transactions that did not fit into it
    */
   async #addBlock(time: number, submitted: readonly Uint8Array[]): Promise<Uint8Array[]> {
-    const { head } = this.#filler.ledger;
+    const { head } = this.#builder.ledger;
     // Commit at once during an upgrade: it completes only when irreversible, and later transactions need the new
     // version.
     if (this.#unwrittenBlocks.length === BATCH_BLOCKS || isChangingProducers(head))
-      await this.#filler.commitBlocks(this.#unwrittenBlocks.splice(0), false);
+      await this.#builder.commitBlocks(this.#unwrittenBlocks.splice(0), false);
     let taken = 0;
-    const node = this.#filler.buildBlock(Math.max(time, head.block.header.time + 1), (push) => {
+    const node = this.#builder.buildBlock(Math.max(time, head.block.header.time + 1), (push) => {
       for (const bytes of submitted) {
         if (!push(bytes, BLOCK_FULL_REFUSALS)) return;
         taken++;

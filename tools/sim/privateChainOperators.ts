@@ -28,16 +28,16 @@ const CLOSE_EVERY_MS = 700;
 
 export class PrivateChainOperators {
   readonly #simulation: Simulation;
-  readonly #gates: SimulatedAdmission;
+  readonly #admission: SimulatedAdmission;
   readonly #unlisted: readonly SimulatedNode[];
 
   /**
    * Randomly chooses which nodes are admitted. Must run before any node starts.
    * @param durationMs duration of fault injection in virtual time
    */
-  constructor(simulation: Simulation, gates: SimulatedAdmission, durationMs: number) {
+  constructor(simulation: Simulation, admission: SimulatedAdmission, durationMs: number) {
     this.#simulation = simulation;
-    this.#gates = gates;
+    this.#admission = admission;
     const { nodes, network, queue, seed } = simulation;
     const dice = SeededRandom.createNamedStream(seed, "admissions");
     // Exclude nodes only in a full mesh, because in a sparse topology a node without links would isolate other nodes.
@@ -50,8 +50,8 @@ export class PrivateChainOperators {
     const sometime = (run: () => void): void => queue.schedule(1_000 * dice.between(0, durationMs / 2), run);
     const sound = nodes.find((node) => node.isProducer && !node.mayFail);
     if (outsider !== undefined && sound !== undefined && dice.chance(REVOKED_SHARE)) {
-      gates.setAdmission(sound.index, [outsider.index], true);
-      sometime(() => gates.setAdmission(sound.index, [outsider.index], false));
+      admission.setAdmission(sound.index, [outsider.index], true);
+      sometime(() => admission.setAdmission(sound.index, [outsider.index], false));
     }
     const absent = failing.filter((node) => node !== simulation.relentless);
     if (absent.length > 0 && dice.chance(OFFLINE_SHARE)) {
@@ -95,7 +95,7 @@ export class PrivateChainOperators {
 
   #admitFollowers(followers: readonly SimulatedNode[]): void {
     const indices = followers.map(({ index }) => index);
-    for (const { index } of this.#simulation.nodes) this.#gates.setAdmission(index, indices, true);
+    for (const { index } of this.#simulation.nodes) this.#admission.setAdmission(index, indices, true);
   }
 
   #isPrivate({ replica }: SimulatedNode): boolean {

@@ -60,7 +60,7 @@ async function keepOrDropFollowers(
   choice: "keep" | "drop",
   flags: ConfirmFlags,
 ): Promise<ExitStatus> {
-  const { followers, apply: carryOut } = planAdmissionHandover(dir, producer, choice);
+  const { followers, apply } = planAdmissionHandover(dir, producer, choice);
   if (followers.length > 0) {
     const rows = followers.map(({ name, key, since }) => [toPrintable(name) || "-", key, formatUtcTime(since)]);
     printBeforeConfirm(`${formatTable(["NAME", "KEY", "SINCE"], rows)}\n`, flags);
@@ -68,7 +68,7 @@ async function keepOrDropFollowers(
       choice === "keep" ? "Do you know all of these, and shall they be admitted?" : "Revoke all of these?";
     await confirm(question, "nothing has changed", flags);
   }
-  const inForce = await carryOut();
+  const inForce = await apply();
   return printResult(flags, { followers, admitted: choice === "keep", inForce }, () =>
     [
       `${choice === "keep" ? "kept" : "dropped"} ${followers.length} ${followers.length === 1 ? "follower" : "followers"}`,

@@ -142,7 +142,7 @@ export function writeStateFile(
 
 /** Throws CliError if a key of `kv` occurs twice in the initial state. */
 function assertNoDuplicateKeys(
-  { name, readChunks: pieces }: Extract<InitialState, { kind: "pieces" }>,
+  { name, readChunks }: Extract<InitialState, { kind: "pieces" }>,
   state: GenesisStateBuilder,
   { value, line }: Required<StateChunk>,
 ): void {
@@ -150,7 +150,7 @@ function assertNoDuplicateKeys(
   const known = Object.keys(value).find((key) => state.get(toBinaryString(utf8(key))) !== undefined);
   if (known === undefined) return;
   let first = line;
-  for (const piece of pieces()) {
+  for (const piece of readChunks()) {
     if (!Object.hasOwn(Object(piece.value) as object, known)) continue;
     first = piece.line ?? line;
     break;

@@ -60,17 +60,17 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
     () => undefined,
   );
   stopWhenPipesClose(() => ending.resolve("end"));
-  const changes = new FileWatcher(findPackageJson);
+  const watcher = new FileWatcher(findPackageJson);
   const companion = new CompanionProcess(flags.run, resolve(dir, NODE_FILES.genesis), (fault) => {
     if (fault !== undefined) printError(`cairn: ${fault}`);
     ending.resolve("end");
   });
-  const node = new DevNode(dir, flags, changes, (url) => companion.start(url));
+  const node = new DevNode(dir, flags, watcher, (url) => companion.start(url));
   try {
     let isEnding = false;
     void ending.promise.then(() => (isEnding = true));
     while (!isEnding) {
-      const next = Promise.race([ending.promise, changes.awaitChange()]).then(() => undefined);
+      const next = Promise.race([ending.promise, watcher.awaitChange()]).then(() => undefined);
       // Abort the reload at the next source edit or at shutdown, because the application may hang.
       const outdated = new AbortController();
       void next.then(() => outdated.abort());
@@ -88,11 +88,11 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
         printError("cairn: waiting until you change a file of the application, or package.json");
         await next;
       }
-      if (!isEnding) print(colourize("dim", `${changes.last} changed`));
+      if (!isEnding) print(colourize("dim", `${watcher.last} changed`));
     }
   } finally {
     await node.close();
-    changes.close();
+    watcher.close();
     await companion.stop();
     stopListening();
   }
@@ -131,17 +131,17 @@ interface Reload {
 class DevNode {
   readonly #dir: string;
   readonly #flags: Flags["dev"];
-  readonly #changes: FileWatcher;
+  readonly #watcher: FileWatcher;
   readonly #onReady: (url: string) => void;
   readonly #packer = new Packer();
   #running: { readonly child: NodeProcess; readonly env: NodeJS.ProcessEnv; edits: number } | undefined;
   /** Aborts the seed script and the printing of transactions. */
   #clientAbort = new AbortController();
 
-  constructor(dir: string, flags: Flags["dev"], changes: FileWatcher, onReady: (url: string) => void) {
+  constructor(dir: string, flags: Flags["dev"], watcher: FileWatcher, onReady: (url: string) => void) {
     this.#dir = dir;
     this.#flags = flags;
-    this.#changes = changes;
+    this.#watcher = watcher;
     this.#onReady = onReady;
   }
 
@@ -176,7 +176,7 @@ class DevNode {
     printReadyMessage(url);
     this.#onReady(url);
     void printActivity(watchNodeActivity(url, child.logFile, signal, kept !== undefined));
-    if (isEmpty) runSeedScript(url, this.#flags, this.#changes, signal);
+    if (isEmpty) runSeedScript(url, this.#flags, this.#watcher, signal);
     return true;
   }
 
@@ -279,7 +279,7 @@ class DevNode {
       await onLoaded();
       answer = await ask("replace");
     }
-    if (answer !== undefined) this.#changes.watch(answer.files, round.startedAt);
+    if (answer !== undefined) this.#watcher.watch(answer.files, round.startedAt);
     for (const line of answer?.fault?.split("\n") ?? []) printError(`cairn: ${redactSecrets(line)}`);
     return answer;
   }
@@ -313,7 +313,7 @@ function buildDebuggerFlags({ inspect }: Flags["dev"]): readonly string[] {
 }
 
 /** Runs the project's seed script, if any, which submits the initial transactions to an empty chain. */
-function runSeedScript(url: string, { dir }: Flags["dev"], changes: FileWatcher, signal: AbortSignal): void {
+function runSeedScript(url: string, { dir }: Flags["dev"], watcher: FileWatcher, signal: AbortSignal): void {
   const { seed, folder } = readProject() ?? {};
   if (seed === undefined || folder === undefined) return;
   const file = relative("", resolve(folder, seed));
@@ -325,7 +325,7 @@ function runSeedScript(url: string, { dir }: Flags["dev"], changes: FileWatcher,
   child.on("error", () => undefined); // Stopping the node aborts the child, which raises an error.
   child.on("exit", (status) => {
     if (status === 0) return;
-    changes.add(file);
+    watcher.add(file);
     const what = signal.aborted ? `${file} was interrupted` : `fix ${file}`;
     printError(
       `cairn: the seed is incomplete: ${what}; an empty chain runs it again, so delete ${dir} if it has begun`,

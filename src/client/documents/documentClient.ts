@@ -191,7 +191,7 @@ const isEncryptionKeys = listOf(objectWith<EncryptionKeys[number]>({ name: isTex
  * }
  */
 export class DocumentClient {
-  readonly #holders: DocumentNodePool;
+  readonly #pool: DocumentNodePool;
   /** A pool for each of the user's nodes, for the requests that must reach them all. */
   readonly #eachNode: readonly DocumentNodePool[];
   readonly #keys: EncryptionKeys | undefined;
@@ -205,8 +205,8 @@ export class DocumentClient {
     if (client?.caller === undefined) throwInvalidArgument("the first argument must be a CairnClient");
     if (!isHexId(signer?.publicKey))
       throwInvalidArgument("signer must be the key of an account, such as await browserSigner()");
-    this.#holders = new DocumentNodePool(createOwnNodesCaller(client.caller, ownNodes), signer);
-    const { caller } = this.#holders;
+    this.#pool = new DocumentNodePool(createOwnNodesCaller(client.caller, ownNodes), signer);
+    const { caller } = this.#pool;
     this.#eachNode = caller.nodes.all.map(
       ({ url }) => new DocumentNodePool(createOwnNodesCaller(caller, [url]), signer),
     );
@@ -226,16 +226,16 @@ export class DocumentClient {
       throwInvalidArgument(`about must be a text of at most ${SUBJECT_LENGTH_MAX} characters`);
     const total = content instanceof Uint8Array ? content.length : blob.size;
     requireSizeWithinLimit(total ?? 0);
-    const by = await this.#holders.findOrganisation(signal);
+    const by = await this.#pool.findOrganisation(signal);
     const to = mergeRecipients([by], options.to);
     const keys = await selectRecipientKeys(await this.#fetchEncryptionKeys(signal), to);
-    const holder = await this.#holders.selectNode(signal);
+    const holder = await this.#pool.selectNode(signal);
     const [salt, identity] = [newSalt(), await generateX25519Identity()];
     const hash = new ContentHash(salt, { by, about });
     const encrypted = await encryptBody(readContentChunks(content), { salt, name, type }, identity, hash);
     let hashedId: string | undefined;
     try {
-      const { id, ...body } = await uploadFile(this.#holders, readStream(encrypted, signal), {
+      const { id, ...body } = await uploadFile(this.#pool, readStream(encrypted, signal), {
         holder,
         signal,
         getDocumentId: () => (hashedId = `${by}-${hash.finish()}`),
@@ -245,7 +245,7 @@ export class DocumentClient {
       onProgress?.({ bytes: hash.size, total: hash.size });
       return { id, by, about, to, hash: id.slice(by.length + 1), size: hash.size, body, key };
     } catch (error) {
-      if (hashedId !== undefined) await this.#holders.abandonUpload(holder, hashedId);
+      if (hashedId !== undefined) await this.#pool.abandonUpload(holder, hashedId);
       throw error;
     }
   }
@@ -277,7 +277,7 @@ export class DocumentClient {
 
   /** @internal Finds the record of the attached document that has the id of an upload. */
   async findRecord(id: string, signal?: AbortSignal): Promise<DocumentRecord | null> {
-    return isDocumentId(id) ? this.#holders.query("findDocument", { id }, orNull(isRecord), signal) : null;
+    return isDocumentId(id) ? this.#pool.query("findDocument", { id }, orNull(isRecord), signal) : null;
   }
 
   /** Attaches a JSON value of up to 16 MiB. */
@@ -339,7 +339,7 @@ export class DocumentClient {
     // content.
     const isAnswer = (value: unknown): value is DocumentStatus =>
       isStatus(value) && value.id === id && `${value.record.by}-${value.record.hash}` === id;
-    return this.#holders.requestJson({ path: `/${id}?copies=${copies}`, scope: id, signal }, isAnswer);
+    return this.#pool.requestJson({ path: `/${id}?copies=${copies}`, scope: id, signal }, isAnswer);
   }
 
   /**
@@ -352,7 +352,7 @@ export class DocumentClient {
     const { state, signal } = options;
     for (let after: number | null = 0; after !== null;) {
       const path: string = `?after=${after}${state === undefined ? "" : `&state=${state}`}`;
-      const { documents, next } = await this.#holders.requestJson({ path, scope: "list", signal }, isPage);
+      const { documents, next } = await this.#pool.requestJson({ path, scope: "list", signal }, isPage);
       yield* documents;
       after = next;
     }
@@ -365,7 +365,7 @@ export class DocumentClient {
    */
   async waitForCopy(document: Named, options: WaitOptions = {}): Promise<void> {
     const { at, timeoutMs = COPY_TIMEOUT_MS, signal } = options;
-    const own = await this.#holders.findOrganisation(signal);
+    const own = await this.#pool.findOrganisation(signal);
     for await (const [{ record, copies = [] }, waitedMs] of this.#pollStatus(document, { copies: true, signal })) {
       if (record.erased) throw createErasedError();
       const recipients = listRecipients(record);
@@ -422,11 +422,11 @@ export class DocumentClient {
       to,
       mergeRecipients(listRecipients(record), to),
     );
-    const holder = await this.#holders.selectNode(signal);
+    const holder = await this.#pool.selectNode(signal);
     const key = await this.#uploadKeyFile(id, await makeKeyFile(id, identity, keys), holder, signal);
     return {
       document: id,
-      by: await this.#holders.findOrganisation(signal),
+      by: await this.#pool.findOrganisation(signal),
       to,
       key,
       audience: hashRecipientKeys(keys),
@@ -437,7 +437,7 @@ export class DocumentClient {
   async prove(document: Named, options: OpenOptions = {}): Promise<DocumentProof> {
     const unlocked = await this.#findDecryptionKey(document, options);
     await toReadableStream(this.#downloadAndDecrypt(unlocked, options)).pipeTo(new WritableStream());
-    return buildDocumentProof(this.#holders.caller, unlocked.id, unlocked.header.salt, options.signal);
+    return buildDocumentProof(this.#pool.caller, unlocked.id, unlocked.header.salt, options.signal);
   }
 
   /**
@@ -445,7 +445,7 @@ export class DocumentClient {
    * recipients' current public keys.
    */
   async *listUnrenewed(organisation: string, signal?: AbortSignal): AsyncGenerator<DocumentStatus, void, undefined> {
-    const [own, keys] = [await this.#holders.findOrganisation(signal), await this.#fetchEncryptionKeys(signal)];
+    const [own, keys] = [await this.#pool.findOrganisation(signal), await this.#fetchEncryptionKeys(signal)];
     await selectRecipientKeys(keys, [organisation]);
     for await (const status of this.list({ signal })) {
       const recipients = listRecipients(status.record);
@@ -457,7 +457,7 @@ export class DocumentClient {
   }
 
   async #fetchEncryptionKeys(signal: AbortSignal | undefined): Promise<EncryptionKeys> {
-    return this.#keys ?? this.#holders.query("listOrganisations", {}, isEncryptionKeys, signal);
+    return this.#keys ?? this.#pool.query("listOrganisations", {}, isEncryptionKeys, signal);
   }
 
   async #uploadKeyFile(
@@ -466,7 +466,7 @@ export class DocumentClient {
     holder: Holder,
     signal: AbortSignal | undefined,
   ): Promise<FileReference> {
-    const { root, bytes } = await uploadFile(this.#holders, readContentChunks(file), {
+    const { root, bytes } = await uploadFile(this.#pool, readContentChunks(file), {
       holder,
       signal,
       getDocumentId: () => id,
@@ -479,12 +479,12 @@ export class DocumentClient {
     document: Named,
     options: Abortable & { readonly copies?: boolean },
   ): AsyncGenerator<[DocumentStatus, number], never, undefined> {
-    const { platform } = this.#holders.caller;
+    const { platform } = this.#pool.caller;
     const start = platform.now();
     for (let attempts = 0; ; attempts++) {
       const status = await this.status(document, options);
       yield [status, platform.now() - start];
-      if (status.state === "missing" || status.state === "overQuota") this.#holders.failOver();
+      if (status.state === "missing" || status.state === "overQuota") this.#pool.failOver();
       await platform.sleep(computeBackoffMs(50, 1_000, attempts), options.signal);
     }
   }
@@ -526,9 +526,9 @@ export class DocumentClient {
       for (const [at, file] of heldFiles.includes(0) ? record.files.entries() : []) {
         if (tried.has(at) || !heldFiles.includes(at)) continue;
         tried.add(at);
-        const identity = await decryptKeyFile(id, await downloadFirstPart(this.#holders, id, file, signal), decrypter);
+        const identity = await decryptKeyFile(id, await downloadFirstPart(this.#pool, id, file, signal), decrypter);
         if (identity === undefined) continue;
-        firstPart ??= await downloadFirstPart(this.#holders, id, record.files[0] as FileReference, signal);
+        firstPart ??= await downloadFirstPart(this.#pool, id, record.files[0] as FileReference, signal);
         const header = await decryptHeader(firstPart, identity);
         if (header !== undefined) return { id, record, identity, header, firstPart };
       }
@@ -547,7 +547,7 @@ export class DocumentClient {
     { id, record, identity, header, firstPart }: UnlockedDocument,
     { signal, onProgress }: Transfer,
   ): Chunks {
-    const rest = downloadFile(this.#holders, id, record.files[0] as FileReference, signal, 2);
+    const rest = downloadFile(this.#pool, id, record.files[0] as FileReference, signal, 2);
     const readBody = async function* (): Chunks {
       yield firstPart;
       yield* rest;

@@ -23,16 +23,16 @@ interface Upload {
 
 /** Uploads a file. The first failure ends the upload, and asks the node to delete its parts. */
 export async function uploadFile(
-  holders: DocumentNodePool,
+  pool: DocumentNodePool,
   file: Chunks,
-  { holder, getDocumentId: findId, signal, onSent }: Upload,
+  { holder, getDocumentId, signal, onSent }: Upload,
 ): Promise<FileReference & { id: string }> {
-  const { platform } = holders.caller;
+  const { platform } = pool.caller;
   const name = toHex(platform.randomBytes(16));
   const ended = new AbortController();
   const request = { scope: "upload", signal: signal ? AbortSignal.any([signal, ended.signal]) : ended.signal };
   const post = (path: string, body: Uint8Array | string): Promise<Record<string, unknown>> =>
-    holders.requestJson({ ...request, path: `/uploads/${name}${path}`, body }, isObject, holder);
+    pool.requestJson({ ...request, path: `/uploads/${name}${path}`, body }, isObject, holder);
   const hashes: Uint8Array[] = [];
   const inFlight: Promise<void>[] = [];
   const epochs = new Set<unknown>();
@@ -60,19 +60,19 @@ export async function uploadFile(
   try {
     await untilAborted(sendParts(), ended.signal);
     ended.signal.throwIfAborted();
-    const uploaded = { id: findId(), root: toHex(sha256Parts(hashes)), bytes };
+    const uploaded = { id: getDocumentId(), root: toHex(sha256Parts(hashes)), bytes };
     await post("", JSON.stringify(uploaded));
     return uploaded;
   } catch (error) {
     ended.abort();
-    if (hashes.length > 0) await holders.abandonUpload(holder, name);
+    if (hashes.length > 0) await pool.abandonUpload(holder, name);
     throw error;
   }
 }
 
 /** Downloads a file part by part. After a failure, retries the same part from the next node that stores the file. */
 export async function* downloadFile(
-  holders: DocumentNodePool,
+  pool: DocumentNodePool,
   id: string,
   file: FileReference,
   signal: AbortSignal | undefined,
@@ -82,13 +82,13 @@ export async function* downloadFile(
   let source: { readonly holder: Holder; readonly parts: Chunks } | undefined;
   const connect = async (holder: Holder, part: number): Promise<Chunks> => {
     const request = { path: `/${id}/files/${file.root}?from=${part}`, scope: id, signal };
-    const { body } = await holders.send(holder, request, connection.signal);
+    const { body } = await pool.send(holder, request, connection.signal);
     return splitIntoParts(readStream(body ?? new Blob([]).stream()), PART_BYTES);
   };
   const readPart = async (holder: Holder, part: number): Promise<Uint8Array> => {
     try {
       source ??= { holder, parts: await connect(holder, part) };
-      const { value } = await holders.awaitDataWithTimeout(source.holder, source.parts.next(), signal);
+      const { value } = await pool.awaitDataWithTimeout(source.holder, source.parts.next(), signal);
       if (value?.length === Math.min(PART_BYTES, file.bytes - (part - 1) * PART_BYTES)) return value;
       throw new DocumentError("UNREACHABLE", `${source.holder.entry.url} has sent a file of another length`);
     } catch (error) {
@@ -99,18 +99,18 @@ export async function* downloadFile(
   };
   try {
     for (let part = from; part <= countFileParts(file.bytes); part++)
-      yield await holders.retryWithFailover((holder) => readPart(holder, part), signal);
+      yield await pool.retryWithFailover((holder) => readPart(holder, part), signal);
   } finally {
     connection.abort();
   }
 }
 
 export async function downloadFirstPart(
-  holders: DocumentNodePool,
+  pool: DocumentNodePool,
   id: string,
   file: FileReference,
   signal: AbortSignal | undefined,
 ): Promise<Uint8Array> {
-  for await (const part of downloadFile(holders, id, file, signal)) return part;
+  for await (const part of downloadFile(pool, id, file, signal)) return part;
   return new Uint8Array();
 }

@@ -110,7 +110,7 @@ export class BlockStream {
    * REFUSED, ANSWER_INVALID, RECEIPTS_MISSING, STREAM_PRUNED, STREAM_NOT_CONSECUTIVE, STREAM_FORKED,
    * STREAM_OTHER_CHAIN.
    */
-  async *readSteps(turns: ConnectionSlots, signal: AbortSignal): AsyncGenerator<StreamStep, void, undefined> {
+  async *readSteps(slots: ConnectionSlots, signal: AbortSignal): AsyncGenerator<StreamStep, void, undefined> {
     const { nodes, platform } = this.#caller;
     const failures = this.#failures;
     let node: PooledNode | undefined;
@@ -121,20 +121,20 @@ export class BlockStream {
         this.#lastServedAt = platform.now();
       }
       const waitsFrom = platform.now();
-      const turn = await turns.acquire(signal);
+      const slot = await slots.acquire(signal);
       this.#lastServedAt += platform.now() - waitsFrom;
       try {
-        node = await nodes.acquire(this.#deadline, turn.signal, avoid);
-        if (turn.isOver) continue;
+        node = await nodes.acquire(this.#deadline, slot.signal, avoid);
+        if (slot.isOver) continue;
         if (node === undefined) throw failures.createFinalError(signal);
-        const unable = yield* this.#streamFromNode(node, turn);
+        const unable = yield* this.#streamFromNode(node, slot);
         if (signal.aborted) throw failures.createFinalError(signal);
         if (unable !== undefined) failures.markNodeUnusable(node, unable);
-        else if (turn.isOver) continue;
+        else if (slot.isOver) continue;
         nodes.preferNextNode(node);
         avoid = node;
       } finally {
-        turns.release(turn);
+        slots.release(slot);
       }
       await platform.sleep(backoffMs(failures.count++, platform, this.#deadline - platform.now()), signal);
     }

@@ -55,13 +55,13 @@ export class ConnectionSlots {
       if (oldest !== undefined && platform.now() >= oldest.since + SLOT_HOLD_MS) this.release(oldest);
       else await platform.sleep(POLL_MS, stream);
     }
-    const turn = new ConnectionSlot(platform.now(), stream);
-    this.#activeSlots.add(turn);
-    return turn;
+    const slot = new ConnectionSlot(platform.now(), stream);
+    this.#activeSlots.add(slot);
+    return slot;
   }
 
-  release(turn: ConnectionSlot): void {
-    this.#activeSlots.delete(turn);
-    turn.end();
+  release(slot: ConnectionSlot): void {
+    this.#activeSlots.delete(slot);
+    slot.end();
   }
 }

@@ -50,7 +50,7 @@ export function parseStartPosition({ after, from, chainId }: StreamOptions): Pos
 /** Streams the blocks, events or key changes after `start`, each with a cursor for resuming. */
 export async function* streamItems<T>(
   start: Position,
-  { topic, needsReceipts, listItems: itemsOf }: ItemSelector<T>,
+  { topic, needsReceipts, listItems }: ItemSelector<T>,
   { after, onCursor, signal, giveUpMs }: StreamOptions,
   caller: HttpCaller,
 ): AsyncGenerator<T & WithCursor, void, undefined> {
@@ -75,7 +75,7 @@ export async function* streamItems<T>(
       if (within !== undefined && successor !== undefined) throw createDroppedBlocksError(successor, start);
       const skipped = height === start.height && isSameChain(chainId, start.chainId) ? within : undefined;
       within = undefined;
-      const items = [...(block === undefined ? [] : itemsOf(block, chainId))].filter(([, at]) =>
+      const items = [...(block === undefined ? [] : listItems(block, chainId))].filter(([, at]) =>
         isLaterInBlock(at, skipped),
       );
       progress.untold = items.length === 0 ? { chainId, height } : undefined;

@@ -215,12 +215,12 @@ export class Outbox {
 
   async #signTransactions(
     entries: readonly Entry[],
-    { signer, fetchChainIdentity: identify }: DraftOptions,
+    { signer, fetchChainIdentity }: DraftOptions,
     deadline: number,
   ): Promise<void> {
     const how = { ...(entries[0] as Entry).call.options, deadline };
     // Reading the chain's identity also measures the clock offset, which the expiry needs.
-    const { chainId } = await (identify?.(how) ?? this.#identity.read(how));
+    const { chainId } = await (fetchChainIdentity?.(how) ?? this.#identity.read(how));
     const sign = async (entry: Entry): Promise<void> => {
       if (this.#refreshExpiry(entry) && signer !== undefined)
         entry.transaction = attachTransactionId(await signEncodedTransaction(entry.transaction.bytes, signer, chainId));

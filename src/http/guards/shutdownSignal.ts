@@ -41,10 +41,10 @@ export class ShutdownSignal {
  * Refuses requests that arrive during shutdown. Also sets the default `Cache-Control: no-store`, which block routes
  * override.
  */
-export function installShutdownGuard(app: FastifyInstance, closing: ShutdownSignal): void {
+export function installShutdownGuard(app: FastifyInstance, shutdown: ShutdownSignal): void {
   const check = toRequestHook((_, reply) => {
     void reply.header("cache-control", "no-store");
-    if (closing.hasBegun) throw createHttpError("STOPPING");
+    if (shutdown.hasBegun) throw createHttpError("STOPPING");
   });
   app.addHook("onRequest", check);
 }

@@ -70,7 +70,7 @@ export async function listHistoricalEntries(
   const client = toClientKey(reply.raw.req.socket.remoteAddress);
   const readBatch = () =>
     context.readers.run(client, () => {
-      if (context.closing.hasBegun || reply.raw.destroyed) throw createHttpError("STOPPING");
+      if (context.shutdown.hasBegun || reply.raw.destroyed) throw createHttpError("STOPPING");
       return Promise.all((batches.next().value ?? []).map(readEntry));
     });
   const { texts, last } = await fillPage(readBatch, limit, (bytes) => context.answers.reserve(reply, bytes));

@@ -106,8 +106,8 @@ function formatBatchLine(members: ReturnType<typeof formatQueryAnswer>): string 
 }
 
 /** Pins a state for reading. Throws HttpError if the server is closing or the client has disconnected. */
-function pinState({ api, closing }: HttpContext, { raw }: FastifyReply, at: "irreversible" | "head"): PinnedState {
-  if (closing.hasBegun) throw createHttpError("STOPPING");
+function pinState({ api, shutdown }: HttpContext, { raw }: FastifyReply, at: "irreversible" | "head"): PinnedState {
+  if (shutdown.hasBegun) throw createHttpError("STOPPING");
   if (raw.destroyed) throw createHttpError("BUSY");
   return api.pinState(at);
 }

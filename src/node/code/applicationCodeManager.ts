@@ -78,7 +78,7 @@ export class ApplicationCodeManager implements CodeStore {
   readonly #genesis: Genesis;
   readonly #installed: InstalledCode | undefined;
   readonly #host: CodeHost;
-  readonly #named: ReferencedCodeHashes;
+  readonly #referenced: ReferencedCodeHashes;
   readonly #preloader = new CodePreloader();
   #state: CodeState = { kind: "running" };
   /** The last logged state of the awaited code. */
@@ -94,7 +94,7 @@ export class ApplicationCodeManager implements CodeStore {
     this.#genesis = genesis;
     this.#installed = installed;
     this.#host = host;
-    this.#named = new ReferencedCodeHashes(genesis, () => host.getProducerSetHistory());
+    this.#referenced = new ReferencedCodeHashes(genesis, () => host.getProducerSetHistory());
     this.#scanReceivedFiles();
   }
 
@@ -292,7 +292,7 @@ export class ApplicationCodeManager implements CodeStore {
   }
 
   isReferenced(code: string): boolean {
-    return this.#named.has(code);
+    return this.#referenced.has(code);
   }
 
   /**
@@ -301,7 +301,7 @@ export class ApplicationCodeManager implements CodeStore {
    */
   listEarlierCodeHashes(): string[] {
     const held = new Set(this.#installed?.codes);
-    return this.#named.listFetchable().filter((code) => !held.has(code));
+    return this.#referenced.listFetchable().filter((code) => !held.has(code));
   }
 
   /**

@@ -66,11 +66,11 @@ export class NodeDatabases {
     events: DiskEvents,
     log: Logger,
   ): Promise<NodeDatabases> {
-    const disk = new NodeDatabases(new Archive(dir, options.chainId), events, log);
-    disk.#chain = await ChainStore.open(
+    const databases = new NodeDatabases(new Archive(dir, options.chainId), events, log);
+    databases.#chain = await ChainStore.open(
       dir,
       {
-        ...disk.#createFaultHandlers("chain.db"),
+        ...databases.#createFaultHandlers("chain.db"),
         ...(events.onStored && { onStored: events.onStored }),
         ...(events.onCommit && { onCommit: events.onCommit }),
         ...(events.onJournalApplied && { onJournalApplied: events.onJournalApplied }),
@@ -84,18 +84,18 @@ export class NodeDatabases {
     );
     const onIndexLost = (error: StorageError): void => log.write("error", "storage", error.message);
     try {
-      const onApplied = (height: number): void => disk.#onStateApplied(height);
-      disk.#derived = await DerivedStore.open(
+      const onApplied = (height: number): void => databases.#onStateApplied(height);
+      databases.#derived = await DerivedStore.open(
         dir,
-        { ...disk.#createFaultHandlers("state.db"), onStateApplied: onApplied, onIndexDamaged: onIndexLost },
-        { ...options, indexFrom: findFirstIndexedBlock(disk.#chain.reader) },
+        { ...databases.#createFaultHandlers("state.db"), onStateApplied: onApplied, onIndexDamaged: onIndexLost },
+        { ...options, indexFrom: findFirstIndexedBlock(databases.#chain.reader) },
       );
-      await disk.#dropVoteRecordIfStale();
+      await databases.#dropVoteRecordIfStale();
     } catch (error) {
-      await disk.#chain.close();
+      await databases.#chain.close();
       throw error;
     }
-    return disk;
+    return databases;
   }
 
   /**

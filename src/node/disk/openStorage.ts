@@ -90,9 +90,9 @@ function canFetchCode(
 }
 
 /** Drops the vote record created when the directory was restored, if the node's key has changed since then [S12]. */
-async function dropVoteRecordIfKeyChanged(disk: NodeDatabases, { dir, key, log }: StartOptions): Promise<void> {
+async function dropVoteRecordIfKeyChanged(databases: NodeDatabases, { dir, key, log }: StartOptions): Promise<void> {
   if (!wasKeyReplacedAfterRestore(dir, key.publicKey)) return;
-  await disk.chain.dropVoteRecord();
+  await databases.chain.dropVoteRecord();
   removeRestoredKeyMarker(dir);
   const what = `${dir} was restored with a new key, and has another key now`;
   log.write("error", "storage", `${what}. The node does not know the votes of this key, so it follows without voting`);

@@ -63,7 +63,7 @@ export class SnapshotManager {
   readonly #chain: SnapshotChainInfo;
   readonly #log: Logger;
   readonly #host: SnapshotManagerHost;
-  readonly #joining: SnapshotDownloadStore;
+  readonly #download: SnapshotDownloadStore;
   /** Computes the lag in blocks from which snapshot sync is used (`joinBlocks`), given the irreversible height. */
   readonly #computeSyncLag: (height: number) => number;
   #work: SnapshotJob | undefined;
@@ -81,7 +81,7 @@ export class SnapshotManager {
     this.#chain = chain;
     this.#log = log;
     this.#host = host;
-    this.#joining = new SnapshotDownloadStore(chain, log, host);
+    this.#download = new SnapshotDownloadStore(chain, log, host);
   }
 
   /**
@@ -120,7 +120,7 @@ export class SnapshotManager {
 
   /** Reason why the snapshot downloaded for snapshot sync cannot be written; undefined if there is no such failure. */
   get fault(): string | undefined {
-    return this.#joining.fault;
+    return this.#download.fault;
   }
 
   /**
@@ -131,7 +131,7 @@ export class SnapshotManager {
     // Skip while catching up: the node would create snapshots constantly, and no peer requests old ones.
     if (this.#isStopped || this.#host.getSyncTargetHeight() - height > LAG_MAX_BLOCKS) return;
     this.folder.joinBlocks = this.#computeSyncLag(height);
-    this.#joining.deleteAbandonedDownload();
+    this.#download.deleteAbandonedDownload();
     if (isSnapshotDue !== true) return;
     if (this.#work !== undefined) {
       const doing = { height, madeIs: this.#work.height };
@@ -159,7 +159,7 @@ export class SnapshotManager {
   }
 
   onEffect(effect: Extract<Effect, { kind: "snapshotProven" }> | JoinEffect): void {
-    if (effect.kind !== "snapshotProven") return this.#joining.onEffect(effect);
+    if (effect.kind !== "snapshotProven") return this.#download.onEffect(effect);
     const { height, proof } = effect;
     this.folder.addProof(height, proof).catch((error: unknown) => {
       this.#log.write("warn", "storage", `the proof of a snapshot is not kept: ${getErrorMessage(error)}`, { height });
@@ -170,7 +170,7 @@ export class SnapshotManager {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#work?.thread.stop();
-    await Promise.all([this.#work?.ended, this.#joining.stop()]);
+    await Promise.all([this.#work?.ended, this.#download.stop()]);
     this.folder.close();
   }
 

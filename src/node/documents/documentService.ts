@@ -273,8 +273,8 @@ export class DocumentService {
    * documents.
    */
   #requireOrganisation(key: string): string {
-    const { self, organisations, getView: view } = this.#host;
-    const state = view().readState();
+    const { self, organisations, getView } = this.#host;
+    const state = getView().readState();
     const name = state.findOrganisation(key);
     if (name === undefined) throw new DocumentRefusal("ACCOUNT_REQUIRED", `the key ${key} signs for no account`);
     const nodes = state.listNodes(name);

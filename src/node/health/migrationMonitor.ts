@@ -23,7 +23,7 @@ export interface MigrationFacts {
   readonly isSkipped?: boolean;
 }
 
-type WatchedLedger = Pick<Ledger, "hasSchedule" | "preparations" | "nextVersions" | "getVersionsAt" | "read">;
+type WatchedLedger = Pick<Ledger, "hasSchedule" | "migrationCache" | "nextVersions" | "getVersionsAt" | "read">;
 
 export class MigrationMonitor {
   readonly #ledger: WatchedLedger;
@@ -39,7 +39,7 @@ export class MigrationMonitor {
     const [named, version] = [ledger.getVersionsAt("irreversible").application, ledger.nextVersions.application];
     const state = { get: (key: string) => ledger.read(key, "irreversible") };
     const serving = ledger.hasSchedule ? findActiveVersion(state, named) : named;
-    const progress = ledger.preparations?.progress;
+    const progress = ledger.migrationCache?.progress;
     const yields = progress?.version === version ? progress.yields : 0;
     if (yields !== this.#last.yields) this.#last = { yields, at: now };
     const runsHere = yields > 0 && now < this.#last.at + BLOCKING_GRACE_MS;
@@ -63,7 +63,7 @@ export class MigrationMonitor {
   #findSkippedMigration(serving: number): MigrationFacts | undefined {
     const { version = 0 } = readProducerSetRecord(this.#ledger.read(PRODUCER_SET_KEY, "irreversible")).skipped ?? {};
     if (version <= serving) return undefined;
-    const progress = this.#ledger.preparations?.progress;
+    const progress = this.#ledger.migrationCache?.progress;
     // The exception is not stored in the state, so the node can report it only until it restarts.
     const { yields = 0, error } = progress?.version === version ? progress : {};
     const failure = error !== undefined && { failure: formatErrorWithLocation(error).slice(0, MESSAGE_MAX) };

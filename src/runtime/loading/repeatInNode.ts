@@ -91,8 +91,9 @@ class QuickJsAndNodeRunner {
             (each.screen as NonNullable<Application["screen"]>)(payload, taped, context),
           )),
       execute: (payload, state, context) =>
-        this.#runInBothRuntimes(state, (each, taped, tape) => {
-          const once: RecordOrReplay = each === isolated ? tape.record.bind(tape) : tape.replay.bind(tape);
+        this.#runInBothRuntimes(state, (each, taped, recording) => {
+          const once: RecordOrReplay =
+            each === isolated ? recording.record.bind(recording) : recording.replay.bind(recording);
           const proposeProducers: ExecutionContext["proposeProducers"] = (keys) =>
             once([keys], () => context.proposeProducers(keys));
           const scheduler = createRecordedScheduler(context.scheduler, once);
@@ -116,7 +117,7 @@ class QuickJsAndNodeRunner {
 
   #runInBothRuntimes<T>(
     state: StateView,
-    run: (application: Application, state: StateAccess, tape: CallRecording) => T,
+    run: (application: Application, state: StateAccess, recording: CallRecording) => T,
   ): T {
     const tape = new CallRecording();
     return this.#runAndCompare(
@@ -129,27 +130,39 @@ class QuickJsAndNodeRunner {
   #migrateInBothRuntimes(
     ...[state, version, rules, place]: Parameters<NonNullable<Application["prepare"]>>
   ): Iterator<unknown> | undefined {
-    const tape = new CallRecording();
+    const recording = new CallRecording();
     const locate = (once: RecordOrReplay) =>
       place && { ...place, scheduler: createRecordedScheduler(place.scheduler, once) };
-    const first = this.#isolated.prepare?.(tape.recording(state), version, rules, locate(tape.record.bind(tape)));
+    const first = this.#isolated.prepare?.(
+      recording.recording(state),
+      version,
+      rules,
+      locate(recording.record.bind(recording)),
+    );
     let second: Iterator<unknown> | undefined;
     const inNode = () =>
-      (second ??= this.#trusted.prepare?.(tape.replaying, version, rules, locate(tape.replay.bind(tape))))?.next()
-        .done !== false;
+      (second ??= this.#trusted.prepare?.(
+        recording.replaying,
+        version,
+        rules,
+        locate(recording.replay.bind(recording)),
+      ))?.next().done !== false;
     return (
       first && {
-        next: () => ({ done: this.#runAndCompare(tape, () => first.next().done === true, inNode), value: undefined }),
+        next: () => ({
+          done: this.#runAndCompare(recording, () => first.next().done === true, inNode),
+          value: undefined,
+        }),
       }
     );
   }
 
-  #runAndCompare<T>(tape: CallRecording, inRuntime: () => T, inNode: () => T): T {
+  #runAndCompare<T>(recording: CallRecording, inRuntime: () => T, inNode: () => T): T {
     const first = captureOutcome(inRuntime);
     // Repeat an aborted call only under a debugger, because it might run forever in Node.js.
-    const isStopped = tape.hasThrown || wasAbortedByRuntime(first);
+    const isStopped = recording.hasThrown || wasAbortedByRuntime(first);
     const second = isStopped && inspector.url() === undefined ? first : captureOutcome(inNode);
-    const isSame = tape.finish() && formatOutcome(first) === formatOutcome(second);
+    const isSame = recording.finish() && formatOutcome(first) === formatOutcome(second);
     if (!isSame && !isStopped) this.#warnOfMismatch(formatOutcome(first), formatOutcome(second));
     if ("value" in first) return first.value;
     throw first.error;

@@ -34,7 +34,7 @@ interface CheckedPage {
 }
 
 export class LocalBackfill {
-  readonly #history: BackfillWriter;
+  readonly #writer: BackfillWriter;
   readonly #options: LocalBackfillOptions;
   readonly pages: LocalHistorySources;
   /**
@@ -46,8 +46,8 @@ export class LocalBackfill {
     blocks: new WeakMap<LocalHistorySource, number>(),
   };
 
-  constructor(history: BackfillWriter, options: LocalBackfillOptions) {
-    this.#history = history;
+  constructor(writer: BackfillWriter, options: LocalBackfillOptions) {
+    this.#writer = writer;
     this.#options = options;
     this.pages = new LocalHistorySources(options.dir, options.archive, (error) =>
       options.onFault(getErrorMessage(error)),
@@ -60,11 +60,9 @@ export class LocalBackfill {
    * @returns false if no source has the next wanted data
    */
   async copyPage(wants: (block: MissingBlock) => boolean): Promise<boolean> {
-    const history = this.#history;
+    const writer = this.#writer;
     for (const need of ["receipts", "blocks"] as const) {
-      const missing = history.findMissingBlockBelow(
-        need === "receipts" ? history.firstWithReceipts : history.firstBlock,
-      );
+      const missing = writer.findMissingBlockBelow(need === "receipts" ? writer.firstWithReceipts : writer.firstBlock);
       if (missing === undefined || !wants(missing)) continue;
       const { height } = missing;
       for (const source of this.pages.sources) {
@@ -74,7 +72,7 @@ export class LocalBackfill {
           this.#options.onFault(getErrorMessage(error));
         });
         if (checked !== undefined && (need === "blocks" || checked.page.entries.at(-1)?.receipts !== undefined)) {
-          await history.add(checked.page, checked.spoiledFrom);
+          await writer.add(checked.page, checked.spoiledFrom);
           return true;
         }
         this.#failedAt[need].set(source, height);
@@ -88,11 +86,11 @@ export class LocalBackfill {
    * @param height height of the newest irreversible block
    */
   async removeCopiedSources(height: number): Promise<void> {
-    const { firstWithReceipts: firstWhole } = this.#history;
-    const copied = this.pages.sources.filter(({ from, to }) => from >= firstWhole && to <= height);
-    if (copied.length > 0) await this.#history.makeDurable();
+    const { firstWithReceipts } = this.#writer;
+    const copied = this.pages.sources.filter(({ from, to }) => from >= firstWithReceipts && to <= height);
+    if (copied.length > 0) await this.#writer.makeDurable();
     for (const source of copied) {
-      const id = this.#history.findBlockId(source.to);
+      const id = this.#writer.findBlockId(source.to);
       if (id === undefined) continue;
       const kept = await source.preserveIfForked?.(id);
       if (kept === undefined) await source.remove();
@@ -122,7 +120,7 @@ export class LocalBackfill {
     if (entries.at(-1)?.block.id !== id)
       throw new Error(`${source.path} is of another chain: block ${height} is not ${id}`);
     const { chainId, takesSpoiled } = this.#options;
-    const { firstBlock } = this.#history;
+    const { firstBlock } = this.#writer;
     const news = entries.filter(({ block }) => block.header.height < firstBlock);
     const spoiled = (await verifySignatures(news.map(({ block }) => toBlockSignatureClaim(chainId, block)))).indexOf(
       false,

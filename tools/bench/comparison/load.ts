@@ -22,7 +22,7 @@ export interface Load {
 /**
  * Runs a load, and measures it from the first request to the last answer. Costs are divided among the successful calls.
  */
-export async function measureLoad({ servers, call, inFlight, end, awaitLaggingServers: settle }: Load) {
+export async function measureLoad({ servers, call, inFlight, end, awaitLaggingServers }: Load) {
   const serverSeconds = (): number => sumBy(servers, ({ pid }) => readCpuSeconds(pid));
   const writtenBytes = (): number => sumBy(servers, ({ pid }) => readIoBytes(pid, "write_bytes") ?? 0);
   const before = { seconds: serverSeconds(), bytes: writtenBytes(), client: process.cpuUsage() };
@@ -48,7 +48,7 @@ export async function measureLoad({ servers, call, inFlight, end, awaitLaggingSe
   if (failure !== undefined) throw failure;
   const elapsedMs = performance.now() - began;
   const { user, system } = process.cpuUsage(before.client);
-  await settle?.();
+  await awaitLaggingServers?.();
   const successes = latencies.length;
   if (successes === 0) throw new Error("no call succeeded");
   return {

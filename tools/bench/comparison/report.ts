@@ -77,11 +77,11 @@ export function formatTable(
   ratios: readonly Ratio[],
 ): string {
   const ratioNames = ratios.map(formatRatioName);
-  const body = lines.map(({ row, figure, medians, turns, ratios: quotients }, index) => [
+  const body = lines.map(({ row, figure, medians, turns, ratios }, index) => [
     lines[index - 1]?.row === row ? "" : rows.find((each) => each.row === row)?.title,
     units[figure],
     ...systems.map((system) => formatNumber(medians[system]) + (showsRanges ? formatRange(turns[system]) : "")),
-    ...ratioNames.map((name) => quotients[name]?.toFixed(2) ?? ""),
+    ...ratioNames.map((name) => ratios[name]?.toFixed(2) ?? ""),
   ]);
   return formatMarkdownTable(["", "", ...systems, ...ratioNames], body);
 }

@@ -134,13 +134,13 @@ class FixedRateWriter {
   readonly phases: Phase[] = [];
   readonly #nodes: readonly NodeProcess[];
   readonly #clients: readonly CairnClient[];
-  readonly #buyers: OrderWorkload;
+  readonly #workload: OrderWorkload;
   readonly #everyMs: number;
 
-  constructor(nodes: readonly NodeProcess[], buyers: OrderWorkload, rate: number) {
+  constructor(nodes: readonly NodeProcess[], workload: OrderWorkload, rate: number) {
     this.#nodes = nodes;
     this.#clients = nodes.map(({ url }) => new CairnClient(url));
-    this.#buyers = buyers;
+    this.#workload = workload;
     this.#everyMs = 1_000 / rate;
   }
 
@@ -168,7 +168,7 @@ class FixedRateWriter {
   }
 
   async #write(turn: number, dueAt: number, { latencies }: Phase): Promise<void> {
-    const outcome = await this.#clients[turn % this.#clients.length]!.submit(this.#buyers.signOrder(), {
+    const outcome = await this.#clients[turn % this.#clients.length]!.submit(this.#workload.signOrder(), {
       timeoutMs: TIMEOUT_MS,
     });
     if (outcome.status !== "irreversible") throw new Error(`a write has failed: ${JSON.stringify(outcome)}`);

@@ -195,8 +195,8 @@ function measureScenario(name: RowName, flags: Flags, capacity: number): Promise
     const urls = network.nodes.slice(0, nodes).map(({ url }) => url);
     const requests = inFlight === 1 ? "single" : "batch";
     const settings = { shape: { bytes, keys: "random" }, inFlight, seconds, requests, timeoutMs: OUTCOME_MS } as const;
-    const buyers = await OrderWorkload.register(network);
-    const signOrder = () => buyers.signOrder({ bytes, expiresInMs: EXPIRES_MS });
+    const workload = await OrderWorkload.register(network);
+    const signOrder = () => workload.signOrder({ bytes, expiresInMs: EXPIRES_MS });
     const warm = await measureThroughput(urls, { ...settings, seconds: warmUp }, signOrder);
     const { height } = await network.awaitConvergence();
 
@@ -222,7 +222,7 @@ function measureScenario(name: RowName, flags: Flags, capacity: number): Promise
     if (name !== "dead" && (!fourth.running || (await fourth.fetchStatus()).consensus.status === "halted"))
       throw new Error(`the fourth producer has stopped in the row ${name}:\n${fourth.stderr}`);
     const turns = await fetchLeaderStats(fourth.node.key, witness, height + 1);
-    await buyers.checkState(honest, warm.irreversible + measured.irreversible);
+    await workload.checkState(honest, warm.irreversible + measured.irreversible);
     return { ...measured, turns, imported };
   });
 }

@@ -103,14 +103,14 @@ async function connectConsortiumWriter(
   consortium: Consortium,
 ): ReturnType<Connect> {
   const client = new CairnClient(url);
-  const buyers = await OrderWorkload.register(consortium);
+  const workload = await OrderWorkload.register(consortium);
   let acknowledged = 0;
   return {
     write: async () => {
-      requireIrreversible(await client.submit(buyers.signOrder()));
+      requireIrreversible(await client.submit(workload.signOrder()));
       acknowledged++;
     },
-    checkState: () => buyers.checkState(consortium.nodes, acknowledged),
+    checkState: () => workload.checkState(consortium.nodes, acknowledged),
   };
 }
 

@@ -138,13 +138,13 @@ function summarizeVotes(
   block: BlockView,
   network: NetworkState,
 ): { readonly voters: readonly number[]; readonly words: string } {
-  const { quorumSize: needed, producers, view } = network;
+  const { quorumSize, producers, view } = network;
   const voters = network.listVoters(block);
   if (network.isQuorum(voters)) return { voters, words: "has a quorum" };
-  if (view.engine !== "bft") return { voters, words: formatVoteCount(voters, "vote", needed) };
+  if (view.engine !== "bft") return { voters, words: formatVoteCount(voters, "vote", quorumSize) };
   const first = producers.map(({ index }) => index).filter((index) => block.prepares.includes(index));
-  if (voters.length > 0) return { voters, words: formatVoteCount(voters, "commit", needed) };
-  return { voters: first, words: formatVoteCount(first, "prepare", needed) };
+  if (voters.length > 0) return { voters, words: formatVoteCount(voters, "commit", quorumSize) };
+  return { voters: first, words: formatVoteCount(first, "prepare", quorumSize) };
 }
 
 function formatVoteCount({ length }: readonly number[], vote: string, needed: number): string {

@@ -94,15 +94,15 @@ export class Narrator {
     for (const { height } of blocks) this.#committedMs.set(height, after.view.nowMs);
     const [subject, verb, them] = blocks.length > 1 ? ["Blocks", "are", "them"] : ["Block", "is", "it"];
     const told = `${subject} ${formatBlockRange(blocks, after)} ${verb}`;
-    const { quorumSize: needed, view } = after;
+    const { quorumSize, view } = after;
     if (view.sets.length > 1)
       return [makeImportantSentence(`${told} irreversible, because quorums of the old and the new set have ${them}.`)];
-    const where = `on ${needed} of ${view.sets[0]?.length} disks and therefore irreversible`;
+    const where = `on ${quorumSize} of ${view.sets[0]?.length} disks and therefore irreversible`;
     if (!isFirst) return [makeImportantSentence(`${told} ${where}.`, "committed")];
     const voter = view.engine === "bft" ? "correct voter" : "voter";
     return [
       makeImportantSentence(
-        `${told} ${where}. A new leader needs ${needed} votes, and any ${needed} include a ${voter} that has ${them}.`,
+        `${told} ${where}. A new leader needs ${quorumSize} votes, and any ${quorumSize} include a ${voter} that has ${them}.`,
       ),
     ];
   }
@@ -206,9 +206,9 @@ const NEW_VIEW = "The new protocol begins with a new view, and perhaps another l
 
 function describeNewLeader(
   { name, engine, view }: NodeView,
-  { view: { nodes, sets }, quorumSize: needed }: NetworkState,
+  { view: { nodes, sets }, quorumSize }: NetworkState,
 ): string {
-  const why = engine === "raft" ? `${needed} of ${sets[0]?.length} have voted for it` : "it is its turn";
+  const why = engine === "raft" ? `${quorumSize} of ${sets[0]?.length} have voted for it` : "it is its turn";
   const other = nodes.find((each) => each.role === "leader" && each.view < view);
   const doubt = other === undefined ? "" : ` ${other.name} does not know yet.`;
   return `${name} leads view ${view}, because ${why}.${doubt}`;
@@ -274,7 +274,7 @@ function describeNewBlocks(before: NetworkState, after: NetworkState): Sentence[
 function describeNewBlock(block: BlockView, after: NetworkState): Sentence {
   const { id, height, view, producer, transactions } = block;
   const {
-    quorumSize: needed,
+    quorumSize,
     view: { blocks, sets },
   } = after;
   const [name, called] = [after.formatNodeNames([producer]), after.formatBlockName(block)];
@@ -289,7 +289,7 @@ function describeNewBlock(block: BlockView, after: NetworkState): Sentence {
   if (after.isQuorum(reached))
     return { text: `${name} makes block ${called}${what} and sends it to the others.`, isKey: transactions > 0 };
   return makeImportantSentence(
-    `${name} makes block ${called}, but the block reaches only ${reached.length} of ${sets[0]?.length} disks and needs ${needed}.`,
+    `${name} makes block ${called}, but the block reaches only ${reached.length} of ${sets[0]?.length} disks and needs ${quorumSize}.`,
   );
 }
 

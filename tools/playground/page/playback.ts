@@ -110,8 +110,8 @@ export class Playback {
     const shownMs = Math.max(0, ...this.stories.map(({ captions }) => captions.shown.atMs));
     const isRecent = this.nowMs - shownMs <= 2 * SAMPLE_INTERVAL_MS;
     const beforeMs = (isRecent ? shownMs : this.nowMs) - 1;
-    const moments = this.stories.flatMap(({ sentences: told }) =>
-      told.filter(({ isKey }) => isKey).map(({ atMs }) => atMs),
+    const moments = this.stories.flatMap(({ sentences }) =>
+      sentences.filter(({ isKey }) => isKey).map(({ atMs }) => atMs),
     );
     this.goTo(Math.max(0, ...moments.filter((moment) => moment < beforeMs)));
   }

@@ -86,15 +86,15 @@ export class RunPanel {
 
   /** Updates the narration log on the page, newest sentence first. */
   #renderNarration(): void {
-    const { sentences: told } = this.story;
-    if (told.length === this.#lineOf.size && told.every((each) => this.#lineOf.has(each))) return;
-    const present = new Set(told);
+    const { sentences } = this.story;
+    if (sentences.length === this.#lineOf.size && sentences.every((each) => this.#lineOf.has(each))) return;
+    const present = new Set(sentences);
     for (const [each, line] of this.#lineOf)
       if (!present.has(each)) {
         line.remove();
         this.#lineOf.delete(each);
       }
-    for (const each of told) {
+    for (const each of sentences) {
       if (this.#lineOf.has(each)) continue;
       const line = createElement(
         "li",

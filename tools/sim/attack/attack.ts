@@ -83,16 +83,16 @@ export function runAttack(attack: Attack, print?: (line: string) => void): Attac
     limits: HARD_LIMITS,
     ...(print && { print }),
   });
-  const watch = new GuaranteeMonitor(simulation);
+  const monitor = new GuaranteeMonitor(simulation);
   const measured = { rateLost: 0, recoveryMs: 0 };
   let violation: Violation | undefined;
   try {
-    simulation.run(runPhases(simulation, attack, watch, measured));
+    simulation.run(runPhases(simulation, attack, monitor, measured));
   } catch (error) {
     violation = toViolation(error);
   }
   const { trace, nowMs } = simulation;
-  const { inclusion, timeOffMs, held } = watch;
+  const { inclusion, timeOffMs, held } = monitor;
   return {
     violation,
     histories: (violation?.nodes ?? []).map((node) => ({ node, events: [...trace.getRecentNodeEvents(node)] })),
@@ -105,24 +105,24 @@ export function runAttack(attack: Attack, print?: (line: string) => void): Attac
 function* runPhases(
   simulation: Simulation,
   { seed, program, durationMs }: Attack,
-  watch: GuaranteeMonitor,
+  monitor: GuaranteeMonitor,
   measured: { rateLost: number; recoveryMs: number },
 ): Coroutine<void> {
   const dice = SeededRandom.createNamedStream(seed, "attack");
   simulation.startAll();
   yield* simulation.sleep(START_MS);
-  simulation.listeners.push(watch);
+  simulation.listeners.push(monitor);
   // Make the current leader the Byzantine producer, since it has the best chance of keeping the leadership.
   const producer = program.role === "follower" ? [] : [simulation.node(simulation.findLeader() ?? 0)];
   const byzantineNodes = [...producer, ...simulation.nodes.slice(PRODUCERS + 1)];
   const honest = simulation.nodes.filter((node) => !byzantineNodes.includes(node));
-  const clients = new HonestClients(simulation, honest, watch.inclusion, dice);
-  watch.forbidsViewChanges = true;
+  const clients = new HonestClients(simulation, honest, monitor.inclusion, dice);
+  monitor.forbidsViewChanges = true;
   const calmRate = yield* clients.writeContinuously(BASELINE_RATE_MS);
   yield* clients.awaitAllWrites();
 
   simulation.logEvent(`nodes ${byzantineNodes.map(({ index }) => index).join(",")} begin to attack`);
-  watch.forbidsViewChanges = producer.length === 0;
+  monitor.forbidsViewChanges = producer.length === 0;
   const attackers = byzantineNodes.map((node) => new Attacker(simulation, node));
   for (const attacker of attackers) runAttackProgram(attacker, program.steps);
   const restMs = Math.max(0, durationMs - ATTACK_RATE_MS);
@@ -137,7 +137,7 @@ function* runPhases(
   for (const attacker of attackers) attacker.stop();
   yield* clients.writeOccasionally(AFTER_ATTACK_MS);
   yield* clients.awaitAllWrites();
-  watch.isTimely = watch.forbidsViewChanges = false;
+  monitor.isTimely = monitor.forbidsViewChanges = false;
   const leftAtMs = simulation.nowMs;
   yield* checkNoLastingDamage(simulation);
   measured.recoveryMs = Math.round(simulation.nowMs - leftAtMs);

@@ -189,7 +189,7 @@ export class EvidenceOracle {
   }
 
   /**
-   * Checks that evidence has reached all nodes once the network is healed and idle. `knows` returns whether a node
+   * Checks that evidence has reached all nodes once the network is healed and idle. `knowsProducer` says whether a node
    * recognizes a key as a current or recent producer. A node accepts no evidence against other keys.
    */
   assertEvidenceSpread(
@@ -201,10 +201,10 @@ export class EvidenceOracle {
   ): void {
     for (const { index, pieces } of nodes) this.checkEvidence(index, pieces);
     const all = nodes.flatMap(({ pieces }) => pieces);
-    for (const { index, pieces, knowsProducer: knows } of nodes) {
+    for (const { index, pieces, knowsProducer } of nodes) {
       const names = new Set(pieces.map(formatAccusation));
       for (const each of all)
-        if (knows(each.producer) && !names.has(formatAccusation(each)))
+        if (knowsProducer(each.producer) && !names.has(formatAccusation(each)))
           fail(EVIDENCE_SPREADS_RULE, `not ${formatAccusation(each)}`, index);
     }
   }

@@ -315,9 +315,9 @@ async function makeFigure(name: string, count: number): Promise<void> {
   if (figure === undefined) throw new RangeError(`${name}: choose one of ${Object.keys(FIGURES).join(", ")}`);
   if (!Number.isSafeInteger(count) || count < 1) throw new RangeError(`${count}: not a number of trials`);
   const all = await runTrialsInParallel(figure.plans.map((plan) => ({ ...plan, count })));
-  const panels = figure.panels.map(({ title, includesTrials: has }) => ({
+  const panels = figure.panels.map(({ title, includesTrials }) => ({
     title,
-    curves: all.filter(has).map((each) => ({ label: figure.formatLabel(each), downMs: each.downMs })),
+    curves: all.filter(includesTrials).map((each) => ({ label: figure.formatLabel(each), downMs: each.downMs })),
   }));
   const file = join(import.meta.dirname, "../../../docs/design", figure.file);
   writeFileSync(`${file}.json`, `${JSON.stringify(all.map(figure.summarize), null, 2)}\n`);

@@ -390,12 +390,12 @@ function computeDiagramLayout({ processes, rows }: Recording): Layout {
   };
 }
 
-function drawProcess(name: string, process: number, { getProcessX: x, bottom }: Layout): string {
-  const left = x(process) - 22;
+function drawProcess(name: string, process: number, { getProcessX, bottom }: Layout): string {
+  const left = getProcessX(process) - 22;
   return [
-    `<line class="line" x1="${x(process)}" y1="${TOP - 12}" x2="${x(process)}" y2="${bottom}"/>`,
+    `<line class="line" x1="${getProcessX(process)}" y1="${TOP - 12}" x2="${getProcessX(process)}" y2="${bottom}"/>`,
     `<rect x="${left}" y="${TOP - 40}" width="44" height="28" rx="6" fill="${getProcessColour(process)}"/>`,
-    `<text class="name" x="${x(process)}" y="${TOP - 21}">${name}</text>`,
+    `<text class="name" x="${getProcessX(process)}" y="${TOP - 21}">${name}</text>`,
   ].join("");
 }
 
@@ -455,8 +455,8 @@ function drawNote({ label, at }: Extract<Row, { kind: "note" }>, layout: Layout)
 }
 
 /** Draws an event: a dot with its name beside it, and the time on the left. */
-function drawEventDot(point: Point, { getProcessX: x, getEventY: y }: Layout, side: "left" | "right"): string {
-  const [px, py] = [x(point.process), y(point)];
+function drawEventDot(point: Point, { getProcessX, getEventY }: Layout, side: "left" | "right"): string {
+  const [px, py] = [getProcessX(point.process), getEventY(point)];
   const name =
     side === "left"
       ? `x="${px - 9}" y="${py - 3}" text-anchor="end"`

@@ -36,7 +36,7 @@ export function runRandomAdmissionDecisions(seed: number, engine: EngineName): s
     changes: "proposed",
     private: true,
   });
-  const gates = cluster.simulation.gates as SimulatedAdmission;
+  const admission = cluster.simulation.gates as SimulatedAdmission;
   const spares = [...SPARES];
   for (const index of [...FOLLOWERS, ...spares]) cluster.crash(index);
   let member = 3;
@@ -54,24 +54,24 @@ export function runRandomAdmissionDecisions(seed: number, engine: EngineName): s
     cluster.crash(member);
     if (isRemovedFirst) changeTo(OTHER_PRODUCERS);
     member = spares.shift() as number;
-    gates.restoreDecisions(member, dice.pick(backups));
+    admission.restoreDecisions(member, dice.pick(backups));
     cluster.start(member);
     changeTo([...OTHER_PRODUCERS, member]);
   };
   const decide = (admitted: boolean): void => {
     const follower = dice.pick(FOLLOWERS);
-    gates.setAdmission(member, [follower], admitted);
-    newest.set(follower, gates.getSavedDecisions(member).at(-1) as FollowerDecision);
-    backups.push(gates.getSavedDecisions(member));
+    admission.setAdmission(member, [follower], admitted);
+    newest.set(follower, admission.getSavedDecisions(member).at(-1) as FollowerDecision);
+    backups.push(admission.getSavedDecisions(member));
   };
   const ofFiles = {
     admit: () => decide(true),
     revoke: () => decide(false),
-    restore: () => gates.restoreDecisions(member, dice.pick(backups)),
+    restore: () => admission.restoreDecisions(member, dice.pick(backups)),
     loseFiles: () => {
       cluster.crash(member);
-      gates.clearAdmissionLists(member);
-      gates.restoreDecisions(member, dice.pick(backups));
+      admission.clearAdmissionLists(member);
+      admission.restoreDecisions(member, dice.pick(backups));
       cluster.start(member);
     },
   };
@@ -89,9 +89,9 @@ export function runRandomAdmissionDecisions(seed: number, engine: EngineName): s
   const steps: string[] = [];
   const assertNewestDecisionWins = (nodes: readonly number[], isSettled: boolean): void => {
     for (const [follower, decision] of newest) {
-      if (decision.admitted && !(isSettled && gates.getSavedDecisions(member).includes(decision))) continue;
+      if (decision.admitted && !(isSettled && admission.getSavedDecisions(member).includes(decision))) continue;
       const wrong = nodes.filter(
-        (at) => gates.getAdmissionControl(at).members.isAdmitted(getNodeKey(follower)) !== decision.admitted,
+        (at) => admission.getAdmissionControl(at).members.isAdmitted(getNodeKey(follower)) !== decision.admitted,
       );
       if (wrong.length === 0) continue;
       const detail = `node ${follower} after ${steps.join(", ")} (seed ${seed})`;

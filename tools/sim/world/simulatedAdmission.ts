@@ -49,9 +49,9 @@ export class SimulatedAdmission implements LinkAdmissionPolicy {
 
   /** Returns a node's admission control. Throws for a node that has never started. */
   getAdmissionControl(index: number): MemberAdmission {
-    const gate = this.#gates.get(index);
-    if (gate === undefined) throw new Error(`node ${index} has never started`);
-    return gate;
+    const admission = this.#gates.get(index);
+    if (admission === undefined) throw new Error(`node ${index} has never started`);
+    return admission;
   }
 
   /** Lets the operator of a node admit followers, or revoke them. The node may be down. */
@@ -93,7 +93,7 @@ export class SimulatedAdmission implements LinkAdmissionPolicy {
     const { index, key, replica, disk } = node;
     // Skip a duplicate process with the same key, which shares the admission control of the first process.
     if (nodes[index] !== node) return;
-    const gate = new MemberAdmission({
+    const admission = new MemberAdmission({
       genesis,
       self: key,
       sign: (digest) => keys.sign(key, digest),
@@ -109,8 +109,8 @@ export class SimulatedAdmission implements LinkAdmissionPolicy {
       kept: this.#storedFiles.get(index) ?? [],
       saveAdmissionProofs: (frames) => this.#storedFiles.set(index, frames),
     });
-    this.#gates.set(index, gate);
-    gate.setFollowerDecisions(this.#decisions.get(index) ?? []);
+    this.#gates.set(index, admission);
+    admission.setFollowerDecisions(this.#decisions.get(index) ?? []);
   }
 
   onStep({ index }: SimulatedNode): void {
