@@ -258,7 +258,7 @@ export function readAdmissionState(dir: string): AdmissionState {
       producers: chain.listProducers(),
       inFile: mergeBackupDecisions(dir, unwrapOrFail(readFollowerDecisions(dir))),
       history: chain.producerSets(),
-      height: chain.readForkTree().head.block.height,
+      height: chain.readForkTree().head.height,
       lists: lists.value,
       formerLists: unwrapOrFail(readFollowerLists(dir, "formerList")),
     };

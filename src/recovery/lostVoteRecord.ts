@@ -62,8 +62,8 @@ function buildReplacementVoteRecord(
     const left = {
       firstEngine,
       sets: directory.getNextProducerSets(),
-      view: Math.max(...Array.from(byId.values(), ({ block }) => block.view)),
-      head: toBlockRef(head.block),
+      view: Math.max(...Array.from(byId.values(), ({ view }) => view)),
+      head: toBlockRef(head),
       genesis: directory.genesisRef,
       old: vote.verdict === "ok" ? vote.record.content : undefined,
     };

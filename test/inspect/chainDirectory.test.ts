@@ -98,7 +98,7 @@ describe("a chain that forks above its irreversible block", () => {
       onBestChain,
       children.map(shape),
     ];
-    expect(shape(chain.getForkTreeJson())).toEqual([
+    expect(shape(chain.forks())).toEqual([
       two.id,
       false,
       true,
@@ -123,7 +123,7 @@ describe("a chain that forks above its irreversible block", () => {
 test("A new directory shows only its genesis block, which is in no database", () => {
   const chain = ChainDirectory.open(make("new", []));
   expect(chain.block("head")).toMatchObject({ status: "irreversible", block: { id: genesisBlock.id } });
-  expect(chain.getForkTreeJson()).toMatchObject({ height: 0, isHead: true, children: [] });
+  expect(chain.forks()).toMatchObject({ height: 0, isHead: true, children: [] });
   chain.close();
 });
 

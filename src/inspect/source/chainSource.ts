@@ -51,6 +51,10 @@ import { fetchProducerChangeProofs } from "./producerChangeProofs.ts";
 import { type VoteRecordJson, toVoteRecordJson } from "./voteRecordJson.ts";
 import { describeGap, findGap, type HeightRange, listGaps } from "../../../chain/history/heightRanges.ts";
 import { explainPendingHistoryImport } from "../openChain.ts";
+import { makeProducersProof } from "../../../consensus/proofs/producerChangeProof.ts";
+import { fetchProducerChanges } from "../../client/light/producerChanges.ts";
+import type { ForkNode } from "../../node/reads/chainReads.ts";
+import { unwrapOrFail } from "../../system/failure.ts";
 
 export interface ChainSummary {
   readonly chainId: string;
@@ -189,7 +193,7 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
   return {
     directory: chain,
     getSummary: async () => summarizeDirectory(chain),
-    getHeadHeight: async () => chain.readForkTree().head.block.height,
+    getHeadHeight: async () => chain.readForkTree().head.height,
     getFirstHeight: async () => chain.firstHeight(),
     listMissingRanges: async () => listGaps(chain.firstHeight(), chain.archived()),
     describePendingBackfill: async () => explainPendingHistoryImport(chain.dir),
@@ -201,7 +205,7 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
       if (view === undefined && /^\d{1,15}$/.test(ref)) assertNotPruned(Number(ref));
       return view === undefined || view === "ambiguous" ? view : shown(chain.withReceipts(view));
     },
-    getForks: async () => chain.getForkTreeJson(),
+    getForks: async () => chain.forks(),
     async findTransaction(id) {
       const [state] = chain.findTransactions([id]);
       if (state === undefined || state.status === "unknown") return undefined;
@@ -251,7 +255,13 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
     getGenesisJson: async () => chain.genesis.value,
     findPackedCode: async (hash) => findCode(chain.dir, hash),
     listEvidence: async () => chain.listEvidence(),
-    listProducerChangeProofs: () => chain.proveProducerChanges(),
+    async listProducerChangeProofs() {
+      const proofs = await fetchProducerChanges(async (above) => {
+        const answer = await chain.proveProducerChanges(above);
+        return "proof" in answer ? answer.proof : makeProducersProof(chain.genesis.chainId, above, []);
+      });
+      return unwrapOrFail(proofs, "refused");
+    },
     wasProducer: (key) => chain.wasProducer(key),
     readVoteRecord: () => chain.readVoteRecord(),
     close: () => chain.close(),
@@ -261,7 +271,7 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
 function summarizeDirectory(chain: ChainDirectory): ChainSummary {
   const { chainId, name, application } = chain.genesis;
   const engines = chain.listEngineHistory();
-  const { root, head } = chain.readForkTree();
+  const { irreversible, head } = chain.readForkTree();
   return {
     chainId,
     name,
@@ -269,9 +279,9 @@ function summarizeDirectory(chain: ChainDirectory): ChainSummary {
     engines,
     application: application.name,
     producers: chain.listProducers(),
-    head: { height: head.block.height, id: head.block.id, view: head.block.view, time: head.block.time },
-    irreversible: { height: root.block.height, id: root.block.id, time: root.block.time },
-    branches: countForkBranches(root),
+    head: { height: head.height, id: head.id, view: head.view, time: head.block.header.time },
+    irreversible: { height: irreversible.height, id: irreversible.id, time: irreversible.block.header.time },
+    branches: countForkBranches(irreversible),
     firstHeight: chain.firstHeight(),
     ...(chain.archived().length > 0 && { archived: chain.archived() }),
     firstReceiptHeight: chain.getFirstReceiptHeight(),
@@ -403,16 +413,8 @@ async function ignoreNotFound<T>(answer: Promise<T>): Promise<T | undefined> {
   }
 }
 
-interface TreeShape {
-  readonly children: readonly TreeShape[];
-}
-
-function countForkBranches(root: TreeShape): number {
-  let count = 0;
-  const waiting = [root];
-  for (let node = waiting.pop(); node !== undefined; node = waiting.pop()) {
-    if (node.children.length === 0) count++;
-    else waiting.push(...node.children);
-  }
-  return count;
+function countForkBranches(root: ForkView | ForkNode): number {
+  const blocks = [root];
+  for (const { children } of blocks) blocks.push(...children);
+  return blocks.filter(({ children }) => [...children].length === 0).length;
 }

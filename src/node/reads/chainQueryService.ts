@@ -1,46 +1,41 @@
-/** Answers questions about the chain (blocks, forks, transactions) from memory, chain.db, state.db, index.db and the archive. */
+/** The reads of a running node, which has its newest blocks, receipts and certificates in memory. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Block } from "../../../chain/block/block.ts";
-import { type ByteList, getElement, listElements } from "../../../chain/block/byteList.ts";
-import { getEngineAt, type EngineHistoryEntry } from "../../../chain/producers/engineHistory.ts";
-import { findAncestorAt, type BlockNode, isAncestorOrEqual } from "../../../chain/forkDatabase.ts";
+import type { ByteList } from "../../../chain/block/byteList.ts";
+import type { EngineHistoryEntry } from "../../../chain/producers/engineHistory.ts";
+import { findAncestorAt } from "../../../chain/forkDatabase.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
-import { equalBytes, fromHex } from "../../../base/bytes.ts";
-import type { BlockProof, HeadProof, TransactionProof } from "../../../consensus/proofs/proofs.ts";
-import { makeStateProof, type StateProof } from "../../../consensus/proofs/stateProof.ts";
+import { fromHex, toHex } from "../../../base/bytes.ts";
+import type { HeadProof } from "../../../consensus/proofs/proofs.ts";
+import type { StateProof } from "../../../consensus/proofs/stateProof.ts";
 import type { Replica } from "../../../consensus/replica/replica.ts";
 import type { TransactionPlace } from "../../../consensus/replica/types.ts";
 import type { PredecessorChains } from "./predecessorTransactions.ts";
 import type { BlockView, ProofAnswer, RawBlock, TransactionState } from "../api.ts";
-import type { ForkView } from "../../api/chain.ts";
-import type { ProducersProof } from "../../../consensus/proofs/producerChangeProof.ts";
-import { decodeReceipts, HistoryReader } from "../../storage/history/historyReader.ts";
 import type { StoredCertificate } from "../../../chain/storedRecords.ts";
 import { NO_TREE, ProofBuilder, createStoredProofSource } from "./proofBuilder.ts";
-import { readProvenRange, type RangeLimits, refuseUnmigratedEntries } from "./provenRange.ts";
+import type { RangeLimits } from "./provenRange.ts";
 import type { ChainReader } from "../../storage/chain/chainReader.ts";
 import type { ChangesPage, ChangesPlace } from "../../storage/types.ts";
 import type { DerivedStore } from "../../storage/derived/derivedStore.ts";
 import { getDedupExtensionMs } from "../../../chain/producers/clauses.ts";
 import type { Archive } from "../../storage/archive.ts";
+import { ChainReads, type ChainTip, type ForkTree, getTransactionId } from "./chainReads.ts";
 
-const ID_DIGITS = 64;
-export const PREFIX_MIN_DIGITS = 8;
 /** Maximum time that a proof waits for the disk, which may be full, and the polling interval, ms. */
 const STORE_WAIT_TIMEOUT_MS = 2_000;
 const STORE_WAIT_POLL_MS = 5;
 
-export class ChainQueryService extends HistoryReader {
+export class ChainQueryService extends ChainReads {
   readonly #replica: Replica;
   readonly #derived: DerivedStore;
-  readonly #genesis: Block;
+  protected readonly genesisBlock: Block;
   /** Longest time between a block and the expiry of its transactions, ms. */
   readonly #expiryAheadMs: number;
   readonly #earlier: PredecessorChains | undefined;
   readonly #engines: () => readonly EngineHistoryEntry[];
-  readonly #proofs: ProofBuilder;
-  #lastReceipts: { readonly height: number; readonly list: ByteList } | undefined;
+  protected readonly proofs: ProofBuilder;
 
   /** @param engines returns the chain's consensus engines, ending with the current one */
   constructor(
@@ -55,11 +50,11 @@ export class ChainQueryService extends HistoryReader {
     super(chainStore, archive, derived);
     this.#replica = replica;
     this.#derived = derived;
-    this.#genesis = genesis;
+    this.genesisBlock = genesis;
     this.#expiryAheadMs = expiryAheadMs;
     this.#earlier = earlier;
     this.#engines = engines;
-    this.#proofs = new ProofBuilder(genesis.header.parent, {
+    this.proofs = new ProofBuilder(genesis.header.parent, {
       ...createStoredProofSource(chainStore, genesis),
       findCertificate: (height) => chainStore.findCertificate(height) ?? this.#findInMemoryCertificate(height),
       readNewestCertificate: () => {
@@ -79,25 +74,37 @@ export class ChainQueryService extends HistoryReader {
     return { height: newest.height, id: newest.id, certificate: newest.bytes };
   }
 
-  findBlock(ref: string): BlockView | "ambiguous" | undefined {
-    const { ledger } = this.#replica;
-    if (ref === "head") return this.#toBlockView(ledger.head);
-    if (ref === "irreversible") return this.#toBlockView(ledger.irreversible);
-    // Treat digits as a height only up to the head, because an id prefix may also consist of decimal digits only.
-    if (/^\d{1,16}$/.test(ref) && Number(ref) <= ledger.head.height) return this.#findBlockByHeight(Number(ref));
-    if (!/^[0-9a-f]+$/.test(ref) || ref.length < PREFIX_MIN_DIGITS || ref.length > ID_DIGITS) return undefined;
-    const ids = this.#findIdsByPrefix(ref);
-    return ids.length > 1 ? "ambiguous" : ids[0] === undefined ? undefined : this.#findBlockById(ids[0]);
+  readForkTree(): ForkTree {
+    return this.#replica.ledger;
   }
 
-  listBlocks(from: number, limit: number): BlockView[] {
-    const views: BlockView[] = [];
-    for (let height = from; views.length < limit; height++) {
-      const view = this.#findBlockByHeight(height);
-      if (view === undefined) break;
-      views.push(view);
-    }
-    return views;
+  protected readTip(): ChainTip {
+    const { ledger } = this.#replica;
+    return {
+      irreversibleHeight: ledger.irreversible.height,
+      engines: this.#engines(),
+      findByHeight: (height) =>
+        height >= ledger.oldest.height ? findAncestorAt(ledger.head, height) : ledger.unflushed.at(height),
+      findById: (id) => ledger.get(id),
+    };
+  }
+
+  protected findReceipts(height: number): ByteList | undefined {
+    const { ledger } = this.#replica;
+    const node = height > ledger.oldest.height ? ledger.getOnHeadBranch(height) : ledger.unflushed.at(height);
+    return node === undefined ? this.loadReceipts(height) : node.execution?.receipts;
+  }
+
+  override findBlockIdsByPrefix(prefix: string): Set<string> {
+    const ids = super.findBlockIdsByPrefix(prefix);
+    for (const node of this.#replica.ledger.listNodes()) if (node.id.startsWith(prefix)) ids.add(node.id);
+    return ids;
+  }
+
+  override readCertificate(height: number): Uint8Array | undefined {
+    if (height <= this.#replica.ledger.oldest.height) return super.readCertificate(height);
+    const { newestCertificate } = this.#replica;
+    return newestCertificate !== undefined && newestCertificate.height >= height ? newestCertificate.bytes : undefined;
   }
 
   override rawBlock(height: number): RawBlock | undefined {
@@ -108,51 +115,13 @@ export class ChainQueryService extends HistoryReader {
     return super.rawBlock(height);
   }
 
-  buildForkTree(): ForkView {
-    const { ledger } = this.#replica;
-    const toForkView = (node: BlockNode): ForkView => {
-      const { header, transactions } = node.block;
-      return {
-        height: node.height,
-        id: node.id,
-        parent: header.parent,
-        view: node.view,
-        producer: header.producer,
-        time: header.time,
-        transactions: transactions.count,
-        isHead: node === ledger.head,
-        onBestChain: isAncestorOrEqual(node, ledger.head),
-        ...(node.invalid && { invalid: `${node.invalid.code}: ${node.invalid.detail}` }),
-        children: [...node.children].map(toForkView),
-      };
-    };
-    return toForkView(ledger.irreversible);
-  }
-
-  /** Builds the inclusion proof of the transaction at a position returned by {@link findTransaction}. */
-  async proveTransaction({ height, index }: TransactionPlace): Promise<ProofAnswer<TransactionProof>> {
-    await this.#waitUntilStored(height);
-    const view = this.#findBlockByHeight(height);
-    if (view === undefined) return { refused: "this node does not hold its block any more", lasting: true };
-    return this.#proofs.proveTransaction(view, index);
-  }
-
-  async proveBlock(view: BlockView): Promise<ProofAnswer<BlockProof>> {
-    await this.#waitUntilStored(view.block.header.height);
-    return this.#proofs.proveBlock(view);
-  }
-
-  proveProducerChanges(above: number): Promise<ProofAnswer<ProducersProof>> {
-    return this.#proofs.proveProducerChanges(above);
-  }
-
   /**
    * Builds a proof for the newest certified block. An older block would let a light client accept a state that lacks
    * confirmed writes.
    */
   async proveHead(from: BlockView): Promise<ProofAnswer<HeadProof>> {
-    await this.#waitUntilStored(Math.max(from.block.header.height, this.#getCertifiedHeight()));
-    return this.#proofs.proveHead(from);
+    await this.waitUntilStored(Math.max(from.block.header.height, this.#getCertifiedHeight()));
+    return this.proofs.proveHead(from);
   }
 
   #getCertifiedHeight(): number {
@@ -175,12 +144,9 @@ export class ChainQueryService extends HistoryReader {
       await sleep(STORE_WAIT_POLL_MS);
     const height = this.#getCertifiedHeight();
     const state = ledger.getProvableState(height);
-    const view = this.#findBlockByHeight(height);
+    const view = this.blockAt(height);
     if (state === undefined || view === undefined) return this.#explainMissingState(height);
-    const proven = readProvenRange(state, start, end, limits);
-    const refusal = ledger.hasSchedule ? refuseUnmigratedEntries(state, proven.range) : undefined;
-    const block = refusal ?? (await this.proveBlock(view));
-    return "proof" in block ? { proof: makeStateProof(block.proof, proven.range, proven.tree) } : block;
+    return this.proveRange(view, ledger.hasSchedule, state, start, end, limits);
   }
 
   #explainMissingState(height: number): ProofAnswer<never> {
@@ -191,7 +157,7 @@ export class ChainQueryService extends HistoryReader {
   }
 
   /** Waits until chain.db has stored a block as irreversible, with the certificate that proofs need. */
-  async #waitUntilStored(height: number): Promise<void> {
+  protected override async waitUntilStored(height: number): Promise<void> {
     const { ledger } = this.#replica;
     const until = performance.now() + STORE_WAIT_TIMEOUT_MS;
     const isThere = (): boolean => {
@@ -236,7 +202,7 @@ export class ChainQueryService extends HistoryReader {
     // The index stores only a prefix of the id, so a match in a pruned block cannot be confirmed. Returns `unknown`
     // with the first retained height.
     if (places.some((place) => place.height < first)) return { status: "unknown", keptFrom: first };
-    const isHeld = places.every((place) => this.#findBlockByHeight(place.height) !== undefined);
+    const isHeld = places.every((place) => this.blockAt(place.height) !== undefined);
     if (!isSearched || !isHeld) return unknown;
     const absentIfExpired = { from: Math.max(absentFrom, this.#earlier?.absentFrom ?? 0), to: time };
     if (absentIfExpired.from === 0) return { status: "unknown", absentThrough: { height, time }, absentIfExpired };
@@ -250,18 +216,10 @@ export class ChainQueryService extends HistoryReader {
   #computeMinIndexedExpiry(): number {
     const { indexedFrom, indexedFromTime } = this.#derived;
     if (indexedFrom === 1) return 0;
-    const first = indexedFrom && this.#findBlockByHeight(Math.max(indexedFrom, this.firstHeight()));
+    const first = indexedFrom && this.blockAt(Math.max(indexedFrom, this.firstHeight()));
     const time = indexedFromTime ?? (first ? first.block.header.time : Number.POSITIVE_INFINITY);
     // A transaction expires at most this long after the time of its block.
     return time + this.#expiryAheadMs + getDedupExtensionMs(this.#replica.ledger.head.setsAfter.current);
-  }
-
-  /** Reads the receipt of a transaction in the best chain; undefined if it is unavailable. */
-  readReceipt({ height, index }: TransactionPlace): Uint8Array | undefined {
-    const { ledger } = this.#replica;
-    const node = height > ledger.oldest.height ? ledger.getOnHeadBranch(height) : ledger.unflushed.at(height);
-    const receipts = node === undefined ? this.#readStoredReceipts(height) : node.execution?.receipts;
-    return receipts && getElement(receipts, index);
   }
 
   /** Whether the index has every transaction up to a height. */
@@ -271,80 +229,8 @@ export class ChainQueryService extends HistoryReader {
 
   /** Returns the transaction at a block position, if it has the given id. */
   #findTransactionAt(place: TransactionPlace, id: Uint8Array): TransactionState | undefined {
-    const view = this.#findBlockByHeight(place.height);
-    if (view === undefined || place.index >= view.block.transactions.count) return undefined;
-    const { block, receipts } = view;
-    if (!equalBytes(block.transactionIds.subarray(32 * place.index, 32 * place.index + 32), id)) return undefined;
-    return {
-      status: view.status === "irreversible" ? "irreversible" : "included",
-      place,
-      blockId: block.id,
-      transaction: getElement(block.transactions, place.index),
-      receipt: receipts?.[place.index],
-    };
-  }
-
-  #findIdsByPrefix(prefix: string): string[] {
-    const ids = this.findBlockIdsByPrefix(prefix);
-    for (const node of this.#replica.ledger.listNodes()) if (node.id.startsWith(prefix)) ids.add(node.id);
-    if (this.#genesis.id.startsWith(prefix)) ids.add(this.#genesis.id);
-    return [...ids];
-  }
-
-  #findBlockById(id: string): BlockView | undefined {
-    const { ledger } = this.#replica;
-    const node = ledger.get(id);
-    if (node !== undefined && node.height > ledger.irreversible.height) return this.#toBlockView(node);
-    if (id === this.#genesis.id) return this.#findBlockByHeight(0);
-    const height = node?.height ?? this.chain.readBlockById(id)?.height ?? this.archive.findHeight(id);
-    const view = height === undefined ? undefined : this.#findBlockByHeight(height);
-    // Compare the id, because the ledger and the disk retain the blocks of an abandoned branch for a while.
-    return view?.block.id === id ? view : undefined;
-  }
-
-  #findBlockByHeight(height: number): BlockView | undefined {
-    const { ledger } = this.#replica;
-    if (height > ledger.head.height) return undefined;
-    if (height >= ledger.oldest.height) {
-      const node = findAncestorAt(ledger.head, height);
-      return node && this.#toBlockView(node);
-    }
-    if (height === 0) return this.#buildBlockView(this.#genesis, "irreversible", undefined);
-    const unflushed = ledger.unflushed.at(height);
-    if (unflushed !== undefined) return this.#toBlockView(unflushed);
-    const stored = this.readBlock(height);
-    return stored && this.#buildBlockView(stored, "irreversible", undefined);
-  }
-
-  #toBlockView(node: BlockNode): BlockView {
-    const status = node.height <= this.#replica.ledger.irreversible.height ? "irreversible" : "pending";
-    return this.#buildBlockView(node.block, status, node.execution?.receipts);
-  }
-
-  #buildBlockView(block: Block, status: BlockView["status"], receipts: ByteList | undefined): BlockView {
-    const { height } = block.header;
-    const isEmpty = block.transactions.count === 0;
-    const list = receipts ?? (status === "irreversible" && !isEmpty ? this.#readStoredReceipts(height) : undefined);
-    const certificate = status === "irreversible" ? this.#findCertificate(height) : undefined;
-    const engine = getEngineAt(this.#engines(), height);
-    return { block, status, engine, receipts: isEmpty ? [] : list && listElements(list), certificate };
-  }
-
-  #findCertificate(height: number): Uint8Array | undefined {
-    if (height <= this.#replica.ledger.oldest.height) return this.readCertificate(height);
-    const { newestCertificate } = this.#replica;
-    return newestCertificate !== undefined && newestCertificate.height >= height ? newestCertificate.bytes : undefined;
-  }
-
-  /**
-   * Reads the receipts of an irreversible block. The last result is cached, because clients often ask for many
-   * transactions of one block.
-   */
-  #readStoredReceipts(height: number): ByteList | undefined {
-    if (this.#lastReceipts?.height === height) return this.#lastReceipts.list;
-    const bytes = this.readReceipts(height);
-    const list = bytes && decodeReceipts(bytes);
-    this.#lastReceipts = list && { height, list };
-    return list;
+    const view = this.blockAt(place.height);
+    const isThere = view !== undefined && getTransactionId(view.block, place.index) === toHex(id);
+    return isThere ? this.toTransactionState(view, place.index) : undefined;
   }
 }
