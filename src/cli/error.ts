@@ -3,7 +3,6 @@ import type { Result } from "../../base/result.ts";
 import { LinkError } from "../../net/link/error.ts";
 import { ClientError } from "../client/errors.ts";
 import type { DirectoryError } from "../directory/nodeDirectory.ts";
-import { SourceError } from "../inspect/source/error.ts";
 import { Failure } from "../system/failure.ts";
 import { describeWriteError } from "../system/systemError.ts";
 
@@ -46,7 +45,6 @@ export function toCliError(error: unknown): CliError | undefined {
 
 function findExitStatus(error: Error): ExitStatus | undefined {
   if (error instanceof Failure) return STATUS_BY_KIND[error.kind];
-  if (error instanceof SourceError) return error.reason === "noProgress" ? EXIT.unreachable : EXIT.no;
   return error instanceof LinkError ? EXIT.unreachable : STATUS_BY_NAME.get(error.name);
 }
 

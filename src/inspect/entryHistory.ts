@@ -2,61 +2,124 @@
  * Traces the history of one state entry by re-executing the chain from its genesis, because nodes do not store which
  * entries a transaction changed.
  */
-import { equalBytes } from "../../base/bytes.ts";
-import type { Block } from "../../chain/block/block.ts";
-import type { Application } from "../../chain/execution/application.ts";
-import type { Genesis } from "../../chain/genesis.ts";
+import { equalBytes, toBinaryString } from "../../base/bytes.ts";
 import { FaultFound, formatFault } from "./verificationReport.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { withReplayStartState } from "./replay/replayStartState.ts";
 import { type ChainReplay, replay } from "./replay/replay.ts";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { getElement } from "../../chain/block/byteList.ts";
+import type { JsonForm } from "../../chain/execution/application.ts";
+import { readApproversAndDecliners } from "../application/approvalRequestSteps.ts";
+import { parseAuthorName, toAuthorNameKey } from "../application/authorNames.ts";
+import { toDisplayValue } from "../application/displayJson.ts";
+import { EntryVersions } from "../application/history/entryVersions.ts";
+import { VERSION_KEY, readStateNumber } from "../application/indexes.ts";
+import { type Key, encodeKey } from "../application/key.ts";
+import type { KeyRange } from "../client/light/verifiedStateReads.ts";
+import { toGenesis } from "../directory/genesisFile.ts";
+import { FIRST_STATE_FILE, getGenesisStatePath } from "../directory/genesisStateFile.ts";
+import { toTransactionContentJson } from "../http/json/blockJson.ts";
+import { loadChainCode } from "./source/chainCode.ts";
+import { type ChainSource, loadGenesis } from "./source/chainSource.ts";
+import { explainMissingHistory } from "./source/missingHistoryMessages.ts";
+import { LIST_LENGTH_MAX, type SearchRange } from "./source/search.ts";
+import { getTransactionId } from "../node/reads/chainReads.ts";
+import { getTransactionJsonFormat } from "../runtime/loading/applicationByName.ts";
+import { Failure } from "../system/failure.ts";
 
-export interface EntryChange {
-  readonly block: Block;
-  /** Index of the transaction in the block; undefined if the genesis or an application migration made the change. */
-  readonly index: number | undefined;
-  /** The new value; undefined: the entry was deleted. */
-  readonly value: Uint8Array | undefined;
-  /** Reads the state after the change. Valid only during the callback that reports the change. */
-  readonly read: (key: string) => Uint8Array | undefined;
+export interface CollectionEntry {
+  readonly collection: string;
+  readonly key: Key;
+  readonly range: KeyRange;
 }
 
-interface ReplayableChain {
-  readonly genesis: Genesis;
-  readonly application: Application;
-  /** File with the initial state, if the genesis references one. */
-  readonly firstState: string;
-  /** Blocks from height 1 on. */
-  readonly blocks: AsyncIterable<Block>;
-}
+type EntryChange = ReturnType<typeof toChangeJson>;
 
 /**
- * Reports each change of an entry, oldest first. Rejects with a StorageError.
- * @param key the entry's state key, as a binary string
- * @returns an error if the results of re-execution differ from those recorded in the blocks
+ * Finds an entry's newest changes. If the chain cannot be executed here, it returns the reason and a remedy.
+ * @param paths the application and the genesis file that the user has named
  */
-export async function traceEntryChanges(
-  { blocks, ...chain }: ReplayableChain,
-  key: string,
-  changed: (change: EntryChange) => void,
-): Promise<Result<undefined, string>> {
+export async function findEntryChanges(
+  source: ChainSource,
+  entry: CollectionEntry,
+  { from = 0, to, limit }: SearchRange,
+  paths: { readonly application?: string; readonly genesis?: string },
+  onBlock: (height: number) => void,
+): Promise<Result<{ readonly changes: readonly EntryChange[]; readonly more: boolean }, string>> {
+  const lacking = await explainMissingHistory(source, 1, await source.getFirstHeight());
+  if (lacking !== undefined) return err(lacking);
+  const genesis = await loadGenesis(source);
+  const code = await loadChainCode(source, genesis, paths.application);
+  if (!code.ok)
+    return err("the application's code is needed: name it with --application, or inspect a node's directory");
+  const beside = paths.genesis === undefined ? "" : getGenesisStatePath(paths.genesis);
+  const firstState = source.directory ? join(source.directory.dir, FIRST_STATE_FILE) : beside;
+  if (genesis.firstState !== undefined && !existsSync(firstState))
+    return err(
+      `the initial state is needed: inspect a directory that has ${FIRST_STATE_FILE}, or name its genesis with --genesis`,
+    );
+  const blocks = async function* () {
+    for await (const { read } of to === 0 ? [] : source.exportBlocks(1, to)) {
+      const { block } = read();
+      onBlock(block.header.height);
+      await code.value.fetchCodeForBlock?.(block);
+      yield { block, certificate: undefined };
+    }
+  };
+  const key = toBinaryString(entry.range.start);
+  const changes: EntryChange[] = [];
+  let [length, more] = [0, false];
   let last: Uint8Array | undefined;
-  const onTransaction = ({ verifier, execution }: ChainReplay, index?: number): void => {
-    const value = execution?.read(key);
+  const onTransaction = (run: ChainReplay, index?: number): void => {
+    const value = run.execution?.read(key);
     if (value === undefined || last === undefined ? value === last : equalBytes(value, last)) return;
     last = value;
-    changed({ block: verifier.block, index, value, read: (other) => execution?.read(other) });
+    if (run.verifier.block.header.height < from) return;
+    const shown = toChangeJson(run, index, getTransactionJsonFormat(genesis.application.name), entry);
+    changes.push(shown);
+    length += JSON.stringify(shown).length;
+    while (changes.length > limit || (length > LIST_LENGTH_MAX && changes[0]?.height !== shown.height)) {
+      length -= JSON.stringify(changes.shift()).length;
+      more = true;
+    }
   };
-  const read = async function* () {
-    for await (const block of blocks) yield { block, certificate: undefined };
-  };
-  try {
-    await withReplayStartState(chain, (base) =>
-      replay(base, read, { ignoresSignatures: true, onStart: onTransaction, onTransaction }),
-    );
-    return ok(undefined);
-  } catch (error) {
+  await withReplayStartState({ genesis: toGenesis(genesis), application: code.value.application, firstState }, (base) =>
+    replay(base, blocks, { ignoresSignatures: true, onStart: onTransaction, onTransaction }),
+  ).catch((error: unknown) => {
     if (!(error instanceof FaultFound)) throw error;
-    return err(formatFault(error.fault));
-  }
+    const why = formatFault(error.fault);
+    throw new Failure("refused", `the chain cannot be executed again with this application: ${why}`);
+  });
+  return ok({ changes: changes.reverse(), more });
+}
+
+/** @param index index of the transaction; undefined if the genesis or a migration made the change */
+function toChangeJson(run: ChainReplay, index: number | undefined, form: JsonForm, entry: CollectionEntry) {
+  const read = (key: string): Uint8Array | undefined => run.execution?.read(key);
+  const [{ block }, value] = [run.verifier, read(toBinaryString(entry.range.start))];
+  const { height, time } = block.header;
+  const made = index !== undefined && {
+    id: getTransactionId(block, index),
+    index,
+    transaction: toTransactionContentJson(getElement(block.transactions, index), form) as { readonly author?: string },
+  };
+  const by: Partial<Exclude<typeof made, false>> = made || {};
+  const author = by.transaction?.author;
+  const authorName = author === undefined ? undefined : parseAuthorName(read(toAuthorNameKey(author)));
+  const state = { get: read, range: () => [] };
+  const applicationVersion = readStateNumber(state, VERSION_KEY);
+  const [version] = new EntryVersions(state, entry.collection, encodeKey(entry.key)).newestFirst({ limit: 1 });
+  return {
+    height,
+    time,
+    blockId: block.id,
+    ...by,
+    ...(authorName !== undefined && { authorName }),
+    ...(version?.transaction === by.id && readApproversAndDecliners(version)),
+    ...(applicationVersion > 1 && { applicationVersion }),
+    deleted: value === undefined,
+    value: value && toDisplayValue(value),
+  };
 }

@@ -5,7 +5,6 @@ import { FileDamaged } from "../../src/backup/backupFolder.ts";
 import { toCliError } from "../../src/cli/error.ts";
 import { CairnClient, ClientError } from "../../src/client/index.ts";
 import { AuditError } from "../../src/inspect/replay/resumableAudit.ts";
-import { SourceError } from "../../src/inspect/source/error.ts";
 import { SnapshotError } from "../../src/snapshot/snapshotFile.ts";
 import { StorageError } from "../../src/storage/types.ts";
 import { Failure } from "../../src/system/failure.ts";
@@ -15,9 +14,9 @@ test.each([
   [new AuditError("why"), 1],
   [new FileDamaged("why"), 1],
   [new SnapshotError("why"), 1],
-  [new SourceError("notKept", "why"), 1],
+  [new Failure("refused", "why"), 1],
   [new Failure("invalid", "why"), 2],
-  [new SourceError("noProgress", "why"), 3],
+  [new Failure("unavailable", "why"), 3],
   [new LinkError("LISTEN_FAILED", "why"), 3],
   [new RestoreError("REPLAY_DIFFERS", 1, "why"), 3],
   [new StorageError("LOCKED", "lock", "why"), 3],

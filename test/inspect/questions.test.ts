@@ -255,7 +255,7 @@ test("The history of an entry has its changes, and not those of the same key in 
         await node.client.preparePayload(utf8(JSON.stringify({ set: { to, entries: [["ann", value]] } }))),
       );
     const out = join(dir, "history.json");
-    const source = { ...(await openChainSource(node.url)), directory: { dir, application: SHOP } };
+    const source = { ...openChainSource(node.url), directory: { dir, application: SHOP } };
     expect(await inspectHistory(source, "ann", { collection: "debts", json: true, out })).toBe(0);
     expect(JSON.parse(readFileSync(out, "utf8"))).toMatchObject({
       complete: true,

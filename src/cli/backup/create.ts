@@ -23,6 +23,7 @@ import { formatPercentDone, withProgress } from "./progressLine.ts";
 import { openHttpBackupSource } from "./httpBackupSource.ts";
 import { formatRanges } from "../../../chain/history/heightRanges.ts";
 import type { Flags } from "./commands.ts";
+import { requireSameChain } from "../../inspect/source/chainSource.ts";
 
 export async function backupCreateCommand(where: string, folder: string, flags: Flags["create"]): Promise<ExitStatus> {
   let source: BackupSource | undefined;
@@ -160,13 +161,8 @@ function toBackupFailure(error: unknown, where: string, folder: string): unknown
  */
 function withTrustedGenesis(source: BackupSource, file: string | undefined): BackupSource {
   if (file === undefined) return source;
-  const { chainId } = orThrow(readGenesisFile(file));
-  if (chainId === source.genesis.chainId)
-    return { ...source, firstState: source.firstState ?? getGenesisStatePath(file) };
-  throw new CliError(
-    EXIT.no,
-    `${source.name} belongs to chain ${source.genesis.chainId}, but ${file} is the genesis of ${chainId}`,
-  );
+  requireSameChain(source.genesis, orThrow(readGenesisFile(file)), file, source.name);
+  return { ...source, firstState: source.firstState ?? getGenesisStatePath(file) };
 }
 
 function formatProgress({ step, done, total }: BackupProgress, seconds: number): string {

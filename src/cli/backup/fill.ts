@@ -7,7 +7,8 @@ import { formatCheckLines, listCheckIfRangeNonEmpty } from "../../inspect/verifi
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import { withProgress } from "./progressLine.ts";
-import { openTrustedBackup, withBackupErrors } from "./restore.ts";
+import { openTrustedBackup } from "../../backup/replayBackup.ts";
+import { withBackupErrors } from "./restore.ts";
 import { join } from "node:path";
 import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import type { Flags } from "./commands.ts";

@@ -1,56 +1,25 @@
 /** `cairn backup verify`, `cairn backup restore` and `cairn import`. All three check blocks in the same way. */
 import { existsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join, resolve } from "node:path";
-import {
-  type Backup,
-  BackupError,
-  BACKUP_FORMAT,
-  getLastManifestEntry,
-  FileDamaged,
-  listBackupGaps,
-  listBlockRanges,
-  namesReplacedFile,
-  openBackup,
-} from "../../backup/backupFolder.ts";
-import { writeAuditedParts } from "../../backup/auditedParts.ts";
-import { listLackingCode } from "../../backup/checkCode.ts";
-import {
-  checkDocuments,
-  type CheckedDocuments,
-  describeAbsentDocuments,
-  listBackupOrganisations,
-} from "../../backup/checkDocuments.ts";
-import { readDocumentState } from "../../application/documents/documentState.ts";
-import type { ChainReplay } from "../../inspect/replay/replay.ts";
+import { join } from "node:path";
+import { type Backup, BackupError, getLastManifestEntry, listBlockRanges } from "../../backup/backupFolder.ts";
+import { listBackupOrganisations } from "../../backup/checkDocuments.ts";
 import { disableImageCache } from "../../runtime/isolation/loadMachine.ts";
-import { copyIsolatedCode, restoreHistory } from "../../backup/backfillNode.ts";
-import { type ReplayPlan, planRestore, planVerification, type ReplayStage } from "../../backup/replayPlan.ts";
-import { RECHECK_FILE, requestFullScrub } from "../../backup/scrubFiles.ts";
-import { AuditError, readAuditedHeight } from "../../inspect/replay/resumableAudit.ts";
-import { formatRanges, type HeightRange } from "../../../chain/history/heightRanges.ts";
-import { rebuildManifest } from "../../backup/rebuildManifest.ts";
-import { type ReplayableLog, type ReplayResult, replayLog } from "../../backup/replayLog.ts";
+import { AuditError } from "../../inspect/replay/resumableAudit.ts";
+import { formatRanges } from "../../../chain/history/heightRanges.ts";
+import type { ReplayableLog } from "../../backup/replayLog.ts";
 import { writeCode } from "../../directory/codeFiles.ts";
 import { isNodeDirectory } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE, getGenesisStatePath } from "../../directory/genesisStateFile.ts";
-import { readGenesisFile, toGenesis } from "../../directory/genesisFile.ts";
+import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { createRestoredNodeDirectory } from "../../directory/restoredNode.ts";
-import { ExportError, type LoadedBlock, readExport } from "../../inspect/exportChain.ts";
-import {
-  formatCheckLines,
-  type VerifiedCounts,
-  type Fault,
-  FaultFound,
-  formatFault,
-  listCheckIfRangeNonEmpty,
-} from "../../inspect/verificationReport.ts";
+import { ExportError, readExport } from "../../inspect/exportChain.ts";
+import { formatCheckLines, type VerifiedCounts } from "../../inspect/verificationReport.ts";
 import { listMissingCode, listReferencedCodeHashes } from "../../snapshot/snapshotCode.ts";
 import { StorageError } from "../../storage/types.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
-import { describeReadError, getErrorMessage } from "../../system/systemError.ts";
-import { CliError, EXIT, type ExitStatus, orThrow, isSystemError, throwWriteError } from "../error.ts";
+import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
 import { getInputName, parseIntegerFlag } from "../input.ts";
 import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
 import { resolveApplicationChoice } from "../setup/project.ts";
@@ -61,59 +30,27 @@ import { formatPercentDone, withProgress } from "./progressLine.ts";
 // oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExport` decodes one that is text.
 import { readChunks } from "../../system/textFile.ts";
 import type { Flags } from "./commands.ts";
-
-/** Number of times that a command begins with a backup whose files are replaced while it reads them. */
-const ATTEMPTS_MAX = 5;
-/** Number of damaged files that a message names. */
-const NAMED_FILES_MAX = 20;
-
-/** A backup or export opened for replay. `getProgress` returns a total of 0 if the total is unknown. */
-interface OpenLog extends ReplayableLog, ReplayCode {
-  readonly blocks: ReplayStage["blocks"];
-  /** Height at which the replay stops; undefined to replay all blocks. */
-  readonly to: number | undefined;
-  /** The organisations whose private documents a backup has. */
-  readonly organisations?: readonly string[];
-  readonly getProgress: (counts: VerifiedCounts) => readonly [done: number, total: number];
-}
-
-type BackupLog = Omit<OpenLog, "blocks">;
-
-interface RestoreOutcome extends ReplayResult {
-  readonly documents?: CheckedDocuments | undefined;
-  readonly gaps?: readonly HeightRange[];
-  /** Paths of the damaged or missing code files that blocks of the backup need. */
-  readonly damagedCode?: readonly string[];
-  /** Descriptions of the code and documents that the backup lacks without being damaged. */
-  readonly lacks?: readonly string[];
-  /** The range of old blocks that the restored node imports and verifies after it starts. */
-  readonly backfill?: HeightRange;
-  /** Error messages for the parts of the backup's history that could not be restored. */
-  readonly faults?: readonly string[];
-}
+import {
+  type BackupLog,
+  Damaged,
+  type OpenLog,
+  type ReplayOutput,
+  type ReplayProgress,
+  type RestoreOutcome,
+  describeDamagedFiles,
+  prepareRestore,
+  readBackup,
+  replayUntilDamage,
+  restoreBackup,
+  verifyBackup,
+} from "../../backup/replayBackup.ts";
 
 export function backupVerifyCommand(folder: string, flags: Flags["verify"]): Promise<ExitStatus> {
   disableImageCache();
-  const { audit } = flags;
   const temporary = `${tmpdir()} (TMPDIR), where verification needs about as much space as state.db,`;
   return withBackup(folder, temporary, flags, async (backup, log) => {
-    const place =
-      audit === undefined ? undefined : { folder: audit, height: readAuditedHeight(audit, toGenesis(log.genesis)) };
-    const plan = await planVerification(backup, log, place);
-    throwIfReplaced(backup, plan.damages);
-    const replayed = await replayBackup(backup, log, plan, flags, undefined);
-    const { documents, damagedCode = [] } = replayed;
-    const faults = [
-      ...plan.damages.map(getErrorMessage),
-      ...describeDamagedFiles([...damagedCode, ...(documents?.damaged ?? [])]),
-    ];
-    if (faults.length > 0) throw new Damaged(faults.join("\n"), 0);
-    if (audit !== undefined)
-      writeAuditedParts(
-        audit,
-        backup.manifest.parts.filter(({ height }) => height <= replayed.blocks),
-      );
-    return printReplayReport({ ...log, ...plan.last }, replayed, flags, formatVerdict(backup, replayed, place?.height));
+    const { base, replayed, audited } = await verifyBackup(backup, log, flags.audit);
+    return printReplayReport({ ...log, base }, replayed, flags, formatVerdict(backup, replayed, audited));
   });
 }
 
@@ -134,140 +71,31 @@ function formatVerdict({ manifest }: Backup, outcome: RestoreOutcome, audited: n
   return gaps.length + lacks.length === 0 ? colourize("green", line) : line;
 }
 
-/**
- * Replays a backup, and checks the code and the documents that its last state names. A verification and a restore
- * differ only in their plan, and in `dir`, which receives the results.
- */
-async function replayBackup(
-  backup: Backup,
-  log: BackupLog,
-  plan: ReplayPlan,
-  flags: Flags["verify"],
-  dir: string | undefined,
-): Promise<RestoreOutcome> {
-  let contents: Pick<RestoreOutcome, "documents" | "damagedCode" | "lacks"> = {};
-  const onEnd = async ({ verifier, execution }: ChainReplay): Promise<void> => {
-    if (execution === undefined) return; // The plan has no state, and reports that as damage.
-    const state = readDocumentState(execution.state);
-    const code = listLackingCode(
-      backup,
-      verifier.producerSets,
-      flags.application === undefined ? undefined : log.application,
-    );
-    contents = {
-      documents: await withProgress((show) =>
-        checkDocuments(backup, state, dir, (count) => show(() => `checking documents: ${count} files`)),
-      ),
-      damagedCode: code.flatMap(({ path, isNeeded }) => (isNeeded ? path : [])),
-      lacks: [
-        ...code.flatMap(({ path, isNeeded }) => (isNeeded ? [] : `the application code ${path}`)),
-        ...describeAbsentDocuments(backup, execution.state, verifier.block.header.time),
-      ],
-    };
-  };
-  const replayed = await executeReplayPlan({ ...log, onEnd }, plan, dir);
-  throwIfReplaced(backup, contents.documents?.damaged ?? []);
-  const gaps = listBackupGaps(backup.manifest).filter(({ to }) => to < (log.to ?? Infinity));
-  return { ...replayed, ...contents, gaps };
-}
-
-/** Ends an attempt whose faults come from an update of the backup, so that {@link withBackup} begins again. */
-function throwIfReplaced(backup: Backup, faults: readonly (string | Error)[]): void {
-  const message = faults.join("\n");
-  if (faults.length > 0 && namesReplacedFile(backup, message)) throw new BackupError(message);
-}
-
 export function backupRestoreCommand(folder: string, dir: string, flags: Flags["restore"]): Promise<ExitStatus> {
   return withBackup(folder, dir, flags, async (backup, log) => {
-    const plan = await planRestore(backup, log, flags.execute === true);
-    throwIfReplaced(backup, plan.damages);
-    for (const { message } of plan.damages) printError(`warning: ${message}\nThe restore does without that snapshot`);
-    if (plan.damages.length > 0) requestFullScrub(folder);
-    return restore({ ...log, ...plan.last }, dir, flags, async (unfinished) => {
-      const replayed = await replayBackup(backup, log, plan, flags, unfinished);
-      if (replayed.documents?.damaged.length || replayed.damagedCode?.length) requestFullScrub(folder);
-      copyIsolatedCode(backup, unfinished);
-      const height = plan.last.base?.height;
-      if (height === undefined || backup.manifest.format !== BACKUP_FORMAT) return replayed;
-      const { faults, isCopied, firstHeight } = await restoreHistory(backup, unfinished, height);
-      throwIfReplaced(backup, faults);
-      if (faults.length > 0) requestFullScrub(folder);
-      const checks = [...listCheckIfRangeNonEmpty("hashes", firstHeight, height), ...replayed.checks];
-      const from = listBlockRanges(backup.manifest).findLast((range) => range.from <= height)?.from ?? 1;
-      return {
-        ...replayed,
-        checks,
-        ...(faults.length > 0 && { faults }),
-        ...(!isCopied && { backfill: { from, to: height } }),
-      };
-    });
+    const plan = await prepareRestore(backup, log, flags.execute === true);
+    return restore({ ...log, ...plan.last }, dir, flags, (unfinished) => restoreBackup(backup, log, plan, unfinished));
   });
 }
 
 export function importCommand(file: string, dir: string, flags: Flags["importBlocks"]): Promise<ExitStatus> {
   return withBackupErrors(dir, flags, () => {
     const log = openExportLog(file, flags);
-    return restore(log, dir, flags, (unfinished) => replay(log, unfinished));
+    return restore(log, dir, flags, (unfinished) => replayUntilDamage(log, unfinished));
   });
 }
 
-/**
- * Runs a command on a backup. If the command finds damage, flags the backup so that the next `backup create` repairs
- * it. If that command replaces a file meanwhile, this one begins again.
- */
 function withBackup(
   folder: string,
   written: string,
   flags: Flags["verify"],
-  use: (backup: Backup, log: BackupLog) => Promise<ExitStatus>,
+  use: (backup: Backup, log: BackupLog & ReplayCode) => Promise<ExitStatus>,
 ): Promise<ExitStatus> {
-  const attempt = async (count: number): Promise<ExitStatus> => {
-    const backup = await openTrustedBackup(folder, flags.genesis);
-    try {
-      return await use(backup, openBackupLog(backup, flags));
-    } catch (error) {
-      if (namesReplacedFile(backup, getErrorMessage(error))) {
-        const what = `${folder} was updated while this command read it`;
-        if (count === ATTEMPTS_MAX)
-          throw new CliError(EXIT.unreachable, `${what}, ${count} times; pause cairn backup create, or use a copy`);
-        printError(`${what}, so the command begins again`);
-        return attempt(count + 1);
-      }
-      const isDamage = error instanceof Damaged || error instanceof FileDamaged;
-      if (isDamage && !requestFullScrub(folder))
-        printError(
-          `${folder} is read-only here. So that cairn backup create finds the damage at once, create the file ${RECHECK_FILE} in it`,
-        );
-      const isOfBackup =
-        error instanceof Error && "path" in error && dirname(resolve(String(error.path))) === resolve(folder);
-      throw isOfBackup ? toReadError(folder, error) : error;
-    }
-  };
-  return withBackupErrors(written, flags, () => attempt(1));
+  const run = (backup: Backup) => use(backup, openBackupLog(backup, flags));
+  return withBackupErrors(written, flags, () => readBackup(folder, flags.genesis, printError, run));
 }
 
-/**
- * Opens a backup, rebuilding its manifest in memory if necessary.
- * @param trusted path of the genesis file that the backup must match
- */
-export async function openTrustedBackup(folder: string, trusted: string | undefined): Promise<Backup> {
-  let backup: Backup;
-  try {
-    backup = (await rebuildManifest(folder)) ?? openBackup(folder);
-  } catch (error) {
-    throw toReadError(folder, error);
-  }
-  const { genesis } = backup;
-  const given = trusted === undefined ? genesis : orThrow(readGenesisFile(trusted));
-  const { chainId } = given;
-  // The chain's id does not cover all of the file, so the trusted file replaces that of the backup.
-  if (chainId === genesis.chainId) return { ...backup, genesis: given };
-  throw new BackupError(
-    `${folder} is a backup of chain ${genesis.chainId}, but ${trusted} is the genesis of ${chainId}`,
-  );
-}
-
-function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog {
+function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog & ReplayCode {
   const { folder, genesis, manifest } = backup;
   const to = flags.to === undefined ? undefined : parseIntegerFlag("--to", flags.to, 1);
   const height = to ?? getLastManifestEntry(manifest)?.height ?? 0;
@@ -286,12 +114,13 @@ function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog {
     })),
     trusted: parseTrustedBlock(flags),
     mayBeSpoiled: true,
+    isApplicationGiven: flags.application !== undefined,
     organisations: listBackupOrganisations(backup),
-    getProgress: ({ blocks }) => [blocks, height],
+    ...createOutput(({ blocks }) => [blocks, height]),
   };
 }
 
-function openExportLog(file: string, flags: Flags["importBlocks"]): OpenLog {
+function openExportLog(file: string, flags: Flags["importBlocks"]): OpenLog & ReplayCode {
   const name = getInputName(file);
   const genesis = orThrow(readGenesisFile(flags.genesis));
   let [done, total] = [0, 0];
@@ -312,7 +141,7 @@ function openExportLog(file: string, flags: Flags["importBlocks"]): OpenLog {
     to: flags.to === undefined ? undefined : parseIntegerFlag("--to", flags.to, 1),
     evidence: [],
     trusted: parseTrustedBlock(flags),
-    getProgress: () => [done, total],
+    ...createOutput(() => [done, total]),
   };
 }
 
@@ -323,118 +152,22 @@ function parseTrustedBlock({ trust }: Flags["verify"]): ReplayableLog["trusted"]
   throw new CliError(EXIT.usage, `--trust ${trust}: must be HEIGHT:ID, with an id of 64 hex digits`);
 }
 
-async function* withReadErrors<T>(name: string, source: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
-  try {
-    yield* source;
-  } catch (error) {
-    throw toReadError(name, error);
-  }
-}
-
-function toReadError(name: string, error: unknown): unknown {
-  if (error instanceof ExportError) return new BackupError(`${name} is not a complete export: ${error.message}`);
-  if (!isSystemError(error)) return error;
-  return new CliError(EXIT.unreachable, describeReadError("path" in error ? String(error.path) : name, error));
-}
-
-/** Replays each range of consecutive blocks in a backup. Only the last range is stored in `dir`. */
-async function executeReplayPlan(log: BackupLog, plan: ReplayPlan, dir: string | undefined): Promise<ReplayResult> {
-  const results: ReplayResult[] = [];
-  for (const stage of plan.earlier) {
-    const result = await replay({ ...log, ...stage, to: undefined, evidence: [], onEnd: undefined }, undefined);
-    if (result.irreversibleHeight < result.blocks)
-      printError(
-        `warning: no certificate here covers blocks ${result.irreversibleHeight + 1} to ${result.blocks}, before a gap`,
-      );
-    results.push(result);
-  }
-  const last = await replay({ ...log, ...plan.last }, dir);
-  results.push(last);
-  const sum = (count: (result: ReplayResult) => number): number =>
-    results.reduce((total, each) => total + count(each), 0);
-  const checks = new Map(
-    [...results, plan].flatMap((each) => each.checks).map((check) => [`${check.kind} ${check.from}`, check]),
-  );
-  const spoiled = results.find((each) => each.spoiled)?.spoiled;
-  return {
-    ...last,
-    transactions: sum((each) => each.transactions),
-    signatures: sum((each) => each.signatures),
-    certificates: sum((each) => each.certificates),
-    checks: [...checks.values()].sort((a, b) => a.from - b.from),
-    ...(spoiled && { spoiled: { ...spoiled, blocks: sum((each) => each.spoiled?.blocks ?? 0) } }),
-  };
-}
-
-async function replay(log: OpenLog, dir: string | undefined): Promise<ReplayResult> {
-  if ((log.base ?? log.start) === undefined && log.genesis.firstState !== undefined && !existsSync(log.firstState))
-    throw new BackupError(`${log.firstState} is missing: this chain began with that state`);
-  const formatProgress = (counts: VerifiedCounts, seconds: number): string => {
-    const [done, total] = log.getProgress(counts);
+/** Shows warnings and progress on the terminal. `getShare` returns a total of 0 if that is unknown. */
+function createOutput(getShare: (counts: VerifiedCounts) => readonly [done: number, total: number]): ReplayOutput {
+  const format = (counts: ReplayProgress, seconds: number): string => {
+    if ("files" in counts) return `checking documents: ${counts.files} files`;
+    const [done, total] = getShare(counts);
     const share = total === 0 ? "" : `: ${formatPercentDone(done, total, seconds)}`;
     return `checking block ${counts.blocks}, ${counts.transactions} transactions${share}`;
   };
-  // Defer a read error until the preceding blocks are verified, so that the message can report the last good block.
-  let damage: BackupError | undefined;
-  const blocks = async function* (from: number): AsyncGenerator<LoadedBlock, void, undefined> {
-    try {
-      if (log.to !== undefined && log.to < from) return;
-      for await (const read of withReadErrors(log.name, log.blocks(from))) {
-        yield read;
-        if (read.block.header.height === log.to) return;
-      }
-    } catch (error) {
-      if (!(error instanceof BackupError)) throw error;
-      damage = error;
-    }
+  return {
+    warn: printError,
+    withProgress: (work) => withProgress((show) => work((counts) => show((seconds) => format(counts, seconds)))),
   };
-  const shortened = {
-    ...log,
-    blocks,
-    onEnd: async (run: ChainReplay) => (damage === undefined ? log.onEnd?.(run) : undefined),
-    // After a read error, do not require the block that the snapshot proves irreversible: it may be beyond the last
-    // readable block.
-    get proven() {
-      return damage === undefined ? log.proven : undefined;
-    },
-    // Skip the evidence of misbehaviour if the replay ends early, because it may concern producers that joined later.
-    get evidence() {
-      return (log.to ?? damage) === undefined ? log.evidence : [];
-    },
-  };
-  const replayed = await withProgress((show) =>
-    replayLog(shortened, dir, (counts) => show((seconds) => formatProgress(counts, seconds))),
-  ).catch((error: unknown) => {
-    if (!(error instanceof FaultFound)) throw damage ?? error;
-    const { kind } = error.fault;
-    // If the block of `--trust` is missing, no block counts as verified.
-    const lastGood =
-      kind === "block id" || (kind === "chain row" && (damage === undefined || log.trusted !== undefined))
-        ? 0
-        : (error.lastGood ?? 0);
-    throw new Damaged(damage?.message ?? formatVerifyFailure(error), lastGood, error.fault);
-  });
-  if (damage !== undefined) throw new Damaged(damage.message, replayed.blocks);
-  if (replayed.blocks < (log.to ?? 0))
-    throw new BackupError(`--to ${log.to}: ${log.name} ends with block ${replayed.blocks}`);
-  return replayed;
-}
-
-/** The error for a backup or export that is valid up to a block, and invalid or unreadable after it. */
-class Damaged extends BackupError {
-  /** Extra fields for the error output of `--json`. */
-  readonly facts: object;
-
-  constructor(why: string, lastGood: number, fault?: Fault) {
-    super(
-      lastGood < 1 ? why : `${why}\nThe last good block is ${lastGood}; with --to ${lastGood} the command ends there`,
-    );
-    this.facts = { ...(lastGood > 0 && { lastGood }), ...(fault && { fault }) };
-  }
 }
 
 async function restore(
-  log: OpenLog,
+  log: OpenLog & ReplayCode,
   dir: string,
   flags: Flags["restore"],
   replayInto: (unfinished: string) => Promise<RestoreOutcome>,
@@ -487,7 +220,7 @@ async function restore(
 }
 
 function printReplayReport(
-  { genesis: { name, chainId }, base }: ReplayableLog,
+  { genesis: { name, chainId }, base }: BackupLog,
   replayed: RestoreOutcome,
   flags: Flags["verify"],
   end: string,
@@ -579,18 +312,4 @@ export async function withBackupErrors(
       throw new CliError(EXIT.unreachable, `another command is creating a node in ${written}`);
     return throwWriteError(written, error);
   }
-}
-
-function describeDamagedFiles(paths: readonly string[]): string[] {
-  const lines = paths
-    .slice(0, NAMED_FILES_MAX)
-    .map((file) => `${file} is damaged or missing; cairn backup create repairs it from a node that has it`);
-  return paths.length > lines.length ? [...lines, `${paths.length} files are damaged or missing in all`] : lines;
-}
-
-function formatVerifyFailure({ fault }: FaultFound): string {
-  const lines = `wrong: ${formatFault(fault)}`.split("\n").map(toPrintable);
-  if (fault.kind === "link" && fault.height === 1)
-    lines.push("the blocks belong to another chain, or to another application");
-  return lines.join("\n");
 }

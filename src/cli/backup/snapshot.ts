@@ -10,7 +10,7 @@ import type { ChosenApplication } from "../../directory/genesisApplication.ts";
 import { findFetchableGenesisCode, findCode, writeCode } from "../../directory/codeFiles.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
 import { findPackedFileNextTo, createFileCodeSource } from "../../directory/codeSources.ts";
-import { createHttpSource, type ChainSource } from "../../inspect/source/chainSource.ts";
+import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { exportIsolatedCode } from "./replayCode.ts";
 import { normalizeBaseUrl, findToken } from "../../client/request/nodePool.ts";
 import { type GenesisFile, parseGenesis, readGenesisFile, isPrivateGenesis } from "../../directory/genesisFile.ts";
@@ -26,7 +26,7 @@ import { toStorageError } from "../../storage/errors.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { getErrorMessage, getSystemErrorCode, describeReadError } from "../../system/systemError.ts";
 import { streamToNewFile } from "../../system/streamedFile.ts";
-import { isUrlArgument } from "../inspect/openChainSource.ts";
+import { isUrlArgument, openChainSource } from "../inspect/openChainSource.ts";
 import { withProgress } from "./progressLine.ts";
 import { type ClientFlags, createCliClient, resolveTokens } from "../client.ts";
 import { download } from "../download.ts";
@@ -45,7 +45,8 @@ export async function snapshotCreateCommand(where: string, flags: Flags["snapsho
   return withSnapshotErrors(where, async () => {
     if (isUrlArgument(where)) {
       const { bytes, newest } = await fetchSnapshot(where, flags);
-      return saveSnapshotFile(readSnapshot(bytes), createCodeFetcher(where, flags), flags, newest);
+      const source = openChainSource(where, flags);
+      return saveSnapshotFile(readSnapshot(bytes), (hash) => source.findPackedCode(hash), flags, newest);
     }
     replayJournalIfPossible(where);
     return saveSnapshotFile(
@@ -54,11 +55,6 @@ export async function snapshotCreateCommand(where: string, flags: Flags["snapsho
       flags,
     );
   });
-}
-
-function createCodeFetcher(url: string, { token }: SnapshotFlags): ChainSource["findPackedCode"] {
-  const source = createHttpSource(createCliClient({ url, token }));
-  return (hash) => source.findPackedCode(hash);
 }
 
 /** Returns the unvalidated genesis from a snapshot's first record. */
@@ -276,7 +272,9 @@ async function openSnapshot(from: string, flags: Flags["snapshotVerify"]) {
     createFileCodeSource({ findUnapprovedFile: received }),
   );
   const isolated = (hash: string) =>
-    store.fetch(hash, async () => (isUrlArgument(from) ? createCodeFetcher(from, flags)(hash) : undefined));
+    store.fetch(hash, async () =>
+      isUrlArgument(from) ? openChainSource(from, flags).findPackedCode(hash) : undefined,
+    );
   const firstCode = code === undefined ? undefined : await isolated(code);
   const laterCode = async (): Promise<Packed[]> => {
     const files: Packed[] = [];

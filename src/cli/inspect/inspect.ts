@@ -1,8 +1,7 @@
 /** The subcommands of `cairn inspect`. Each validates its arguments before it opens the node's URL or directory. */
-import { parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
-import type { ChainSource } from "../../inspect/source/chainSource.ts";
+import { type ChainSource, loadGenesis } from "../../inspect/source/chainSource.ts";
 import { normalizeHex } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { StaleResponseTracker } from "../staleNodes.ts";
 import { inspectBlock, inspectBlocks } from "./inspectBlocks.ts";
 import { inspectExport } from "./inspectExport.ts";
@@ -15,15 +14,19 @@ import { inspectHistory } from "./inspectState.ts";
 import { inspectSummary } from "./inspectSummary.ts";
 import { parseHexPrefix, inspectTransactions, inspectTx } from "./inspectTransactions.ts";
 import { inspectVerify } from "./inspectVerify.ts";
-import { openChainSource, explainDatabaseDamage } from "./openChainSource.ts";
+import { openChainSource, explainDatabaseDamage, type SourceOptions } from "./openChainSource.ts";
 import type { Flags } from "./commands.ts";
 
-export function summaryCommand(where: string, flags: InspectFlags): Promise<ExitStatus> {
-  return withChainSource(where, flags, (source) => inspectSummary(source, flags));
-}
+export const summaryCommand = toCommand(inspectSummary);
+export const blocksCommand = toCommand(inspectBlocks);
+export const transactionsCommand = toCommand(inspectTransactions);
+export const forksCommand = toCommand(inspectForks);
+export const certificatesCommand = toCommand(inspectCertificates);
+export const votesCommand = toCommand(inspectVotes);
+export const evidenceCommand = toCommand(inspectEvidence);
 
-export function blocksCommand(where: string, flags: RangeFlags): Promise<ExitStatus> {
-  return withChainSource(where, flags, (source) => inspectBlocks(source, flags));
+function toCommand<Given extends InspectFlags>(show: (source: ChainSource, flags: Given) => Promise<ExitStatus>) {
+  return (where: string, flags: Given) => withChainSource(where, flags, (source) => show(source, flags));
 }
 
 export function blockCommand(where: string, given: string, flags: InspectFlags): Promise<ExitStatus> {
@@ -36,10 +39,6 @@ export function txCommand(where: string, given: string, flags: InspectFlags): Pr
   return withChainSource(where, flags, (source) => inspectTx(source, digits, flags));
 }
 
-export function transactionsCommand(where: string, flags: Flags["transactions"]): Promise<ExitStatus> {
-  return withChainSource(where, flags, (source) => inspectTransactions(source, flags));
-}
-
 export function historyCommand(where: string, key: string, flags: RangeFlags & KeyFlags): Promise<ExitStatus> {
   return withChainSource(where, flags, (source) => inspectHistory(source, key, flags), flags.collection !== undefined);
 }
@@ -49,25 +48,9 @@ export function proofCommand(where: string, kind: ProofKind, given: string, flag
   return withChainSource(where, flags, (source) => inspectProof(source, kind, ref, flags));
 }
 
-export function forksCommand(where: string, flags: InspectFlags): Promise<ExitStatus> {
-  return withChainSource(where, flags, (source) => inspectForks(source, flags));
-}
-
 export function lostCommand(where: string, given: string | undefined, flags: InspectFlags): Promise<ExitStatus> {
   const digits = given === undefined ? undefined : parseHexPrefix(given, "a block's id");
   return withChainSource(where, flags, (source) => inspectLostBlocks(source, digits, flags));
-}
-
-export function certificatesCommand(where: string, flags: RangeFlags): Promise<ExitStatus> {
-  return withChainSource(where, flags, (source) => inspectCertificates(source, flags));
-}
-
-export function votesCommand(where: string, flags: InspectFlags): Promise<ExitStatus> {
-  return withChainSource(where, flags, (source) => inspectVotes(source, flags));
-}
-
-export function evidenceCommand(where: string, flags: InspectFlags): Promise<ExitStatus> {
-  return withChainSource(where, flags, (source) => inspectEvidence(source, flags));
 }
 
 export function exportCommand(where: string, flags: Flags["exportBlocks"]): Promise<ExitStatus> {
@@ -81,7 +64,7 @@ export function exportCommand(where: string, flags: Flags["exportBlocks"]): Prom
     stale?.requireNoCutOffResponses("the export");
     return status;
   };
-  return withChainSource(where, { ...flags, mode }, show, false, stale?.onStale);
+  return withChainSource(where, { ...flags, mode, onStale: stale?.onStale }, show);
 }
 
 export function verifyCommand(where: string, flags: Flags["verify"]): Promise<ExitStatus> {
@@ -109,32 +92,19 @@ const ARGUMENT_PARSERS: Readonly<Record<ProofKind, (given: string) => string>> =
  */
 async function withChainSource(
   where: string,
-  flags: InspectFlags & { readonly mode?: "salvage" | undefined },
+  flags: InspectFlags & SourceOptions,
   show: (source: ChainSource) => Promise<ExitStatus>,
   executes = false,
-  onStale?: StaleResponseTracker["onStale"],
 ): Promise<ExitStatus> {
   checkFlags(where, flags, executes);
   let source: ChainSource | undefined;
   try {
-    source = await openChainSource(where, flags, onStale);
-    if (flags.genesis !== undefined) await requireChainMatchesGenesis(source, flags.genesis);
+    source = openChainSource(where, flags);
+    if (flags.genesis !== undefined) await loadGenesis(source, flags.genesis);
     return await show(source);
   } catch (error) {
     throw explainDatabaseDamage(error, where);
   } finally {
     source?.close();
   }
-}
-
-/** Throws a CliError if the node's chain id differs from that of the genesis file. */
-async function requireChainMatchesGenesis(source: ChainSource, file: string): Promise<void> {
-  const { chainId } = orThrow(readGenesisFile(file));
-  const own = parseGenesis(await source.getGenesisJson());
-  if (!own.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${own.error.message}`);
-  if (own.value.chainId !== chainId)
-    throw new CliError(
-      EXIT.no,
-      `the node belongs to chain ${own.value.chainId}, but ${file} is the genesis of ${chainId}`,
-    );
 }

@@ -3,13 +3,22 @@ import { fromBase64Url } from "../../../base/base64url.ts";
 import type { BlockAnswer } from "../../api/blocks.ts";
 import type { SignersAnswer } from "../../api/history.ts";
 import { describeBlockSigners } from "../../http/history/producerHistory.ts";
-import { explainMissingBlocks, explainMissingReceipts } from "../../inspect/source/missingHistoryMessages.ts";
+import {
+  explainMissingBlocks,
+  explainMissingReceipts,
+  createNoSuchBlockError,
+} from "../../inspect/source/missingHistoryMessages.ts";
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { formatFields, formatTable } from "../terminal.ts";
-import { reportIncompleteOutput, createNoSuchBlockError } from "./missingBlockErrors.ts";
-import { type InspectFlags, type RangeFlags, resolveRangeFlags, outputResult } from "./inspectFlags.ts";
+import {
+  reportIncompleteOutput,
+  type InspectFlags,
+  type RangeFlags,
+  resolveRangeFlags,
+  outputResult,
+} from "./inspectFlags.ts";
 import { showLostBlock } from "./inspectLostBlocks.ts";
 import { createNameLookup } from "./producerNames.ts";
 import { summarizeOperations } from "./inspectTransactions.ts";
@@ -44,15 +53,8 @@ export async function inspectBlocks(source: ChainSource, flags: RangeFlags): Pro
   });
 }
 
-/** Finds a block by reference. Throws if an id prefix is ambiguous, or if the node has pruned the block. */
-export async function findBlock(source: ChainSource, ref: string): Promise<BlockAnswer | undefined> {
-  const block = await source.findBlock(ref);
-  if (block !== "ambiguous") return block;
-  throw new CliError(EXIT.no, `the ids of several blocks begin with ${ref}; give more digits`);
-}
-
 export async function inspectBlock(source: ChainSource, ref: string, flags: InspectFlags): Promise<ExitStatus> {
-  const block = await findBlock(source, ref);
+  const block = await source.findBlock(ref);
   if (block !== undefined) {
     const signers = describeBlockSigners(block.header, getCertificateBytes(block), await source.getProducerHistory());
     outputResult(flags, { ...block, ...signers }, () => formatBlock(block, signers));

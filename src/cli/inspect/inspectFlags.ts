@@ -75,3 +75,9 @@ export function outputResult<T>(
   printError(`wrote ${out}`);
   return EXIT.ok;
 }
+
+/** Prints why the preceding output is incomplete. @returns the exit status 1 */
+export function reportIncompleteOutput(missing: string): ExitStatus {
+  printError(`cairn: the answer is incomplete: ${missing}`);
+  return EXIT.no;
+}

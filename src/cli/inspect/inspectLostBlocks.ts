@@ -5,7 +5,7 @@
 import type { LostBlock } from "../../api/chain.ts";
 import type { LostBlockAnswer } from "../../api/history.ts";
 import { describeLostTransaction, describeWhyBlockLost } from "../../client/lostBlockText.ts";
-import type { ChainSource } from "../../inspect/source/chainSource.ts";
+import { type ChainSource, createAmbiguityError } from "../../inspect/source/chainSource.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { colourize, formatFields, formatTable } from "../terminal.ts";
@@ -46,8 +46,7 @@ export async function showLostBlock(
 ): Promise<ExitStatus | undefined> {
   const [found, other] = (await source.listLostBlocks()).filter(({ id }) => id.startsWith(digits));
   if (found === undefined) return undefined;
-  if (other !== undefined)
-    throw new CliError(EXIT.no, `the ids of several blocks begin with ${digits}; give more digits`);
+  if (other !== undefined) throw createAmbiguityError("blocks", digits);
   const block = await source.addLostBlockOutcomes(found);
   const nameOf = createNameLookup(await source.getProducerHistory());
   return outputResult(flags, { status: "lost", ...block }, () =>

@@ -4,12 +4,12 @@ import { checkSaved } from "../../client/light/savedProof.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { printError } from "../terminal.ts";
-import { createNoSuchBlockError } from "./missingBlockErrors.ts";
-import { findBlock } from "./inspectBlocks.ts";
+import { createNoSuchBlockError } from "../../inspect/source/missingHistoryMessages.ts";
 import { type KeyFlags, outputResult } from "./inspectFlags.ts";
 import type { ProofSubject, ChainSource } from "../../inspect/source/chainSource.ts";
 import { resolveStateKey } from "./inspectState.ts";
-import { findTransaction } from "./inspectTransactions.ts";
+import { findTransaction } from "../../inspect/source/search.ts";
+import { showSearchProgress } from "./inspectTransactions.ts";
 
 export type ProofKind = ProofSubject["kind"];
 
@@ -26,7 +26,7 @@ export async function inspectProof(
   const file = { proof, ...(producers.length > 0 && { producers }) };
   const verdict = await checkSaved(file, await source.getGenesisJson(), [], question);
   if (verdict.kind === "state" && source.directory !== undefined) {
-    const [{ height }, head] = [verdict.proven, await source.getHeadHeight()];
+    const [{ height }, head] = [verdict.proven, source.directory.readForkTree().head.height];
     if (head > height)
       printError(`the proof shows the state after block ${height}; blocks up to ${head} have no certificate here yet`);
   }
@@ -54,11 +54,11 @@ async function resolveProofSubject(
   if (flags.collection !== undefined || flags.encoding !== undefined)
     throw new CliError(EXIT.usage, `inspect proof ${kind}: --collection and --encoding are only for proof key`);
   if (kind === "block") {
-    const block = await findBlock(source, ref);
+    const block = await source.findBlock(ref);
     if (block === undefined) throw await createNoSuchBlockError(source, ref);
     return [{ kind, id: block.id }, { height: block.height }];
   }
-  const { id, chainId, height } = await findTransaction(source, ref);
+  const { id, chainId, height } = await findTransaction(source, ref, showSearchProgress);
   if (chainId !== undefined)
     throw new CliError(
       EXIT.no,

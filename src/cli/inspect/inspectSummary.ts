@@ -1,29 +1,22 @@
 /** `cairn inspect WHERE summary`: shows a chain's producers, head and stored data. */
 import { formatDifferenceLines } from "../../../chain/producers/producerDifference.ts";
-import type { ChainSource, ChainSummary } from "../../inspect/source/chainSource.ts";
+import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { formatFields } from "../terminal.ts";
 import { type InspectFlags, outputResult } from "./inspectFlags.ts";
 import { formatVoteRecordLine } from "./voteRecord.ts";
 import { formatRanges } from "../../../chain/history/heightRanges.ts";
+import { summarizeChain } from "../../inspect/source/consensusRecords.ts";
 
 export async function inspectSummary(source: ChainSource, flags: InspectFlags): Promise<ExitStatus> {
-  const summary = await source.getSummary();
-  const { sets, producers: named } = await source.getProducerHistory();
-  // Take producer names from the block history: a running or crashed node's state.db may lack the latest change.
-  const producers = summary.producers.map((each) => ({ ...each, ...named.find(({ key }) => key === each.key) }));
-  const changes = sets.flatMap(({ from, changing, difference }, index) =>
-    changing
-      ? [{ height: from - 1, activeFrom: sets[index + 1]?.from ?? null, ...(difference && { difference }) }]
-      : [],
-  );
-  outputResult(flags, { ...summary, producers, changes }, formatSummary);
+  const summary = await summarizeChain(source);
+  outputResult(flags, summary, formatSummary);
   return summary.record !== null && summary.record.verdict !== "ok" ? EXIT.no : EXIT.ok;
 }
 
-function formatSummary(summary: ChainSummary): string {
-  const { chainId, name, engine, application, producers, head, irreversible, branches, changes = [] } = summary;
+function formatSummary(summary: Awaited<ReturnType<typeof summarizeChain>>): string {
+  const { chainId, name, engine, application, producers, head, irreversible, branches, changes } = summary;
   const { engines = [], firstHeight, firstReceiptHeight = 0, record, stateHeight, indexHeight, files = [] } = summary;
   const lines: [string, string][] = [
     ["chain", `${toPrintable(name)} (${chainId})`],

@@ -4,25 +4,29 @@
 import type { TransactionAnswer } from "../../api/transactions.ts";
 import { describeProducerChange } from "../../application/producerChangeJson.ts";
 import { describeBytes } from "../../application/displayJson.ts";
-import { describeLostTransaction } from "../../client/lostBlockText.ts";
 import { describeApprovalOutcomes, readWaitingRequests } from "../../application/approvalRequestSteps.ts";
 import { isSuccessReceipt } from "../../client/jsonGuards.ts";
-import { explainMissingHistory, explainMissingReceipts } from "../../inspect/source/missingHistoryMessages.ts";
+import { explainMissingReceipts } from "../../inspect/source/missingHistoryMessages.ts";
 import {
   type Coverage,
   type FoundTransaction,
-  findIdsByPrefix,
   searchBlockRange,
   searchUncommittedBlocks,
   type SearchFilter,
+  findTransaction,
 } from "../../inspect/source/search.ts";
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { normalizeHex, toPrintable, shortenId, formatUtcTime, elideCiphertext } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { colourize, formatFields, formatTable } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
-import { reportIncompleteOutput } from "./missingBlockErrors.ts";
-import { type InspectFlags, type RangeFlags, resolveRangeFlags, outputResult } from "./inspectFlags.ts";
+import {
+  reportIncompleteOutput,
+  type InspectFlags,
+  type RangeFlags,
+  resolveRangeFlags,
+  outputResult,
+} from "./inspectFlags.ts";
 
 type DecodedTransaction = NonNullable<TransactionAnswer["transaction"]>;
 const SUMMARY_MAX_LENGTH = 100;
@@ -47,7 +51,7 @@ export function summarizeOperations({ operations, producerChange, payload, undec
 }
 
 export async function inspectTx(source: ChainSource, digits: string, flags: InspectFlags): Promise<ExitStatus> {
-  const found = await findTransaction(source, digits);
+  const found = await findTransaction(source, digits, showSearchProgress);
   const { id, chainId, height, index, blockId, receipt, transaction } = found;
   // Show the status of the transaction's block, so "included" (not yet irreversible) becomes "pending".
   const status = found.status === "included" ? "pending" : found.status;
@@ -86,34 +90,6 @@ export async function inspectTx(source: ChainSource, digits: string, flags: Insp
   if (chainId === undefined) return reportIncompleteOutput(await explainMissingReceipts(source, height));
   return reportIncompleteOutput(
     `the receipt is in chain ${chainId}, which this one continues: inspect a directory of that chain`,
-  );
-}
-
-/**
- * Finds a transaction by its id or an id prefix. If there is none, throws a CliError that lists any unsearched blocks.
- */
-export async function findTransaction(source: ChainSource, digits: string): Promise<TransactionAnswer> {
-  // Read the node's lowest stored height before and after the search, because pruning or fetching old blocks can change
-  // it meanwhile.
-  const firstBefore = await source.getFirstHeight();
-  const [id, other] = digits.length === 64 ? [digits] : await findIdsByPrefix(source, digits, showSearchProgress);
-  if (other !== undefined)
-    throw new CliError(EXIT.no, `the ids of several transactions begin with ${digits}; give more digits`);
-  const found = id === undefined ? undefined : await source.findTransaction(id);
-  if (found !== undefined) return found;
-  for (const block of await source.listLostBlocks()) {
-    const lost = (await source.addLostBlockOutcomes(block)).outcomes.find((each) => each.id.startsWith(digits));
-    if (lost === undefined) continue;
-    const where = `was in block ${block.height} ${shortenId(block.id)}, which lost`;
-    throw new CliError(
-      EXIT.no,
-      `transaction ${lost.id} ${where}; its outcome: ${describeLostTransaction(lost, formatUtcTime)}`,
-    );
-  }
-  const missing = await explainMissingHistory(source, undefined, Math.max(firstBefore, await source.getFirstHeight()));
-  throw new CliError(
-    EXIT.no,
-    `there is no transaction ${digits} here${missing === undefined ? "" : `, but ${missing}`}`,
   );
 }
 

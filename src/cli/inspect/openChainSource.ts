@@ -1,25 +1,23 @@
-/** Opens the node URL or node directory that the user gave to `cairn inspect`. */
+/** Opens the node's URL or directory that the user gave to a command. */
 import { existsSync } from "node:fs";
 import type { OnStale } from "../../client/request/staleResponses.ts";
 import { createDirectorySource, createHttpSource, type ChainSource } from "../../inspect/source/chainSource.ts";
 import { ChainDirectory } from "../../inspect/chainDirectory.ts";
 import { describeWithSalvageHint } from "../../inspect/lastGoodBlock.ts";
-import { createCliClient } from "../client.ts";
+import { createCliClient, type ClientFlags } from "../client.ts";
 import { findTruncationError } from "../../storage/chain/chainReader.ts";
 import { StorageError } from "../../storage/types.ts";
 import { CliError, EXIT } from "../error.ts";
 import { printError } from "../terminal.ts";
 
+export interface SourceOptions extends Pick<ClientFlags, "token"> {
+  readonly application?: string;
+  readonly mode?: "salvage" | undefined;
+  readonly onStale?: OnStale | undefined;
+}
+
 /** Opens a node's URL or directory as a chain source. Throws StorageError or CliError. */
-export async function openChainSource(
-  where: string,
-  {
-    token,
-    application,
-    mode,
-  }: { readonly token?: string; readonly application?: string; readonly mode?: "salvage" | undefined } = {},
-  onStale?: OnStale,
-): Promise<ChainSource> {
+export function openChainSource(where: string, { token, application, mode, onStale }: SourceOptions = {}): ChainSource {
   if (isUrlArgument(where)) return createHttpSource(createCliClient({ url: where, token }, undefined, onStale));
   const source = createDirectorySource(ChainDirectory.open(where, application, mode));
   const truncation = mode && findTruncationError(where);

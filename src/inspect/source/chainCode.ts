@@ -2,7 +2,7 @@
  * Fetches a chain's sandboxed application code from a node or its directory. The sandbox makes the code safe to run
  * without trusting the source.
  */
-import { err } from "../../../base/result.ts";
+import { err, type Result, ok } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Packed } from "../../runtime/loading/packedFile.ts";
@@ -11,26 +11,28 @@ import type { GenesisFile } from "../../directory/genesisFile.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
 import { getCodeFolder, createFileCodeSource } from "../../directory/codeSources.ts";
 import type { ChainSource } from "./chainSource.ts";
+import { findApplicationFromArgument } from "../../directory/findApplication.ts";
+import { unwrapOrFail } from "../../system/failure.ts";
 
 const ADVICE = "The node does not give it as isolated code; name a node's directory that has it with --application";
 
 export interface ChainCode {
   readonly application: Application;
   /** Fetches the application code that a block references by hash. Must be called before the block is executed. */
-  readonly fetchCodeForBlock: (block: Pick<Block, "nextConfiguration">) => Promise<void>;
+  readonly fetchCodeForBlock?: (block: Pick<Block, "nextConfiguration">) => Promise<void>;
 }
 
 /**
- * Loads the chain's application, with a function that fetches later upgrades. Returns undefined if the source lacks the
- * genesis's isolated code, or `given` cannot be used.
- * @param given an application specified by the user. If the chain began with it, it executes the blocks until an
- * upgrade to isolated code.
+ * Loads a chain's application, with a function that fetches later upgrades. If the source lacks the genesis's isolated
+ * code, the application has to be on this machine.
+ * @param module names an application. If the chain began with it, it executes the blocks up to the first isolated code.
  */
 export async function loadChainCode(
-  source: Pick<ChainSource, "findPackedCode">,
+  source: ChainSource,
   genesis: GenesisFile,
-  given?: Application,
-): Promise<ChainCode | undefined> {
+  module: string | undefined,
+): Promise<Result<ChainCode, string>> {
+  if (source.directory !== undefined) return ok({ application: source.directory.application });
   const installed = new InstalledCode(genesis.application.name, createFileCodeSource({ advice: () => ADVICE }), () =>
     err(ADVICE),
   );
@@ -39,13 +41,17 @@ export async function loadChainCode(
   const fetchCodeForBlock: ChainCode["fetchCodeForBlock"] = async ({ nextConfiguration }) =>
     void (await fetch(nextConfiguration?.code));
   const { code } = genesis.terms;
-  if (given !== undefined) {
-    if (given.withCode !== undefined || (code !== undefined && code !== given.code)) return undefined;
-    return { application: installed.withFallback(given), fetchCodeForBlock };
+  if (module !== undefined) {
+    const given = unwrapOrFail(findApplicationFromArgument(genesis, module));
+    if (given.withCode !== undefined || (code !== undefined && code !== given.code)) return ok({ application: given });
+    return ok({ application: installed.withFallback(given), fetchCodeForBlock });
   }
-  if ((await fetch(findFetchableGenesisCode(genesis))) === undefined) return undefined;
+  if ((await fetch(findFetchableGenesisCode(genesis))) === undefined) {
+    const local = findApplicationFromArgument(genesis, undefined);
+    return local.ok ? ok({ application: local.value }) : local;
+  }
   installed.current = () => installed.loadByHash(code, genesis.application.version);
-  return { application: installed.application, fetchCodeForBlock };
+  return ok({ application: installed.application, fetchCodeForBlock });
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Reads a chain from a node's directory, or from a running node over HTTP. Both give the JSON of the HTTP interface. Their
- * methods reject with a SourceError, a StorageError or a ClientError.
+ * methods reject with a Failure, a StorageError or a ClientError.
  */
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { ok } from "../../../base/result.ts";
@@ -40,13 +40,11 @@ import { toTransactionStateJson } from "../../http/routes/transactionRoutes.ts";
 import { TransactionSearch } from "../../http/routes/transactionSearch.ts";
 import { type KeptLostBlock, readDiscardedBlocks } from "../../node/reads/discardedBlockLog.ts";
 import { parseBlockJson, type LoadedBlock, type ExportedBlock } from "../exportChain.ts";
-import type { ChainDirectory, VoteRecord } from "../chainDirectory.ts";
+import type { ChainDirectory } from "../chainDirectory.ts";
 import type { BlockView, ProofAnswer } from "../../node/api.ts";
 import { getTransactionJsonFormat } from "../../runtime/loading/applicationByName.ts";
 import type { ProducersProof } from "../../client/light/index.ts";
-import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import { withAuthorName } from "./authorNames.ts";
-import { SourceError } from "./error.ts";
 import { fetchProducerChangeProofs } from "./producerChangeProofs.ts";
 import { type VoteRecordJson, toVoteRecordJson } from "./voteRecordJson.ts";
 import { describeGap, findGap, type HeightRange, listGaps } from "../../../chain/history/heightRanges.ts";
@@ -54,7 +52,8 @@ import { explainPendingHistoryImport } from "../openChain.ts";
 import { makeProducersProof } from "../../../consensus/proofs/producerChangeProof.ts";
 import { fetchProducerChanges } from "../../client/light/producerChanges.ts";
 import type { ForkNode } from "../../node/reads/chainReads.ts";
-import { unwrapOrFail } from "../../system/failure.ts";
+import { unwrapOrFail, Failure } from "../../system/failure.ts";
+import { type GenesisFile, parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
 
 export interface ChainSummary {
   readonly chainId: string;
@@ -67,15 +66,6 @@ export interface ChainSummary {
   readonly producers: readonly { readonly name: string; readonly key: string }[];
   readonly head: { readonly height: number; readonly id: string; readonly view: number; readonly time: number };
   readonly irreversible: { readonly height: number; readonly id: string; readonly time: number };
-  /**
-   * Irreversible producer changes. `activeFrom` is the first block that the new set commits alone, or null if there is
-   * none yet.
-   */
-  readonly changes?: readonly {
-    readonly height: number;
-    readonly activeFrom: number | null;
-    readonly difference?: ProducerDifference;
-  }[];
   /** Number of fork branches above the last irreversible block. */
   readonly branches: number;
   readonly firstHeight: number;
@@ -96,9 +86,8 @@ export type ProofSubject =
 
 export interface ChainSource {
   /** The node's directory; absent for a node over HTTP. */
-  readonly directory?: Pick<ChainDirectory, "dir" | "application">;
+  readonly directory?: ChainDirectory;
   getSummary(): Promise<ChainSummary>;
-  getHeadHeight(): Promise<number>;
   /** Returns the height from which all blocks are retained; 0 if the history is complete. */
   getFirstHeight(): Promise<number>;
   /** The ranges of older blocks that the node lacks. */
@@ -107,7 +96,8 @@ export interface ChainSource {
   describePendingBackfill(): Promise<string | undefined>;
   /** Lists blocks without their transactions. */
   listBlocks(from: number, limit: number): AsyncIterable<BlockAnswer>;
-  findBlock(ref: string): Promise<BlockAnswer | "ambiguous" | undefined>;
+  /** Finds a block. Rejects if an id prefix is ambiguous, or if the node has pruned the block. */
+  findBlock(ref: string): Promise<BlockAnswer | undefined>;
   getForks(): Promise<ForkView>;
   /** Finds a transaction by its whole id. */
   findTransaction(id: string): Promise<TransactionAnswer | undefined>;
@@ -123,7 +113,7 @@ export interface ChainSource {
   addLostBlockOutcomes(block: LostBlock): Promise<LostBlockAnswer>;
   /** Names of the application's collections. */
   listCollections(): Promise<readonly string[]>;
-  /** Returns an unverified proof, without the proofs of producer changes. Throws SourceError if none is available. */
+  /** Returns an unverified proof, without the proofs of producer changes. Throws Failure if none is available. */
   getProof(subject: ProofSubject): Promise<unknown>;
   /** Finds the first commit certificate at or above a height. */
   findCertificate(height: number): Promise<Uint8Array | undefined>;
@@ -137,11 +127,25 @@ export interface ChainSource {
   listEvidence(): Promise<readonly ProducerEvidence[]>;
   /** Returns all available proofs of producer changes, unverified. */
   listProducerChangeProofs(): Promise<readonly ProducersProof[]>;
-  /** Whether a key is or was a producer. Without this method only the producers of the genesis are known. */
-  wasProducer?(key: string): boolean;
-  /** Reads the node's vote record; undefined for a node over HTTP. */
-  readVoteRecord(): VoteRecord | undefined;
   close(): void;
+}
+
+/** Returns the genesis of a source, or that of a trusted file, which must be of the same chain. */
+export async function loadGenesis(source: ChainSource, file?: string): Promise<GenesisFile> {
+  const trusted = file === undefined ? undefined : unwrapOrFail(readGenesisFile(file));
+  const own = parseGenesis(await source.getGenesisJson());
+  if (!own.ok) throw new Failure("refused", `the node's genesis is wrong: ${own.error.message}`);
+  if (trusted !== undefined) requireSameChain(own.value, trusted, file);
+  return trusted ?? own.value;
+}
+
+export function requireSameChain(own: GenesisFile, { chainId }: GenesisFile, file?: string, name = "the node"): void {
+  if (own.chainId !== chainId)
+    throw new Failure("refused", `${name} belongs to chain ${own.chainId}, but ${file} is the genesis of ${chainId}`);
+}
+
+export function createAmbiguityError(what: "blocks" | "transactions", digits: string): Failure {
+  return new Failure("refused", `the ids of several ${what} begin with ${digits}; give more digits`);
 }
 
 export function createDirectorySource(chain: ChainDirectory): ChainSource {
@@ -149,18 +153,18 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
   const json = (view: BlockView, transactions: boolean) => [...serializeBlock(view, { form, transactions })].join("");
   const shown = (view: BlockView, transactions = true) => JSON.parse(json(view, transactions)) as BlockAnswer;
 
-  /** Throws SourceError for blocks that were deleted. */
+  /** Throws Failure for blocks that were deleted. */
   function assertNotPruned(height: number): void {
     const gap = findGap(chain, height);
     if (gap === undefined) return;
     const later = explainPendingHistoryImport(chain.dir);
-    throw new SourceError(
-      "notKept",
+    throw new Failure(
+      "refused",
       later ? `block ${height} is ${later}` : `${describeGap(height, gap)}. Ask another node`,
     );
   }
 
-  /** Yields consecutive blocks. Throws SourceError at a gap in the history. */
+  /** Yields consecutive blocks. Throws Failure at a gap in the history. */
   function* readBlocks(from: number, limit: number): Generator<BlockView, void, undefined> {
     assertNotPruned(from);
     let count = 0;
@@ -175,7 +179,7 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
   function loadLostBlocks(): readonly KeptLostBlock[] {
     const read = lost === undefined ? readDiscardedBlocks(chain.dir, chain.genesis.chainId) : ok(lost);
     if (read.ok) return (lost = read.value);
-    throw new SourceError("wrongData", `${read.error}; it only lists lost blocks, and may be deleted`);
+    throw new Failure("refused", `${read.error}; it only lists lost blocks, and may be deleted`);
   }
 
   async function buildProof(subject: ProofSubject): Promise<ProofAnswer<unknown>> {
@@ -193,7 +197,6 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
   return {
     directory: chain,
     getSummary: async () => summarizeDirectory(chain),
-    getHeadHeight: async () => chain.readForkTree().head.height,
     getFirstHeight: async () => chain.firstHeight(),
     listMissingRanges: async () => listGaps(chain.firstHeight(), chain.archived()),
     describePendingBackfill: async () => explainPendingHistoryImport(chain.dir),
@@ -203,7 +206,8 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
     async findBlock(ref) {
       const view = chain.block(ref);
       if (view === undefined && /^\d{1,15}$/.test(ref)) assertNotPruned(Number(ref));
-      return view === undefined || view === "ambiguous" ? view : shown(chain.withReceipts(view));
+      if (view === "ambiguous") throw createAmbiguityError("blocks", ref);
+      return view && shown(chain.withReceipts(view));
     },
     getForks: async () => chain.forks(),
     async findTransaction(id) {
@@ -235,7 +239,7 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
         : answer.lasting
           ? "; ask another node"
           : "; try again when the node has run with its peers";
-      throw new SourceError("noProof", `there is no proof here: ${answer.refused}${remedy}`);
+      throw new Failure("refused", `there is no proof here: ${answer.refused}${remedy}`);
     },
     async findCertificate(height) {
       assertNotPruned(height);
@@ -262,8 +266,6 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
       });
       return unwrapOrFail(proofs, "refused");
     },
-    wasProducer: (key) => chain.wasProducer(key),
-    readVoteRecord: () => chain.readVoteRecord(),
     close: () => chain.close(),
   };
 }
@@ -297,7 +299,6 @@ const PAGE_SIZE = 100;
 
 export function createHttpSource(client: CairnClient): ChainSource {
   const status = () => client.status({ current: true });
-  const genesis = () => client.genesis();
   const forks = () => callRoute(client, forksRoute, {});
 
   async function* fetchBlockPages(from: number, limit: number, transactions: boolean): AsyncGenerator<BlockAnswer> {
@@ -313,13 +314,13 @@ export function createHttpSource(client: CairnClient): ChainSource {
     }
   }
 
-  async function fetchBlock(ref: string): Promise<BlockAnswer | "ambiguous" | undefined> {
+  async function fetchBlock(ref: string): Promise<BlockAnswer | undefined> {
     try {
       return await callRoute(client, blockRoute, { params: { ref } });
     } catch (error) {
       const code = error instanceof ClientError ? error.details.nodeCode : undefined;
       if (code === "BLOCK_NOT_FOUND") return undefined;
-      if (code === "AMBIGUOUS_ID") return "ambiguous";
+      if (code === "AMBIGUOUS_ID") throw createAmbiguityError("blocks", ref);
       throw error;
     }
   }
@@ -334,7 +335,6 @@ export function createHttpSource(client: CairnClient): ChainSource {
       const known = { chainId, name, engine, engines, application, producers };
       return { ...known, head, irreversible, branches, firstHeight, firstReceiptHeight, archived, record: null };
     },
-    getHeadHeight: async () => (await status()).head.height,
     getFirstHeight: async () => (await status()).firstHeight,
     async listMissingRanges() {
       const { firstHeight, archived = [] } = await status();
@@ -368,7 +368,7 @@ export function createHttpSource(client: CairnClient): ChainSource {
     },
     async findCertificate(height) {
       const found = await fetchBlock(String(height));
-      return typeof found === "object" && found.certificate !== null ? fromBase64Url(found.certificate) : undefined;
+      return found && found.certificate !== null ? fromBase64Url(found.certificate) : undefined;
     },
     async *exportBlocks(from, to) {
       for await (const each of fetchBlockPages(from, to - from + 1, true)) {
@@ -380,7 +380,7 @@ export function createHttpSource(client: CairnClient): ChainSource {
         };
       }
     },
-    getGenesisJson: genesis,
+    getGenesisJson: () => client.genesis(),
     async findPackedCode(hash) {
       const answer = await callRoute(client, codeRoute, { params: { hash } }).catch((error: unknown) => {
         if (!(error instanceof ClientError && error.details.nodeCode === "NO_CODE")) throw error;
@@ -390,16 +390,15 @@ export function createHttpSource(client: CairnClient): ChainSource {
     },
     listEvidence: async () => (await callRoute(client, evidenceRoute, {})).evidence,
     listProducerChangeProofs: () => fetchProducerChangeProofs(client),
-    readVoteRecord: () => undefined,
     close() {},
   };
 }
 
-/** Parses a block from a node's response. Throws SourceError if its hashes are wrong. */
+/** Parses a block from a node's response. Throws Failure if its hashes are wrong. */
 function parseBlockResponse(shown: BlockAnswer): LoadedBlock {
   const read = parseBlockJson(shown);
   if (read.ok) return read.value;
-  throw new SourceError("wrongData", `the node's block ${shown.height} is wrong: ${read.error}`);
+  throw new Failure("refused", `the node's block ${shown.height} is wrong: ${read.error}`);
 }
 
 /** Resolves with the response, or with undefined if the node answers 404 or BLOCKS_GONE. */

@@ -1,11 +1,19 @@
 /** Messages that explain why a node lacks blocks or receipts, and where to get them. */
 import type { ChainSource } from "./chainSource.ts";
+import { Failure } from "../../system/failure.ts";
 
 const FULL_NODE_HINT = "ask a node that has all blocks, or one restored from a full backup";
 
 export async function explainMissingBlocks(source: ChainSource, firstHeight: number): Promise<string> {
   const why = (await source.describePendingBackfill()) ?? `not kept here: ${FULL_NODE_HINT}`;
   return `blocks below ${firstHeight} are ${why}`;
+}
+
+/** Creates the "no such block" error. For a lookup by id, it adds which blocks the node does not store. */
+export async function createNoSuchBlockError(source: ChainSource, ref: string): Promise<Failure> {
+  const first = ref.length >= 8 ? await source.getFirstHeight() : 0;
+  const older = first === 0 ? "" : `, but ${await explainMissingBlocks(source, first)}`;
+  return new Failure("refused", `there is no block ${ref} here${older}`);
 }
 
 /**

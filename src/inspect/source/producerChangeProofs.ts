@@ -4,11 +4,10 @@ import { producersProofRoute } from "../../api/proofs.ts";
 import { callRoute } from "../../client/callRoute.ts";
 import type { CairnClient } from "../../client/index.ts";
 import { fetchProducerChanges } from "../../client/light/producerChanges.ts";
-import { SourceError } from "./error.ts";
+import { unwrapOrFail } from "../../system/failure.ts";
 
-/** Fetches consecutive proofs that cover all producer changes. Rejects with a ClientError or a SourceError. */
+/** Fetches consecutive proofs that cover all producer changes. Rejects with a ClientError or a Failure. */
 export async function fetchProducerChangeProofs(client: CairnClient): Promise<readonly ProducersProof[]> {
   const proofs = await fetchProducerChanges((above) => callRoute(client, producersProofRoute, { query: { above } }));
-  if (!proofs.ok) throw new SourceError("noProof", proofs.error);
-  return proofs.value;
+  return unwrapOrFail(proofs, "refused");
 }

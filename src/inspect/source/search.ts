@@ -3,13 +3,15 @@ import { fromBase64Url } from "../../../base/base64url.ts";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { ForkView } from "../../api/chain.ts";
-import type { SearchAnswer, SearchQuery } from "../../api/transactions.ts";
+import type { SearchAnswer, SearchQuery, TransactionAnswer } from "../../api/transactions.ts";
 import { SEARCH_LIMIT } from "../../api/limits.ts";
 import { buildSearchFilter } from "../../http/routes/searchRoutes.ts";
 import { ClientError } from "../../client/errors.ts";
-import { SourceError } from "./error.ts";
 import { explainMissingHistory, explainMissingReceipts } from "./missingHistoryMessages.ts";
-import type { ChainSource } from "./chainSource.ts";
+import { type ChainSource, createAmbiguityError } from "./chainSource.ts";
+import { describeLostTransaction } from "../../client/lostBlockText.ts";
+import { formatUtcTime, shortenId } from "../../system/displayText.ts";
+import { Failure } from "../../system/failure.ts";
 
 export type FoundTransaction = SearchAnswer["transactions"][number];
 export type SearchFilter = Omit<SearchQuery, "before" | "limit">;
@@ -27,12 +29,37 @@ type OnSearchProgress = (height: number | undefined) => void;
 /** An id prefix of this many hex digits is assumed to be unique. */
 const UNIQUE_DIGITS = 12;
 
-/** Finds transaction ids by prefix: first in uncommitted blocks, then from the newest irreversible block down. */
-export async function findIdsByPrefix(
+/** Finds a transaction by its id or an id prefix. If there is none, the Failure lists any unsearched blocks. */
+export async function findTransaction(
   source: ChainSource,
   digits: string,
-  onSearch?: OnSearchProgress,
-): Promise<string[]> {
+  onSearch: OnSearchProgress,
+): Promise<TransactionAnswer> {
+  // Read the node's lowest stored height before and after the search, because pruning or fetching old blocks can change
+  // it meanwhile.
+  const firstBefore = await source.getFirstHeight();
+  const [id, other] = digits.length === 64 ? [digits] : await findIdsByPrefix(source, digits, onSearch);
+  if (other !== undefined) throw createAmbiguityError("transactions", digits);
+  const found = id === undefined ? undefined : await source.findTransaction(id);
+  if (found !== undefined) return found;
+  for (const block of await source.listLostBlocks()) {
+    const lost = (await source.addLostBlockOutcomes(block)).outcomes.find((each) => each.id.startsWith(digits));
+    if (lost === undefined) continue;
+    const where = `was in block ${block.height} ${shortenId(block.id)}, which lost`;
+    throw new Failure(
+      "refused",
+      `transaction ${lost.id} ${where}; its outcome: ${describeLostTransaction(lost, formatUtcTime)}`,
+    );
+  }
+  const missing = await explainMissingHistory(source, undefined, Math.max(firstBefore, await source.getFirstHeight()));
+  throw new Failure(
+    "refused",
+    `there is no transaction ${digits} here${missing === undefined ? "" : `, but ${missing}`}`,
+  );
+}
+
+/** Finds transaction ids by prefix: first in uncommitted blocks, then from the newest irreversible block down. */
+async function findIdsByPrefix(source: ChainSource, digits: string, onSearch?: OnSearchProgress): Promise<string[]> {
   const ids = new Set<string>();
   for (const { id } of await searchUncommittedBlocks(source, { id: digits })) ids.add(id);
   const enough = digits.length < UNIQUE_DIGITS ? 2 : 1;
@@ -51,8 +78,7 @@ export async function searchUncommittedBlocks(source: ChainSource, query: Search
   const next = (block: ForkView): ForkView | undefined => block.children.find(({ onBestChain }) => onBestChain);
   for (let at = next(await source.getForks()); at !== undefined; at = next(at)) {
     const block = at.transactions === 0 ? undefined : await source.findBlock(at.id);
-    const { transactions = [] } = typeof block === "object" ? block : {};
-    for (const { id, index, ...transaction } of transactions) {
+    for (const { id, index, ...transaction } of block?.transactions ?? []) {
       const bytes = fromBase64Url(transaction.bytes) ?? EMPTY_BYTES;
       const decoded = decodeTransaction(bytes);
       if (decoded.ok && matches(decoded.value, bytes))
@@ -76,7 +102,7 @@ async function* searchPages(
       yield page;
       if (page.next === null) return;
       if (before !== undefined && !isCursorBelow(page.next, before))
-        throw new SourceError("noProgress", "the node's search makes no progress; ask another node");
+        throw new Failure("unavailable", "the node's search makes no progress; ask another node");
       before = page.next;
       onSearch?.(Number.parseInt(before));
     }

@@ -36,7 +36,7 @@ it("A move to the rules of the present sandbox is refused for an application tha
 it("The history of an entry names the accounts that have changed it", async () => {
   await node.client.for<typeof notes>("notes", { signer }).submit.add({ id: "a" });
   const out = join(dir, "history.txt");
-  const source = { ...(await openChainSource(node.url)), directory: { dir, application: notes } };
+  const source = { ...openChainSource(node.url), directory: { dir, application: notes } };
   await inspectHistory(source, "a", { collection: "notes", out });
   expect(readFileSync(out, "utf8")).toMatch(/north\/ann +true/);
 });

@@ -44,7 +44,7 @@ it("a node tells its first block, and proves the blocks that it has", async () =
 });
 
 it("cairn inspect names the first block, and says so when an older one is asked for", async () => {
-  const source = await openChainSource(dir);
+  const source = openChainSource(dir);
   const gone = (height: number) => `block ${height} is not kept here any more; the first is ${FIRST}. Ask another node`;
   await expect(source.findBlock("5")).rejects.toThrow(gone(5));
   await expect(source.listBlocks(1, 5).next()).rejects.toThrow(gone(1));
