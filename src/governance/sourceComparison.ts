@@ -1,11 +1,12 @@
 /** Compares the frozen copies and the stored types of a proposed file with the code in force, without running either. */
 import { posix } from "node:path";
-import { type AnyNode, parse } from "acorn";
+import type { AnyNode } from "acorn";
 import { z } from "zod";
 import type { PackedContent, PackedModule } from "../runtime/loading/packedFile.ts";
 import { toJavaScript } from "../runtime/packing/guestLibrary.ts";
 import { getFrozenVersion, toFrozenPath, TYPES_MODULE } from "../runtime/packing/reviewLayout.ts";
 import { isMembers, type Members, type StoredType, UNKNOWN } from "../runtime/packing/storedTypes.ts";
+import { createUseTest, parseModule } from "../runtime/packing/syntax.ts";
 
 export interface SourceComparison {
   /** Whether each frozen version of the proposed file is known to equal the chain's code for that version. */
@@ -57,14 +58,24 @@ function listDifferences(current: PackedContent, proposed: PackedContent, versio
   if (originals.size === 0) return undefined;
   const paths = [...new Set([...originals.keys(), ...copies.keys()])];
   const types = readTypes(current, version === current.version ? 0 : version);
+  // Releases up to 0.5.0 also packed the modules from which only types are imported, so a copy may lack those.
+  const optional = new Set([...originals.values()].flatMap((each) => each?.unusedImports ?? []));
+  for (const target of optional)
+    for (const each of originals.get(target.replace(/^file /, ""))?.imports ?? []) optional.add(each);
+  const isSame = (path: string): boolean => {
+    const [original, copy] = [originals.get(path), copies.get(path)];
+    if (!copies.has(path)) return optional.has(`file ${path}`);
+    if (copy === undefined || copy.tree !== original?.tree) return false;
+    return copy.imports.every((each) => original.imports.includes(each));
+  };
   return [
-    ...paths.filter((path) => copies.get(path) === undefined || copies.get(path) !== originals.get(path)),
+    ...paths.filter((path) => !isSame(path)),
     ...listMisfits(types, readTypes(proposed, version), []).map((name) => `the type of ${name}`),
   ];
 }
 
 /** Returns the syntax of a version's own modules, by the paths that they have once it is frozen. */
-function readVersion(packed: PackedContent, version: number): Map<string, string | undefined> {
+function readVersion(packed: PackedContent, version: number): Map<string, Syntax | undefined> {
   const locate = (path: string): string =>
     path.startsWith("node_modules/") || getFrozenVersion(path) > 0 ? path : toFrozenPath(packed.version, path);
   const isTypes = ({ path }: PackedModule): boolean =>
@@ -73,8 +84,16 @@ function readVersion(packed: PackedContent, version: number): Map<string, string
   return new Map(modules.map((each) => [locate(each.path), readSyntax(each, packed.isIsolated, locate)]));
 }
 
-/** Returns a module's syntax tree as text, with the targets of imports for their specifiers; undefined if it has none. */
-function readSyntax(module: PackedModule, isIsolated: boolean, locate: (path: string) => string): string | undefined {
+interface Syntax {
+  /** The syntax tree as text, without unused imports, and with the targets of imports for their specifiers. */
+  readonly tree: string;
+  /** The targets of all imports, and of those whose names the module does not use. */
+  readonly imports: readonly string[];
+  readonly unusedImports: readonly string[];
+}
+
+/** Returns undefined for a module with a syntax error. */
+function readSyntax(module: PackedModule, isIsolated: boolean, locate: (path: string) => string): Syntax | undefined {
   const resolve = (specifier: string): string => {
     const relative = specifier.startsWith(".") ? posix.join(posix.dirname(module.path), specifier) : undefined;
     const path = Object.hasOwn(module.imports, specifier) ? module.imports[specifier] : relative;
@@ -92,7 +111,18 @@ function readSyntax(module: PackedModule, isIsolated: boolean, locate: (path: st
   }
   try {
     const { text } = isIsolated ? module : toJavaScript(module);
-    return JSON.stringify(parse(text, { ecmaVersion: "latest", sourceType: "module" }), normalize);
+    const program = parseModule(text);
+    const isUsed = createUseTest(program);
+    const [imports, unusedImports]: [string[], string[]] = [[], []];
+    const body = program.body.flatMap((node): AnyNode | [] => {
+      if ("source" in node && node.source) imports.push(resolve(String(node.source.value)));
+      if (node.type !== "ImportDeclaration" || !text.slice(node.start, node.source.start).includes("from")) return node;
+      const specifiers = node.specifiers.filter(({ local }) => isUsed(local.name));
+      if (specifiers.length > 0) return { ...node, specifiers };
+      unusedImports.push(resolve(String(node.source.value)));
+      return [];
+    });
+    return { tree: JSON.stringify(body, normalize), imports, unusedImports };
   } catch {
     return undefined;
   }

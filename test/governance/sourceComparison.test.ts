@@ -127,6 +127,22 @@ test.each<[string, Files, Files, string]>([
     expect(listProblems(current, await packSecond(files, imports)).split(", in ")[1]).toBe(place);
 });
 
+test("A copy may lack the imports of types that release 0.5.0 has packed, but no import for side effects", async () => {
+  const others = { "types.ts": 'import "./more.ts";', "more.ts": "" };
+  const packOriginal = (line: string) => pack(1, { "app.ts": `import { a, B } from "p"; ${line} a();`, ...others });
+  const packCopy = (line = "") => pack(2, { "up.ts": "", "frozen/1/app.ts": `import { a } from "p"; ${line} a();` });
+  const original = await packOriginal('import { type T } from "./types.ts";');
+  expect(listProblems(original, await packCopy())).toBe("");
+  expect(listProblems(original, await packCopy('import {} from "../../up.ts";'))).toContain("app.ts");
+  expect(listProblems(await packOriginal('import "./types.ts";'), await packCopy())).toContain("app.ts");
+});
+
+test("An enum that loses a value changes the stored form", async () => {
+  const packEnum = (members: string) => pack(1, { "app.ts": `enum E { ${members} } f({ c: collection<E>() });` });
+  expect(listProblems(await packEnum("A, B"), await packEnum("A, B, C"))).toBe("");
+  expect(listProblems(await packEnum("A, B"), await packEnum("A = 1, B"))).toContain("c.value");
+});
+
 test("Only --force lets a differing copy be signed, and it stays unverified", async () => {
   const [first, second] = [await packFirst(), await packSecond({ "frozen/1/rate.json": "[2]" })];
   writeCode(root, "installed", first);

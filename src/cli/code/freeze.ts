@@ -10,14 +10,17 @@ import {
   SEAL_FILE,
   UPGRADE_NAME,
 } from "../../runtime/packing/frozenVersions.ts";
-import { findProjectFolder } from "../../runtime/packing/sourceFiles.ts";
+import { isPath } from "../../runtime/packing/resolver.ts";
+import { spellImport } from "../../runtime/packing/tsconfig.ts";
+import { findProjectFolder, isInProject, isInstalledFile } from "../../runtime/packing/sourceFiles.ts";
 import { readTypedSources, type TypedSource } from "../../runtime/packing/typedSources.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
+import { toPrintable } from "../../system/displayText.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { readLossyText, readPackageJson } from "../../system/textFile.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { readProject } from "../setup/project.ts";
-import { formatFields, printResult } from "../terminal.ts";
+import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import { findEntryFile, pack } from "./pack.ts";
 
@@ -42,7 +45,8 @@ export async function freezeCommand(flags: Flags["freeze"]): Promise<ExitStatus>
   if (last === undefined && existsSync(upgrade))
     throw new CliError(EXIT.usage, `${relative("", upgrade)} would be overwritten; give that file another name`);
 
-  const sources = (await readTypedSources(entry)).filter(({ file }) => !frozen.some((each) => isWithin(file, each)));
+  const reached = await readTypedSources(entry, flags.trusted === true ? "node" : "default");
+  const sources = reached.filter(({ file }) => !frozen.some((each) => isWithin(file, each)));
   if (last && !sources.some(({ file }) => file === application))
     throw new CliError(
       EXIT.usage,
@@ -67,6 +71,11 @@ export async function freezeCommand(flags: Flags["freeze"]): Promise<ExitStatus>
     throw new CliError(EXIT.unreachable, describeWriteError(folder, error));
   }
 
+  for (const file of new Set(sources.flatMap(({ imports }) => imports.map((each) => each.file))))
+    if (!isInProject(file, folder) && !isInstalledFile(file))
+      printError(
+        `warning: ${toPrintable(toPath(folder, file))} lies outside the project, so it is not frozen, and all versions share it like a package`,
+      );
   const result = { name, version, folder: toPath(folder, dir), ...seal, files: Object.keys(files) };
   const inherits = last === undefined && version > 1;
   return printResult(flags, result, () =>
@@ -83,14 +92,14 @@ function toPath(folder: string, file: string): string {
 }
 
 function toSpecifier(importer: string, file: string): string {
-  return JSON.stringify(toPath(dirname(importer), file).replace(/^(?!\.\.\/)/, "./"));
+  return JSON.stringify(spellImport(toPath(dirname(importer), file).replace(/^(?!\.\.\/)/, "./"), importer));
 }
 
 /** Returns the text of a file's copy, whose imports lead to the other copies, or to the same files as before. */
 function moveSource({ file, text, imports }: TypedSource, places: ReadonlyMap<string, string>): string {
   return imports.reduceRight((moved, { specifier, file: imported, start, end }) => {
     const copy = places.get(imported);
-    if (specifier.startsWith(".") === (copy !== undefined)) return moved;
+    if (copy === undefined ? !isPath(specifier) : specifier.startsWith(".")) return moved;
     return moved.slice(0, start) + toSpecifier(places.get(file) as string, copy ?? imported) + moved.slice(end);
   }, text);
 }

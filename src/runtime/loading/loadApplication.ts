@@ -1,5 +1,5 @@
 /** Loads an application from a file or an installed package, as isolated or as trusted code. */
-import { existsSync } from "node:fs";
+import { existsSync, realpathSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import { err, ok, type Result } from "../../../base/result.ts";
@@ -74,7 +74,7 @@ export function loadApplication(
 /** Resolves a path or package name to a file, without running any code. */
 export function resolveSource(name: string, from: string): Result<string, string> {
   try {
-    return ok(createRequire(resolve(from, "noop.js")).resolve(name));
+    return ok(realpathSync.native(createRequire(resolve(from, "noop.js")).resolve(name)));
   } catch {
     recordFileHashes([[resolve(from, name), ""]]);
     const remedy = existsSync(join(from, name)) ? `; for the file, write ./${name}` : "";

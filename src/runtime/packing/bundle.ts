@@ -1,8 +1,7 @@
 /**
- * Builds the modules of a packed file: the application's own files unchanged, and its npm packages through a bundler.
+ * Builds the modules of a packed file: the application's own files one by one, and its npm packages through a bundler.
  * The bundler runs no package code, and ignores the project's own options and plug-ins.
  */
-import { isBuiltin } from "node:module";
 import { posix, relative, sep } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import type { Plugin } from "rolldown";
@@ -12,9 +11,17 @@ import type { RemovedFieldUse } from "../../application/inheritance/removedField
 import { LIBRARY } from "./guestLibrary.ts";
 import { createStableIdPlugin } from "./stableModuleIds.ts";
 import { memoizeResult } from "./packCache.ts";
+import { type Build, Resolver } from "./resolver.ts";
 import { sloppyModePlugin } from "./sloppyMode.ts";
 import { unpackedFilesPlugin } from "./unpackedFiles.ts";
-import { findProjectFolder, type ImportingFile, isInProject, isCairnSpecifier, readModuleType } from "./sourceFiles.ts";
+import {
+  findProjectFolder,
+  type ImportingFile,
+  isInProject,
+  isCairnSpecifier,
+  readModuleType,
+  toCairnSpecifier,
+} from "./sourceFiles.ts";
 import { readLossyText } from "../../system/textFile.ts";
 
 const PACKAGES = "node_modules";
@@ -44,6 +51,9 @@ export interface PackedApplication extends Pick<Bundle, "packages" | "outside"> 
 
 interface BundleOptions {
   readonly isIsolated: boolean;
+  readonly build: Build;
+  /** Returns the text that is packed for a file of the application. */
+  readonly simplify: (file: string, text: string) => string;
   /** Returns the export names of a CommonJS or JSON file; undefined for an ES module. */
   readonly listMembers: (file: string) => readonly string[] | undefined;
 }
@@ -79,7 +89,11 @@ export async function bundleApplication(
     const targets = imports
       .map(([specifier, to]) => [specifier, isOwn(to) ? pathOf(to) : entryOf(specifier, to)] as const)
       .filter(([specifier, to]) => !/^\.\.?\//.test(specifier) || posix.join(posix.dirname(path), specifier) !== to);
-    return { path, imports: Object.fromEntries(targets), text: normalizeText(readLossyText(file)) };
+    return {
+      path,
+      imports: Object.fromEntries(targets),
+      text: options.simplify(file, normalizeText(readLossyText(file))),
+    };
   });
   const commonJs = own.find(({ path }) => !/\.(?:m?[jt]s|json)$/.test(path));
   if (commonJs !== undefined)
@@ -88,7 +102,13 @@ export async function bundleApplication(
     const inputs = ["packages", folder, [...entries], [...entries.keys()].map(options.listMembers), options];
     const { modules, packages } = await memoizeResult(inputs, () => bundlePackages(entries, folder, isOwn, options));
     const paths = new Map([...entries.keys()].map((file) => [file, entryOf("", file)]));
-    return { entry: pathOf(entry), modules: [...own, ...modules], paths, packages, outside: [...new Set(outside)] };
+    return {
+      entry: pathOf(entry),
+      modules: [...own, ...modules].map(renameLibrary),
+      paths,
+      packages,
+      outside: [...new Set(outside)],
+    };
   } catch (error) {
     throw new BundleError(`its packages cannot be bundled: ${stripVTControlCharacters(getErrorMessage(error))}`, {
       cause: error,
@@ -96,11 +116,16 @@ export async function bundleApplication(
   }
 }
 
+function renameLibrary(module: PackedModule): PackedModule {
+  const text = module.text.replaceAll(/(?<=\b(?:from|import)\s{0,80}["'])cairn-ledger-client[\w/]+/g, toCairnSpecifier);
+  return { ...module, text };
+}
+
 async function bundlePackages(
   entries: ReadonlyMap<string, string>,
   folder: string,
   isOwn: (file: string) => boolean,
-  { isIsolated, listMembers }: BundleOptions,
+  { isIsolated, build, listMembers }: BundleOptions,
 ): Promise<{ readonly modules: PackedModule[]; readonly packages: string[] }> {
   if (entries.size === 0) return { modules: [], packages: [] };
   const { rolldown } = await import("rolldown");
@@ -117,29 +142,28 @@ async function bundlePackages(
     resolveId: (id) => (stubs.has(id) ? id : null),
     load: (id) => stubs.get(id),
   };
-  const build = await rolldown({
+  const unresolved: string[] = [];
+  const bundler = await rolldown({
     input: Object.fromEntries([...entries].map(([file, name]) => [name, inputOf(file, name)])),
     cwd: folder,
     platform: "node",
-    // Resolve imports to the files that Node.js would load, and leave those files unoptimized.
-    resolve: { mainFields: ["main"] },
     treeshake: false,
     optimization: { inlineConst: false },
     // Define an empty `process.env`, because many packages read it to enable development checks.
     ...(isIsolated && { transform: { define: { "process.env": "({})" } } }),
     tsconfig: false,
-    external: (specifier) => isBuiltin(specifier) || isCairnSpecifier(specifier),
+    external: isCairnSpecifier,
     plugins: [
       ofStubs,
-      createStableIdPlugin(folder, isOwn, packages),
+      createStableIdPlugin(folder, isOwn, packages, { resolver: new Resolver(build) }),
       isIsolated && [sloppyModePlugin, unpackedFilesPlugin],
     ],
     onLog: (_, { code, message }) => {
-      if (code === "UNRESOLVED_IMPORT") throw new Error(message);
+      if (code === "UNRESOLVED_IMPORT") unresolved.push(message);
     },
   });
   try {
-    const { output } = await build.generate({
+    const { output } = await bundler.generate({
       format: "esm",
       minify: false,
       // Preserve the execution order; otherwise modules that several entry points share would run before all others.
@@ -156,12 +180,13 @@ async function bundlePackages(
       entryFileNames: "[name].js",
       chunkFileNames: "shared-[hash].js",
     });
+    if (unresolved.length > 0) throw new Error(unresolved.sort().join("\n"));
     const modules = output.flatMap((each) =>
       each.type === "chunk" ? { path: `${PACKAGES}/${each.fileName}`, imports: {}, text: each.code } : [],
     );
     return { modules: modules.sort((a, b) => (a.path < b.path ? -1 : 1)), packages: [...packages].sort() };
   } finally {
-    await build.close();
+    await bundler.close();
   }
 }
 

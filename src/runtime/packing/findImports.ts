@@ -1,13 +1,11 @@
-/**
- * Finds the imports of an application without running it. Node.js resolves them, so they lead to the files that a test
- * imports. For that, the process needs the flag `--experimental-import-meta-resolve`.
- */
-import { statSync } from "node:fs";
-import { fileURLToPath, pathToFileURL } from "node:url";
+/** Finds the imports of an application without running it. */
+import { pathToFileURL } from "node:url";
 import { type AnyNode, getLineInfo, parse } from "acorn";
-import { stripTypes } from "../../system/typeScript.ts";
 import { normalizeText } from "../loading/packedFile.ts";
 import { memoizeResult } from "./packCache.ts";
+import { type Build, Resolver } from "./resolver.ts";
+import { simplifySource, toScript } from "./simplifySource.ts";
+import { listNodes, parseModule } from "./syntax.ts";
 import { addSyntaxErrorLocation, assertNotNodeBuiltIn, findUnsupportedReason } from "./sourceErrors.ts";
 import {
   findProjectFolder,
@@ -28,7 +26,8 @@ export interface Imports {
 }
 
 /** Follows the imports of an entry file. Throws an Error that names the faulty file. */
-export function findImports(entry: string): Imports {
+export function findImports(entry: string, build: Build): Imports {
+  const resolver = new Resolver(build);
   const folder = findProjectFolder(entry);
   const isOwn = (file: string): boolean => isInProject(file, folder);
   const names = new Map<string, string[]>();
@@ -38,7 +37,10 @@ export function findImports(entry: string): Imports {
     for (const statement of parseApplicationFile(file)) {
       const specifier = "source" in statement && statement.source?.type === "Literal" && statement.source.value;
       if (typeof specifier !== "string" || isCairnSpecifier(specifier)) continue;
-      const imported = resolveImport(specifier, file);
+      assertNotNodeBuiltIn(file, specifier);
+      const imported = resolver.find(specifier, file);
+      if (!imported) throw resolver.explainMissing(specifier, file);
+      recordLoadedFile(pathToFileURL(imported).href);
       imports.set(specifier, imported);
       if (!isOwn(imported)) names.set(imported, [...(names.get(imported) ?? []), ...listImportedNames(statement)]);
     }
@@ -47,9 +49,14 @@ export function findImports(entry: string): Imports {
   return { files, commonJs: new Map([...names].filter(([file]) => !isEsModule(file))) };
 }
 
+/** Simplifies a file of an isolated application. */
+export function simplifyIsolated(file: string, text: string): string {
+  return memoizeResult(["simple", file, text], () => simplifySource(file, text));
+}
+
 function readScript(file: string): string {
   const text = normalizeText(readLossyText(file));
-  return file.endsWith("ts") ? memoizeResult(["script", text], () => stripTypes(text)) : text;
+  return toScript(file, simplifyIsolated(file, text));
 }
 
 /** Parses a source file, refuses unsupported syntax, and returns its imports and re-exports. */
@@ -59,8 +66,8 @@ function parseApplicationFile(file: string): readonly AnyNode[] {
     if (!/\.m?[jt]s$/.test(file)) return [];
     const text = readScript(file);
     return memoizeResult(["imports", text], () => {
-      const program = parse(text, { ecmaVersion: "latest", sourceType: "module" });
-      assertSupportedSyntax(program, text);
+      const program = parseModule(text);
+      for (const node of listNodes([program])) assertSupportedSyntax(node, text);
       return program.body.filter((statement) => "source" in statement && statement.source);
     });
   } catch (error) {
@@ -74,20 +81,6 @@ function assertSupportedSyntax(node: AnyNode, text: string): void {
     const { line, column } = getLineInfo(text, node.start);
     throw new SyntaxError(`${why} (${line}:${column})`);
   }
-  for (const child of (Object.values(node) as unknown[]).flat())
-    if ("type" in Object(child)) assertSupportedSyntax(child as AnyNode, text);
-}
-
-function resolveImport(specifier: string, importer: string): string {
-  assertNotNodeBuiltIn(importer, specifier);
-  const url = import.meta.resolve(specifier, pathToFileURL(importer));
-  const file = url.startsWith("file:") ? fileURLToPath(url) : undefined;
-  const found = file && statSync(file, { throwIfNoEntry: false });
-  if (file === undefined || (found && !found.isFile()))
-    throw new Error(`${importer} imports ${specifier}, which is not a file; name a file, with its extension`);
-  recordLoadedFile(url);
-  if (!found) throw new Error(`Cannot find module '${file}' imported from ${importer}`);
-  return file;
 }
 
 function listImportedNames(statement: AnyNode): string[] {
@@ -101,9 +94,9 @@ function listImportedNames(statement: AnyNode): string[] {
 function isEsModule(file: string): boolean {
   if (!/\.[jt]s$/.test(file)) return /\.m[jt]s$/.test(file);
   const type = readModuleType(file);
-  if (type === "module" || type === "commonjs") return type === "module";
+  if (type === "module" || (type === "commonjs" && file.endsWith("js"))) return type === "module";
   try {
-    parse(readScript(file), { ecmaVersion: "latest", sourceType: "commonjs" });
+    parse(toScript(file, normalizeText(readLossyText(file))), { ecmaVersion: "latest", sourceType: "commonjs" });
     return false;
   } catch {
     return true;

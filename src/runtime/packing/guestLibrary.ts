@@ -4,11 +4,11 @@
  */
 import { extname, posix } from "node:path";
 import { fileURLToPath } from "node:url";
-import { stripTypes } from "../../system/typeScript.ts";
 import { toPackagePath } from "../isolation/guestModules.ts";
 import { getPackageRelease } from "./sourceFiles.ts";
 import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
 import { createStableIdPlugin } from "./stableModuleIds.ts";
+import { toScript } from "./simplifySource.ts";
 import { memoizeResult } from "./packCache.ts";
 
 /** Resolves a path relative to `src`, without extension, to a file of this package. */
@@ -140,8 +140,7 @@ async function addGuestLibrary(
 /** Converts TypeScript or JSON to JavaScript. Types become spaces, so errors keep their line numbers. */
 export function toJavaScript(module: PackedModule): PackedModule {
   const { path, text } = module;
-  if (path.endsWith("ts")) return { ...module, text: memoizeResult(["script", text], () => stripTypes(text)) };
-  if (!path.endsWith(".json")) return module;
+  if (!path.endsWith(".json")) return { ...module, text: toScript(path, text) };
   // Use `JSON.parse` if the text may contain the key `__proto__`, which in an object literal would set the prototype.
   return {
     ...module,
@@ -166,7 +165,7 @@ async function bundleLibrary(parts: readonly LibraryModule[]): Promise<PackedMod
     platform: "neutral",
     resolve: { mainFields: ["main"] },
     tsconfig: false,
-    plugins: [createStableIdPlugin("", () => false, new Set(), replacement)],
+    plugins: [createStableIdPlugin("", () => false, new Set(), { replacement })],
     onLog: (_, { code, message }) => {
       if (code === "UNRESOLVED_IMPORT") throw new Error(message);
     },

@@ -3,12 +3,13 @@
  * stuck in 1970. Many packages read the clock without using it, so the code is loaded at two different times and
  * compared.
  */
-import { type AnyNode, parse } from "acorn";
-import { stripTypes } from "../../system/typeScript.ts";
+import type { AnyNode } from "acorn";
 import type { PackedModule } from "../loading/packedFile.ts";
 import { PROBE_TIME_MS } from "../../application/running/fixedClock.ts";
 import type { Bundle } from "./bundle.ts";
 import { examineBundle } from "./examination.ts";
+import { toScript } from "./simplifySource.ts";
+import { parseModule } from "./syntax.ts";
 
 /**
  * Returns the name of a top-level variable or schema whose value depends on the time of loading; undefined if there is
@@ -24,8 +25,7 @@ export async function findTimeDependentValue(bundle: Bundle): Promise<string | u
 function instrumentTopLevelVariables(module: PackedModule): PackedModule {
   const { path, text } = module;
   if (path.startsWith("node_modules/") || path.endsWith(".json")) return module;
-  const script = path.endsWith("ts") ? stripTypes(text) : text;
-  const names = parse(script, { ecmaVersion: "latest", sourceType: "module" }).body.flatMap(listVariables);
+  const names = parseModule(toScript(path, text)).body.flatMap(listVariables);
   return { ...module, text: `${text};cairnVariables(${JSON.stringify(path)}, { ${names.join(", ")} });\n` };
 }
 

@@ -1,6 +1,6 @@
 /**
- * Caches bundles, so that one process can pack an application repeatedly. This cache and Node.js's import resolution
- * cache are valid only until the installed packages change, so the process is then replaced.
+ * Caches bundles, so that one process can pack an application repeatedly. This cache is valid only until the
+ * installed packages change, so the process is then replaced.
  */
 import { type Dirent, readdirSync, realpathSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -46,12 +46,7 @@ export function getPackProcessOptions(): { readonly args: readonly string[]; rea
   const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
   return {
     // Pauses do not matter while packing, so the garbage collector is tuned for the least CPU time.
-    args: [
-      "--no-memory-reducer",
-      "--single-threaded-gc",
-      "--experimental-import-meta-resolve",
-      fileURLToPath(new URL(PACK_PROCESS_PATH, import.meta.url)),
-    ],
+    args: ["--no-memory-reducer", "--single-threaded-gc", fileURLToPath(new URL(PACK_PROCESS_PATH, import.meta.url))],
     env: { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE },
   };
 }

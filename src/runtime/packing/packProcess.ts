@@ -3,7 +3,7 @@
  * descriptor 3. `packer.ts` exchanges messages.
  */
 import { on } from "node:events";
-import { writeFileSync } from "node:fs";
+import { realpathSync, writeFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { serialize } from "node:v8";
 import { err, ok } from "../../../base/result.ts";
@@ -14,12 +14,13 @@ import { Stopped } from "../isolation/runtimeErrors.ts";
 import { encodePackedFile } from "../loading/packedFile.ts";
 import { type Bundle, BundleError, bundleApplication } from "./bundle.ts";
 import { type Examination, examineBundle } from "./examination.ts";
-import { findImports } from "./findImports.ts";
+import { findImports, simplifyIsolated } from "./findImports.ts";
 import { buildIsolatedContent } from "./guestLibrary.ts";
 import { findTimeDependentValue } from "./loadTimeClockCheck.ts";
-import type { PackResponse, PackRequest, PackResult } from "./packIsolated.ts";
+import type { PackFailure, PackResponse, PackRequest, PackResult } from "./packIsolated.ts";
 import { enableParsedPackageCache } from "./parsedPackages.ts";
 import { PackageChangeDetector, enableResultCache } from "./packCache.ts";
+import { type Build, BUILDS } from "./resolver.ts";
 import { arrangeForReview } from "./reviewLayout.ts";
 import { explainImportError, NOT_AN_APPLICATION } from "./sourceErrors.ts";
 import {
@@ -38,11 +39,34 @@ const ASYNC_SCHEMA_MESSAGE =
 const TIME_DEPENDENT_MESSAGE =
   "depends on the clock, which stands at 1970 while modules load. Compute it in the operation or query";
 
-async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackResult> {
-  const { bundle, examination } = await bundleAndExamine(file);
-  const { failure, applications, findOldForm, loadsDeeply } = examination;
-  if (failure !== undefined)
-    return createLoadFailureResult(formatErrorWithLocation(Object.assign(new Error(), { stack: failure })));
+interface Examined {
+  readonly bundle: Bundle;
+  readonly examination: Examination;
+}
+
+/** Packs with the first build of the packages with which the application loads. */
+async function pack(request: PackRequest): Promise<PackResult> {
+  // The resolver spells folders as the system does, which on Windows can differ from Node.js.
+  const file = realpathSync.native(request.file);
+  const failures: PackFailure[] = [];
+  const tried: Bundle["modules"][] = [];
+  for (const build of BUILDS) {
+    const examined = await bundleAndExamine(file, build, tried).catch(
+      (error: unknown) => void failures.push(toPackFailure(error, file)),
+    );
+    if (examined === undefined) continue;
+    if (examined.examination.failure === undefined) return packExamined({ ...request, file }, examined);
+    failures.push(explainLoadFailure(examined.examination.failure));
+  }
+  // If the packages load in one build, the author needs to see the application's own error.
+  return err(failures.find(({ code }) => code === "invalid") ?? (failures[0] as PackFailure));
+}
+
+async function packExamined(
+  { file, wanted, findsOldForm }: PackRequest,
+  { bundle, examination }: Examined,
+): Promise<PackResult> {
+  const { applications, findOldForm, loadsDeeply } = examination;
   const chosen = chooseExport(applications, bundle.entry, wanted);
   if (chosen === undefined) return err({ code: "notExported", message: NOT_AN_APPLICATION });
   const { name, version } = chosen;
@@ -71,15 +95,25 @@ async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackRe
 /**
  * Bundles and inspects an application. A CommonJS file's exports are known only by running it, so the first bundle uses
  * the names that the application imports, and is then rebuilt.
+ * @param tried collects the bundles; for one that has failed before, the result is undefined
  */
 async function bundleAndExamine(
   entry: string,
-): Promise<{ readonly bundle: Bundle; readonly examination: Examination }> {
-  const { files, commonJs } = findImports(entry);
+  build: Build,
+  tried: Bundle["modules"][],
+): Promise<Examined | undefined> {
+  const { files, commonJs } = findImports(entry, build);
   let members = commonJs;
   const makeBundle = () =>
-    bundleApplication(entry, files, { isIsolated: true, listMembers: (file) => members.get(file) });
+    bundleApplication(entry, files, {
+      isIsolated: true,
+      build,
+      simplify: simplifyIsolated,
+      listMembers: (file) => members.get(file),
+    });
   let bundle = await makeBundle();
+  if (tried.some((each) => isDeepStrictEqual(each, bundle.modules))) return undefined;
+  tried.push(bundle.modules);
   const paths = [...members.keys()].map((file) => bundle.paths.get(file) as string);
   for (let round = 1; ; round++) {
     const examination = await examineBundle(bundle, paths);
@@ -97,19 +131,28 @@ function chooseExport(applications: Examination["applications"], entry: string, 
   return alike.length === 1 ? alike[0] : alike.find(({ stack }) => stack.includes(`(${entry}:${wanted.line}:`));
 }
 
-function createLoadFailureResult(why: string): PackResult {
-  return err({ code: "notIsolated", message: `the isolated application cannot be loaded: ${toPrintable(why)}` });
+const NOT_LOADED = "the isolated application cannot be loaded";
+const MISSING_EXPORT_HINT = ". If that is a type, export it with `export type`";
+
+/** Trusted code is a remedy only if a package misses Node.js, or fails before the application calls it. */
+function explainLoadFailure(stack: string): PackFailure {
+  const why = toPrintable(formatErrorWithLocation(Object.assign(new Error(), { stack })));
+  const isInPackage = /node_modules\/(?:\d|shared-)/.test(why.startsWith("ReferenceError") ? stack : why);
+  const isLinkError = why.includes("Could not find export");
+  return {
+    code: (isInPackage && !isLinkError) || why.includes("isolated code does not have") ? "notIsolated" : "invalid",
+    message: `${NOT_LOADED}: ${why}${isLinkError ? MISSING_EXPORT_HINT : ""}`,
+  };
+}
+
+function toPackFailure(error: unknown, file: string): PackFailure {
+  if (error instanceof Stopped) return { code: "notIsolated", message: `${NOT_LOADED}: ${toPrintable(error.message)}` };
+  const message = explainImportError(error, findProjectFolder(file));
+  return { code: error instanceof BundleError ? "notBundled" : "invalid", message };
 }
 
 async function onPackRequest(request: PackRequest): Promise<PackResponse> {
-  const result = await pack(request).catch((error: unknown): PackResult =>
-    error instanceof Stopped
-      ? createLoadFailureResult(error.message)
-      : err({
-          code: error instanceof BundleError ? "notBundled" : "invalid",
-          message: explainImportError(error, findProjectFolder(request.file)),
-        }),
-  );
+  const result = await pack(request).catch((error: unknown) => err(toPackFailure(error, request.file)));
   return { result, hashes: getApplicationFileHashes() };
 }
 

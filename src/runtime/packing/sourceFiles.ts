@@ -64,7 +64,16 @@ export function isCairnSource(url: string): boolean {
 
 /** Whether an import specifier names Cairn's own package, which is not bundled with the application's packages. */
 export function isCairnSpecifier(specifier: string): boolean {
-  return specifier.startsWith(`${PACKAGE}/`);
+  return toCairnSpecifier(specifier).startsWith(`${PACKAGE}/`);
+}
+
+/** The client's package has the application library, too. Nodes know that library by only one name. */
+export function toCairnSpecifier(specifier: string): string {
+  return specifier.replace(/^cairn-ledger-client(?=\/(?:application$|accounts\/|documents\/))/, PACKAGE);
+}
+
+export function isInstalledFile(file: string): boolean {
+  return file.includes(`${sep}node_modules${sep}`);
 }
 
 /** Finds the folder of the nearest package.json above a file. It ends with a separator. */

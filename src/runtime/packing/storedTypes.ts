@@ -149,6 +149,8 @@ function readType(node: Node | null | undefined, scope: Scope, given: readonly S
       const own = parameter ?? follow(findDeclaration(names, true, scope));
       return own ?? applyOperator(names.at(-1), typeArguments) ?? UNKNOWN;
     }
+    case "TSEnumDeclaration":
+      return readEnum(node.body.members.map(({ initializer }) => initializer && read(initializer)));
     case "TSImportType":
       return follow(findImported(node.source.value, toNames(node.qualifier), true, scope)) ?? UNKNOWN;
     case "TSTypeLiteral":
@@ -215,6 +217,13 @@ function readType(node: Node | null | undefined, scope: Scope, given: readonly S
     default:
       return /^TS(String|Number|Boolean|Null|Undefined)Keyword$/.exec(node.type)?.[1]?.toLowerCase() ?? UNKNOWN;
   }
+}
+
+/** Unites the values of an enum, in which a member without a value counts on from the one before it. */
+function readEnum(given: readonly (StoredType | null)[]): StoredType {
+  const values: StoredType[] = [];
+  for (const value of given) values.push(value ?? String(Number(values.at(-1) ?? -1) + 1));
+  return values.includes("NaN") ? UNKNOWN : unite(values);
 }
 
 /** Applies a generic type of TypeScript, or a function of Zod or Valibot, which mostly have the same names. */

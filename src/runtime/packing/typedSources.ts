@@ -1,11 +1,11 @@
 /** Reads an application's own source files with their types, so including those from which only types are imported. */
-import { createRequire } from "node:module";
 import type { parseAst } from "rolldown/parseAst";
 import { readLossyText } from "../../system/textFile.ts";
 import { normalizeText } from "../loading/packedFile.ts";
-import { findProjectFolder, isInProject } from "./sourceFiles.ts";
+import { type Build, Resolver } from "./resolver.ts";
+import { findProjectFolder, isCairnSpecifier, isInProject } from "./sourceFiles.ts";
+import { listNodes } from "./syntax.ts";
 
-/** An import of a file by a path or by a name that begins with `#`. */
 interface FileImport {
   readonly specifier: string;
   readonly file: string;
@@ -24,50 +24,37 @@ export interface TypedSource {
 }
 
 /** Lists the entry and the own files that it reaches. Throws for a syntax error. */
-export async function readTypedSources(entry: string): Promise<TypedSource[]> {
+export async function readTypedSources(entry: string, build: Build = "default"): Promise<TypedSource[]> {
   const parser = await import("rolldown/parseAst");
+  const resolver = new Resolver(build);
   const folder = findProjectFolder(entry);
   const reached = new Set([entry]);
   const sources: TypedSource[] = [];
   for (const file of reached) {
     const text = normalizeText(readLossyText(file));
     const program = !/\.[cm]?[jt]sx?$/.test(file) ? undefined : parser.parseAst(text, { lang: toLanguage(file) }, file);
-    const imports = listImports(program, file);
+    const imports = listImports(program, file, resolver);
     sources.push({ file, text, program, imports });
-    for (const each of imports) if (isInProject(each.file, folder)) reached.add(each.file);
+    // A file with types may also import styles and pictures, which are no sources.
+    for (const each of imports)
+      if (isInProject(each.file, folder) && /\.(?:[cm]?[jt]sx?|json)$/.test(each.file)) reached.add(each.file);
   }
   return sources;
 }
 
-function toLanguage(file: string): "dts" | "tsx" | "ts" | "js" {
+function toLanguage(file: string): "dts" | "tsx" | "ts" | "jsx" {
   if (/\.d\.[cm]?ts$/.test(file)) return "dts";
-  return file.endsWith("sx") ? "tsx" : file.endsWith("ts") ? "ts" : "js";
+  return file.endsWith("sx") ? "tsx" : file.endsWith("ts") ? "ts" : "jsx";
 }
 
 /** Visits all nodes, because `import("./types.ts")` can stand in any type. */
-function listImports(program: unknown, importer: string): FileImport[] {
+function listImports(program: unknown, importer: string, resolver: Resolver): FileImport[] {
   const imports: FileImport[] = [];
-  const nodes = [program];
-  for (const node of nodes) {
-    if (typeof node !== "object" || node === null) continue;
-    for (const child of Object.values(node)) nodes.push(child);
+  for (const node of listNodes([program])) {
     const { source } = node as { readonly source?: { value?: unknown; start: number; end: number } | null };
-    if (typeof source?.value !== "string" || !/^[./#]/.test(source.value)) continue;
-    const file = resolveFile(source.value, importer);
+    if (typeof source?.value !== "string" || isCairnSpecifier(source.value)) continue;
+    const file = resolver.findTypes(source.value, importer);
     if (file !== undefined) imports.push({ specifier: source.value, file, start: source.start, end: source.end });
   }
   return imports.sort((a, b) => a.start - b.start);
-}
-
-/** An import of types may name `./types.ts` as TypeScript allows it: with the extension `.js`, or with none. */
-function resolveFile(specifier: string, importer: string): string | undefined {
-  const stem = specifier.replace(/\.m?[jt]s$/, "");
-  for (const each of [specifier, ...[".ts", ".mts", ".tsx", ".d.ts", "/index.ts"].map((end) => stem + end)]) {
-    try {
-      return createRequire(importer).resolve(each);
-    } catch {
-      // The next spelling may lead to a file.
-    }
-  }
-  return undefined;
 }

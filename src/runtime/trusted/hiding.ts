@@ -16,7 +16,7 @@ export function runningEdition(): Edition | undefined {
   return running;
 }
 
-export function inEdition<T>(edition: Edition, run: () => T): T {
+export function inEdition<T>(edition: Edition | undefined, run: () => T): T {
   const before = running;
   running = edition;
   try {

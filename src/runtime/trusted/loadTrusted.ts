@@ -7,8 +7,10 @@ import { join, resolve, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Application } from "../../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
-import { stripTypes } from "../../system/typeScript.ts";
 import type { Packed } from "../loading/packedFile.ts";
+import { loadTypedModule, resolveMissedImport } from "../packing/importHooks.ts";
+import { Resolver } from "../packing/resolver.ts";
+import { simplifySource, toScript } from "../packing/simplifySource.ts";
 import {
   explainImportError,
   NOT_AN_APPLICATION,
@@ -21,6 +23,7 @@ import {
   isCairnSpecifier,
   isCairnSource,
   recordLoadedFile,
+  toCairnSpecifier,
 } from "../packing/sourceFiles.ts";
 import { byRules, withStepLimit } from "./sandbox.ts";
 import { installEarlierGlobals } from "./legacy/globals.ts";
@@ -203,6 +206,7 @@ export function installHooks(): void {
       const isImported = [...(context.conditions ?? [])].includes("import");
       const isCopied =
         isImported &&
+        runningEdition() !== undefined &&
         /^file:[^?#]*$/.test(found.url) &&
         !isCairnSource(found.url) &&
         !isCairnSource(context.parentURL ?? "");
@@ -216,23 +220,36 @@ const resolveImport: module.ResolveHookSync = (specifier, context, next) => {
   const isOfApplication = runningEdition() !== undefined && isOwn(context.parentURL);
   if (isOfApplication) assertNotNodeBuiltIn(fileURLToPath(context.parentURL as string), specifier);
   if (isCairnSpecifier(specifier) && packedText(context.parentURL ?? "") !== undefined)
-    return next(specifier, { ...context, parentURL: import.meta.url });
+    return next(toCairnSpecifier(specifier), { ...context, parentURL: import.meta.url });
   const packed = packedUrl(specifier, context.parentURL);
   if (packed !== undefined) {
     if (isOfApplication) noteImport(context.parentURL as string, specifier, packed);
     return { url: packed, shortCircuit: true };
   }
+  let found: module.ResolveFnOutput;
   try {
-    const found = next(specifier, context);
-    if (isOfApplication && !isCairnSpecifier(specifier)) noteImport(context.parentURL as string, specifier, found.url);
-    return found;
+    // Node.js comes first, because old blocks ran with the files that it finds.
+    found = next(isOfApplication ? toCairnSpecifier(specifier) : specifier, context);
   } catch (error) {
-    if (/^\.{1,2}\//.test(specifier)) recordLoadedFile(new URL(specifier, context.parentURL).href);
     // Resolve imports of Cairn from this installation, because the package may only be installed globally.
-    if (!isCairnSpecifier(specifier)) throw error;
-    return next(specifier, { ...context, parentURL: import.meta.url });
+    if (isCairnSpecifier(specifier))
+      return next(toCairnSpecifier(specifier), { ...context, parentURL: import.meta.url });
+    if (runningEdition() === undefined) throw error;
+    found = inEdition(undefined, () => resolveMissedImport(specifier, context, error));
   }
+  if (isOfApplication && !isCairnSpecifier(specifier)) noteImport(context.parentURL as string, specifier, found.url);
+  return found;
 };
+
+/**
+ * Simplifies a file of trusted code, outside the sandbox. A module from which only types are imported still runs,
+ * because old blocks and the digest may depend on it.
+ */
+export function simplifyTrusted(file: string, text: string): string {
+  const isKept = (specifier: string): boolean =>
+    isCairnSpecifier(specifier) || /\.(?:[cm]?[jt]s|json)$/.test(new Resolver("node").find(specifier, file) || "");
+  return inEdition(undefined, () => simplifySource(file, text, isKept));
+}
 
 const loadModule: module.LoadHookSync = (urlOfCopy, context, next) => {
   const copy = copies.get(urlOfCopy);
@@ -247,14 +264,14 @@ const loadModule: module.LoadHookSync = (urlOfCopy, context, next) => {
   if (edition === "present")
     for (const name of [urlOfCopy, file]) sandboxedModules.set(name, isOwn(url) ? "own" : "package");
   if (!isOwn(url) || !(edition === "present" ? /\.[cm]?[jt]s$/ : /\.m?[jt]s$/).test(url)) {
-    if (packed === undefined) return next(urlOfCopy, context);
+    if (packed === undefined) return loadTypedModule(url, context, simplifyTrusted) ?? next(urlOfCopy, context);
     return { format: url.endsWith(".json") ? "json" : "module", source: packed, shortCircuit: true };
   }
   const format = COMMON_JS.test(url) ? "commonjs" : "module";
   const text = packed ?? sources.get(url) ?? readFileSync(file, "utf8");
   sources.set(url, text);
   try {
-    const plain = url.endsWith("ts") ? stripTypes(text) : text;
+    const plain = toScript(file, packed ?? simplifyTrusted(file, text));
     const rewritten = edition === "present" ? instrument(plain, format) : undefined;
     if (rewritten !== undefined) newerUses.set(url, rewritten.newer);
     const source = rewritten?.source ?? instrumentEarlier(plain);

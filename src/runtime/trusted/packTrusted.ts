@@ -10,7 +10,7 @@ import { bundleApplication, type PackedApplication } from "../packing/bundle.ts"
 import { arrangeForReview } from "../packing/reviewLayout.ts";
 import { findProjectFolder, isInProject } from "../packing/sourceFiles.ts";
 import { filesFrom } from "./importGraph.ts";
-import { loadForTest, loadTrustedSource } from "./loadTrusted.ts";
+import { loadForTest, loadTrustedSource, simplifyTrusted } from "./loadTrusted.ts";
 import { counted } from "./steps.ts";
 
 /**
@@ -38,6 +38,8 @@ async function loadAndPack(file: string): Promise<Result<PackedApplication, stri
   const files = filesFrom(file, (each) => isInProject(each, folder));
   const { entry, modules, packages, outside } = await bundleApplication(file, files, {
     isIsolated: false,
+    build: "node",
+    simplify: simplifyTrusted,
     listMembers,
   });
   const packed = encodePackedFile({
@@ -53,6 +55,7 @@ async function loadAndPack(file: string): Promise<Result<PackedApplication, stri
 }
 
 function listMembers(file: string): string[] | undefined {
+  if (/\.m?ts$/.test(file)) return undefined;
   const exported: unknown = createRequire(file)(file);
   return types.isModuleNamespaceObject(exported) ? undefined : Object.keys(Object(exported) as object);
 }

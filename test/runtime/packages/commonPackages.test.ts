@@ -8,7 +8,7 @@ import { loadIsolatedSource } from "../../../src/runtime/loading/isolatedSource.
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { BLOCK, HEAD, outcomeOf, sourceOfBodies } from "../isolation/guests.ts";
 import { write } from "../sandbox/written.ts";
-import { REFUSED, SAMPLES } from "./samples.ts";
+import { SAMPLES } from "./samples.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
@@ -31,10 +31,17 @@ function runInNode(head: string, expressions: readonly string[]): string[] {
 
 // All packages together exceed the size of a packed file.
 const { dates = [], ...others } = SAMPLES;
+const isForBrowsers = ({ name }: { name: string }): boolean => name === "tweetnacl";
 
 it.each([
   ["Packages for dates", dates],
-  ["Other common packages", Object.values(others).flat()],
+  [
+    "Other common packages",
+    Object.values(others)
+      .flat()
+      .filter((each) => !isForBrowsers(each)),
+  ],
+  ["Packages that load only in their builds for browsers", Object.values(others).flat().filter(isForBrowsers)],
 ])("%s give the results of Node.js, and fail where the manual says so", (_, samples) => {
   const head = samples.map((each) => each.head).join("\n");
   const uses = samples.map(({ use }) => `JSON.stringify(${use})`);
@@ -45,12 +52,6 @@ it.each([
     expect.soft(outcomeOf(packed.value, { run }), samples[run]?.name).toBe(JSON.stringify({ ok: true, result }));
   for (const index of failing.keys())
     expect(outcomeOf(packed.value, { run: uses.length + index })).toMatch(/^(?:NOT_DETERMINISTIC|ASYNCHRONOUS): /);
-});
-
-it.each(REFUSED)("Packing refuses $name, and names the package and the cause", ({ name }) => {
-  const packed = pack(`import "${name}";`, []);
-  for (const words of [name, "crypto, which isolated code does not have"])
-    expect(packed).toMatchObject({ error: { message: expect.stringContaining(words) } });
 });
 
 it("A locale that moment would load on demand fails the call, unless the application imports it", () => {
@@ -98,8 +99,5 @@ it("The manual lists the results of the tested packages", () => {
   const rows = Object.entries(SAMPLES).flatMap(([subject, samples]) =>
     samples.map(({ name, lacks }) => writeRow(subject, name, lacks ? `same, but fails ${lacks[1]}` : "same")),
   );
-  const refused = REFUSED.map(({ subject, name, remedy }) =>
-    writeRow(subject, name, `needs \`node:crypto\`; use ${remedy}`),
-  );
-  expect(read("docs/reference/packages.md")).toContain(`---|\n${[...rows, ...refused].join("\n")}\n\n`);
+  expect(read("docs/reference/packages.md")).toContain(`---|\n${rows.join("\n")}\n\n`);
 });

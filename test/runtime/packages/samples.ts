@@ -114,6 +114,7 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
       head: 'import validator from "validator";',
       use: '[validator.isEAN("4006381333931"), validator.isVAT("DE123456789", "DE"), validator.isDate("2026-01-00"), validator.isAfter("2027-01-01")]',
     },
+    { name: "uuid", head: 'import * as uuid from "uuid";', use: '[uuid.v5("a", uuid.v5.URL), uuid.validate("a")]' },
   ],
   XML: [
     {
@@ -150,6 +151,7 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
       head: 'import { ed25519 } from "@noble/curves/ed25519.js";',
       use: 'ed25519.verify(...["46d5fec10e67447c0800e381135ec564686118fe15b0f845d87985d2aee19844a4cb681a792746831e4710d3a74b8374d48c00e9f0642e8eab6ebcc79f997e0f", "01", "6cc93226fa34150cc930c1b46860a9da46f6d432561753771f8519f5c7286594"].map((hex) => Buffer.from(hex, "hex")))',
     },
+    { name: "tweetnacl", head: 'import nacl from "tweetnacl";', use: "nacl.hash(new Uint8Array(3)).join()" },
   ],
   lists: [
     {
@@ -159,9 +161,3 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
     },
   ],
 };
-
-/** Packages that need `node:crypto` while they load. */
-export const REFUSED = [
-  { subject: "ids", name: "uuid", remedy: "an id from the client, or `sha256`" },
-  { subject: "signatures", name: "tweetnacl", remedy: "`@noble/curves`" },
-];
