@@ -26,11 +26,15 @@ export function listCallSites(called: (...given: never[]) => unknown, limit: num
 }
 
 /**
- * The call stack of the last change to each application's definition. Tests use it to find the application's module.
+ * Returns the call stack of the last change to each application's definition. Tests use it to find the application's
+ * module. All copies of the library share the map, because under Jest `testChain` has another copy than the application.
  */
-export const definitionSites = new WeakMap<object, readonly Site[]>();
+export function getDefinitionSites(): WeakMap<object, readonly Site[]> {
+  const shared = globalThis as { [key: symbol]: WeakMap<object, readonly Site[]> };
+  return (shared[Symbol.for("cairn.definitionSites")] ??= new WeakMap());
+}
 
 export function noteDefinition<T extends object>(application: T): T {
-  definitionSites.set(application, listCallSites(noteDefinition, 50));
+  getDefinitionSites().set(application, listCallSites(noteDefinition, 50));
   return application;
 }

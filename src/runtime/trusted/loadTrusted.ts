@@ -5,6 +5,7 @@ import inspector from "node:inspector";
 import module from "node:module";
 import { join, resolve, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { runInThisContext } from "node:vm";
 import type { Application } from "../../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Packed } from "../loading/packedFile.ts";
@@ -138,9 +139,15 @@ function originalOf(url = ""): string {
   return url.replace(/\?cairn-(?:earlier|tested)$/, "");
 }
 
+/** Whether Node.js itself loads the modules here. Jest has a loader and a context of its own, which hooks do not reach. */
+export function hasNodeLoader(): boolean {
+  return runInThisContext("Object") === Object;
+}
+
 function exportsOf(file: string, folder: string, copy: Copy): Result<Readonly<Record<string, unknown>>, string> {
   if ((module.registerHooks as unknown) === undefined)
     return err(`Node.js 22.15 or newer has to load it, this is ${process.versions.node}; run: npm install node@24`);
+  if (!hasNodeLoader()) return err("the test runner has a module loader of its own; use Vitest or node --test");
   installHooks();
   folders.add(folder);
   const require = module.createRequire(import.meta.url);
@@ -193,6 +200,7 @@ export function installHooks(): void {
   makeDeterministic();
   installEarlierGlobals();
   installGlobals();
+  if (!hasNodeLoader()) return;
   module.registerHooks({
     resolve: (specifier, context, next) => {
       if (specifier.startsWith(COPIES)) return { url: pathToFileURL(specifier).href, shortCircuit: true };

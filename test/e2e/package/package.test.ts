@@ -46,6 +46,7 @@ describe("exports of package.json", () => {
       "./accounts/v2",
       "./documents/v1",
       "./testing",
+      "./register",
       "./package.json",
     ]);
   });

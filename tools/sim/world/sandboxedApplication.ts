@@ -5,14 +5,14 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
-import { definitionSites, type Site } from "../../../src/application/callSites.ts";
+import { getDefinitionSites, type Site } from "../../../src/application/callSites.ts";
 import { ApplicationFailed } from "../../../src/application/define.ts";
 import { RuntimeCallCache } from "../../../src/runtime/isolation/runtimeCallCache.ts";
 import { loadIsolatedSource } from "../../../src/runtime/loading/isolatedSource.ts";
 import { explainPackFailure } from "../../../src/runtime/packing/packIsolated.ts";
 import { isCairnSource } from "../../../src/runtime/packing/sourceFiles.ts";
 import { withGuardedGlobals } from "../../../src/runtime/trusted/globals.ts";
-import { installHooks, loadForTest } from "../../../src/runtime/trusted/loadTrusted.ts";
+import { hasNodeLoader, installHooks, loadForTest } from "../../../src/runtime/trusted/loadTrusted.ts";
 import { withStepLimit } from "../../../src/runtime/trusted/sandbox.ts";
 
 type ApplicationWithCodes = Application & { readonly codes: ReadonlySet<string> | undefined };
@@ -24,6 +24,8 @@ export interface RunOptions {
    */
   readonly trusted?: boolean;
 }
+
+const definitionSites = getDefinitionSites();
 
 /** Cache of sandboxed applications, keyed by the call sites that last changed their definitions. */
 const sandboxedCache = { trusted: new WeakMap<object, Application>(), isolated: new WeakMap<object, Application>() };
@@ -94,6 +96,11 @@ function loadIsolatedCopy(
 }
 
 function loadTrustedCopy(application: ApplicationWithCodes, site: Site): Application | undefined {
+  if (!hasNodeLoader()) {
+    const remedy = "Vitest and node --test run trusted code as a node does";
+    console.warn(`${application.name} runs without the sandbox, because this test runner loads modules itself. ${remedy}`);
+    return undefined;
+  }
   const exports = loadForTest(site.file);
   if (!exports.ok) throw new Error(`a node cannot load the application: ${exports.error}`);
   const copies = [...new Set(Object.values(exports.value))].filter((each): each is Application => {
@@ -109,7 +116,7 @@ function loadTrustedCopy(application: ApplicationWithCodes, site: Site): Applica
 /** Returns the file and line of the top-level statement that last changed an application's definition. */
 function findDefinitionSite(application: object): Site | undefined {
   const sites = definitionSites.get(application) ?? [];
-  const loader = sites.findIndex(({ file }) => file.startsWith("node:"));
+  const loader = sites.findIndex(({ file }) => /^node:|[\\/]jest-runtime[\\/]/.test(file));
   const outside = (loader < 0 ? sites : sites.slice(0, loader))
     .map(({ file, line }) => ({ file: file.startsWith("file:") ? fileURLToPath(file) : file, line }))
     .filter(({ file }) => !isCairnSource(pathToFileURL(file).href));
@@ -123,7 +130,7 @@ function withoutClockOrRandomness(application: Application): Application {
   installHooks();
   const guarded = <F>(method: F): F =>
     typeof method === "function"
-      ? (((...given: unknown[]) => withGuardedGlobals(() => Reflect.apply(method, application, given) as unknown)) as F)
+      ? (((...given: unknown[]) => runGuarded(() => Reflect.apply(method, application, given) as unknown)) as F)
       : method;
   const guardedMethod = <N extends keyof Application>(name: N): NonNullable<Application[N]> =>
     guarded(application[name]) as never;
@@ -137,9 +144,22 @@ function withoutClockOrRandomness(application: Application): Application {
     ask: guardedMethod("ask"),
     prepare: (...given) => {
       const steps = application.prepare?.(...given);
-      return steps && { next: () => withGuardedGlobals(() => steps.next()) };
+      return steps && { next: () => runGuarded(() => steps.next()) };
     },
   };
+}
+
+/** Also gives this library's classes to the failures of another copy of it, which an application has under Jest. */
+function runGuarded<T>(run: () => T): T {
+  try {
+    return withGuardedGlobals(run);
+  } catch (error) {
+    if (error instanceof Error && error.name === "TransactionFailed" && !(error instanceof TransactionFailed)) {
+      const { prototype } = error.constructor.name === "ApplicationFailed" ? ApplicationFailed : TransactionFailed;
+      Object.setPrototypeOf(error, prototype);
+    }
+    throw error;
+  }
 }
 
 /**

@@ -1,0 +1,4 @@
+/** With `node --import cairn-ledger/register`, Node.js imports all TypeScript that `cairn pack` takes. */
+import { enableTypeScriptImports } from "../packing/importHooks.ts";
+
+enableTypeScriptImports();
