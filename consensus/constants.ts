@@ -110,3 +110,25 @@ export const EARLY_VOTE_TTL_MS = 10_000;
 export function computeCounterCeiling(now: number): number {
   return 2 ** 47 + now;
 }
+
+/** Difference from the cluster's agreed time at which this machine's clock is reported as wrong, ms. */
+export const CLOCK_SKEW_WARN_MS = 1_000;
+/**
+ * Default number of links that a node dials. An attacker isolates the node only if all of them lead to its machines.
+ */
+export const OUTBOUND_PEERS = 8;
+
+/** Number of execution steps from which a check or an execution counts as slow. */
+export const SLOW_STEPS = 10_000_000;
+
+/**
+ * The shared payer account for followers that no producer has admitted, and for relayed messages whose source is not
+ * authenticated.
+ */
+export const ANONYMOUS_PAYER = "unproven";
+
+/**
+ * Number of views with uncommitted blocks at which a leader opens a further view only once a quorum has caught up. Set
+ * above what ordinary faults cause, because the Hello exchange that confirms the catch-up can take several seconds.
+ */
+export const UNCOMMITTED_VIEWS_MAX = 8;

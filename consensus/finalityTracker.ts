@@ -8,7 +8,7 @@
 import { findAncestorAt, type BlockNode, isAncestorOrEqual } from "../chain/forkDatabase.ts";
 import type { Block } from "../chain/block/block.ts";
 import type { CommitFault, Ledger } from "../chain/ledger.ts";
-import type { Anchor } from "./sync/blockRange.ts";
+import type { Anchor } from "./certificate.ts";
 import { err, ok, type Result } from "../base/result.ts";
 
 /** A certificate whose signatures were checked. */

@@ -10,7 +10,7 @@ import {
   findOriginalInvalidReason,
 } from "../chain/forkDatabase.ts";
 import { EXECUTION_DIFFERS } from "../chain/ledger.ts";
-import type { ProducerSetEnd } from "./sync/chainComparison.ts";
+import type { ProducerSetEnd } from "./certificate.ts";
 
 /** Why a replica has stopped for good. `src/api/codes.ts` has the meaning of each code. */
 export type HaltReason =

@@ -18,7 +18,7 @@ import type { Message } from "../../base/codec.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { Bft } from "../bft/bft.ts";
 import { decodeEvidence, type Evidence, type EvidenceError } from "../bft/evidence.ts";
-import { decodeQuorumCertificate, type CertificateContext, decodePrepareCertificate } from "../bft/certificates.ts";
+import { type CertificateContext, decodePrepareCertificate } from "../bft/certificates.ts";
 import { listAttachmentSignatures, createBftHeaderRule } from "../bft/headerRule.ts";
 import type { BftServices } from "../bft/host.ts";
 import { listRecoverySignatures } from "../messages/bft.ts";
@@ -29,7 +29,6 @@ import {
   type CertificateError,
   certificateMessage,
   type DecodeCertificate,
-  decodeCertificate,
 } from "../certificate.ts";
 import type { Engine, EngineHost } from "../engine.ts";
 import { decodeVoteRecord, type EngineEra, buildVoteRecordForNewEngine } from "./engineChange.ts";
@@ -48,6 +47,7 @@ import { raftRecordMessage } from "../raft/raftVoteRecord.ts";
 import { Raft } from "../raft/raft.ts";
 import { vsrRecordMessage } from "../vsr/vsrVoteRecord.ts";
 import { Vsr } from "../vsr/vsr.ts";
+import { createCertificateDecoder } from "../proofs/certificateDecoder.ts";
 
 type ClaimsResult = Result<readonly SignatureClaim[], CertificateError>;
 
@@ -199,42 +199,6 @@ function createCertificateRules(
       const decoded = proof && decode(proof);
       return decoded?.ok ? decoded.value : undefined;
     },
-  };
-}
-
-/**
- * Creates decoders for the certificates of a chain, which check everything except signatures. Under BFT, a certificate
- * may show that a block is merely prepared, and not yet committed.
- */
-export function createCertificateDecoder({ engine, chainId }: Pick<Genesis, "engine" | "chainId">): CertificateDecoder {
-  return (findProducerSets) => {
-    const context = { chainId, findProducerSets };
-    /** Rejects a certificate whose kind does not match the engine of the block's producer set. */
-    const ofOwnEngine = (decoded: ReturnType<DecodeCertificate>, isBft: boolean): ReturnType<DecodeCertificate> => {
-      if (!decoded.ok) return decoded;
-      const { configuration, height } = decoded.value.header;
-      const own = findProducerSets(configuration, height)?.current.engine ?? engine;
-      if ((own === "bft") === isBft) return decoded;
-      return err({
-        code: "CERTIFICATE_INVALID",
-        detail: `not by ${own}, by which the producers of its block commit it`,
-      });
-    };
-    const ofAcks: DecodeCertificate = (encoded) => ofOwnEngine(decodeCertificate(encoded, chainId, context), false);
-    const ofVotes: DecodeCertificate = (encoded) => {
-      const decoded = decodeQuorumCertificate(encoded, context);
-      if (!decoded.ok) return decoded;
-      const { ref, header, bytes, claims, commit } = decoded.value;
-      return ofOwnEngine(ok({ ...ref, header, bytes, claims, isFinal: commit }), true);
-    };
-    const [usual, other] = engine === "bft" ? [ofVotes, ofAcks] : [ofAcks, ofVotes];
-    return (encoded) => {
-      const decoded = usual(encoded);
-      if (decoded.ok || decoded.error.code === "PRODUCERS_UNKNOWN") return decoded;
-      // Try the other kind of certificate. This is unambiguous, because no bytes decode as both kinds.
-      const another = other(encoded);
-      return another.ok || another.error.code === "PRODUCERS_UNKNOWN" ? another : decoded;
-    };
   };
 }
 

@@ -17,7 +17,7 @@ import {
 import { isMember, makeSingleSet, getProducerSetVersions } from "../../chain/producers/producerSets.ts";
 import { NEWCOMER_RULES } from "../../chain/versions.ts";
 import type { Engine } from "../engine.ts";
-import { UNCERTIFIED_VIEWS_MAX } from "../protocol/constants.ts";
+import { UNCERTIFIED_VIEWS_MAX } from "../sync/constants.ts";
 import type { Core } from "../protocol/context.ts";
 import type { KeyRotation } from "./keyRotation.ts";
 import type { SecondKey } from "../replica/replicaOptions.ts";

@@ -12,7 +12,7 @@ import { type Configuration, toConfigurationContent } from "../../chain/producer
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../chain/producers/producerChange.ts";
 import { endsJointConsensus, isMember } from "../../chain/producers/producerSets.ts";
 import { getTermsInForce } from "../../chain/producers/chainTerms.ts";
-import { createCertificateDecoder } from "../engines/engineAdapters.ts";
+import { createCertificateDecoder } from "../proofs/certificateDecoder.ts";
 import type { KnownCertificate } from "../finalityTracker.ts";
 import type { StoredProof } from "../sync/catchUpProof.ts";
 import type { SecondKey } from "../replica/replicaOptions.ts";

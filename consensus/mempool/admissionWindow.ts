@@ -11,8 +11,8 @@ import { BLOCK_STEPS_MAX, STEPS_PER_MS } from "../../chain/execution/isolationLi
 import type { BlockNode } from "../../chain/forkDatabase.ts";
 import { INCLUSION_MAX_MS } from "../bft/guarantees.ts";
 import type { LocalOutcome, PoolEntry } from "./mempool.ts";
-import { SLOW_STEPS } from "./fairScheduler.ts";
-import { BLOCK_STEPS_MIN } from "../protocol/constants.ts";
+import { SLOW_STEPS } from "../constants.ts";
+import { BLOCK_STEPS_MIN } from "../protocol/stepTimer.ts";
 import type { Core } from "../protocol/context.ts";
 import { TransactionCostEstimator } from "./transactionCostEstimator.ts";
 

@@ -7,7 +7,7 @@ import { TokenBucket } from "../../base/tokenBucket.ts";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
 import { STEPS_PER_MS } from "../../chain/execution/isolationLimits.ts";
 import type { PoolEntry } from "./mempool.ts";
-import { SLOW_STEPS } from "./fairScheduler.ts";
+import { SLOW_STEPS } from "../constants.ts";
 import type { Core } from "../protocol/context.ts";
 import { checkTransactionPayload } from "./transactionCheck.ts";
 

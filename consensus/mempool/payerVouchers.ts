@@ -4,15 +4,11 @@
  */
 import { NO_VOUCHER, type Voucher, VOUCHER_IDS_MAX, hashPayerVoucher } from "../../chain/block/usageBill.ts";
 import { encodeList } from "../../chain/block/byteList.ts";
-import { getUsageCaps } from "../../chain/producers/usageCaps.ts";
 import { isMember } from "../../chain/producers/producerSets.ts";
 import type { PoolEntry } from "./mempool.ts";
 import { encodeTransactionForward } from "../messages.ts";
 import type { Core } from "../protocol/context.ts";
-
-export function hasUsageCaps({ ledger }: Pick<Core, "ledger">): boolean {
-  return getUsageCaps(ledger.head.setsAfter).size > 0;
-}
+import { hasUsageCaps } from "../peers/payers.ts";
 
 /** The producers that can pay for the transactions of a node. */
 export function listPayingProducers({ ledger, start }: Core, node: string): readonly string[] {

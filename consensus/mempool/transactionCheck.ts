@@ -9,8 +9,10 @@ import {
   PRODUCER_SET_KEY,
   readProducerSetRecord,
 } from "../../chain/producers/producerChange.ts";
-import { EXPIRY_SLACK_MS } from "../protocol/constants.ts";
 import type { Core } from "../protocol/context.ts";
+
+/** Tolerance for wrong clocks in the check that a submitted transaction does not expire too late, ms. */
+const EXPIRY_SLACK_MS = 1_000;
 
 interface Fault {
   readonly code: string;

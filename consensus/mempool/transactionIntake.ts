@@ -11,13 +11,12 @@ import type { BlockNode } from "../../chain/forkDatabase.ts";
 import { decodeTransaction, type Transaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { computeFee } from "../../chain/execution/cost.ts";
 import { isProducerChange } from "../../chain/producers/producerChange.ts";
-import { FORWARD_RETRY_MS } from "../constants.ts";
+import { FORWARD_RETRY_MS, ANONYMOUS_PAYER } from "../constants.ts";
 import type { Engine } from "../engine.ts";
 import { isAwaitingInclusion, type LocalOutcome, type Origin, type PoolEntry } from "./mempool.ts";
-import { ANONYMOUS_PAYER } from "./fairScheduler.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { Core } from "../protocol/context.ts";
-import { findPayer, listPossiblePayers } from "../peers/payers.ts";
+import { findPayer, listPossiblePayers, hasUsageCaps } from "../peers/payers.ts";
 import { UsageCapEnforcer } from "./usageCapEnforcer.ts";
 import { getUsedApplicationSteps, MempoolRecheck } from "./mempoolRecheck.ts";
 import {
@@ -27,7 +26,7 @@ import {
   type CheckResult,
 } from "./transactionCheck.ts";
 import type { SubmitAnswer, TransactionPlace } from "../replica/types.ts";
-import { findSigningFollower, hasUsageCaps, indexVouchers } from "./payerVouchers.ts";
+import { findSigningFollower, indexVouchers } from "./payerVouchers.ts";
 import { BATCH_STEPS_MAX, AdmissionWindow, RETRY_MS } from "./admissionWindow.ts";
 import { ExpiryMargin } from "./expiryMargin.ts";
 import { TransactionForwarder } from "./transactionForwarder.ts";

@@ -15,7 +15,8 @@ import { INCLUSION_MAX_MS } from "../bft/guarantees.ts";
 import type { PoolEntry } from "./mempool.ts";
 import type { Core } from "../protocol/context.ts";
 import type { SubmitAnswer } from "../replica/types.ts";
-import { hasUsageCaps, listPayingProducers, switchToSpareVoucher } from "./payerVouchers.ts";
+import { listPayingProducers, switchToSpareVoucher } from "./payerVouchers.ts";
+import { hasUsageCaps } from "../peers/payers.ts";
 
 /**
  * Time for which an exhausted usage cap recovers before held-back transactions are retried, ms. Otherwise all of them

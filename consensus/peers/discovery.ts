@@ -25,17 +25,23 @@ import {
 import { FollowerLinkLimiter } from "../../net/transport/followerLinkLimiter.ts";
 import { OutboundPeerSelector } from "../../net/transport/outboundPeerSelector.ts";
 import type { Transport } from "../../net/transport/types.ts";
-import {
-  ADDRESS_SAVE_INTERVAL_MS,
-  ADDRESS_GOSSIP_INTERVAL_MS,
-  OUTBOUND_PEERS,
-  ADDRESS_RECORDS_PER_SECOND,
-  ADDRESS_RECORD_BURST,
-  ADDRESS_GOSSIP_RECORDS,
-  NEW_ADDRESS_FANOUT,
-} from "../protocol/constants.ts";
 import type { Core } from "../protocol/context.ts";
 import type { ProducerMonitor } from "./producerMonitor.ts";
+import { OUTBOUND_PEERS } from "../constants.ts";
+
+/**
+ * Rate limit for checks of one neighbour's address records: the burst, enough for a full message, and the rate per
+ * second.
+ */
+export const ADDRESS_RECORD_BURST = 128;
+export const ADDRESS_RECORDS_PER_SECOND = 1;
+/** Interval at which one neighbour is sent known peer addresses, ms. ADDRESS_GOSSIP_RECORDS is the number sent. */
+const ADDRESS_GOSSIP_INTERVAL_MS = 30_000;
+const ADDRESS_GOSSIP_RECORDS = 16;
+/** Number of neighbours that get the address of a new neighbour at once. */
+const NEW_ADDRESS_FANOUT = 4;
+/** Known addresses are written to disk this long after a change, and at most this often, ms. */
+const ADDRESS_SAVE_INTERVAL_MS = 5_000;
 
 interface Neighbour {
   readonly scope: AddressScope;

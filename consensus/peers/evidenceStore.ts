@@ -16,10 +16,15 @@ import { encodeEvidencePayload } from "../messages.ts";
 import type { BlockSync } from "../sync/stream/blockSync.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { PeerKey } from "../../base/key.ts";
-import { EVIDENCE_RESEND_MS } from "../protocol/constants.ts";
 import type { Core } from "../protocol/context.ts";
 import type { ProducerMonitor } from "./producerMonitor.ts";
 import { LOG_MESSAGES } from "../protocol/logMessages.ts";
+
+/**
+ * Interval at which all evidence of misbehaviour is resent to neighbours, ms. A neighbour may have dropped it because
+ * it did not know the accused producer, or was overloaded.
+ */
+export const EVIDENCE_RESEND_MS = 10_000;
 
 export class EvidenceStore {
   readonly #core: Core;

@@ -3,8 +3,9 @@
  * else {@link ANONYMOUS_PAYER}.
  */
 import type { PeerKey } from "../../base/key.ts";
-import { ANONYMOUS_PAYER } from "../mempool/fairScheduler.ts";
+import { ANONYMOUS_PAYER } from "../constants.ts";
 import type { Core } from "../protocol/context.ts";
+import { getUsageCaps } from "../../chain/producers/usageCaps.ts";
 
 /**
  * Finds the member that is charged for a node's work.
@@ -60,4 +61,8 @@ export function chooseRelaySource(
 
 function listMembersOwningPeer({ ledger, start }: Pick<Core, "ledger" | "start">, peer: PeerKey): readonly PeerKey[] {
   return ledger.isVoter(peer) ? [peer] : (start.findAdmittingProducers?.(peer) ?? []);
+}
+
+export function hasUsageCaps({ ledger }: Pick<Core, "ledger">): boolean {
+  return getUsageCaps(ledger.head.setsAfter).size > 0;
 }

@@ -6,18 +6,30 @@
 import type { PeerKey } from "../../base/key.ts";
 import { TokenBucket } from "../../base/tokenBucket.ts";
 import type { CloseReason } from "../../net/types.ts";
-import {
-  EXCESS_DUPLICATES_MAX,
-  FAULT_LOG_INTERVAL_MS,
-  FLOOD_FAULT_INTERVAL_MS,
-  SCORE_DISCONNECT,
-  SCORE_HALF_LIFE_MS,
-  SCORE_THROTTLE,
-  SCORED_PEERS_MAX,
-} from "../protocol/constants.ts";
 import type { Core } from "../protocol/context.ts";
-import { FAULT_CLASSES, FAULT_WEIGHTS, type FaultClass, FLOOD_FAULTS } from "../protocol/faults.ts";
+import {
+  FAULT_CLASSES,
+  FAULT_WEIGHTS,
+  type FaultClass,
+  FLOOD_FAULTS,
+  SCORE_DISCONNECT,
+  SCORE_THROTTLE,
+} from "../protocol/faults.ts";
 import { LOG_MESSAGES } from "../protocol/logMessages.ts";
+
+/** Interval within which all flooding faults of the same class count as one in a peer's score, ms. */
+const FLOOD_FAULT_INTERVAL_MS = 10;
+/** Half-life of a peer's fault score, ms. Ten minor faults in a minute are tolerated, a hundred are not. */
+export const SCORE_HALF_LIFE_MS = 30_000;
+/** Maximum number of peers whose score is remembered. It is far above the number of links. */
+export const SCORED_PEERS_MAX = 4_096;
+/**
+ * Number of duplicate messages that a peer may send beyond an allowance that grows with each new message. Some
+ * duplicates are normal when a connection is new or the broadcast tree changes.
+ */
+export const EXCESS_DUPLICATES_MAX = 512;
+/** Time between two log lines about faults of the same producer, ms. */
+export const FAULT_LOG_INTERVAL_MS = 10_000;
 
 interface Score {
   value: number;

@@ -10,11 +10,9 @@ import { VOUCHER_IDS_MAX } from "../../chain/block/usageBill.ts";
 import { type Block, estimateBlockBytes } from "../../chain/block/block.ts";
 import { FEES } from "../../chain/execution/cost.ts";
 import { STEPS_PER_MS } from "../../chain/execution/isolationLimits.ts";
-import { ANONYMOUS_PAYER } from "../mempool/fairScheduler.ts";
+import { ANONYMOUS_PAYER } from "../constants.ts";
 import type { Core } from "../protocol/context.ts";
-import { hasUsageCaps } from "../mempool/payerVouchers.ts";
-import type { PeerWork } from "../replica/types.ts";
-import { findPayer } from "./payers.ts";
+import { findPayer, hasUsageCaps } from "./payers.ts";
 
 /**
  * Fixed costs, in execution steps, of work that is not timed: sending or receiving a frame and a byte, and a disk read
@@ -90,6 +88,15 @@ interface Account {
   readonly waiting: FairQueue<{ readonly flow: Flow }>;
   /** Total steps charged to the account since the start. */
   steps: number;
+}
+
+/** The work outside blocks that one member's nodes, or the anonymous peers, have caused on this node. */
+export interface PeerWork {
+  readonly payer: string;
+  /** The payer's total cost since the start, ms. */
+  readonly ms: number;
+  /** Whether frames are queued because the payer has exhausted its rate limit. */
+  readonly isThrottled: boolean;
 }
 
 export class PeerWorkLimiter {

@@ -8,15 +8,21 @@ import type { Notice, NoticeKind } from "./livenessNotice.ts";
 import type { BlockSync } from "../sync/stream/blockSync.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { PeerKey } from "../../base/key.ts";
-import {
-  NOTICE_SKEW_MAX_MS,
-  PRESENCE_INTERVAL_MS,
-  SILENT_AFTER_MS,
-  START_NOTICE_WINDOW_MS,
-  SILENCE_CHECK_INTERVAL_MS,
-} from "../protocol/constants.ts";
 import type { Core } from "../protocol/context.ts";
-import type { ProducerState } from "../replica/types.ts";
+
+/** Interval at which a producer announces its presence, ms. This costs some hundred bytes per producer and link. */
+export const PRESENCE_INTERVAL_MS = 3_000;
+/** Time without a signed message after which a producer counts as faulty, ms: three missed presence announcements. */
+export const SILENT_AFTER_MS = 10_000;
+/** Interval at which silent producers are looked for, ms. */
+export const SILENCE_CHECK_INTERVAL_MS = 1_000;
+/**
+ * Maximum difference between the local time and the timestamp of a producer's liveness announcement, ms. Beyond it the
+ * message may be a replay.
+ */
+export const NOTICE_SKEW_MAX_MS = 60_000;
+/** Time after startup during which a producer announces its start on every new connection, ms. */
+const START_NOTICE_WINDOW_MS = 10_000;
 
 interface MonitoredProducer {
   /** Time of the producer's last signed message, ms. */
@@ -31,6 +37,17 @@ interface MonitoredProducer {
    * faulty.
    */
   evidence: string | undefined;
+}
+
+/** A producer's liveness, as this node sees it. */
+export interface ProducerState {
+  readonly key: PeerKey;
+  readonly state: "active" | "faulty" | "stopped";
+  /** Time at which the producer entered this state, ms. The field `heardAt` is the time of its last signed message. */
+  readonly since: number;
+  readonly heardAt: number;
+  /** Why the producer is faulty: "silent", or the misbehaviour that evidence proves. */
+  readonly because?: string;
 }
 
 export class ProducerMonitor {

@@ -20,13 +20,12 @@ import {
   BLOCK_STEPS_MIN,
   EXECUTION_SLICE_TRANSACTIONS,
   STEP_BUDGET_MS,
-} from "../protocol/constants.ts";
-import { UNCOMMITTED_VIEWS_MAX } from "../sync/constants.ts";
+} from "../protocol/stepTimer.ts";
 import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
 import type { Core } from "../protocol/context.ts";
 import { computeMsUntilScheduledCall } from "./scheduledCallTiming.ts";
 import { computeIdleBlockDelayMs } from "./idleBlocks.ts";
-import { AHEAD_TIME_STEP_MAX_MS } from "../constants.ts";
+import { AHEAD_TIME_STEP_MAX_MS, UNCOMMITTED_VIEWS_MAX } from "../constants.ts";
 import { isAnonymousOnPrivateChain, pushNextTransaction } from "../mempool/nextTransaction.ts";
 
 /**

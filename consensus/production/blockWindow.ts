@@ -6,7 +6,7 @@ import type { BlockNode } from "../../chain/forkDatabase.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import { UNCERTIFIED_BYTES_MAX } from "../bft/guarantees.ts";
 import { FORWARD_MAX_BYTES } from "../constants.ts";
-import { BLOCK_BUDGET_MS } from "../protocol/constants.ts";
+import { BLOCK_BUDGET_MS } from "../protocol/stepTimer.ts";
 import { estimateRoundTripMs, LINK_WINDOW } from "../peers/linkCapacity.ts";
 import type { Core } from "../protocol/context.ts";
 

@@ -4,9 +4,14 @@
  */
 import type { Engine } from "../engine.ts";
 import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
-import { SHUTDOWN_TIMEOUTS } from "../protocol/constants.ts";
 import type { Core } from "../protocol/context.ts";
 import type { ProducerMonitor } from "../peers/producerMonitor.ts";
+
+/**
+ * Maximum wait of a stopping node, in election timeouts: two to transfer leadership, and two for its pending
+ * transactions.
+ */
+export const SHUTDOWN_TIMEOUTS = 4;
 
 export class GracefulShutdown {
   readonly #core: Core;

@@ -28,7 +28,7 @@ import {
 import type { FindProducerSets } from "../../chain/producers/producerSets.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import type { Certificate } from "../certificate.ts";
-import { createCertificateDecoder } from "../engines/engineAdapters.ts";
+import { createCertificateDecoder } from "./certificateDecoder.ts";
 import {
   InvalidProof,
   type ProofError,

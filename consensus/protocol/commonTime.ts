@@ -12,14 +12,16 @@ import type { ClockReading } from "../messages/clockReading.ts";
 import type { EngineAdapter } from "../engines/engineAdapters.ts";
 import type { Notice } from "../peers/livenessNotice.ts";
 import type { PeerKey } from "../../base/key.ts";
-import {
-  CLOCK_SAMPLE_WINDOW_MS,
-  CLOCK_READING_TTL_MS,
-  CLOCK_SKEW_DEBOUNCE_MS,
-  CLOCK_SKEW_WARN_MS,
-} from "./constants.ts";
 import type { ReplicaOptions } from "../replica/replicaOptions.ts";
 import type { StepEffects } from "./stepEffects.ts";
+import { CLOCK_SKEW_WARN_MS } from "../constants.ts";
+
+/** Time for which a producer's clock reading stays valid, ms: four presence intervals. */
+export const CLOCK_READING_TTL_MS = 12_000;
+/** Window in which the least delayed message is chosen to estimate a producer's clock, ms. */
+export const CLOCK_SAMPLE_WINDOW_MS = 4_000;
+/** Time for which a clock must be wrong, or right again, before that is reported, ms. */
+export const CLOCK_SKEW_DEBOUNCE_MS = 5_000;
 
 export interface Clocks {
   /** Monotonic time in ms, from an arbitrary origin. */

@@ -1,5 +1,8 @@
 /** The classes of faults that a peer can commit, and what each adds to its score (peerScore.ts). */
-import { SCORE_DISCONNECT } from "./constants.ts";
+
+/** Fault scores at which a non-producer peer is disconnected, and at which any peer is throttled. */
+export const SCORE_DISCONNECT = 100;
+export const SCORE_THROTTLE = 50;
 
 /** Peer score penalty of each fault class. A single grave fault reaches the disconnect threshold. */
 export const FAULT_WEIGHTS = {

@@ -12,16 +12,26 @@ import { encodeFrontier } from "../../chain/history/merkle.ts";
 import type { IrreversibleWrite, StoredBlock, StoredCertificate, StoredEvidence } from "../../chain/storedRecords.ts";
 import type { CloseReason, Lane, LogLevel, PeerKey } from "../../net/types.ts";
 import { shiftWhile } from "../../base/shiftWhile.ts";
-import {
-  AWAITED_RECORD_DELAY_MS,
-  DISK_LATENCY_WINDOW_MS,
-  DISK_STUCK_MS,
-  IRREVERSIBLE_DELAY_MS,
-  OUTSTANDING_BYTES_MAX,
-  OUTSTANDING_PERSISTS_MAX,
-} from "./constants.ts";
 import type { Effect } from "../replica/types.ts";
 import type { HaltReason } from "../reasonCodes.ts";
+
+/**
+ * Time for which the write of the irreversible height waits to be batched with another write, ms. A node that is killed
+ * meanwhile learns the height again from its peers.
+ */
+export const IRREVERSIBLE_DELAY_MS = 100;
+/** Batching delay for the write of the irreversible height while the engine waits for it, ms. */
+export const AWAITED_RECORD_DELAY_MS = 5;
+/**
+ * Maximum number and size of outstanding writes: some seconds of the busiest chain. Beyond that the disk is full or
+ * broken, and blocks must not pile up in memory.
+ */
+export const OUTSTANDING_PERSISTS_MAX = 2_048;
+export const OUTSTANDING_BYTES_MAX = 256 * 1024 * 1024;
+/** Time after which a write that has not ended counts as stuck, ms. */
+export const DISK_STUCK_MS = 30_000;
+/** Window over which the slowest disk write is tracked, ms. The previous window counts, too. */
+export const DISK_LATENCY_WINDOW_MS = 30_000;
 
 /** An action that runs once a write is durable. */
 export type AfterPersist =

@@ -3,7 +3,26 @@
  * between, and the speed of metered code on this machine. No execution result depends on it.
  */
 import { STEPS_PER_MS } from "../../chain/execution/isolationLimits.ts";
-import { BLOCK_BUDGET_MS, HEAD_OVERDUE_MS, STEP_BUDGET_MS } from "./constants.ts";
+
+/**
+ * Maximum number of transactions and execution time (ms) per replica step, so that consensus messages are handled in
+ * between, however slow the application is.
+ */
+export const EXECUTION_SLICE_TRANSACTIONS = 1_000;
+export const STEP_BUDGET_MS = 5;
+/** Time after which a node that is still executing committed blocks moves its head to the block that it has reached, ms. */
+export const HEAD_OVERDUE_MS = 1_000;
+/**
+ * Time after which a leader ends a block, ms, so that voters execute it while the leader builds the next. BLOCK_MAX_MS
+ * applies instead while voters are still busy with earlier blocks, when smaller blocks would only add work.
+ */
+export const BLOCK_BUDGET_MS = 100;
+export const BLOCK_MAX_MS = 500;
+/**
+ * A block with fewer execution steps than this may stay open longer, so that nodes short of CPU do not spend it on
+ * votes for tiny blocks.
+ */
+export const BLOCK_STEPS_MIN = 2_000_000;
 
 /** For `withinMs` after a new head, execution yields every `sliceMs`, so that the head's votes are handled promptly. */
 const VOTING_WINDOW = { withinMs: 15, sliceMs: 2 } as const;

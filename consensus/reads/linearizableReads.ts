@@ -12,13 +12,21 @@ import type { PeerKey } from "../../base/key.ts";
 import { createSeededRandom } from "../../base/random.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { listConfigurations } from "../../chain/producers/producerSets.ts";
-import { READ_RETRY_MS, READ_REQUESTERS_MAX, READ_TIMEOUT_MS, READS_MAX } from "../protocol/constants.ts";
 import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
 import type { CatchUp } from "../sync/catchUp/catchUp.ts";
 import type { Core } from "../protocol/context.ts";
 import type { ReplicaOptions } from "../replica/replicaOptions.ts";
 import type { ReadRefusal } from "../replica/types.ts";
-import { QuorumReads, type Read } from "./quorumReads.ts";
+import { QuorumReads, type Read, READ_RETRY_MS } from "./quorumReads.ts";
+
+/** Maximum number of pending linearizable reads on this node. Further reads are refused at once. */
+export const READS_MAX = 10_000;
+/** Maximum number of nodes whose read index request may wait at this leader. Others have to retry. */
+export const READ_REQUESTERS_MAX = 1_000;
+/**
+ * Time that a linearizable read waits for a leader and for the local state to catch up, ms. Most elections take less.
+ */
+export const READ_TIMEOUT_MS = 3_000;
 
 /**
  * Upper bound of the random start of the counter from which request ids are derived. It is large, so that two runs

@@ -9,9 +9,17 @@ import type { Transport } from "../../net/transport/types.ts";
 import { hasQuorum } from "../bft/safetyRules.ts";
 import type { Engine } from "../engine.ts";
 import { encodeReadIndex, QUORUM_READ_ID_BASE } from "../messages.ts";
-import { READ_RETRY_MS, QUORUM_READ_INTERVAL_MS, QUORUM_READ_OVERLAP_MS } from "../protocol/constants.ts";
 import type { Core } from "../protocol/context.ts";
 import type { ReadRefusal } from "../replica/types.ts";
+
+/** Time after which an unanswered read index request is repeated, ms. */
+export const READ_RETRY_MS = 250;
+/**
+ * Minimum interval between read requests to all BFT producers, ms. QUORUM_READ_OVERLAP_MS applies while an earlier
+ * request is unanswered.
+ */
+export const QUORUM_READ_INTERVAL_MS = 5;
+export const QUORUM_READ_OVERLAP_MS = 50;
 
 export interface Read {
   /** The id of a read from outside the replica, or the callback of an internal read. */

@@ -7,9 +7,13 @@
  */
 import type { BlockNode, Execution } from "../../chain/forkDatabase.ts";
 import type { Ledger } from "../../chain/ledger.ts";
-import { FLUSH_DELAY_MS, FLUSH_TRANSACTIONS } from "../protocol/constants.ts";
 import type { SnapshotRootSignatures } from "../sync/catchUp/snapshotRootSignatures.ts";
 import type { StateFlush } from "./types.ts";
+
+/** Time for which irreversible blocks are batched before they are written to the state database, ms. */
+const FLUSH_DELAY_MS = 100;
+/** Number of unflushed transactions at which irreversible blocks are written to the state database without delay. */
+export const FLUSH_TRANSACTIONS = 5_000;
 
 export class StateFlusher {
   readonly #ledger: Ledger;

@@ -11,6 +11,7 @@ import { type Block, BLOCK_MAX_BYTES, decodeBlock, encodeBlockParts } from "../.
 import { type ByteList, getElement, scanList } from "../../chain/block/byteList.ts";
 import { hashLeaf, verifyInclusion } from "../../chain/history/merkle.ts";
 import { countDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "../../chain/block/protobufScan.ts";
+import type { Anchor } from "../certificate.ts";
 
 /** Maximum number of blocks in one response. */
 export const RANGE_BLOCKS_MAX = 1024;
@@ -46,14 +47,6 @@ export interface RangeResponse {
   readonly proof: RangeProof;
   /** Set by the receiver if any block in the range has an invalid producer signature. */
   readonly hasSpoiled?: boolean;
-}
-
-/** An irreversible block with a verified certificate. Ranges below it are verified against its history root. */
-export interface Anchor {
-  readonly height: number;
-  readonly id: string;
-  /** The `historyRoot` in the block's header: Merkle root of the ids of all blocks below it. */
-  readonly historyRoot: string;
 }
 
 /** Why a range is not what was requested. Its sender is at fault. */

@@ -19,11 +19,12 @@ import {
   CERTIFICATE_MAX_BYTES,
   type CertificateDecoder,
   type CertificateError,
+  type Anchor,
+  type ProducerSetEnd,
 } from "../certificate.ts";
 import type { KnownCertificate } from "../finalityTracker.ts";
 import { applyProducerHandover, checkHandoverCertificate, type KnownSigners } from "../proofs/signerTransitions.ts";
-import type { Anchor } from "./blockRange.ts";
-import type { ProducerSetEnd, ChainSummary } from "./chainComparison.ts";
+import type { ChainSummary } from "./chainComparison.ts";
 
 /** Maximum number of certificates in one page. For most of them, the answering node must read a block from its disk. */
 export const PROOF_STEPS_MAX = 16;

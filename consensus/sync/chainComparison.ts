@@ -5,28 +5,9 @@
  */
 import { getDedupExtensionMs } from "../../chain/producers/clauses.ts";
 import { countEntriesBelowHeight } from "../proofs/signerTransitions.ts";
-import type { Anchor } from "./blockRange.ts";
+import type { Anchor, ProducerSetEnd } from "../certificate.ts";
 import type { Header } from "../../chain/block/header.ts";
 import { listConfigurations, hashJointSets, type ProducerSets } from "../../chain/producers/producerSets.ts";
-
-/**
- * The block at which a producer set hands over to the next set, certified by a quorum of the old set. Later blocks also
- * need the next set's signatures.
- */
-export interface ProducerSetEnd {
-  readonly height: number;
-  readonly id: string;
-  /** Hash of the set that ends. */
-  readonly of: string;
-  /** The next producer set. A long proof drops its keys and the signers, to save memory. */
-  readonly next: { readonly hash: string; readonly producers?: readonly string[] };
-  /** Time by which the next producer set's limits extend the duplicate window, compared with the genesis, ms. */
-  readonly keptLongerMs: number;
-  /** Whether the old and new sets both vote on this block, which means that the change began at a lower height. */
-  readonly isJoint: boolean;
-  /** Public keys of the signers. */
-  readonly signers?: readonly string[];
-}
 
 export interface ChainSummary {
   /**

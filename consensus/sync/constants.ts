@@ -182,8 +182,10 @@ export const HISTORY_CHUNKS_PER_STEP = 16;
 export const HELLO_BURST = 8;
 export const HELLO_INTERVAL_MS = 250;
 
+/** Number of blocks by which a node may lag and still count as live, because they are in transit. */
+export const LIVE_LAG_BLOCKS = 3;
 /**
- * Number of views with uncommitted blocks at which a leader opens a further view only once a quorum has caught up. Set
- * above what ordinary faults cause, because the Hello exchange that confirms the catch-up can take several seconds.
+ * Maximum number of views by which a node advances beyond its newest certified view while it may have missed an engine
+ * switch from Raft or VSR [E3]. Short outages stay below this limit, and BFT passes that many views in seconds.
  */
-export const UNCOMMITTED_VIEWS_MAX = 8;
+export const UNCERTIFIED_VIEWS_MAX = 4;

@@ -10,10 +10,10 @@ import { type Header, headerMessage } from "../../chain/block/header.ts";
 import { type ProducerSets, makeSingleSet } from "../../chain/producers/producerSets.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import { SNAPSHOT_PARTS_MAX } from "../../chain/snapshot.ts";
-import { type CertificateError, listCertificateSignatures } from "../certificate.ts";
+import { type CertificateError, listCertificateSignatures, type ProducerSetEnd } from "../certificate.ts";
 import { listSnapshotRootSignatures, type SignedRoot, signedRootMessage } from "../snapshotProof.ts";
 import type { KnownSigners } from "../proofs/signerTransitions.ts";
-import type { ProducerSetEnd, ChainSummary } from "./chainComparison.ts";
+import type { ChainSummary } from "./chainComparison.ts";
 import { type Checkpoint, type ProofStep, proofStepMessage, type ProvenProducers } from "./catchUpProof.ts";
 
 /**

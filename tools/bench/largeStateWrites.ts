@@ -4,7 +4,7 @@
  */
 import { statSync } from "node:fs";
 import { Command } from "@commander-js/extra-typings";
-import { FLUSH_TRANSACTIONS } from "../../consensus/protocol/constants.ts";
+import { FLUSH_TRANSACTIONS } from "../../consensus/replica/stateFlusher.ts";
 import { DerivedStore } from "../../src/storage/derived/derivedStore.ts";
 import { getStateDbPath } from "../../src/storage/derived/stateDatabase.ts";
 import { readIoBytes } from "../network/resourceUsage.ts";

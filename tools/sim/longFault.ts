@@ -2,7 +2,7 @@
  * The final phase of some runs: one fault that lasts from ten minutes to a day, injected into an idle network, possibly
  * during a producer change. The seed determines everything.
  */
-import { UNCOMMITTED_VIEWS_MAX } from "../../consensus/sync/constants.ts";
+import { UNCOMMITTED_VIEWS_MAX } from "../../consensus/constants.ts";
 import type { Coroutine, Simulation } from "./simulation.ts";
 import { RuleBroken } from "./violation.ts";
 import { SeededRandom } from "./world/seededRandom.ts";

@@ -8,10 +8,20 @@ import { UNVERIFIED_PATH_TTL } from "../../../net/transport/constants.ts";
 import { decodeEnvelope, findEnvelopeEnd, hasSource } from "../../../net/transport/envelope.ts";
 import type { Lane } from "../../../net/types.ts";
 import { isReadIndexReply } from "../../messages.ts";
-import { BACKLOG_BYTES, LINK_BACKLOG_BYTES } from "../../protocol/constants.ts";
 import { findFrameFeature } from "../../gossip/messages.ts";
 import type { ReplicaParts } from "../replicaComponents.ts";
 import { type Flow, FLOWS, isFlowQueued } from "../../peers/peerWorkLimiter.ts";
+
+/**
+ * Memory limit for the queued frames of one flow (one kind of traffic from one peer). After reading is paused, up to 16
+ * MiB of the flow-control window can still arrive.
+ */
+const BACKLOG_BYTES = { own: 20 * 1024 * 1024, relayed: 7 * 1024 * 1024 } as const;
+/**
+ * Memory limit for all queued frames of one connection. A faulty member can fill eight of an honest relay's queues, and
+ * capacity still remains for other traffic.
+ */
+export const LINK_BACKLOG_BYTES = 64 * 1024 * 1024;
 
 /** Memory overhead of a queued frame, in addition to its bytes. */
 const FRAME_OVERHEAD_BYTES = 256;

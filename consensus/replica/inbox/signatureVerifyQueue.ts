@@ -4,7 +4,13 @@
  */
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { shiftWhile } from "../../../base/shiftWhile.ts";
-import { SIGNATURE_BATCH_SIZE, SIGNATURE_CHECKS_MAX } from "../../protocol/constants.ts";
+
+/**
+ * Number of signatures verified in one batch. SIGNATURE_CHECKS_MAX limits the checks in flight per flow (one kind of
+ * traffic from one peer).
+ */
+export const SIGNATURE_BATCH_SIZE = 128;
+export const SIGNATURE_CHECKS_MAX = 1_024;
 
 /** A message, and the state of the signatures (claims) in it. */
 interface PendingMessage<T> {

@@ -2,13 +2,17 @@
  * Asks neighbours for the ancestor of a known block at a given height. The response is a range of one block, which is
  * verified against the history root in the known block's header.
  */
-import { type Anchor, verifyRange, type RangeProof, type RangeResponse } from "../blockRange.ts";
+import { verifyRange, type RangeProof, type RangeResponse } from "../blockRange.ts";
+import type { Anchor } from "../../certificate.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { encodeRangeRequestPayload } from "../../messages.ts";
 import { RequestTable } from "../requestTable.ts";
 import type { BlockSync } from "../stream/blockSync.ts";
-import { ANCESTOR_LOOKUPS_MAX, ANCESTOR_RETRY_MS } from "../../protocol/constants.ts";
 import type { Core } from "../../protocol/context.ts";
+
+/** Maximum number of concurrent ancestor lookups, and the interval at which a request is repeated, ms. */
+const ANCESTOR_LOOKUPS_MAX = 64;
+const ANCESTOR_RETRY_MS = 5_000;
 
 interface AncestorRequest {
   readonly name: string;

@@ -22,7 +22,6 @@ import type { Transport } from "../../../net/transport/types.ts";
 import type { BlockAdmission } from "../stream/blockAdmission.ts";
 import type { PeerScore } from "../../peers/peerScore.ts";
 import type { PeerWorkLimiter } from "../../peers/peerWorkLimiter.ts";
-import { UNCERTIFIED_VIEWS_MAX, GAP_MIN_BLOCKS, PULL_PERSISTS_MAX } from "../../protocol/constants.ts";
 import type { Core } from "../../protocol/context.ts";
 import { SnapshotSync, createRangePullHost } from "./snapshotSync.ts";
 import { AncestorLookup } from "./ancestorLookup.ts";
@@ -31,6 +30,15 @@ import { SignatureRepair } from "./signatureRepair.ts";
 import { SnapshotServer } from "./snapshotServer.ts";
 import type { StallReason } from "../../reasonCodes.ts";
 import { LOG_MESSAGES } from "../../protocol/logMessages.ts";
+import { UNCERTIFIED_VIEWS_MAX } from "../constants.ts";
+
+/**
+ * Maximum number of outstanding disk writes during range sync. Several are allowed, so that execution and writes
+ * overlap.
+ */
+const PULL_PERSISTS_MAX = 8;
+/** Minimum gap in the block stream that is fetched in ranges. Fewer blocks are requested one by one. */
+export const GAP_MIN_BLOCKS = 16;
 
 type BulkRequest =
   | { readonly kind: "rangeRequest"; readonly request: RangeRequest }

@@ -9,7 +9,7 @@ import { headerMessage } from "../../../chain/block/header.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import { hasInvalidSignature } from "../../../chain/blockValidity.ts";
 import type { RawBlock } from "../bestChain.ts";
-import type { Anchor } from "../blockRange.ts";
+import type { Anchor } from "../../certificate.ts";
 import { RangePull, type RangePullHost } from "../bulk/rangePull.ts";
 import { UNAVAILABLE_BACKOFF_MS } from "../constants.ts";
 import type { Core } from "../../protocol/context.ts";

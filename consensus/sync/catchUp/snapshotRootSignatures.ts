@@ -11,11 +11,17 @@ import { hashSnapshotRoot, type SignedRoot, signedRootMessage } from "../../snap
 import type { BlockSync } from "../stream/blockSync.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import { ROOT_CHECK_INTERVAL_MS, ROOT_RESEND_MS } from "../../protocol/constants.ts";
 import type { Core } from "../../protocol/context.ts";
 import { StateMismatchLocator } from "./stateMismatchLocator.ts";
 import { estimateReplayMs } from "./catchUpCosts.ts";
 import { SnapshotSchedule } from "./snapshotSchedule.ts";
+
+/** Interval at which all signed roots of snapshots are sent to the neighbours again, ms, in case one was lost. */
+export const ROOT_RESEND_MS = 20_000;
+/**
+ * Minimum interval between verified snapshot roots of one producer, ms. Honest producers need minutes for a snapshot.
+ */
+export const ROOT_CHECK_INTERVAL_MS = 500;
 
 /** Maximum number of snapshots that are due but not yet written. Bounded because the storage may never write some. */
 const DUE_SNAPSHOTS_MAX = 4;

@@ -21,7 +21,8 @@ import {
   PIECE_LOST_MS,
   PIECE_TIMEOUT_MS,
 } from "../constants.ts";
-import type { Anchor, RangeProof, RangeResponse } from "../blockRange.ts";
+import type { RangeProof, RangeResponse } from "../blockRange.ts";
+import type { Anchor } from "../../certificate.ts";
 import { RangePull, type RangePullHost } from "../bulk/rangePull.ts";
 import type { OfferBase, SnapshotOffer, SnapshotPiece } from "../snapshotMessages.ts";
 import { SnapshotPull } from "../bulk/snapshotPull.ts";

@@ -10,8 +10,10 @@ import type { Transport } from "../../../net/transport/types.ts";
 import { encodeSnapshotRequest } from "../../messages.ts";
 import { RequestTable } from "../requestTable.ts";
 import type { BlockSync } from "../stream/blockSync.ts";
-import { STATE_DIFF_TIMEOUT_MS } from "../../protocol/constants.ts";
 import type { Core } from "../../protocol/context.ts";
+
+/** Time for which a node whose state has diverged searches for the differing snapshot chunk before it halts, ms. */
+const STATE_DIFF_TIMEOUT_MS = 2_000;
 
 interface Difference {
   readonly mine: SnapshotRoot;

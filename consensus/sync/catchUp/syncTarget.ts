@@ -14,32 +14,45 @@ import {
   findChainConflict,
   containsBothHandovers,
   hasLaterProducerChange,
-  type ProducerSetEnd,
   type ChainSummary,
 } from "../chainComparison.ts";
+import type { ProducerSetEnd, Anchor } from "../../certificate.ts";
 import type { TwoChains } from "../../reasonCodes.ts";
 import type { ProvenChain } from "../catchUpProof.ts";
 import type { OfferBase } from "../snapshotMessages.ts";
 import { countEntriesBelowHeight } from "../../proofs/signerTransitions.ts";
 import type { KnownCertificate } from "../../finalityTracker.ts";
-import type { Anchor } from "../blockRange.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { encodeProofRequest } from "../../messages.ts";
 import type { BlockAdmission } from "../stream/blockAdmission.ts";
-import {
-  CHAIN_PROOF_WAIT_MS,
-  PROOF_WAIT_PER_CHANGE_MS,
-  PROOF_EXTRA_CHANGES_MAX,
-  UNFETCHABLE_MAX,
-  PROOF_RETRY_MAX_MS,
-  PROOF_RETRY_MS,
-  UNFETCHABLE_PENALTY_MAX_MS,
-  UNFETCHABLE_PENALTY_MS,
-} from "../../protocol/constants.ts";
 import type { Core } from "../../protocol/context.ts";
 import type { AncestorLookup } from "./ancestorLookup.ts";
+import { OFFER_WAIT_MS } from "../constants.ts";
+
+/** Time that neighbours get to prove their chains before a node that is far behind chooses one, ms. */
+export const CHAIN_PROOF_WAIT_MS = OFFER_WAIT_MS;
+/**
+ * Extra time that a neighbour gets to finish its chain proof, for each producer change in the pages received so far,
+ * ms.
+ */
+const PROOF_WAIT_PER_CHANGE_MS = 100;
+/**
+ * Maximum number of producer changes, beyond those in the best complete chain proof, that extend an unfinished proof's
+ * deadline.
+ */
+const PROOF_EXTRA_CHANGES_MAX = 256;
+/** Time after which a neighbour that has not proven its chain is asked again, ms; it doubles with each attempt. */
+export const PROOF_RETRY_MS = 3_000;
+const PROOF_RETRY_MAX_MS = 30_000;
+/**
+ * Initial and maximum time for which a neighbour ranks last after its chain was unavailable, ms, and the maximum number
+ * of such neighbours that are remembered.
+ */
+export const UNFETCHABLE_PENALTY_MS = 60_000;
+const UNFETCHABLE_PENALTY_MAX_MS = 3_600_000;
+const UNFETCHABLE_MAX = 256;
 
 /**
  * A checkpoint that the operator trusts. Only chains that contain it count, which defeats a long-range attack with the

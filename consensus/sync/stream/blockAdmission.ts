@@ -12,13 +12,16 @@ import type { BlockSync } from "./blockSync.ts";
 import { toBase64Url } from "../../../base/base64url.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { Result } from "../../../base/result.ts";
-import { HEAD_OVERDUE_MS, DEFERRED_BLOCKS_MAX } from "../../protocol/constants.ts";
 import { isTimestampFarAhead, isOverQuota } from "./uncommittedBlockQuota.ts";
 import type { Core } from "../../protocol/context.ts";
 import type { StaleVoteRecordDetector } from "../../peers/staleVoteRecordDetector.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import { toInvalidBlockHaltReason, toRefusedBlockHaltReason } from "../../reasonCodes.ts";
 import { LOG_MESSAGES } from "../../protocol/logMessages.ts";
+import { HEAD_OVERDUE_MS } from "../../protocol/stepTimer.ts";
+
+/** Maximum number of deferred blocks whose senders are remembered. */
+export const DEFERRED_BLOCKS_MAX = 1024;
 
 /** Dependencies that are constructed later, and used only while the replica runs. */
 interface AdmissionDependencies {

@@ -9,8 +9,10 @@ import { Throttle } from "../../../base/throttle.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { encodeCertificatePayload } from "../../messages.ts";
 import type { BlockSync } from "./blockSync.ts";
-import { CERTIFICATE_INTERVAL_MS } from "../../protocol/constants.ts";
 import type { Core } from "../../protocol/context.ts";
+
+/** Minimum interval between certificate broadcasts that are not urgent, ms. */
+export const CERTIFICATE_INTERVAL_MS = 20;
 
 /** Builds a message with the certificate; returns undefined if too few signatures are valid. */
 type PayloadFactory = () => Uint8Array | undefined;

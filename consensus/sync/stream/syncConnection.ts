@@ -21,8 +21,8 @@ import {
   PUSH_BLOCKS_MAX,
   SEARCH_STALL_MS,
   SEND_BUDGET_BYTES,
-  UNCOMMITTED_VIEWS_MAX,
 } from "../constants.ts";
+import { UNCOMMITTED_VIEWS_MAX } from "../../constants.ts";
 import {
   type Interval,
   isAncestorPinpointed,

@@ -2,7 +2,7 @@
 import { unreachable } from "../../../base/result.ts";
 import { describeMissingVersionOrCode } from "../../../chain/execution/codeSelection.ts";
 import type { AbstentionReason, HaltReason, StallReason } from "../../../consensus/reasonCodes.ts";
-import type { ProducerSetEnd } from "../../../consensus/sync/chainComparison.ts";
+import type { ProducerSetEnd } from "../../../consensus/certificate.ts";
 
 export interface Explanation {
   readonly message: string;

@@ -4,7 +4,7 @@
  * the report only to divide that total.
  */
 import { addCount } from "../../../base/counts.ts";
-import { ANONYMOUS_PAYER } from "../../../consensus/mempool/fairScheduler.ts";
+import { ANONYMOUS_PAYER } from "../../../consensus/constants.ts";
 import { type NodeReport, REPORTED_PAYER_LIMITS } from "../../../consensus/gossip/messages.ts";
 import { REPORTED_USE_FACTOR } from "../../../consensus/gossip/healthReports.ts";
 import { listTopConsumers, UNKNOWN_PAYER } from "./usageWindow.ts";

@@ -6,7 +6,7 @@ import type { BlockRef } from "../../../chain/block/header.ts";
 import { createStaticProducerLookup, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { encodeQuorumCertificate, encodeTimeoutJustification } from "../../../consensus/bft/certificates.ts";
 import { createBftHeaderRule } from "../../../consensus/bft/headerRule.ts";
-import { createCertificateDecoder } from "../../../consensus/engines/engineAdapters.ts";
+import { createCertificateDecoder } from "../../../consensus/proofs/certificateDecoder.ts";
 import { CHAIN_ID, fakeSignature, KEYS, naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const genesis = testGenesis({}, KEYS.slice(0, 4));

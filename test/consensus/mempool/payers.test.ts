@@ -1,6 +1,6 @@
 /** No member can have another one pay for its transactions. */
 import { expect, it } from "vitest";
-import { ANONYMOUS_PAYER } from "../../../consensus/mempool/fairScheduler.ts";
+import { ANONYMOUS_PAYER } from "../../../consensus/constants.ts";
 import { listPossiblePayers, chooseRelaySource, NO_SOURCE } from "../../../consensus/peers/payers.ts";
 import { TransactionRebroadcast } from "../../../consensus/mempool/transactionRebroadcast.ts";
 

@@ -2,12 +2,8 @@
 import { describe, expect, it } from "vitest";
 import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import { Mempool } from "../../../consensus/mempool/mempool.ts";
-import {
-  BURST_STEPS,
-  SLOW_COOLDOWN_MS,
-  ANONYMOUS_PAYER,
-  QUANTUM_STEPS,
-} from "../../../consensus/mempool/fairScheduler.ts";
+import { BURST_STEPS, SLOW_COOLDOWN_MS, QUANTUM_STEPS } from "../../../consensus/mempool/fairScheduler.ts";
+import { ANONYMOUS_PAYER } from "../../../consensus/constants.ts";
 
 /** Reads `MEMBER` or `MEMBER/FLOW`. The member `own` submits locally. */
 function readOrigin(sender: string) {

@@ -9,12 +9,11 @@ import { CONSENSUS_DEFAULTS, FORWARD_RETRY_MS, FORWARD_MAX_BYTES } from "../../.
 import { Mempool, type PoolEntry } from "../../../consensus/mempool/mempool.ts";
 import { decodePayload, type Payload } from "../../../consensus/messages.ts";
 import { BlockProducer } from "../../../consensus/production/blockProducer.ts";
-import { EXECUTION_SLICE_TRANSACTIONS, STEP_BUDGET_MS } from "../../../consensus/protocol/constants.ts";
 import { LINK_WINDOW } from "../../../consensus/peers/linkCapacity.ts";
 import { TransactionIntake } from "../../../consensus/mempool/transactionIntake.ts";
 import { pushNextTransaction } from "../../../consensus/mempool/nextTransaction.ts";
 import { BATCH_STEPS_MAX } from "../../../consensus/mempool/admissionWindow.ts";
-import { StepTimer } from "../../../consensus/protocol/stepTimer.ts";
+import { StepTimer, EXECUTION_SLICE_TRANSACTIONS, STEP_BUDGET_MS } from "../../../consensus/protocol/stepTimer.ts";
 import type { TransactionOutcome } from "../../../consensus/replica/types.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";

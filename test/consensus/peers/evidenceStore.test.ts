@@ -6,8 +6,7 @@ import { decodeEvidence, encodeVoteEvidence } from "../../../consensus/bft/evide
 import { hashVote } from "../../../consensus/messages/bft.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { utf8 } from "../../../base/bytes.ts";
-import { EVIDENCE_RESEND_MS } from "../../../consensus/protocol/constants.ts";
-import { EvidenceStore } from "../../../consensus/peers/evidenceStore.ts";
+import { EvidenceStore, EVIDENCE_RESEND_MS } from "../../../consensus/peers/evidenceStore.ts";
 import { FakeSignatures } from "../../../tools/sim/world/fakeSignatures.ts";
 import { LOG_MESSAGES } from "../../../consensus/protocol/logMessages.ts";
 

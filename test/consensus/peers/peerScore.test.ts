@@ -1,13 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { PeerScore } from "../../../consensus/peers/peerScore.ts";
-import { FAULT_CLASSES, FAULT_WEIGHTS, type FaultClass } from "../../../consensus/protocol/faults.ts";
 import {
+  PeerScore,
   EXCESS_DUPLICATES_MAX,
   FAULT_LOG_INTERVAL_MS,
-  SCORE_DISCONNECT,
   SCORE_HALF_LIFE_MS,
   SCORED_PEERS_MAX,
-} from "../../../consensus/protocol/constants.ts";
+} from "../../../consensus/peers/peerScore.ts";
+import { FAULT_CLASSES, FAULT_WEIGHTS, type FaultClass, SCORE_DISCONNECT } from "../../../consensus/protocol/faults.ts";
 
 const [PRODUCER, PEER, OTHER] = ["producer", "peer", "other"] as const;
 const GRAVE = FAULT_CLASSES.filter((each) => FAULT_WEIGHTS[each] >= SCORE_DISCONNECT);

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
 import type { NoticeKind } from "../../../consensus/peers/livenessNotice.ts";
 import {
+  ProducerMonitor,
   NOTICE_SKEW_MAX_MS,
   PRESENCE_INTERVAL_MS,
   SILENT_AFTER_MS,
   SILENCE_CHECK_INTERVAL_MS,
-} from "../../../consensus/protocol/constants.ts";
-import { ProducerMonitor } from "../../../consensus/peers/producerMonitor.ts";
+} from "../../../consensus/peers/producerMonitor.ts";
 import { decodePayload } from "../../../consensus/messages.ts";
 import { CHAIN_ID, fakeSignature, KEYS, START_TIME } from "../../fixtures/naiveChain.ts";
 

@@ -4,13 +4,13 @@ import { type Configuration, makeConfiguration } from "../../../chain/producers/
 import { hasMajority, makeJointSets, type ProducerSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { hasQuorum } from "../../../consensus/bft/safetyRules.ts";
 import type { ClockReading } from "../../../consensus/messages/clockReading.ts";
-import { CommonTime } from "../../../consensus/protocol/commonTime.ts";
 import {
+  CommonTime,
   CLOCK_SAMPLE_WINDOW_MS,
   CLOCK_READING_TTL_MS,
   CLOCK_SKEW_DEBOUNCE_MS,
-  CLOCK_SKEW_WARN_MS,
-} from "../../../consensus/protocol/constants.ts";
+} from "../../../consensus/protocol/commonTime.ts";
+import { CLOCK_SKEW_WARN_MS } from "../../../consensus/constants.ts";
 
 const TRUE_TIME = 1_700_000_000_000;
 const HOUR_MS = 3_600_000;

@@ -2,13 +2,14 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import {
+  type AfterPersist,
+  StepEffects,
   AWAITED_RECORD_DELAY_MS,
   DISK_LATENCY_WINDOW_MS,
   IRREVERSIBLE_DELAY_MS,
   OUTSTANDING_BYTES_MAX,
   OUTSTANDING_PERSISTS_MAX,
-} from "../../../consensus/protocol/constants.ts";
-import { type AfterPersist, StepEffects } from "../../../consensus/protocol/stepEffects.ts";
+} from "../../../consensus/protocol/stepEffects.ts";
 import type { StoredBlock } from "../../../chain/storedRecords.ts";
 import type { Effect } from "../../../consensus/replica/types.ts";
 

@@ -1,12 +1,13 @@
 /** Linearizable reads: questions of a node to the leader, and a leader's answers [R2]. */
 import { describe, expect, it } from "vitest";
+import { READ_RETRY_MS } from "../../../consensus/reads/quorumReads.ts";
 import {
-  READ_RETRY_MS,
+  LinearizableReads,
+  createRequestIdGenerator,
   READ_REQUESTERS_MAX,
   READ_TIMEOUT_MS,
   READS_MAX,
-} from "../../../consensus/protocol/constants.ts";
-import { LinearizableReads, createRequestIdGenerator } from "../../../consensus/reads/linearizableReads.ts";
+} from "../../../consensus/reads/linearizableReads.ts";
 import { toHex } from "../../../base/bytes.ts";
 import { decodePayload } from "../../../consensus/messages.ts";
 import { CHAIN_ID, fakeSignature, KEYS } from "../../fixtures/naiveChain.ts";

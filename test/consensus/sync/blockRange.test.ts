@@ -2,7 +2,8 @@
 import { describe, expect, it } from "vitest";
 import { buildInclusionProof, hashLeaf } from "../../../chain/history/merkle.ts";
 import { decodePayload, encodeRangeResponsePayload } from "../../../consensus/messages.ts";
-import { type Anchor, type BlockParts, verifyRange, type RangeResponse } from "../../../consensus/sync/blockRange.ts";
+import { type BlockParts, verifyRange, type RangeResponse } from "../../../consensus/sync/blockRange.ts";
+import type { Anchor } from "../../../consensus/certificate.ts";
 import { concatBytes, fromTrustedHex } from "../../../base/bytes.ts";
 import { makeTransaction, type NaiveBlock, naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 

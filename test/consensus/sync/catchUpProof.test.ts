@@ -17,7 +17,8 @@ import {
 import { SNAPSHOT_CHANGES_MAX } from "../../../chain/snapshot.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { listCertificateSignatures } from "../../../consensus/certificate.ts";
-import { createCertificateDecoder, createEngineAdapter } from "../../../consensus/engines/engineAdapters.ts";
+import { createEngineAdapter } from "../../../consensus/engines/engineAdapters.ts";
+import { createCertificateDecoder } from "../../../consensus/proofs/certificateDecoder.ts";
 import { ProducerChangeTree } from "../../../consensus/membership/producerChangeTree.ts";
 import { encodeProofResponse } from "../../../consensus/messages.ts";
 import {

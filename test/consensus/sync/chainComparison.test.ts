@@ -1,7 +1,8 @@
 /** Comparison of two chains by the last blocks that their former producer sets certified. */
 import { expect, it } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { findChainConflict, type ProducerSetEnd, type ChainSummary } from "../../../consensus/sync/chainComparison.ts";
+import { findChainConflict, type ChainSummary } from "../../../consensus/sync/chainComparison.ts";
+import type { ProducerSetEnd } from "../../../consensus/certificate.ts";
 import { KEYS } from "../../fixtures/naiveChain.ts";
 
 const FIRST = makeConfiguration(KEYS.slice(0, 3));

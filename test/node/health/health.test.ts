@@ -2,7 +2,8 @@
 import { describe, expect, test } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { makeJointSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
-import type { ProducerState, ReplicaStatus } from "../../../consensus/replica/types.ts";
+import type { ReplicaStatus } from "../../../consensus/replica/types.ts";
+import type { ProducerState } from "../../../consensus/peers/producerMonitor.ts";
 import { type HealthFacts, computeHealth } from "../../../src/node/health/health.ts";
 import { OVERDUE_MS, toOverdueCall } from "../../../src/node/health/overdueCall.ts";
 import { estimateChainHeight } from "../../../src/node/health/heightEstimate.ts";

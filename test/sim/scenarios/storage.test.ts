@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { CONSENSUS_DEFAULTS } from "../../../consensus/constants.ts";
 import { raftRecordMessage } from "../../../consensus/raft/raftVoteRecord.ts";
-import { OUTSTANDING_PERSISTS_MAX } from "../../../consensus/protocol/constants.ts";
+import { OUTSTANDING_PERSISTS_MAX } from "../../../consensus/protocol/stepEffects.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../tools/sim/faultProfiles.ts";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
 import { countViewChanges } from "../../fixtures/viewChanges.ts";

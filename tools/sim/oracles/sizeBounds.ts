@@ -6,19 +6,19 @@ import { PAGE_MAX_BYTES } from "../../../chain/history/historyPage.ts";
 import { WAITING_CERTIFICATES_MAX } from "../../../consensus/finalityTracker.ts";
 import { BLOCK_MAX_BYTES } from "../../../chain/block/block.ts";
 import { HARD_LIMITS, ORPHAN_MAX_BYTES, ORPHANS_MAX, UNFLUSHED_MAX_TRANSACTIONS } from "../../../chain/constants.ts";
-import { type ConsensusSettings, EARLY_VOTES_MAX, WINDOW_BLOCKS } from "../../../consensus/constants.ts";
-import { SUSPECTS_MAX } from "../../../consensus/mempool/disputedTransactions.ts";
 import {
-  SIGNATURE_QUEUE_LIMITS,
-  LINK_BACKLOG_BYTES,
+  type ConsensusSettings,
+  EARLY_VOTES_MAX,
+  WINDOW_BLOCKS,
   OUTBOUND_PEERS,
-  OUTSTANDING_PERSISTS_MAX,
-  READ_REQUESTERS_MAX,
-  READ_TIMEOUT_MS,
-  QUORUM_READ_OVERLAP_MS,
-  READS_MAX,
-  SCORED_PEERS_MAX,
-} from "../../../consensus/protocol/constants.ts";
+} from "../../../consensus/constants.ts";
+import { SUSPECTS_MAX } from "../../../consensus/mempool/disputedTransactions.ts";
+import { SCORED_PEERS_MAX } from "../../../consensus/peers/peerScore.ts";
+import { OUTSTANDING_PERSISTS_MAX } from "../../../consensus/protocol/stepEffects.ts";
+import { READ_REQUESTERS_MAX, READ_TIMEOUT_MS, READS_MAX } from "../../../consensus/reads/linearizableReads.ts";
+import { QUORUM_READ_OVERLAP_MS } from "../../../consensus/reads/quorumReads.ts";
+import { LINK_BACKLOG_BYTES } from "../../../consensus/replica/inbox/frameBacklog.ts";
+import { SIGNATURE_QUEUE_LIMITS } from "../../../consensus/replica/inbox/inbox.ts";
 import { BAD_RANGES_MAX } from "../../../consensus/sync/catchUp/signatureRepair.ts";
 import { TRANSACTION_CACHE_SIZE } from "../../../consensus/replica/inbox/signatureClaims.ts";
 import { FLOWS } from "../../../consensus/peers/peerWorkLimiter.ts";

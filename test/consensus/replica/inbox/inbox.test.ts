@@ -35,11 +35,10 @@ import { RoutedTransport } from "../../../../net/transport/routedTransport.ts";
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../../../base/bytes.ts";
 import { err } from "../../../../base/result.ts";
 import type { FaultClass } from "../../../../consensus/protocol/faults.ts";
-import { SIGNATURE_QUEUE_LIMITS } from "../../../../consensus/protocol/constants.ts";
 import { STEPS_PER_MS } from "../../../../chain/execution/isolationLimits.ts";
 import { WORK_FEES, PeerWorkLimiter } from "../../../../consensus/peers/peerWorkLimiter.ts";
 import { VerifiedSignatures } from "../../../../consensus/replica/inbox/signatureClaims.ts";
-import { Inbox } from "../../../../consensus/replica/inbox/inbox.ts";
+import { Inbox, SIGNATURE_QUEUE_LIMITS } from "../../../../consensus/replica/inbox/inbox.ts";
 import {
   fakeSignature,
   idOf,

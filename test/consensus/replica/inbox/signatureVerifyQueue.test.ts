@@ -1,8 +1,11 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { SignatureClaim } from "../../../../chain/block/signing.ts";
-import { SIGNATURE_BATCH_SIZE, SIGNATURE_CHECKS_MAX } from "../../../../consensus/protocol/constants.ts";
-import { SignatureVerifyQueue } from "../../../../consensus/replica/inbox/signatureVerifyQueue.ts";
+import {
+  SignatureVerifyQueue,
+  SIGNATURE_BATCH_SIZE,
+  SIGNATURE_CHECKS_MAX,
+} from "../../../../consensus/replica/inbox/signatureVerifyQueue.ts";
 
 const CLAIM: SignatureClaim = { key: "", digest: new Uint8Array(0), signature: new Uint8Array(0) };
 const QUEUES = ["a", "b"];

@@ -12,7 +12,8 @@ import {
   RANGE_TIMEOUT_MS,
   type SyncLimits,
 } from "../../../../consensus/sync/constants.ts";
-import type { Anchor, RangeRequest, RangeResponse } from "../../../../consensus/sync/blockRange.ts";
+import type { RangeRequest, RangeResponse } from "../../../../consensus/sync/blockRange.ts";
+import type { Anchor } from "../../../../consensus/certificate.ts";
 import { RangeBatch, RangePull } from "../../../../consensus/sync/bulk/rangePull.ts";
 import { concatBytes, fromTrustedHex } from "../../../../base/bytes.ts";
 import { type NaiveBlock, naiveChild, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";

@@ -2,12 +2,15 @@
 import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { hasMajority, makeJointSets, makeSingleSet } from "../../../../chain/producers/producerSets.ts";
-import { ROOT_CHECK_INTERVAL_MS, ROOT_RESEND_MS } from "../../../../consensus/protocol/constants.ts";
 import { concatBytes, fromTrustedHex } from "../../../../base/bytes.ts";
 import { PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import { computeSnapshotRoot } from "../../../../chain/snapshot.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
-import { SnapshotRootSignatures } from "../../../../consensus/sync/catchUp/snapshotRootSignatures.ts";
+import {
+  SnapshotRootSignatures,
+  ROOT_CHECK_INTERVAL_MS,
+  ROOT_RESEND_MS,
+} from "../../../../consensus/sync/catchUp/snapshotRootSignatures.ts";
 import { CHAIN_ID } from "../../../fixtures/naiveChain.ts";
 import { describeHalt } from "../../../../src/node/health/reasonTexts.ts";
 

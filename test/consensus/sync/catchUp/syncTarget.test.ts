@@ -2,11 +2,11 @@
 import { expect, it } from "vitest";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
 import {
+  SyncTargetSelector,
   CHAIN_PROOF_WAIT_MS,
   PROOF_RETRY_MS,
   UNFETCHABLE_PENALTY_MS,
-} from "../../../../consensus/protocol/constants.ts";
-import { SyncTargetSelector } from "../../../../consensus/sync/catchUp/syncTarget.ts";
+} from "../../../../consensus/sync/catchUp/syncTarget.ts";
 import { KEYS } from "../../../fixtures/naiveChain.ts";
 import { describeHalt } from "../../../../src/node/health/reasonTexts.ts";
 

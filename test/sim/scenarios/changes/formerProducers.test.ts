@@ -27,7 +27,7 @@ import { signCertificate } from "../../../../tools/sim/oracles/lightClient.ts";
 import type { HostileNode } from "../../../../tools/sim/byzantine/hostileNodes.ts";
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/protocol/constants.ts";
+import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/sync/catchUp/syncTarget.ts";
 import { Cluster, type ClusterOptions, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { SnapshotDisk } from "../../../../tools/sim/world/snapshots.ts";

@@ -9,7 +9,8 @@ import { ANCESTOR_HEADERS_MAX } from "../../../../consensus/bft/certificates.ts"
 import { BftLeadership } from "../../../../consensus/bft/leadership.ts";
 import { AdaptiveTimeout } from "../../../../consensus/leading/adaptiveTimeout.ts";
 import { Leadership } from "../../../../consensus/leading/leadership.ts";
-import { IDLE_HELLO_MS, UNCOMMITTED_VIEWS_MAX } from "../../../../consensus/sync/constants.ts";
+import { IDLE_HELLO_MS } from "../../../../consensus/sync/constants.ts";
+import { UNCOMMITTED_VIEWS_MAX } from "../../../../consensus/constants.ts";
 import { SyncConnection } from "../../../../consensus/sync/stream/syncConnection.ts";
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";

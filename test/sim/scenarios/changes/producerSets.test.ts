@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/genesis.ts";
 import { decodePayload, encodeProofResponse, type Payload } from "../../../../consensus/messages.ts";
-import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/protocol/constants.ts";
+import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/sync/catchUp/syncTarget.ts";
 import { SYNC_LIMITS } from "../../../../consensus/sync/constants.ts";
 import type { ProofStep } from "../../../../consensus/sync/catchUpProof.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";

@@ -8,8 +8,8 @@ import { sha256Hex } from "../../../../base/hash.ts";
 import { encodeVoteEvidence } from "../../../../consensus/bft/evidence.ts";
 import { type SignedVote, hashVote } from "../../../../consensus/messages/bft.ts";
 import { encodeEvidencePayload } from "../../../../consensus/messages.ts";
-import { EXCESS_DUPLICATES_MAX, SCORE_DISCONNECT } from "../../../../consensus/protocol/constants.ts";
-import { FAULT_WEIGHTS } from "../../../../consensus/protocol/faults.ts";
+import { EXCESS_DUPLICATES_MAX } from "../../../../consensus/peers/peerScore.ts";
+import { FAULT_WEIGHTS, SCORE_DISCONNECT } from "../../../../consensus/protocol/faults.ts";
 import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { assertAttackCostsAttackerMore, type ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 

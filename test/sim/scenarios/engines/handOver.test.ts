@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../../../chain/genesis.ts";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
-import { SHUTDOWN_TIMEOUTS } from "../../../../consensus/protocol/constants.ts";
+import { SHUTDOWN_TIMEOUTS } from "../../../../consensus/production/gracefulShutdown.ts";
 import { NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 

@@ -1,6 +1,6 @@
 /** BFT saves messages while all is well. Writes must not wait for them when a node misses something. */
 import { expect, it } from "vitest";
-import { CERTIFICATE_INTERVAL_MS } from "../../../../consensus/protocol/constants.ts";
+import { CERTIFICATE_INTERVAL_MS } from "../../../../consensus/sync/stream/certificateBroadcast.ts";
 import { GRAFT_AFTER_MS } from "../../../../consensus/sync/constants.ts";
 import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { type Cluster, type ClusterOptions, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";

@@ -2,7 +2,8 @@
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { decodePayload, encodeReadIndexReply } from "../../../../consensus/messages.ts";
-import { READ_TIMEOUT_MS, QUORUM_READ_INTERVAL_MS } from "../../../../consensus/protocol/constants.ts";
+import { READ_TIMEOUT_MS } from "../../../../consensus/reads/linearizableReads.ts";
+import { QUORUM_READ_INTERVAL_MS } from "../../../../consensus/reads/quorumReads.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import type { HostileNode } from "../../../../tools/sim/byzantine/hostileNodes.ts";
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";

@@ -4,7 +4,8 @@
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
-import { CERTIFICATE_INTERVAL_MS, READ_TIMEOUT_MS } from "../../../../consensus/protocol/constants.ts";
+import { READ_TIMEOUT_MS } from "../../../../consensus/reads/linearizableReads.ts";
+import { CERTIFICATE_INTERVAL_MS } from "../../../../consensus/sync/stream/certificateBroadcast.ts";
 import { LINKS_SETTLE_MS } from "../../../../consensus/sync/constants.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";

@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import { VIEW_MAX } from "../../../../chain/constants.ts";
 import { computeCounterCeiling } from "../../../../consensus/constants.ts";
 import { SIGNED_CONTENT_KINDS } from "../../../../consensus/messages.ts";
-import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/protocol/constants.ts";
+import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/sync/catchUp/syncTarget.ts";
 import { INCARNATIONS_MAX } from "../../../../consensus/messages/vsr.ts";
 import { decodeFramePayload } from "../../../../tools/sim/byzantine/messageBehaviours.ts";
 import { makeChainFieldSource } from "../../../../tools/sim/extreme/chainFieldSource.ts";

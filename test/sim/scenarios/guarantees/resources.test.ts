@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { EMPTY_BLOCKS_MAX, UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
-import { DISK_STUCK_MS } from "../../../../consensus/protocol/constants.ts";
+import { DISK_STUCK_MS } from "../../../../consensus/protocol/stepEffects.ts";
 import {
   forgeChildToTriggerFetch,
   type ParentBlock,

@@ -3,7 +3,7 @@
  * block.
  */
 import { describe, expect, it } from "vitest";
-import { CERTIFICATE_INTERVAL_MS } from "../../../../consensus/protocol/constants.ts";
+import { CERTIFICATE_INTERVAL_MS } from "../../../../consensus/sync/stream/certificateBroadcast.ts";
 import { LINKS_SETTLE_MS } from "../../../../consensus/sync/constants.ts";
 import { measureBroadcast, buildRegularGraph, type BroadcastRow } from "../../../../tools/bench/broadcast.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";

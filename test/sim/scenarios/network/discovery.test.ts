@@ -4,11 +4,8 @@
  */
 import { describe, expect, it } from "vitest";
 import { computeSigningDigest } from "../../../../chain/block/signing.ts";
-import {
-  OUTBOUND_PEERS,
-  ADDRESS_RECORDS_PER_SECOND,
-  ADDRESS_RECORD_BURST,
-} from "../../../../consensus/protocol/constants.ts";
+import { OUTBOUND_PEERS } from "../../../../consensus/constants.ts";
+import { ADDRESS_RECORDS_PER_SECOND, ADDRESS_RECORD_BURST } from "../../../../consensus/peers/discovery.ts";
 import { encodeAddressRecords, makeAddressRecord, RECORDS_MAX } from "../../../../net/transport/addressMessages.ts";
 import { DIAL_CANDIDATE_TIMEOUT_MS, RECORDS_PER_NEIGHBOUR_MAX } from "../../../../net/transport/constants.ts";
 import { measureFollowerTraffic } from "../../../../tools/bench/broadcast.ts";

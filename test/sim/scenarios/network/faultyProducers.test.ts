@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from "vitest";
 import { LEADER_EXPIRY_TIMEOUTS } from "../../../../consensus/leading/observedLeader.ts";
-import { SILENT_AFTER_MS, SILENCE_CHECK_INTERVAL_MS } from "../../../../consensus/protocol/constants.ts";
+import { SILENT_AFTER_MS, SILENCE_CHECK_INTERVAL_MS } from "../../../../consensus/peers/producerMonitor.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Longest time until a silent producer is reported, in ms. */

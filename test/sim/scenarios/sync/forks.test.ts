@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../../chain/block/block.ts";
-import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/protocol/constants.ts";
+import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/sync/catchUp/syncTarget.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
