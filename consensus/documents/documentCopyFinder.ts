@@ -1,11 +1,11 @@
 /** Asks the recipients' nodes whether they have a document, or have erased it. Their answers are signed, and never stored. */
 import type { PeerKey } from "../../base/key.ts";
 import { RECIPIENTS_MAX } from "../../chain/documents/records.ts";
-import type { Core } from "../protocol/context.ts";
 import type { DocumentExchange } from "./exchange.ts";
 import type { DocumentStorageManager } from "./documentStorageManager.ts";
 import { PROBE_MARKS } from "./messages.ts";
 import { type DocumentCopy, EMPTY_HOLDER_REPORT } from "./types.ts";
+import type { DocumentContext } from "./context.ts";
 
 /** Maximum number of concurrent searches for copies. A further search finds only this node's own copies. */
 export const SEARCHES_MAX = 64;
@@ -23,12 +23,12 @@ interface Search {
 }
 
 export class DocumentCopyFinder {
-  readonly #core: Core;
+  readonly #core: DocumentContext;
   readonly #holder: DocumentStorageManager;
   readonly #exchange: DocumentExchange;
   readonly #searches = new Set<Search>();
 
-  constructor(core: Core, holder: DocumentStorageManager, exchange: DocumentExchange) {
+  constructor(core: DocumentContext, holder: DocumentStorageManager, exchange: DocumentExchange) {
     this.#core = core;
     this.#holder = holder;
     this.#exchange = exchange;

@@ -3,12 +3,12 @@
  * inputs and timer. A node that is not configured to hold documents, and never held any, has no timer and only relays.
  */
 import { EMPTY_BYTES } from "../../base/bytes.ts";
-import type { Core } from "../protocol/context.ts";
 import { DocumentCopyFinder } from "./documentCopyFinder.ts";
 import { DocumentExchange, type ExchangeDependencies } from "./exchange.ts";
 import { DocumentFetcher } from "./fetcher.ts";
 import { DocumentStorageManager, type HolderDependencies } from "./documentStorageManager.ts";
 import { type DocumentInput, type DocumentsView, EMPTY_HOLDER_REPORT } from "./types.ts";
+import type { DocumentContext } from "./context.ts";
 
 /**
  * Timer intervals of a node that stores documents, ms: the regular one, and the minimum when a new block triggers the
@@ -19,7 +19,7 @@ const TICK_MS = { idle: 250, afterBlock: 50 } as const;
 export class DocumentProtocol {
   readonly exchange: DocumentExchange;
   deadline = Number.POSITIVE_INFINITY;
-  readonly #core: Core;
+  readonly #core: DocumentContext;
   readonly #holder: DocumentStorageManager | undefined;
   readonly #fetcher: DocumentFetcher | undefined;
   readonly #copies: DocumentCopyFinder | undefined;
@@ -29,7 +29,7 @@ export class DocumentProtocol {
    */
   #blockTickAt = Number.POSITIVE_INFINITY;
 
-  constructor(core: Core, parts: ExchangeDependencies & HolderDependencies) {
+  constructor(core: DocumentContext, parts: ExchangeDependencies & HolderDependencies) {
     this.#core = core;
     const { documents, self } = core.start;
     const holder = documents && new DocumentStorageManager(core, documents, parts, () => (this.deadline = core.now()));

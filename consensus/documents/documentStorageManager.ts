@@ -6,11 +6,11 @@
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { countFileParts } from "../../chain/documents/fileChunks.ts";
 import type { DocumentRecord, DocumentState } from "../../chain/documents/records.ts";
-import type { Core } from "../protocol/context.ts";
 import type { LinearizableReads } from "../reads/linearizableReads.ts";
 import type { Reply } from "./exchange.ts";
 import { type DocumentQuery, hashProbeResponse, PROBE_MARKS } from "./messages.ts";
 import type { DocumentsOptions, DocumentsView, DocumentTask, StoredFile } from "./types.ts";
+import type { DocumentContext } from "./context.ts";
 
 /** Maximum number of rows of an organisation's document change feed that one storage task applies. */
 const FEED_ROWS_MAX = 64;
@@ -36,7 +36,7 @@ type TaskCallback = (ok: boolean, data?: Uint8Array) => void;
 
 export class DocumentStorageManager implements DocumentsView {
   readonly start: DocumentsOptions;
-  readonly #core: Core;
+  readonly #core: DocumentContext;
   readonly #parts: HolderDependencies;
   readonly #onProgress: () => void;
   readonly #tasks = new Map<number, TaskCallback>();
@@ -51,7 +51,7 @@ export class DocumentStorageManager implements DocumentsView {
   #turn = 0;
 
   /** @param onProgress is called when there may be more to apply or to fetch */
-  constructor(core: Core, start: DocumentsOptions, parts: HolderDependencies, onProgress: () => void) {
+  constructor(core: DocumentContext, start: DocumentsOptions, parts: HolderDependencies, onProgress: () => void) {
     this.#core = core;
     this.start = start;
     this.#parts = parts;

@@ -9,7 +9,6 @@ import { type Random, createSeededRandom } from "../../base/random.ts";
 import { RecentMap } from "../../base/recentMap.ts";
 import { SIGNATURE_BYTES } from "../../chain/constants.ts";
 import type { Transport } from "../../net/transport/types.ts";
-import type { Core } from "../protocol/context.ts";
 import { encodeGossip } from "../gossip/messages.ts";
 import { findPayer } from "../peers/payers.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
@@ -23,6 +22,7 @@ import {
   hashProbeResponse,
   hashDocumentRequest,
 } from "./messages.ts";
+import type { DocumentContext } from "./context.ts";
 
 /**
  * Shortest and longest wait for an answer, ms. The longest is five times what 1 Mbit/s needs for the 4 MiB that a node
@@ -88,7 +88,7 @@ interface IncomingRequest {
 }
 
 export class DocumentExchange {
-  readonly #core: Core;
+  readonly #core: DocumentContext;
   readonly #parts: ExchangeDependencies;
   readonly #serve: (query: DocumentQuery, request: string, reply: Reply) => void;
   readonly #random: Random;
@@ -108,7 +108,7 @@ export class DocumentExchange {
 
   /** @param serve gets the requests for this node whose time and signature are valid */
   constructor(
-    core: Core,
+    core: DocumentContext,
     parts: ExchangeDependencies,
     serve: (query: DocumentQuery, request: string, reply: Reply) => void,
   ) {

@@ -34,14 +34,6 @@ import type { Engine, EngineHost } from "../engine.ts";
 import { decodeVoteRecord, type EngineEra, buildVoteRecordForNewEngine } from "./engineChange.ts";
 import { listChangeProofSignatures, createRaftHeaderRule, createVsrHeaderRule } from "../leading/headerRules.ts";
 import type { ConsensusMessage } from "../messages.ts";
-import {
-  type DecodedProof,
-  decodeCatchUpProof,
-  type ProvenChain,
-  type ProofStep,
-  verifyProducerChanges,
-  type ProvenProducers,
-} from "../sync/catchUpProof.ts";
 import type { KnownSigners } from "../proofs/signerTransitions.ts";
 import { raftRecordMessage } from "../raft/raftVoteRecord.ts";
 import { Raft } from "../raft/raft.ts";
@@ -56,13 +48,10 @@ export interface EngineAdapter {
   readonly headerRule: HeaderRule;
   /** Decodes a certificate and checks everything except its signatures. */
   readonly decodeCertificate: DecodeCertificate;
-  /** Decodes a catch-up proof, and checks everything except its signatures. */
-  decodeCatchUpProof(steps: readonly ProofStep[], before?: ProvenChain): Result<DecodedProof, CertificateError>;
-  /**
-   * Verifies the producer changes in a proof. @param from the trusted producer sets to start from; default: those of
-   * the local chain
-   */
-  verifyProducerChanges(steps: readonly ProofStep[], from?: KnownSigners): Result<ProvenProducers, CertificateError>;
+  /** Creates such a decoder for other producer sets than the local chain's. */
+  readonly decoderOf: CertificateDecoder;
+  /** Returns the producer sets of the local chain, from which proofs of later changes begin. */
+  getKnownSigners(): KnownSigners;
   /** Lists the signatures in a block's consensus data, for the caller to verify. */
   listAttachmentSignatures(block: Block): ClaimsResult;
   /** The certificate in a block that proves an ancestor irreversible. */
@@ -179,20 +168,13 @@ function createBftAdapter(genesis: Genesis, era: EngineEra, lookup: ProducerLook
 function createCertificateRules(
   genesis: Genesis,
   lookup: ProducerLookup,
-): Pick<
-  EngineAdapter,
-  "decodeCertificate" | "decodeCatchUpProof" | "verifyProducerChanges" | "readBlockProof" | "hasQuorum"
-> & {
-  readonly decoderOf: CertificateDecoder;
-} {
+): Pick<EngineAdapter, "decoderOf" | "decodeCertificate" | "getKnownSigners" | "readBlockProof" | "hasQuorum"> {
   const decoderOf = createCertificateDecoder(genesis);
   const decode = decoderOf(lookup.findProducerSets);
-  const own = (): KnownSigners => ({ inForce: lookup.listSetsInForce(), findProducerSets: lookup.findProducerSets });
   return {
     decoderOf,
     decodeCertificate: decode,
-    decodeCatchUpProof: (steps, before) => decodeCatchUpProof(steps, own(), decoderOf, before),
-    verifyProducerChanges: (steps, from = own()) => verifyProducerChanges(steps, from, decoderOf),
+    getKnownSigners: () => ({ inForce: lookup.listSetsInForce(), findProducerSets: lookup.findProducerSets }),
     hasQuorum: (sets, hasSpoken) =>
       hasQuorumInEachSet(sets, (set) => computeQuorumSize(genesis.engine, set), hasSpoken),
     readBlockProof: ({ proof }) => {

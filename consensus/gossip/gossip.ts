@@ -16,7 +16,6 @@ import { isMember, computeQuorumSize, hasQuorumInEachSet } from "../../chain/pro
 import type { Transport } from "../../net/transport/types.ts";
 import { getMaxFaults } from "../bft/safetyRules.ts";
 import type { Engine } from "../engine.ts";
-import type { Core } from "../protocol/context.ts";
 import type { DocumentProtocol } from "../documents/documentProtocol.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
 import type { ProducerMonitor } from "../peers/producerMonitor.ts";
@@ -28,6 +27,7 @@ import { type Feature, GOSSIP_FEATURES, type GossipMessage } from "./messages.ts
 import { OpenProposals } from "./openProposals.ts";
 import type { GovernanceState } from "./storedProposals.ts";
 import { computeReportedHeight, HealthReports } from "./healthReports.ts";
+import type { GossipContext } from "./context.ts";
 
 /** The parts of the replica that gossip uses. */
 interface GossipDependencies {
@@ -52,14 +52,14 @@ export class Gossip {
   readonly proposals: OpenProposals;
   readonly #code: CodeExchange;
   readonly #protocols: Readonly<Record<Feature, GossipProtocol>>;
-  readonly #core: Core;
+  readonly #core: GossipContext;
   readonly #around: GossipDependencies;
   readonly #submitter: ProducerChangeSubmitter;
   /** The gossip protocols that each neighbour supports. Neighbours that support none have no entry. */
   readonly #features = new Map<PeerKey, readonly Feature[]>();
   #tickAt = 0;
 
-  constructor(core: Core, around: GossipDependencies) {
+  constructor(core: GossipContext, around: GossipDependencies) {
     this.#core = core;
     this.#around = around;
     this.#submitter = new ProducerChangeSubmitter(core, around.submissions);
@@ -211,7 +211,7 @@ export class Gossip {
   }
 }
 
-function readGovernanceState({ start: { genesis, firstProducers = [] }, ledger }: Core): GovernanceState {
+function readGovernanceState({ start: { genesis, firstProducers = [] }, ledger }: GossipContext): GovernanceState {
   const { chainId, engine, limits, versions, terms } = genesis;
   const { height, setsAfter } = ledger.irreversible;
   const { current, next } = setsAfter;

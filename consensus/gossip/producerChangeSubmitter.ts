@@ -7,10 +7,10 @@ import type { BlockNode } from "../../chain/forkDatabase.ts";
 import { listAcceptedChanges } from "../../chain/producers/governedSettings.ts";
 import { CHANGE_REFUSALS, decodeChangeReceipt } from "../../chain/producers/producerChange.ts";
 import { listTransactionSignatures } from "../../chain/producers/transactionSignatures.ts";
-import type { Core } from "../protocol/context.ts";
 import type { TransactionIntake } from "../mempool/transactionIntake.ts";
 import type { AcceptedChange } from "./storedProposals.ts";
 import { encodeProposalText } from "./signedProposal.ts";
+import type { GossipContext } from "./context.ts";
 
 /**
  * Lifetime of the transaction that submits a proposal, ms. Kept short, because withdrawing the proposal cannot stop the
@@ -33,12 +33,12 @@ const TRANSIENT_REFUSALS: ReadonlySet<string> = new Set([
 type RefusalCallback = (why: string) => void;
 
 export class ProducerChangeSubmitter {
-  readonly #core: Core;
+  readonly #core: GossipContext;
   readonly #submissions: TransactionIntake;
   /** The last transaction, and the time after which this node stops waiting for it. */
   #lastSubmission: { readonly id: string; readonly until: number; readonly refuse: RefusalCallback } | undefined;
 
-  constructor(core: Core, submissions: TransactionIntake) {
+  constructor(core: GossipContext, submissions: TransactionIntake) {
     this.#core = core;
     this.#submissions = submissions;
   }

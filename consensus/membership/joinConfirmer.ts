@@ -18,11 +18,11 @@ import { isMember, makeSingleSet, getProducerSetVersions } from "../../chain/pro
 import { NEWCOMER_RULES } from "../../chain/versions.ts";
 import type { Engine } from "../engine.ts";
 import { UNCERTIFIED_VIEWS_MAX } from "../sync/constants.ts";
-import type { Core } from "../protocol/context.ts";
+import type { SecondKey } from "../protocol/options.ts";
 import type { KeyRotation } from "./keyRotation.ts";
-import type { SecondKey } from "../replica/replicaOptions.ts";
 import type { TransactionIntake } from "../mempool/transactionIntake.ts";
 import { findCodeMissingForVoting } from "../../chain/execution/codeSelection.ts";
+import type { MempoolContext } from "../mempool/context.ts";
 
 /** Interval at which a proposed producer checks whether to submit its confirmation, ms. */
 const CHECK_INTERVAL_MS = 500;
@@ -38,7 +38,7 @@ interface Confirmation {
 }
 
 export class JoinConfirmer {
-  readonly #core: Core;
+  readonly #core: MempoolContext;
   readonly #submissions: TransactionIntake;
   readonly #rotation: KeyRotation;
   readonly #engine: () => Engine;
@@ -53,7 +53,7 @@ export class JoinConfirmer {
   /** Transaction id of the last submitted confirmation. */
   #submittedId = "";
 
-  constructor(core: Core, submissions: TransactionIntake, rotation: KeyRotation, engine: () => Engine) {
+  constructor(core: MempoolContext, submissions: TransactionIntake, rotation: KeyRotation, engine: () => Engine) {
     this.#core = core;
     this.#submissions = submissions;
     this.#rotation = rotation;

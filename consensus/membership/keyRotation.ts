@@ -8,7 +8,7 @@ import type { Configuration } from "../../chain/producers/configuration.ts";
 import { isMember, type ProducerSets } from "../../chain/producers/producerSets.ts";
 import type { SignedContent, SignedContentKind } from "../messages.ts";
 import type { Core } from "../protocol/context.ts";
-import type { SecondKey } from "../replica/replicaOptions.ts";
+import type { SecondKey } from "../protocol/options.ts";
 
 /**
  * Time that the node waits for the producer change's last block to commit before it switches to the new key anyway, ms.

@@ -15,7 +15,7 @@ import { getTermsInForce } from "../../chain/producers/chainTerms.ts";
 import { createCertificateDecoder } from "../proofs/certificateDecoder.ts";
 import type { KnownCertificate } from "../finalityTracker.ts";
 import type { StoredProof } from "../sync/catchUpProof.ts";
-import type { SecondKey } from "../replica/replicaOptions.ts";
+import type { SecondKey } from "../protocol/options.ts";
 import {
   type FollowerDecision,
   hashFollowerDecision,

@@ -13,8 +13,8 @@ import { INCLUSION_MAX_MS } from "../bft/guarantees.ts";
 import type { LocalOutcome, PoolEntry } from "./mempool.ts";
 import { SLOW_STEPS } from "../constants.ts";
 import { BLOCK_STEPS_MIN } from "../protocol/stepTimer.ts";
-import type { Core } from "../protocol/context.ts";
 import { TransactionCostEstimator } from "./transactionCostEstimator.ts";
+import type { MempoolContext } from "./context.ts";
 
 /** Steps of admission checks after which the rest of a batch is refused, so that votes are not delayed. */
 export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
@@ -39,7 +39,7 @@ interface Admitted {
 }
 
 export class AdmissionWindow {
-  readonly #core: Pick<Core, "start" | "now" | "getCommonTime">;
+  readonly #core: Pick<MempoolContext, "start" | "now" | "getCommonTime">;
   readonly #window: FlowWindow;
   readonly #admitted = new Map<PoolEntry, Admitted>();
   readonly #amountByAuthor = new Map<string, number>();
@@ -52,7 +52,7 @@ export class AdmissionWindow {
    */
   #slowness = 1;
 
-  constructor(core: Pick<Core, "start" | "now" | "getCommonTime">) {
+  constructor(core: Pick<MempoolContext, "start" | "now" | "getCommonTime">) {
     this.#core = core;
     this.#estimates = core.start.application.usedSteps && new TransactionCostEstimator();
     // Metered code begins with a fifth, because it is checked and executed several times, beside other members' work.

@@ -8,8 +8,8 @@ import { decodeTransaction } from "../../chain/block/transaction.ts";
 import { STEPS_PER_MS } from "../../chain/execution/isolationLimits.ts";
 import type { PoolEntry } from "./mempool.ts";
 import { SLOW_STEPS } from "../constants.ts";
-import type { Core } from "../protocol/context.ts";
 import { checkTransactionPayload } from "./transactionCheck.ts";
+import type { MempoolContext } from "./context.ts";
 
 /** Time after which the first waiting transaction is checked again, ms. Most are in a block by then. */
 const RECHECK_DELAY_MS = 100;
@@ -20,7 +20,7 @@ const RECHECK_TIME_SHARE = 1 / 50;
 const RECHECK_BURST_MS = 20;
 
 /** Returns the execution steps that the application has used so far. */
-export function getUsedApplicationSteps({ start }: Pick<Core, "start">): number {
+export function getUsedApplicationSteps({ start }: Pick<MempoolContext, "start">): number {
   return start.application.usedSteps?.() ?? 0;
 }
 
@@ -31,7 +31,7 @@ export function getUsedApplicationSteps({ start }: Pick<Core, "start">): number 
  * @param stepsMax steps after which the check is stopped without a verdict
  */
 export function runAdmissionCheck(
-  core: Core,
+  core: MempoolContext,
   entry: PoolEntry,
   time: number,
   stepsMax?: number,
@@ -45,7 +45,7 @@ export function runAdmissionCheck(
 }
 
 export class MempoolRecheck {
-  readonly #core: Core;
+  readonly #core: MempoolContext;
   /** The next transaction to recheck, and the time of that check, ms. */
   #nextCheck: { readonly entry: PoolEntry; readonly checkAt: number } | undefined;
   /**
@@ -55,7 +55,7 @@ export class MempoolRecheck {
   #hasRefused = false;
   readonly #budgetMs = new TokenBucket(RECHECK_BURST_MS, () => this.#core.now(), 1 / RECHECK_TIME_SHARE);
 
-  constructor(core: Core) {
+  constructor(core: MempoolContext) {
     this.#core = core;
   }
 

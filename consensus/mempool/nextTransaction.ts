@@ -10,10 +10,9 @@ import type { PoolEntry } from "./mempool.ts";
 import type { TransactionWork } from "./fairScheduler.ts";
 import { SLOW_STEPS, ANONYMOUS_PAYER } from "../constants.ts";
 import { STEP_BUDGET_MS } from "../protocol/stepTimer.ts";
-import type { Core } from "../protocol/context.ts";
+import type { TransactionPlace, MempoolContext } from "./context.ts";
 import { getUsedApplicationSteps, runAdmissionCheck } from "./mempoolRecheck.ts";
 import { chooseVoucher, switchToSpareVoucher } from "./payerVouchers.ts";
-import type { TransactionPlace } from "../replica/types.ts";
 
 /**
  * Cost multiplier for {@link ANONYMOUS_PAYER} on a private chain, because any member can use that account besides its
@@ -32,7 +31,11 @@ const ANONYMOUS_WEIGHT = 3;
 type SkipReason = "passed" | "full" | "crowded" | "tooLarge" | "aborted";
 
 /** @returns the transaction that has entered the block, or why none has */
-export function pushNextTransaction(core: Core, block: BlockBuilder, bytesMax = Infinity): PoolEntry | SkipReason {
+export function pushNextTransaction(
+  core: MempoolContext,
+  block: BlockBuilder,
+  bytesMax = Infinity,
+): PoolEntry | SkipReason {
   const { mempool, ledger } = core;
   const grant = mempool.selectNext();
   if (grant === undefined) return "full";
@@ -87,7 +90,11 @@ export function pushNextTransaction(core: Core, block: BlockBuilder, bytesMax = 
 }
 
 /** @param code why the block has refused the transaction; undefined after an exception */
-function onTransactionRefused({ mempool, ledger, now }: Core, entry: PoolEntry, code: string | undefined): SkipReason {
+function onTransactionRefused(
+  { mempool, ledger, now }: MempoolContext,
+  entry: PoolEntry,
+  code: string | undefined,
+): SkipReason {
   switch (code) {
     case "stopped":
     case "BLOCK_FULL":
@@ -116,12 +123,12 @@ function onTransactionRefused({ mempool, ledger, now }: Core, entry: PoolEntry, 
 }
 
 /** Whether the payer is {@link ANONYMOUS_PAYER} and the chain is private, so that every node belongs to a member. */
-export function isAnonymousOnPrivateChain({ ledger, start }: Core, payer: string): boolean {
+export function isAnonymousOnPrivateChain({ ledger, start }: MempoolContext, payer: string): boolean {
   return payer === ANONYMOUS_PAYER && getTermsInForce(ledger.head.setsAfter.current, start.genesis.terms).private;
 }
 
 function chargePayer(
-  core: Core,
+  core: MempoolContext,
   entry: PoolEntry,
   steps: number,
   kind: TransactionWork["kind"],
@@ -132,6 +139,6 @@ function chargePayer(
 }
 
 /** Reads the application's count of steps. For code without a meter, converts the time of the replica's step. */
-function readMeter({ start, stepTime }: Core): number {
+function readMeter({ start, stepTime }: MempoolContext): number {
   return start.application.usedSteps?.() ?? stepTime.lastedMs * STEPS_PER_MS;
 }

@@ -9,7 +9,7 @@ import {
   PRODUCER_SET_KEY,
   readProducerSetRecord,
 } from "../../chain/producers/producerChange.ts";
-import type { Core } from "../protocol/context.ts";
+import type { MempoolContext } from "./context.ts";
 
 /** Tolerance for wrong clocks in the check that a submitted transaction does not expire too late, ms. */
 const EXPIRY_SLACK_MS = 1_000;
@@ -27,7 +27,7 @@ export type CheckResult = Result<string | undefined, Fault>;
  * @param isAwaited whether somebody waits for its outcome
  */
 export function checkSubmitted(
-  core: Core,
+  core: MempoolContext,
   bytes: Uint8Array,
   isAwaited: boolean,
   decoded = decodeTransaction(bytes),
@@ -39,7 +39,11 @@ export function checkSubmitted(
 }
 
 /** Checks the payload of a transaction against the state after the head. */
-export function checkTransactionPayload(core: Core, { payload, author }: Transaction, stepsMax?: number): CheckResult {
+export function checkTransactionPayload(
+  core: MempoolContext,
+  { payload, author }: Transaction,
+  stepsMax?: number,
+): CheckResult {
   const { start, ledger } = core;
   const { genesis, application } = start;
   if (isProducerChange(payload)) {
@@ -66,7 +70,7 @@ export function checkTransactionPayload(core: Core, { payload, author }: Transac
 
 /** Checks a change of the producer set by the rules for the next block. */
 function findProducerChangeError(
-  { start, ledger, getCommonTime: time }: Core,
+  { start, ledger, getCommonTime: time }: MempoolContext,
   payload: Uint8Array,
   author: string | undefined,
 ): Fault | undefined {
@@ -93,7 +97,7 @@ function findProducerChangeError(
  * the chain may have included it long ago. If only the clock is past the expiry, it is refused unless the submitter
  * awaits the outcome: it may be a retry of a transaction in a block that this node lacks.
  */
-function findExpiryFault(core: Core, expiresAt: number, isAwaited: boolean): Fault | undefined {
+function findExpiryFault(core: MempoolContext, expiresAt: number, isAwaited: boolean): Fault | undefined {
   const time = core.getCommonTime();
   const { expiryAheadMs } = core.ledger.nextLimits;
   if (expiresAt < (isAwaited ? core.ledger.irreversible.block.header.time : time)) {
@@ -114,7 +118,7 @@ const WRONG_CLOCK_HINT = "; the clock of the machine that chose it may be wrong"
  * Whether a forwarded transaction's expiry allows retaining it. A transaction expired only by the clock is retained,
  * because the leader must produce the block that proves the expiry to its submitter.
  */
-export function shouldRetainForwarded(core: Core, expiresAt: number): boolean {
+export function shouldRetainForwarded(core: MempoolContext, expiresAt: number): boolean {
   const provenMs = core.ledger.irreversible.block.header.time;
   return (
     expiresAt >= provenMs && expiresAt <= core.getCommonTime() + core.ledger.nextLimits.expiryAheadMs + EXPIRY_SLACK_MS

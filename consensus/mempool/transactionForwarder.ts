@@ -10,9 +10,9 @@ import { FORWARD_MAX_BYTES, FORWARD_RETRY_MS } from "../constants.ts";
 import type { Engine } from "../engine.ts";
 import { isAwaitingInclusion, type LocalOutcome, type PoolEntry } from "./mempool.ts";
 import { computeCrossingMs, estimateRoundTripMs, LINK_WINDOW } from "../peers/linkCapacity.ts";
-import type { Core } from "../protocol/context.ts";
 import { encodeForwardedBatch, listForwardTargets } from "./payerVouchers.ts";
 import { recordCopy } from "./transactionRebroadcast.ts";
+import type { MempoolContext } from "./context.ts";
 
 /** Greatest window: half the capacity of a connection's `bulk` channel. */
 const WINDOW_MAX_BYTES = 8 * 1024 * 1024;
@@ -27,7 +27,7 @@ interface Item extends FairQueueEntry {
 }
 
 export class TransactionForwarder {
-  readonly #core: Core;
+  readonly #core: MempoolContext;
   readonly #transport: Transport;
   readonly #engine: () => Engine;
   readonly #window = new FlowWindow({ ...LINK_WINDOW, max: WINDOW_MAX_BYTES });
@@ -40,7 +40,7 @@ export class TransactionForwarder {
   #target = { leader: "", view: 0, isReachable: false };
   #mustRestart = false;
 
-  constructor(core: Core, transport: Transport, engine: () => Engine) {
+  constructor(core: MempoolContext, transport: Transport, engine: () => Engine) {
     this.#core = core;
     this.#transport = transport;
     this.#engine = engine;

@@ -15,7 +15,7 @@ import { FORWARD_RETRY_MS, ANONYMOUS_PAYER } from "../constants.ts";
 import type { Engine } from "../engine.ts";
 import { isAwaitingInclusion, type LocalOutcome, type Origin, type PoolEntry } from "./mempool.ts";
 import type { Transport } from "../../net/transport/types.ts";
-import type { Core } from "../protocol/context.ts";
+import type { SubmitAnswer, TransactionPlace, MempoolContext } from "./context.ts";
 import { findPayer, listPossiblePayers, hasUsageCaps } from "../peers/payers.ts";
 import { UsageCapEnforcer } from "./usageCapEnforcer.ts";
 import { getUsedApplicationSteps, MempoolRecheck } from "./mempoolRecheck.ts";
@@ -25,7 +25,6 @@ import {
   checkSubmitted,
   type CheckResult,
 } from "./transactionCheck.ts";
-import type { SubmitAnswer, TransactionPlace } from "../replica/types.ts";
 import { findSigningFollower, indexVouchers } from "./payerVouchers.ts";
 import { BATCH_STEPS_MAX, AdmissionWindow, RETRY_MS } from "./admissionWindow.ts";
 import { ExpiryMargin } from "./expiryMargin.ts";
@@ -46,7 +45,7 @@ const WARN_INTERVAL_MS = 60_000;
 type NewEntry = Required<Pick<PoolEntry, "id" | "idBytes" | "bytes" | "expiresAt" | "isApproved" | "needsCheck">>;
 
 export class TransactionIntake {
-  readonly #core: Core;
+  readonly #core: MempoolContext;
   readonly #engine: () => Engine;
   readonly #self: PeerKey;
   readonly #forwarder: TransactionForwarder;
@@ -63,7 +62,7 @@ export class TransactionIntake {
   readonly #margin: ExpiryMargin;
   #warnedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(core: Core, transport: Transport, engine: () => Engine) {
+  constructor(core: MempoolContext, transport: Transport, engine: () => Engine) {
     this.#core = core;
     this.#forwarder = new TransactionForwarder(core, transport, engine);
     this.#engine = engine;

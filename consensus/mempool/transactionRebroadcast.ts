@@ -21,9 +21,9 @@ import { encodeTransactionIds, REMINDER_IDS_MAX, type TransactionIds } from "../
 import { computeCrossingMs } from "../peers/linkCapacity.ts";
 import type { BlockSync } from "../sync/stream/blockSync.ts";
 import type { CatchUp } from "../sync/catchUp/catchUp.ts";
-import type { Core } from "../protocol/context.ts";
 import { encodeForwardedBatch } from "./payerVouchers.ts";
 import { chooseRelaySource, NO_SOURCE } from "../peers/payers.ts";
+import type { MempoolContext } from "./context.ts";
 
 /** Size up to which a reminder carries the bytes, which cross the slowest link faster than a usual round trip takes. */
 const SMALL_BYTES = 4_096;
@@ -40,7 +40,7 @@ export function recordCopy(entry: PoolEntry, to: PeerKey, now: number): boolean 
 }
 
 export class TransactionRebroadcast {
-  readonly #core: Core;
+  readonly #core: MempoolContext;
   readonly #transport: Transport;
   readonly #sync: BlockSync;
   readonly #catchUp: CatchUp;
@@ -57,7 +57,7 @@ export class TransactionRebroadcast {
   /** For each link, the ids of the last reminders. The neighbour may ask for each once. */
   readonly #offers = new WeakMap<object, Set<string>>();
 
-  constructor(core: Core, transport: Transport, sync: BlockSync, catchUp: CatchUp, engine: () => Engine) {
+  constructor(core: MempoolContext, transport: Transport, sync: BlockSync, catchUp: CatchUp, engine: () => Engine) {
     this.#core = core;
     this.#transport = transport;
     this.#sync = sync;
@@ -205,7 +205,7 @@ export class TransactionRebroadcast {
 }
 
 /** Chooses the source that a batch is sent under, so that this node's member is not charged for other nodes' transactions. */
-function chooseSource(core: Core, batch: readonly PoolEntry[]): PeerKey {
+function chooseSource(core: MempoolContext, batch: readonly PoolEntry[]): PeerKey {
   const named = batch[0]?.source;
   // Keep the original source only if it is authenticated: another member can also admit this member's follower, and
   // then send transactions that claim that follower as source.

@@ -13,8 +13,7 @@ import { isProducerChange } from "../../chain/producers/producerChange.ts";
 import { isMember } from "../../chain/producers/producerSets.ts";
 import { INCLUSION_MAX_MS } from "../bft/guarantees.ts";
 import type { PoolEntry } from "./mempool.ts";
-import type { Core } from "../protocol/context.ts";
-import type { SubmitAnswer } from "../replica/types.ts";
+import type { SubmitAnswer, MempoolContext } from "./context.ts";
 import { listPayingProducers, switchToSpareVoucher } from "./payerVouchers.ts";
 import { hasUsageCaps } from "../peers/payers.ts";
 
@@ -38,7 +37,7 @@ const TRACKED_AUTHORS_MAX = 1_024;
 const HELD_MAX = 64;
 
 export class UsageCapEnforcer {
-  readonly #core: Core;
+  readonly #core: MempoolContext;
   /** Cache of the members' usage cap balances, valid for one head block and time. */
   #accountCache:
     { readonly head: string; readonly time: number; readonly accounts: Map<number, CapAccount> } | undefined;
@@ -54,7 +53,7 @@ export class UsageCapEnforcer {
   #batchAt = 0;
   #isBatchAwaited = false;
 
-  constructor(core: Core) {
+  constructor(core: MempoolContext) {
     this.#core = core;
   }
 

@@ -13,11 +13,10 @@ import {
 } from "../bft/evidence.ts";
 import { CAP_RULES } from "../../chain/versions.ts";
 import { encodeEvidencePayload } from "../messages.ts";
-import type { BlockSync } from "../sync/stream/blockSync.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { PeerKey } from "../../base/key.ts";
 import type { Core } from "../protocol/context.ts";
-import type { ProducerMonitor } from "./producerMonitor.ts";
+import type { ProducerMonitor, Connections } from "./producerMonitor.ts";
 import { LOG_MESSAGES } from "../protocol/logMessages.ts";
 
 /**
@@ -29,12 +28,12 @@ export const EVIDENCE_RESEND_MS = 10_000;
 export class EvidenceStore {
   readonly #core: Core;
   readonly #transport: Transport;
-  readonly #sync: BlockSync;
+  readonly #sync: Connections;
   readonly #watch: ProducerMonitor;
   readonly #pieces = new Map<string, Evidence>();
   #repeatAt = Number.POSITIVE_INFINITY;
 
-  constructor(core: Core, transport: Transport, sync: BlockSync, watch: ProducerMonitor) {
+  constructor(core: Core, transport: Transport, sync: Connections, watch: ProducerMonitor) {
     this.#core = core;
     this.#transport = transport;
     this.#sync = sync;

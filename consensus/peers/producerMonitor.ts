@@ -5,7 +5,6 @@
  */
 import { encodeLivenessNotice } from "../messages.ts";
 import type { Notice, NoticeKind } from "./livenessNotice.ts";
-import type { BlockSync } from "../sync/stream/blockSync.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { PeerKey } from "../../base/key.ts";
 import type { Core } from "../protocol/context.ts";
@@ -50,10 +49,13 @@ export interface ProducerState {
   readonly because?: string;
 }
 
+/** The links of this node, by peer. */
+export type Connections = { getConnections(): ReadonlyMap<PeerKey, unknown> };
+
 export class ProducerMonitor {
   readonly #core: Core;
   readonly #transport: Transport;
-  readonly #sync: BlockSync;
+  readonly #sync: Connections;
   readonly #watched = new Map<PeerKey, MonitoredProducer>();
   readonly #startedAt: number;
   #announces = false;
@@ -63,7 +65,7 @@ export class ProducerMonitor {
   #lastAt = 0;
   #isStopping = false;
 
-  constructor(core: Core, transport: Transport, sync: BlockSync) {
+  constructor(core: Core, transport: Transport, sync: Connections) {
     this.#core = core;
     this.#transport = transport;
     this.#sync = sync;

@@ -22,11 +22,11 @@ import {
   STEP_BUDGET_MS,
 } from "../protocol/stepTimer.ts";
 import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
-import type { Core } from "../protocol/context.ts";
 import { computeMsUntilScheduledCall } from "./scheduledCallTiming.ts";
 import { computeIdleBlockDelayMs } from "./idleBlocks.ts";
 import { AHEAD_TIME_STEP_MAX_MS, UNCOMMITTED_VIEWS_MAX } from "../constants.ts";
 import { isAnonymousOnPrivateChain, pushNextTransaction } from "../mempool/nextTransaction.ts";
+import type { MempoolContext } from "../mempool/context.ts";
 
 /**
  * Steps that a throttled member must have available before a block is started for it. With less, each
@@ -53,7 +53,7 @@ const RETRY_MS = 1_000;
 const UNPROVEN_STEPS_MAX = 30_000_000;
 
 export class BlockProducer {
-  readonly #core: Core;
+  readonly #core: MempoolContext;
   readonly #transport: Transport;
   readonly #admission: BlockAdmission;
   readonly #certificates: CertificateBroadcast;
@@ -81,7 +81,7 @@ export class BlockProducer {
   readonly #retryAt = { calls: Number.NEGATIVE_INFINITY, blocks: Number.NEGATIVE_INFINITY };
 
   constructor(
-    core: Core,
+    core: MempoolContext,
     transport: Transport,
     admission: BlockAdmission,
     certificates: CertificateBroadcast,

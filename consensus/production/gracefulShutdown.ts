@@ -4,8 +4,8 @@
  */
 import type { Engine } from "../engine.ts";
 import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
-import type { Core } from "../protocol/context.ts";
 import type { ProducerMonitor } from "../peers/producerMonitor.ts";
+import type { MempoolContext } from "../mempool/context.ts";
 
 /**
  * Maximum wait of a stopping node, in election timeouts: two to transfer leadership, and two for its pending
@@ -14,7 +14,7 @@ import type { ProducerMonitor } from "../peers/producerMonitor.ts";
 export const SHUTDOWN_TIMEOUTS = 4;
 
 export class GracefulShutdown {
-  readonly #core: Core;
+  readonly #core: MempoolContext;
   readonly #engine: () => Engine;
   readonly #watch: ProducerMonitor;
   readonly #certificates: CertificateBroadcast;
@@ -24,7 +24,7 @@ export class GracefulShutdown {
    */
   #forceStopAt: number | undefined;
 
-  constructor(core: Core, engine: () => Engine, watch: ProducerMonitor, certificates: CertificateBroadcast) {
+  constructor(core: MempoolContext, engine: () => Engine, watch: ProducerMonitor, certificates: CertificateBroadcast) {
     this.#core = core;
     this.#engine = engine;
     this.#watch = watch;

@@ -10,11 +10,12 @@ import type { Ledger } from "../../chain/ledger.ts";
 import { listConfigurations, makeSingleSet } from "../../chain/producers/producerSets.ts";
 import type { ClockReading } from "../messages/clockReading.ts";
 import type { EngineAdapter } from "../engines/engineAdapters.ts";
-import type { Notice } from "../peers/livenessNotice.ts";
 import type { PeerKey } from "../../base/key.ts";
-import type { ReplicaOptions } from "../replica/replicaOptions.ts";
 import type { StepEffects } from "./stepEffects.ts";
 import { CLOCK_SKEW_WARN_MS } from "../constants.ts";
+import type { CoreOptions } from "./options.ts";
+
+type SignedClockReading = { readonly signer: string; readonly at: number; readonly clock: ClockReading };
 
 /** Time for which a producer's clock reading stays valid, ms: four presence intervals. */
 export const CLOCK_READING_TTL_MS = 12_000;
@@ -51,9 +52,9 @@ interface ProducerClock {
 }
 
 export class CommonTime {
-  readonly #start: ReplicaOptions;
+  readonly #start: CoreOptions;
   readonly #clocks: Clocks;
-  readonly #effects: StepEffects;
+  readonly #effects: Pick<StepEffects<never>, "log">;
   readonly #ledger: Ledger;
   readonly #kit: () => EngineAdapter;
   readonly #known = new Map<PeerKey, ProducerClock>();
@@ -66,7 +67,13 @@ export class CommonTime {
   /** Time since which the clock's skew status has differed from the logged one, ms; undefined if they agree. */
   #skewChangedAt: number | undefined;
 
-  constructor(start: ReplicaOptions, clocks: Clocks, effects: StepEffects, ledger: Ledger, kit: () => EngineAdapter) {
+  constructor(
+    start: CoreOptions,
+    clocks: Clocks,
+    effects: Pick<StepEffects<never>, "log">,
+    ledger: Ledger,
+    kit: () => EngineAdapter,
+  ) {
     this.#start = start;
     this.#clocks = clocks;
     this.#effects = effects;
@@ -108,7 +115,7 @@ export class CommonTime {
    * Whether a liveness announcement has a newer clock reading of its signer. Even a time far from the local one counts,
    * because the local clock may be wrong.
    */
-  hasNewerClockReading({ signer, at }: Notice): boolean {
+  hasNewerClockReading({ signer, at }: SignedClockReading): boolean {
     const known = this.#getProducerClock(signer, this.#clocks.now());
     return this.#isOtherProducer(signer) && (known === undefined || at > known.noticeAt);
   }
@@ -117,7 +124,7 @@ export class CommonTime {
    * Records the clock reading in a producer's liveness announcement.
    * @returns whether it was new
    */
-  onLivenessNotice(notice: Notice): boolean {
+  onLivenessNotice(notice: SignedClockReading): boolean {
     if (!this.hasNewerClockReading(notice)) return false;
     const { signer, at, clock } = notice;
     const known = this.#known.get(signer);

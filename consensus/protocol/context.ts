@@ -1,20 +1,17 @@
-/** The context that all components of the replica share: startup data, clocks, effects, ledger and mempool. */
+/** The context that all components of the replica share: startup data, clocks, effects and ledger. */
 import type { Ledger } from "../../chain/ledger.ts";
 import type { EngineAdapter } from "../engines/engineAdapters.ts";
 import type { FinalityTracker } from "../finalityTracker.ts";
-import type { Mempool } from "../mempool/mempool.ts";
-import type { BestChain } from "../sync/bestChain.ts";
-import type { SyncLimits } from "../sync/constants.ts";
+import type { VerifiedSignatures } from "./verifiedSignatures.ts";
 import type { CommonTime } from "./commonTime.ts";
-import type { ReplicaOptions } from "../replica/replicaOptions.ts";
-import type { StepEffects } from "./stepEffects.ts";
-import type { VerifiedSignatures } from "../replica/inbox/signatureClaims.ts";
+import type { StepEffects, AnyEffect } from "./stepEffects.ts";
 import type { StepTimer } from "./stepTimer.ts";
+import type { CoreOptions } from "./options.ts";
 
-export interface Core {
-  readonly start: ReplicaOptions;
-  readonly syncLimits: SyncLimits;
-  readonly effects: StepEffects;
+/** `Options` and `Own` are the startup options and the effects that a protocol adds to the shared ones. */
+export interface Core<Options = unknown, Own extends AnyEffect = never> {
+  readonly start: CoreOptions & Options;
+  readonly effects: Omit<StepEffects<Own>, `finish${string}`>;
   /** Monotonic time in ms, which all timers use. */
   readonly now: () => number;
   readonly stepTime: StepTimer;
@@ -31,6 +28,4 @@ export interface Core {
   readonly finality: FinalityTracker;
   /** Returns the height of the newest known certified block, stored locally or not; 0 if there is none. */
   readonly getCertifiedHeight: () => number;
-  readonly chain: BestChain;
-  readonly mempool: Mempool;
 }

@@ -12,8 +12,8 @@ import { encodeFrontier } from "../../chain/history/merkle.ts";
 import type { IrreversibleWrite, StoredBlock, StoredCertificate, StoredEvidence } from "../../chain/storedRecords.ts";
 import type { CloseReason, Lane, LogLevel, PeerKey } from "../../net/types.ts";
 import { shiftWhile } from "../../base/shiftWhile.ts";
-import type { Effect } from "../replica/types.ts";
 import type { HaltReason } from "../reasonCodes.ts";
+import type { CoreEffect } from "./effects.ts";
 
 /**
  * Time for which the write of the irreversible height waits to be batched with another write, ms. A node that is killed
@@ -38,12 +38,14 @@ export type AfterPersist =
   | { readonly kind: "action"; readonly action: DurableAction }
   | { readonly kind: "irreversible"; readonly node: BlockNode };
 
-export class StepEffects {
+export type AnyEffect = { readonly kind: string };
+
+export class StepEffects<Own extends AnyEffect> {
   /** Number and size of the frames sent since the start. */
   sentFrames = 0;
   sentBytes = 0;
   readonly #now: () => number;
-  #effects: Effect[] = [];
+  #effects: (CoreEffect | Own)[] = [];
   #sends: { to: PeerKey; lane: Lane; parts: readonly Uint8Array[]; durable: boolean }[] = [];
   #blocks: StoredBlock[] = [];
   #recordChanged = false;
@@ -125,8 +127,8 @@ export class StepEffects {
     return oldest !== undefined && this.#now() > oldest.begunAt + DISK_STUCK_MS;
   }
 
-  add(effect: Effect): void {
-    if (effect.kind === "send") this.#countSent(effect.parts);
+  add(effect: CoreEffect | Own): void {
+    if (effect.kind === "send" && "parts" in effect) this.#countSent(effect.parts);
     this.#effects.push(effect);
   }
 
@@ -314,8 +316,8 @@ export class StepEffects {
    * Ends the step.
    * @returns its effects, in the order in which they have to be carried out
    */
-  finish(encodeRecord: () => Uint8Array): Effect[] {
-    const effects: Effect[] = [];
+  finish(encodeRecord: () => Uint8Array): (CoreEffect | Own)[] {
+    const effects: (CoreEffect | Own)[] = [];
     if (this.#isDirty()) {
       this.#token++;
       if (this.#recordChanged) this.#record = encodeRecord();
@@ -362,12 +364,12 @@ export class StepEffects {
   }
 
   /** Ends the step in which the replica has halted. The step's writes and messages are discarded. */
-  finishHalted(): Effect[] {
+  finishHalted(): (CoreEffect | Own)[] {
     return this.#effects.splice(0).filter(({ kind }) => kind === "halt" || kind === "log" || kind === "pauseLane");
   }
 
   /** Ends a step of a halted replica. It returns the effects of gossip, and writes no blocks or votes. */
-  finishWithGossipOnly(): Effect[] {
+  finishWithGossipOnly(): (CoreEffect | Own)[] {
     return this.#effects.splice(0);
   }
 

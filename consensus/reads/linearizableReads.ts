@@ -14,10 +14,9 @@ import type { Configuration } from "../../chain/producers/configuration.ts";
 import { listConfigurations } from "../../chain/producers/producerSets.ts";
 import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
 import type { CatchUp } from "../sync/catchUp/catchUp.ts";
-import type { Core } from "../protocol/context.ts";
-import type { ReplicaOptions } from "../replica/replicaOptions.ts";
-import type { ReadRefusal } from "../replica/types.ts";
+import type { ReadRefusal, ReadContext } from "./context.ts";
 import { QuorumReads, type Read, READ_RETRY_MS } from "./quorumReads.ts";
+import type { CoreOptions } from "../protocol/options.ts";
 
 /** Maximum number of pending linearizable reads on this node. Further reads are refused at once. */
 export const READS_MAX = 10_000;
@@ -56,7 +55,7 @@ interface PeerReadRequest {
 }
 
 export class LinearizableReads {
-  readonly #core: Core;
+  readonly #core: ReadContext;
   readonly #transport: Transport;
   readonly #certificates: CertificateBroadcast;
   readonly #engine: () => Engine;
@@ -75,7 +74,7 @@ export class LinearizableReads {
   #count = 0;
 
   constructor(
-    core: Core,
+    core: ReadContext,
     transport: Transport,
     certificates: CertificateBroadcast,
     engine: () => Engine,
@@ -342,7 +341,7 @@ function resolveInternalReads(requests: readonly Read["request"][], isReadable: 
  * name in advance, and replay the stale reply later. So an id is the start of a signature over a counter, and that
  * signature is never sent.
  */
-export function createRequestIdGenerator({ seed, sign }: Pick<ReplicaOptions, "seed" | "sign">): () => number {
+export function createRequestIdGenerator({ seed, sign }: Pick<CoreOptions, "seed" | "sign">): () => number {
   let count = Math.floor(createSeededRandom(~seed).next() * ID_COUNTER_START_MAX);
   return () => {
     const signature = sign(sha256(utf8(`cairn read question ${count++}`)));

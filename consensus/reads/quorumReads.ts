@@ -9,8 +9,7 @@ import type { Transport } from "../../net/transport/types.ts";
 import { hasQuorum } from "../bft/safetyRules.ts";
 import type { Engine } from "../engine.ts";
 import { encodeReadIndex, QUORUM_READ_ID_BASE } from "../messages.ts";
-import type { Core } from "../protocol/context.ts";
-import type { ReadRefusal } from "../replica/types.ts";
+import type { ReadRefusal, ReadContext } from "./context.ts";
 
 /** Time after which an unanswered read index request is repeated, ms. */
 export const READ_RETRY_MS = 250;
@@ -37,7 +36,7 @@ interface QuorumReadRequest {
 }
 
 export class QuorumReads {
-  readonly #core: Core;
+  readonly #core: ReadContext;
   readonly #transport: Transport;
   readonly #engine: () => Engine;
   readonly #drawNumber: () => number;
@@ -48,7 +47,7 @@ export class QuorumReads {
   #againAt = Number.POSITIVE_INFINITY;
 
   /** @param drawNumber returns an unpredictable number below {@link QUORUM_READ_ID_BASE} */
-  constructor(core: Core, transport: Transport, engine: () => Engine, drawNumber: () => number) {
+  constructor(core: ReadContext, transport: Transport, engine: () => Engine, drawNumber: () => number) {
     this.#core = core;
     this.#transport = transport;
     this.#engine = engine;

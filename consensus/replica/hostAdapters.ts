@@ -30,19 +30,19 @@ import type { RawBlock } from "../sync/bestChain.ts";
 import { BlockSync } from "../sync/stream/blockSync.ts";
 import type { BlockAdmission } from "../sync/stream/blockAdmission.ts";
 import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
-import type { Core } from "../protocol/context.ts";
-import { getHighestStoredHeight } from "./replicaOptions.ts";
+import type { SecondKey } from "../protocol/options.ts";
+import { getHighestStoredHeight } from "../sync/context.ts";
 import type { EvidenceStore } from "../peers/evidenceStore.ts";
 import { needsRotationKeySignature } from "../membership/keyRotation.ts";
-import type { SecondKey } from "./replicaOptions.ts";
 import type { LinearizableReads } from "../reads/linearizableReads.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
 import type { TransactionIntake } from "../mempool/transactionIntake.ts";
 import { isCallOverdue } from "../production/scheduledCallTiming.ts";
 import { computeIdleBlockDelayMs } from "../production/idleBlocks.ts";
+import type { ReplicaContext } from "./replicaComponents.ts";
 
 export function makeTransport(
-  { start, now, getEngineAdapter: kit, ledger, effects }: Core,
+  { start, now, getEngineAdapter: kit, ledger, effects }: ReplicaContext,
   later: { readonly getEngine: () => Engine; readonly getSync: () => BlockSync },
 ): Transport {
   const { self, genesis, sign, floods = false } = start;
@@ -78,7 +78,7 @@ interface EngineDependencies {
 }
 
 export function makeEngine(
-  core: Core,
+  core: ReplicaContext,
   peerScore: PeerScore,
   transport: Transport,
   admission: BlockAdmission,
@@ -184,7 +184,7 @@ export function makeEngine(
   return kit().makeEngine(host, record, () => createBftServices(core, transport, later));
 }
 
-function createBftServices(core: Core, transport: Transport, later: EngineDependencies): BftServices {
+function createBftServices(core: ReplicaContext, transport: Transport, later: EngineDependencies): BftServices {
   const { start, commonTime, ledger, finality, mempool, effects } = core;
   const { self, genesis, sign } = start;
   const { chainId } = genesis;
@@ -243,7 +243,7 @@ function createBftServices(core: Core, transport: Transport, later: EngineDepend
 const VOTING_STATUSES: ReadonlySet<EngineStatus> = new Set(["leader", "follower"] as const);
 
 export function makeSync(
-  core: Core,
+  core: ReplicaContext,
   peerScore: PeerScore,
   transport: Transport,
   admission: BlockAdmission,
@@ -301,7 +301,7 @@ export function makeSync(
  */
 type SendBlock = (to: PeerKey, block: RawBlock, requested: boolean) => number | undefined;
 
-function createBlockSender({ start, effects }: Core): SendBlock {
+function createBlockSender({ start, effects }: ReplicaContext): SendBlock {
   const top = getHighestStoredHeight(start);
   // Cache of the last encoded block, because a new block is sent to all peers in turn.
   let encoded: { readonly id: string; readonly parts: readonly Uint8Array[] } | undefined;

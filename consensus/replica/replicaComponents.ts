@@ -7,7 +7,6 @@ import type { BlockProducer } from "../production/blockProducer.ts";
 import type { Backfill } from "../sync/catchUp/backfill.ts";
 import type { CatchUp } from "../sync/catchUp/catchUp.ts";
 import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
-import type { Core } from "../protocol/context.ts";
 import type { Discovery } from "../peers/discovery.ts";
 import type { EvidenceStore } from "../peers/evidenceStore.ts";
 import type { GracefulShutdown } from "../production/gracefulShutdown.ts";
@@ -25,8 +24,18 @@ import type { TransactionRebroadcast } from "../mempool/transactionRebroadcast.t
 import type { TransactionIntake } from "../mempool/transactionIntake.ts";
 import type { Gossip } from "../gossip/gossip.ts";
 import type { DocumentProtocol } from "../documents/documentProtocol.ts";
+import type { MempoolContext } from "../mempool/context.ts";
+import type { StepEffects } from "../protocol/stepEffects.ts";
+import type { ReplicaOptions } from "./replicaOptions.ts";
+import type { Effect } from "./types.ts";
+import type { SyncContext } from "../sync/context.ts";
 
-export interface ReplicaParts extends Core {
+export interface ReplicaContext extends Omit<SyncContext & MempoolContext, "start" | "effects"> {
+  readonly start: ReplicaOptions;
+  readonly effects: StepEffects<Effect>;
+}
+
+export interface ReplicaParts extends ReplicaContext {
   readonly lateAttachments: DeferredCertificateChecks;
   readonly peerScore: PeerScore;
   readonly accounts: PeerWorkLimiter;

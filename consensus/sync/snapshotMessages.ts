@@ -7,14 +7,14 @@ import { HASH_BYTES, sha256Hex } from "../../base/hash.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { HEADER_MAX_BYTES } from "../../chain/constants.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
-import { type ProducerSets, makeSingleSet } from "../../chain/producers/producerSets.ts";
+import { makeSingleSet } from "../../chain/producers/producerSets.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import { SNAPSHOT_PARTS_MAX } from "../../chain/snapshot.ts";
 import { type CertificateError, listCertificateSignatures, type ProducerSetEnd } from "../certificate.ts";
 import { listSnapshotRootSignatures, type SignedRoot, signedRootMessage } from "../snapshotProof.ts";
-import type { KnownSigners } from "../proofs/signerTransitions.ts";
 import type { ChainSummary } from "./chainComparison.ts";
-import { type Checkpoint, type ProofStep, proofStepMessage, type ProvenProducers } from "./catchUpProof.ts";
+import { type Checkpoint, type ProofStep, proofStepMessage, verifyProducerChanges } from "./catchUpProof.ts";
+import type { EngineAdapter } from "../engines/engineAdapters.ts";
 
 /**
  * Maximum number of producer changes in a snapshot offer, and its maximum size. Earlier changes are sent in a catch-up
@@ -66,10 +66,9 @@ export interface SnapshotOffer {
   readonly chain: ChainSummary;
 }
 
-export interface OfferRules {
-  /** Verifies a sequence of producer changes, starting at `from` or at the locally known producer sets. */
-  verifyProducerChanges(steps: readonly ProofStep[], from?: KnownSigners): Result<ProvenProducers, CertificateError>;
-  hasQuorum(sets: ProducerSets, hasSpoken: (key: string) => boolean): boolean;
+export interface OfferRules extends Pick<EngineAdapter, "decoderOf" | "getKnownSigners" | "hasQuorum"> {
+  /** The proof of the producer changes, if it comes apart from the offer. */
+  readonly steps?: readonly ProofStep[] | undefined;
   readonly chainId: string;
   /** Height of the irreversible block up to which this node knows the producers. */
   readonly rootHeight: number;
@@ -104,7 +103,7 @@ export function decodeOffer(
   if (firstHeight < 1 || firstHeight > root.height || root.parts < 1 || root.parts > SNAPSHOT_PARTS_MAX)
     return failInvalid("numbers that no snapshot has");
   if (root.height <= Math.max(rules.rootHeight, base?.height ?? 0)) return ok({ offer: undefined, claims: [] });
-  const proven = rules.verifyProducerChanges(steps, base?.known);
+  const proven = verifyProducerChanges(rules.steps ?? steps, base?.known ?? rules.getKnownSigners(), rules.decoderOf);
   if (!proven.ok) return proven;
   const signers = new Set(signatures.map(({ signer }) => signer));
   // Snapshots are not taken during a producer change, so only the newest set's quorum is checked [T2].

@@ -6,7 +6,7 @@ import { dirname, join, resolve } from "node:path";
 import { parse as parseToml, TomlError } from "smol-toml";
 import { err, ok, type Result } from "../../base/result.ts";
 import { CONSENSUS_DEFAULTS, type ConsensusSettings } from "../../consensus/constants.ts";
-import type { TrustedRef } from "../../consensus/replica/replicaOptions.ts";
+import type { TrustedRef } from "../../consensus/sync/context.ts";
 import type { LogFormat, LogLevel } from "../system/logging.ts";
 import { getErrorMessage, getSystemErrorCode, describeReadError } from "../system/systemError.ts";
 import { findNearestName } from "./nearestName.ts";

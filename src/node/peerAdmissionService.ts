@@ -8,7 +8,7 @@ import type { SetsFrom } from "../../chain/producers/producerSets.ts";
 import type { FollowerDecision } from "../../consensus/membership/followerList.ts";
 import { MemberAdmission } from "../../consensus/membership/memberAdmission.ts";
 import type { Replica } from "../../consensus/replica/replica.ts";
-import type { SecondKey } from "../../consensus/replica/replicaOptions.ts";
+import type { SecondKey } from "../../consensus/protocol/options.ts";
 import type { BlockLog } from "../../consensus/sync/bestChain.ts";
 import type { PeerAdmission, AdmissionSession, AdmissionLink } from "../../net/peerAdmission.ts";
 import type { Admission } from "../api/node.ts";

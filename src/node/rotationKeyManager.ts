@@ -1,5 +1,5 @@
 /** Manages the second key during a key rotation: reads the new or old key for the replica, and retires the old key. */
-import type { SecondKey } from "../../consensus/replica/replicaOptions.ts";
+import type { SecondKey } from "../../consensus/protocol/options.ts";
 import { readRotationKey, retireKey } from "../directory/rotationKey.ts";
 import { getErrorMessage } from "../system/systemError.ts";
 import { includesHonestProducer, type CurrentProducers } from "./currentProducers.ts";

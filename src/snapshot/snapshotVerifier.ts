@@ -113,12 +113,7 @@ export class SignedSnapshotVerifier extends RecordVerifier {
     // proof refers to that block.
     const genesisId = applicationOf ? makeGenesisBlock(chain, applicationOf(this.genesis)).block.id : chainId;
     const kit = createEngineAdapter(chain, genesisId, createStaticProducerLookup(chain.configuration));
-    const opened = decodeOffer(offer, {
-      ...kit,
-      verifyProducerChanges: (own) => kit.verifyProducerChanges(steps ?? own),
-      chainId,
-      rootHeight: 0,
-    });
+    const opened = decodeOffer(offer, { ...kit, steps, chainId, rootHeight: 0 });
     if (!opened.ok) throw new SnapshotError(`its proof is wrong: ${opened.error.detail}`);
     if (opened.value.offer === undefined || !opened.value.claims.every(verifySignature))
       throw new SnapshotError("its proof is wrong: a signature does not hold");

@@ -13,7 +13,7 @@ import type { HistoryTree } from "../../chain/history/historyTree.ts";
 import { type PageSource, readEntries } from "../../consensus/sync/bulk/historyServer.ts";
 import { HISTORY_CHUNKS_PER_STEP, SYNC_LIMITS } from "../../consensus/sync/constants.ts";
 import type { StoredBlock, StoredCertificate } from "../../chain/storedRecords.ts";
-import type { TransactionPlace } from "../../consensus/replica/types.ts";
+import type { TransactionPlace } from "../../consensus/mempool/context.ts";
 import { ChainReader } from "./chain/chainReader.ts";
 import { getChainDbPath } from "./chain/chainSchema.ts";
 import { makeHistoryTree } from "./chain/storedBlocks.ts";

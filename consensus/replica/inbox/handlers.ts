@@ -22,14 +22,11 @@ import {
 import { listSnapshotRootSignatures } from "../../snapshotProof.ts";
 import { decodeOffer, PIECE_INDEX } from "../../sync/snapshotMessages.ts";
 import type { MessageKind } from "./messageAccessTable.ts";
-import {
-  listForwardedSignatures,
-  listRangeSignatures,
-  type VerifiedTransactions,
-  type VoteDigestCache,
-} from "./signatureClaims.ts";
+import { listRangeSignatures, type VoteDigestCache } from "./signatureClaims.ts";
+import { listForwardedSignatures, type VerifiedTransactions } from "../../mempool/verifiedTransactions.ts";
 import type { FaultClass } from "../../protocol/faults.ts";
 import type { ReplicaParts } from "../replicaComponents.ts";
+import { decodeCatchUpProof } from "../../sync/catchUpProof.ts";
 
 /** A valid frame, apart from the signatures in `claims`. */
 export interface ValidatedFrame {
@@ -180,7 +177,7 @@ export function makeHandlers(parts: ReplicaParts, checks: SharedChecks): Handler
     proofRequest: ({ above }) => ({ claims: [], take: (source) => catchUp.onProofRequest(source, above) }),
     proofResponse({ steps }, { source }) {
       if (!catchUp.awaitsProof(source)) return "drop";
-      const opened = kit().decodeCatchUpProof(steps, catchUp.getPeerChain(source));
+      const opened = decodeCatchUpProof(steps, kit().getKnownSigners(), kit().decoderOf, catchUp.getPeerChain(source));
       if (!opened.ok) return toRefusal("a proof", opened.error);
       const { chain, certificates } = opened.value;
       const take = (): void => {

@@ -8,7 +8,7 @@ import type { Transport } from "../../../net/transport/types.ts";
 import { encodeRangeRequestPayload } from "../../messages.ts";
 import { RequestTable } from "../requestTable.ts";
 import type { BlockSync } from "../stream/blockSync.ts";
-import type { Core } from "../../protocol/context.ts";
+import type { SyncContext } from "../context.ts";
 
 /** Maximum number of concurrent ancestor lookups, and the interval at which a request is repeated, ms. */
 const ANCESTOR_LOOKUPS_MAX = 64;
@@ -27,7 +27,7 @@ export class AncestorLookup {
   /** Ancestor lookups, keyed by the requested height and the known block's id; the most recently used is last. */
   readonly #lookups = new Map<string, AncestorRequest>();
 
-  constructor({ now }: Core, transport: Transport, sync: BlockSync) {
+  constructor({ now }: SyncContext, transport: Transport, sync: BlockSync) {
     this.requests = new RequestTable({
       now,
       listPeers: () => sync.getConnections().keys(),

@@ -14,9 +14,8 @@ import { encodeHistoryRequest } from "../../messages.ts";
 import { HISTORY_FEATURE, type HistoryPiece } from "../historyMessages.ts";
 import { INVALID_DATA_PENALTY_MS, UNAVAILABLE_BACKOFF_MS } from "../constants.ts";
 import { RequestTable } from "../requestTable.ts";
-import type { Core } from "../../protocol/context.ts";
+import type { TrustedRef, SyncContext } from "../context.ts";
 import type { PeerScore } from "../../peers/peerScore.ts";
-import type { TrustedRef } from "../../replica/replicaOptions.ts";
 
 /**
  * Initial and maximum timeout for a page of history, ms. It doubles for a neighbour whenever that neighbour is late.
@@ -51,7 +50,7 @@ interface PageDownload {
 }
 
 export class Backfill {
-  readonly #core: Core;
+  readonly #core: SyncContext;
   readonly #transport: Transport;
   readonly #peerScore: PeerScore;
   readonly #requests: RequestTable<TrustedRef>;
@@ -59,7 +58,7 @@ export class Backfill {
   #turn: PageDownload | undefined;
   #check: Generator<void, void, undefined> | undefined;
 
-  constructor(core: Core, peerScore: PeerScore, transport: Transport) {
+  constructor(core: SyncContext, peerScore: PeerScore, transport: Transport) {
     this.#core = core;
     this.#transport = transport;
     this.#peerScore = peerScore;

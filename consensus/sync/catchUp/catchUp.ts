@@ -22,7 +22,6 @@ import type { Transport } from "../../../net/transport/types.ts";
 import type { BlockAdmission } from "../stream/blockAdmission.ts";
 import type { PeerScore } from "../../peers/peerScore.ts";
 import type { PeerWorkLimiter } from "../../peers/peerWorkLimiter.ts";
-import type { Core } from "../../protocol/context.ts";
 import { SnapshotSync, createRangePullHost } from "./snapshotSync.ts";
 import { AncestorLookup } from "./ancestorLookup.ts";
 import { SyncTargetSelector, TrustedBlock } from "./syncTarget.ts";
@@ -31,6 +30,7 @@ import { SnapshotServer } from "./snapshotServer.ts";
 import type { StallReason } from "../../reasonCodes.ts";
 import { LOG_MESSAGES } from "../../protocol/logMessages.ts";
 import { UNCERTIFIED_VIEWS_MAX } from "../constants.ts";
+import type { SyncContext } from "../context.ts";
 
 /**
  * Maximum number of outstanding disk writes during range sync. Several are allowed, so that execution and writes
@@ -46,7 +46,7 @@ type BulkRequest =
   | { readonly kind: "snapshotRequest"; readonly request: SnapshotRequest };
 
 export class CatchUp {
-  readonly #core: Core;
+  readonly #core: SyncContext;
   readonly #transport: Transport;
   readonly #admission: BlockAdmission;
   readonly #sync: BlockSync;
@@ -68,7 +68,7 @@ export class CatchUp {
   #replacesStreams = false;
 
   constructor(
-    core: Core,
+    core: SyncContext,
     peerScore: PeerScore,
     accounts: PeerWorkLimiter,
     transport: Transport,

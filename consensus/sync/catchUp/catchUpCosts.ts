@@ -3,7 +3,8 @@
  * the rough proportions matter.
  */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { estimateRetainedBlocks, type HeightAndTime, type Retention } from "../../../chain/history/retention.ts";
+import { estimateRetainedBlocks, type HeightAndTime } from "../../../chain/history/retention.ts";
+import type { RetainedHistory } from "../context.ts";
 
 /** Estimated time to fetch and install one part of a snapshot, ms. */
 export const PART_COST_MS = 50;
@@ -21,12 +22,6 @@ const STEPS_PER_MS = 80_000;
 export function estimateReplayMs({ block, execution }: Pick<BlockNode, "block" | "execution">): number {
   const stepsMs = (execution?.steps ?? 0) / STEPS_PER_MS;
   return BLOCK_COST_MS + TRANSACTION_COST_MS * block.transactions.count + block.body.length / BYTES_PER_MS + stepsMs;
-}
-
-/** A node's retention settings and oldest block. */
-export interface RetainedHistory extends Retention {
-  /** Height of the node's oldest block when it started. */
-  readonly firstHeight: number;
 }
 
 /**

@@ -12,8 +12,7 @@ import type { RawBlock } from "../bestChain.ts";
 import type { Anchor } from "../../certificate.ts";
 import { RangePull, type RangePullHost } from "../bulk/rangePull.ts";
 import { UNAVAILABLE_BACKOFF_MS } from "../constants.ts";
-import type { Core } from "../../protocol/context.ts";
-import { getHighestStoredHeight } from "../../replica/replicaOptions.ts";
+import { getHighestStoredHeight, type SyncContext } from "../context.ts";
 
 /** Blocks that are checked in one step, which takes about 2 ms, and time between two such steps, ms. */
 const CHECK_BATCH_BLOCKS = 32;
@@ -33,7 +32,7 @@ interface BadBlockRange {
 }
 
 export class SignatureRepair {
-  readonly #core: Core;
+  readonly #core: SyncContext;
   /** Fetches valid copies for the first range of wrongly signed blocks. */
   readonly pull: RangePull;
   readonly #runs: BadBlockRange[] = [];
@@ -45,7 +44,7 @@ export class SignatureRepair {
   #checksAt = 0;
   #pullsAt = 0;
 
-  constructor(core: Core, host: Omit<RangePullHost, "getNewestCertifiedBlock">) {
+  constructor(core: SyncContext, host: Omit<RangePullHost, "getNewestCertifiedBlock">) {
     this.#core = core;
     this.pull = new RangePull({ ...host, getNewestCertifiedBlock: () => this.#runs[0]?.anchor });
     this.#checkUpToHeight = getHighestStoredHeight(core.start);

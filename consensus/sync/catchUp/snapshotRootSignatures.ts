@@ -11,10 +11,10 @@ import { hashSnapshotRoot, type SignedRoot, signedRootMessage } from "../../snap
 import type { BlockSync } from "../stream/blockSync.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import type { Core } from "../../protocol/context.ts";
 import { StateMismatchLocator } from "./stateMismatchLocator.ts";
 import { estimateReplayMs } from "./catchUpCosts.ts";
 import { SnapshotSchedule } from "./snapshotSchedule.ts";
+import type { SyncContext } from "../context.ts";
 
 /** Interval at which all signed roots of snapshots are sent to the neighbours again, ms, in case one was lost. */
 export const ROOT_RESEND_MS = 20_000;
@@ -35,7 +35,7 @@ interface ReceivedRoot {
 }
 
 export class SnapshotRootSignatures {
-  readonly #core: Core;
+  readonly #core: SyncContext;
   readonly #transport: Transport;
   readonly #sync: BlockSync;
   /** Finds out where this node's state differs from that of a quorum. */
@@ -57,7 +57,7 @@ export class SnapshotRootSignatures {
   readonly #rootsByProducer = new Map<PeerKey, readonly ReceivedRoot[]>();
   #repeatAt = Number.POSITIVE_INFINITY;
 
-  constructor(core: Core, transport: Transport, sync: BlockSync) {
+  constructor(core: SyncContext, transport: Transport, sync: BlockSync) {
     this.#core = core;
     this.#transport = transport;
     this.#sync = sync;

@@ -18,7 +18,7 @@ import {
 import type { ProofStep } from "../catchUpProof.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import type { SnapshotStore } from "../../replica/replicaOptions.ts";
+import type { SnapshotStore } from "../context.ts";
 
 export class SnapshotServer {
   readonly #snapshots: SnapshotStore | undefined;

@@ -29,15 +29,14 @@ import { SnapshotPull } from "../bulk/snapshotPull.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockSync } from "../stream/blockSync.ts";
-import type { Core } from "../../protocol/context.ts";
 import type { PeerScore } from "../../peers/peerScore.ts";
 import type { SyncTargetSelector } from "./syncTarget.ts";
-import type { ReplicaStatus } from "../../replica/types.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import { hasInvalidSignature } from "../../../chain/blockValidity.ts";
 import type { HeightAndTime } from "../../../chain/history/retention.ts";
 import { estimateBackfillMs, PART_COST_MS, ReplaySpeedMeter } from "./catchUpCosts.ts";
 import { findPeerDedupExtensionMs } from "../chainComparison.ts";
+import type { SnapshotProgress, SyncContext } from "../context.ts";
 
 /** Maximum number of remembered invalid snapshots. Each has cost this node a whole download. */
 const INVALID_ROOTS_MAX = 16;
@@ -45,7 +44,7 @@ const INVALID_ROOTS_MAX = 16;
 const FUTILE_FETCHES_MAX = 2;
 
 export class SnapshotSync {
-  readonly #core: Core;
+  readonly #core: SyncContext;
   readonly #chains: SyncTargetSelector;
   readonly #snapshot: SnapshotPull;
   readonly #blocks: RangePull;
@@ -78,7 +77,13 @@ export class SnapshotSync {
   /** True while fetched blocks are being written to disk. Further blocks wait in the range pull. */
   #isWritingBlocks = false;
 
-  constructor(core: Core, peerScore: PeerScore, transport: Transport, sync: BlockSync, chains: SyncTargetSelector) {
+  constructor(
+    core: SyncContext,
+    peerScore: PeerScore,
+    transport: Transport,
+    sync: BlockSync,
+    chains: SyncTargetSelector,
+  ) {
     this.#core = core;
     this.#chains = chains;
     const { now, effects } = core;
@@ -141,7 +146,7 @@ export class SnapshotSync {
   get parts(): number {
     return this.#snapshot.underWay;
   }
-  get progress(): ReplicaStatus["sync"]["joining"] {
+  get progress(): SnapshotProgress | undefined {
     return this.#snapshot.progress;
   }
 
@@ -424,7 +429,7 @@ export class SnapshotSync {
 
 /** Creates the host functions that all range downloads share. */
 export function createRangePullHost(
-  { start, syncLimits, now, effects, ledger }: Core,
+  { start, syncLimits, now, effects, ledger }: SyncContext,
   peerScore: PeerScore,
   transport: Transport,
   sync: BlockSync,
@@ -448,7 +453,7 @@ export function createRangePullHost(
  * Yields neighbours with their head heights, which may include uncommitted blocks. Producers come first, because any
  * number of followers may be silent on purpose.
  */
-function* listSourcePeers(sync: BlockSync, ledger: Core["ledger"]): Generator<readonly [PeerKey, number]> {
+function* listSourcePeers(sync: BlockSync, ledger: SyncContext["ledger"]): Generator<readonly [PeerKey, number]> {
   for (const isVoter of [true, false])
     for (const [peer, { peerHeight }] of sync.getConnections())
       if (peerHeight !== undefined && ledger.isVoter(peer) === isVoter) yield [peer, peerHeight];

@@ -10,7 +10,7 @@ import type { Transport } from "../../../net/transport/types.ts";
 import { encodeSnapshotRequest } from "../../messages.ts";
 import { RequestTable } from "../requestTable.ts";
 import type { BlockSync } from "../stream/blockSync.ts";
-import type { Core } from "../../protocol/context.ts";
+import type { SyncContext } from "../context.ts";
 
 /** Time for which a node whose state has diverged searches for the differing snapshot chunk before it halts, ms. */
 const STATE_DIFF_TIMEOUT_MS = 2_000;
@@ -24,10 +24,10 @@ interface Difference {
 const REQUEST_KEY = "hashes";
 
 export class StateMismatchLocator {
-  readonly #core: Core;
+  readonly #core: SyncContext;
   readonly #requests: RequestTable<Difference>;
 
-  constructor(core: Core, transport: Transport, sync: BlockSync) {
+  constructor(core: SyncContext, transport: Transport, sync: BlockSync) {
     this.#core = core;
     this.#requests = new RequestTable({
       now: core.now,

@@ -27,9 +27,9 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { encodeProofRequest } from "../../messages.ts";
 import type { BlockAdmission } from "../stream/blockAdmission.ts";
-import type { Core } from "../../protocol/context.ts";
 import type { AncestorLookup } from "./ancestorLookup.ts";
 import { OFFER_WAIT_MS } from "../constants.ts";
+import type { SyncContext } from "../context.ts";
 
 /** Time that neighbours get to prove their chains before a node that is far behind chooses one, ms. */
 export const CHAIN_PROOF_WAIT_MS = OFFER_WAIT_MS;
@@ -59,10 +59,10 @@ const UNFETCHABLE_MAX = 256;
  * keys of former producers.
  */
 export class TrustedBlock {
-  readonly #core: Core;
+  readonly #core: SyncContext;
   readonly #past: AncestorLookup;
 
-  constructor(core: Core, past: AncestorLookup) {
+  constructor(core: SyncContext, past: AncestorLookup) {
     this.#core = core;
     this.#past = past;
   }
@@ -108,7 +108,7 @@ interface Neighbour {
 }
 
 export class SyncTargetSelector {
-  readonly #core: Core;
+  readonly #core: SyncContext;
   readonly #transport: Transport;
   readonly #admission: BlockAdmission;
   readonly #past: AncestorLookup;
@@ -149,7 +149,7 @@ export class SyncTargetSelector {
   #pagesAwaitedUntil = Number.NEGATIVE_INFINITY;
 
   constructor(
-    core: Core,
+    core: SyncContext,
     transport: Transport,
     admission: BlockAdmission,
     past: AncestorLookup,

@@ -13,12 +13,12 @@ import { toBase64Url } from "../../../base/base64url.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { Result } from "../../../base/result.ts";
 import { isTimestampFarAhead, isOverQuota } from "./uncommittedBlockQuota.ts";
-import type { Core } from "../../protocol/context.ts";
 import type { StaleVoteRecordDetector } from "../../peers/staleVoteRecordDetector.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import { toInvalidBlockHaltReason, toRefusedBlockHaltReason } from "../../reasonCodes.ts";
 import { LOG_MESSAGES } from "../../protocol/logMessages.ts";
 import { HEAD_OVERDUE_MS } from "../../protocol/stepTimer.ts";
+import type { SyncContext } from "../context.ts";
 
 /** Maximum number of deferred blocks whose senders are remembered. */
 export const DEFERRED_BLOCKS_MAX = 1024;
@@ -37,7 +37,7 @@ interface AdmissionDependencies {
 const DEFERRED_OUTCOMES: ReadonlySet<AddOutcome["kind"]> = new Set(["surplus", "orphan", "ofNextEngine"]);
 
 export class BlockAdmission {
-  readonly #core: Core;
+  readonly #core: SyncContext;
   readonly #returned: Pick<StaleVoteRecordDetector, "onCertificate">;
   readonly #later: AdmissionDependencies;
   readonly #senders = new BlockSenders();
@@ -46,7 +46,11 @@ export class BlockAdmission {
   /** Hashes of former producer sets that have contradicted the chain. */
   readonly #byzantineFormerSets = new Set<string>();
 
-  constructor(core: Core, returned: Pick<StaleVoteRecordDetector, "onCertificate">, later: AdmissionDependencies) {
+  constructor(
+    core: SyncContext,
+    returned: Pick<StaleVoteRecordDetector, "onCertificate">,
+    later: AdmissionDependencies,
+  ) {
     this.#core = core;
     this.#returned = returned;
     this.#later = later;

@@ -9,7 +9,7 @@ import { Throttle } from "../../../base/throttle.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { encodeCertificatePayload } from "../../messages.ts";
 import type { BlockSync } from "./blockSync.ts";
-import type { Core } from "../../protocol/context.ts";
+import type { SyncContext } from "../context.ts";
 
 /** Minimum interval between certificate broadcasts that are not urgent, ms. */
 export const CERTIFICATE_INTERVAL_MS = 20;
@@ -18,7 +18,7 @@ export const CERTIFICATE_INTERVAL_MS = 20;
 type PayloadFactory = () => Uint8Array | undefined;
 
 export class CertificateBroadcast {
-  readonly #core: Core;
+  readonly #core: SyncContext;
   readonly #transport: Transport;
   readonly #sync: () => BlockSync;
   readonly #spaced: Throttle<"all", PayloadFactory>;
@@ -30,7 +30,7 @@ export class CertificateBroadcast {
   #awaitedTo = 0;
 
   /** @param sync returns the block synchronizer, which is constructed later and used only while the replica runs */
-  constructor(core: Core, transport: Transport, sync: () => BlockSync) {
+  constructor(core: SyncContext, transport: Transport, sync: () => BlockSync) {
     this.#core = core;
     this.#transport = transport;
     this.#sync = sync;

@@ -8,7 +8,7 @@ import { TIME_MAX_MS } from "../../../chain/constants.ts";
 import { findAncestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../bft/guarantees.ts";
 import type { BftEngine } from "../../engine.ts";
-import type { Core } from "../../protocol/context.ts";
+import type { SyncContext } from "../context.ts";
 
 /**
  * Maximum time by which an uncertified block may be dated after both its parent and the clocks, ms. Far more than
@@ -28,7 +28,7 @@ export function isTimestampFarAhead({ header }: Block, parent: BlockNode, time =
  * Whether an uncertified block is kept out of the ledger: it cannot commit, is dated far ahead, or exceeds its leader's
  * storage limit. It can enter later, once it or a descendant is certified.
  */
-export function isOverQuota(core: Core, bft: BftEngine, block: Block, parent: BlockNode): boolean {
+export function isOverQuota(core: SyncContext, bft: BftEngine, block: Block, parent: BlockNode): boolean {
   // A block of an earlier view than the committed block can never be committed.
   const mayCommit = block.header.view >= core.ledger.committed.view && bft.hasValidViewJustification(block);
   const isTimely = !isTimestampFarAhead(block, parent, core.commonTime.agreed);
@@ -36,7 +36,7 @@ export function isOverQuota(core: Core, bft: BftEngine, block: Block, parent: Bl
   return !listCertifiedIds(core, bft).some((id) => core.ledger.findMissingAncestor(id) === block.id);
 }
 
-function isQuotaExhausted(core: Core, bft: BftEngine, { header }: Block, parent: BlockNode): boolean {
+function isQuotaExhausted(core: SyncContext, bft: BftEngine, { header }: Block, parent: BlockNode): boolean {
   const { ledger } = core;
   const uncommitted = ledger.blockCount - (ledger.committed.height - ledger.oldest.height + 1);
   if (uncommitted < UNCERTIFIED_BLOCKS_MAX && ledger.blockBytes < UNCERTIFIED_BYTES_MAX) return false;
@@ -56,7 +56,7 @@ function isQuotaExhausted(core: Core, bft: BftEngine, { header }: Block, parent:
 }
 
 /** Lists the ids of blocks that a quorum has prepared or committed, including blocks not stored locally. */
-function listCertifiedIds({ finality }: Core, bft: BftEngine): string[] {
+function listCertifiedIds({ finality }: SyncContext, bft: BftEngine): string[] {
   const committed = finality.newest === undefined ? finality.waiting : [...finality.waiting, finality.newest];
   return [...bft.listPreparedIds(), ...committed.map(({ id }) => id)];
 }

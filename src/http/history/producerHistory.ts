@@ -11,7 +11,7 @@ import type { SetsFrom } from "../../../chain/producers/producerSets.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
-import type { TransactionPlace } from "../../../consensus/replica/types.ts";
+import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 import type { ProducerHistoryAnswer, SignersAnswer } from "../../api/history.ts";
 import { toProducerChangeJson } from "../../application/producerChangeJson.ts";
 import type { NodeApi } from "../../node/api.ts";

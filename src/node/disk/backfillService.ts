@@ -6,7 +6,7 @@ import { statfs } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
 import { type HeightAndTime, type Retention, shouldRetainBlock } from "../../../chain/history/retention.ts";
-import type { HistoryStore } from "../../../consensus/replica/replicaOptions.ts";
+import type { HistoryStore } from "../../../consensus/sync/context.ts";
 import { LocalBackfill } from "../../storage/history/localBackfill.ts";
 import { type MissingBlock, BackfillWriter } from "../../storage/history/backfillWriter.ts";
 import { StorageError } from "../../storage/types.ts";

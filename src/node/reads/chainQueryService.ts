@@ -10,7 +10,7 @@ import { fromHex, toHex } from "../../../base/bytes.ts";
 import type { HeadProof } from "../../../consensus/proofs/proofs.ts";
 import type { StateProof } from "../../../consensus/proofs/stateProof.ts";
 import type { Replica } from "../../../consensus/replica/replica.ts";
-import type { TransactionPlace } from "../../../consensus/replica/types.ts";
+import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 import type { PredecessorChains } from "./predecessorTransactions.ts";
 import type { BlockView, ProofAnswer, RawBlock, TransactionState } from "../api.ts";
 import type { StoredCertificate } from "../../../chain/storedRecords.ts";

@@ -11,7 +11,7 @@ import { type EngineHistoryEntry, getEngineAt } from "../../../chain/producers/e
 import type { ProducersProof } from "../../../consensus/proofs/producerChangeProof.ts";
 import type { BlockProof, TransactionProof } from "../../../consensus/proofs/proofs.ts";
 import { type StateProof, makeStateProof } from "../../../consensus/proofs/stateProof.ts";
-import type { TransactionPlace } from "../../../consensus/replica/types.ts";
+import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 import type { ForkView } from "../../api/chain.ts";
 import type { BlockView, ProofAnswer, TransactionState } from "../api.ts";
 import type { ProofBuilder } from "./proofBuilder.ts";

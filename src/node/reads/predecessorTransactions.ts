@@ -14,7 +14,7 @@ import type { ContinuedChain, Genesis } from "../../../chain/genesis.ts";
 import { SNAPSHOT_PART_BYTES } from "../../../chain/snapshot.ts";
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { type Decoded, hash, message, repeated, uint } from "../../../base/codec.ts";
-import type { TransactionPlace } from "../../../consensus/replica/types.ts";
+import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { readAt, StoredSnapshot } from "../../storage/storedSnapshot.ts";

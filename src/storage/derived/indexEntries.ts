@@ -8,7 +8,7 @@
  * Eight bytes of the id are enough, because the reader compares the whole id in the block. Among 10^9 ids, two share them
  * with a chance of some percent. On disk the words are little-endian, as on all CPUs that matter to Node.
  */
-import type { TransactionPlace } from "../../../consensus/replica/types.ts";
+import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 
 export const WORDS_PER_ENTRY = 4;
 const INDEX_BITS = 24;

@@ -14,7 +14,7 @@ import { TransactionIntake } from "../../../consensus/mempool/transactionIntake.
 import { pushNextTransaction } from "../../../consensus/mempool/nextTransaction.ts";
 import { BATCH_STEPS_MAX } from "../../../consensus/mempool/admissionWindow.ts";
 import { StepTimer, EXECUTION_SLICE_TRANSACTIONS, STEP_BUDGET_MS } from "../../../consensus/protocol/stepTimer.ts";
-import type { TransactionOutcome } from "../../../consensus/replica/types.ts";
+import type { TransactionOutcome } from "../../../consensus/mempool/context.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
 import {

@@ -28,9 +28,13 @@ import {
   buildCatchUpProof,
   type ProofStep,
   verifyProducerChanges,
+  decodeCatchUpProof,
 } from "../../../consensus/sync/catchUpProof.ts";
 import { KEYS, testGenesis } from "../../fixtures/naiveChain.ts";
 import { certificateOf, change, plain } from "./heldProofs.ts";
+
+const decodeProof = (adapter, steps, before?) =>
+  decodeCatchUpProof(steps, adapter.getKnownSigners(), adapter.decoderOf, before);
 
 const genesis = testGenesis();
 const FIRST = genesis.configuration;
@@ -49,7 +53,7 @@ function stepOf({ certificate, producers }: StoredProof): ProofStep {
 /** Result of the proof for a node that knows only the producer set of the genesis. */
 function opened(engine: EngineName, steps: readonly ProofStep[]) {
   const kit = createEngineAdapter({ ...genesis, engine }, "00".repeat(32), createStaticProducerLookup(FIRST));
-  const proven = kit.decodeCatchUpProof(steps);
+  const proven = decodeProof(kit, steps);
   return proven.ok
     ? { height: proven.value.chain.newest.height, claims: listCertificateSignatures(proven.value.certificates).length }
     : proven.error.code;
@@ -122,9 +126,9 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
     );
     const kit = createEngineAdapter({ ...genesis, engine }, "00".repeat(32), createStaticProducerLookup(FIRST));
     const pageAbove = (height) => buildCatchUpProof(height, changesOf(...held), plain(engine, 10 * changes + 5, FIRST));
-    const chains = [kit.decodeCatchUpProof(pageAbove(0)).value.chain];
+    const chains = [decodeProof(kit, pageAbove(0)).value.chain];
     for (let last = chains[0]; last.continuation !== undefined; last = chains.at(-1))
-      chains.push(kit.decodeCatchUpProof(pageAbove(last.newest.height), last).value.chain);
+      chains.push(decodeProof(kit, pageAbove(last.newest.height), last).value.chain);
     return { chains, kit, pageAbove };
   }
 
@@ -135,7 +139,7 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
       [32, 315],
       [40, 405],
     ]);
-    expect(kit.decodeCatchUpProof(pageAbove(0), chains[1]).error.code).toBe("PRODUCERS_UNKNOWN");
+    expect(decodeProof(kit, pageAbove(0), chains[1]).error.code).toBe("PRODUCERS_UNKNOWN");
   });
 
   it("Pages prove 1,000 changes, and leave a checkpoint from which the rest fits into an offer", () => {
@@ -153,7 +157,7 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
     const after = (changes) => {
       const ends = Array.from({ length: changes }, () => first.ends[0]);
       const before = { ...first, ends, continuation: { ...first.continuation, bytes: 500 * changes } };
-      return kit.decodeCatchUpProof(pageAbove(first.newest.height), before).value.chain;
+      return decodeProof(kit, pageAbove(first.newest.height), before).value.chain;
     };
     const longest = after(SNAPSHOT_CHANGES_MAX - PROOF_STEPS_MAX);
     expect(JSON.stringify(longest.ends.at(-1))).not.toContain(KEYS[1]);
@@ -210,7 +214,10 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
 
   it("A second certificate of one change is no second change", () => {
     const kit = createEngineAdapter({ ...genesis, engine }, "00".repeat(32), createStaticProducerLookup(FIRST));
-    expect(kit.verifyProducerChanges([one, change(engine, 21, FIRST, SECOND)].map(stepOf)).value.ends).toHaveLength(1);
+    expect(
+      verifyProducerChanges([one, change(engine, 21, FIRST, SECOND)].map(stepOf), kit.getKnownSigners(), kit.decoderOf)
+        .value.ends,
+    ).toHaveLength(1);
   });
 
   it("The gate reads no proof again while its own chain passes the changes", () => {

@@ -20,7 +20,7 @@ import { QUORUM_READ_OVERLAP_MS } from "../../../consensus/reads/quorumReads.ts"
 import { LINK_BACKLOG_BYTES } from "../../../consensus/replica/inbox/frameBacklog.ts";
 import { SIGNATURE_QUEUE_LIMITS } from "../../../consensus/replica/inbox/inbox.ts";
 import { BAD_RANGES_MAX } from "../../../consensus/sync/catchUp/signatureRepair.ts";
-import { TRANSACTION_CACHE_SIZE } from "../../../consensus/replica/inbox/signatureClaims.ts";
+import { TRANSACTION_CACHE_SIZE } from "../../../consensus/mempool/verifiedTransactions.ts";
 import { FLOWS } from "../../../consensus/peers/peerWorkLimiter.ts";
 import { EVIDENCE_PER_PRODUCER } from "../../../consensus/peers/evidenceStore.ts";
 import {

@@ -1,6 +1,6 @@
 /** The faults, workload, settings and storage that a seed has drawn for a run. */
 import type { ConsensusSettings } from "../../../consensus/constants.ts";
-import type { TrustedRef } from "../../../consensus/replica/replicaOptions.ts";
+import type { TrustedRef } from "../../../consensus/sync/context.ts";
 import type { SyncLimits } from "../../../consensus/sync/constants.ts";
 import type { FaultProfile, ScarceStorage, SnapshotTiming, WorkloadProfile } from "../faultProfiles.ts";
 import type { ExecutionUs, TestedApplication } from "./application.ts";

@@ -4,7 +4,7 @@
  */
 import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
 import { shouldRetainBlock } from "../../../chain/history/retention.ts";
-import type { HistoryStore, TrustedRef } from "../../../consensus/replica/replicaOptions.ts";
+import type { HistoryStore, TrustedRef } from "../../../consensus/sync/context.ts";
 import type { ChainDisk, StateDisk } from "./disk.ts";
 
 interface HistoryHost {

@@ -16,7 +16,7 @@ import {
   computeSnapshotRoot,
 } from "../../../chain/snapshot.ts";
 import type { FlushEffect, PassThroughEffect } from "../../../consensus/replica/driver.ts";
-import type { SnapshotStore } from "../../../consensus/replica/replicaOptions.ts";
+import type { SnapshotStore } from "../../../consensus/sync/context.ts";
 import type { StoredBlock } from "../../../chain/storedRecords.ts";
 import type { Input, StateFlush } from "../../../consensus/replica/types.ts";
 import type { SeededRandom } from "./seededRandom.ts";

@@ -37,7 +37,7 @@ import { err } from "../../../../base/result.ts";
 import type { FaultClass } from "../../../../consensus/protocol/faults.ts";
 import { STEPS_PER_MS } from "../../../../chain/execution/isolationLimits.ts";
 import { WORK_FEES, PeerWorkLimiter } from "../../../../consensus/peers/peerWorkLimiter.ts";
-import { VerifiedSignatures } from "../../../../consensus/replica/inbox/signatureClaims.ts";
+import { VerifiedSignatures } from "../../../../consensus/protocol/verifiedSignatures.ts";
 import { Inbox, SIGNATURE_QUEUE_LIMITS } from "../../../../consensus/replica/inbox/inbox.ts";
 import {
   fakeSignature,

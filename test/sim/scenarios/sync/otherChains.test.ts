@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { decodePayload, encodeCertificatePayload, encodeProofResponse } from "../../../../consensus/messages.ts";
-import type { TrustedRef } from "../../../../consensus/replica/replicaOptions.ts";
+import type { TrustedRef } from "../../../../consensus/sync/context.ts";
 import type { Input } from "../../../../consensus/replica/types.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { explainStall } from "../../../../src/node/health/reasonTexts.ts";
