@@ -4,7 +4,7 @@
  * that announced its stop is stopped, not faulty. Time in which this node had no links or was suspended does not count.
  */
 import { encodeLivenessNotice } from "../messages.ts";
-import type { Notice, NoticeKind } from "./livenessNotice.ts";
+import type { Notice, NoticeKind } from "./messages.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { PeerKey } from "../../base/key.ts";
 import type { Core } from "../protocol/context.ts";

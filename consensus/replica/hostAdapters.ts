@@ -25,7 +25,7 @@ import {
   type SignedContent,
   withClockReading,
 } from "../messages.ts";
-import { getLivenessNoticeKind } from "../peers/livenessNotice.ts";
+import { getLivenessNoticeKind } from "../peers/messages.ts";
 import type { RawBlock } from "../sync/bestChain.ts";
 import { BlockSync } from "../sync/stream/blockSync.ts";
 import type { BlockAdmission } from "../sync/stream/blockAdmission.ts";

@@ -21,7 +21,7 @@ import {
 } from "../../messages.ts";
 import { listSnapshotRootSignatures } from "../../snapshotProof.ts";
 import { decodeOffer, PIECE_INDEX } from "../../sync/snapshotMessages.ts";
-import type { MessageKind } from "./messageAccessTable.ts";
+import type { MessageKind } from "./access.ts";
 import { listRangeSignatures, type VoteDigestCache } from "./signatureClaims.ts";
 import { listForwardedSignatures, type VerifiedTransactions } from "../../mempool/verifiedTransactions.ts";
 import type { FaultClass } from "../../protocol/faults.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { NoticeKind } from "../../../consensus/peers/livenessNotice.ts";
+import type { NoticeKind } from "../../../consensus/peers/messages.ts";
 import {
   ProducerMonitor,
   NOTICE_SKEW_MAX_MS,

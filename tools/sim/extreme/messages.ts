@@ -10,10 +10,10 @@ import { producerChangeMessage } from "../../../chain/producers/producerChange.t
 import { evidenceMessage } from "../../../consensus/bft/evidence.ts";
 import { votesMessage } from "../../../consensus/messages/bft.ts";
 import * as wire from "../../../consensus/messages.ts";
-import { type NoticeKind, NOTICES } from "../../../consensus/peers/livenessNotice.ts";
+import { type NoticeKind, NOTICES } from "../../../consensus/peers/messages.ts";
 import { encodeGossip, type GossipMessage, reportShape } from "../../../consensus/gossip/messages.ts";
 import * as proposals from "../../../consensus/gossip/signedProposal.ts";
-import type { MessageKind } from "../../../consensus/replica/inbox/messageAccessTable.ts";
+import type { MessageKind } from "../../../consensus/replica/inbox/access.ts";
 import { signedRootMessage } from "../../../consensus/snapshotProof.ts";
 import { historyPieceMessage, historyRequestMessage } from "../../../consensus/sync/historyMessages.ts";
 import { rangeProofMessage, rangeRequestMessage } from "../../../consensus/sync/blockRange.ts";

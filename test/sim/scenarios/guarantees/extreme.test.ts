@@ -4,7 +4,7 @@ import { concatBytes } from "../../../../base/bytes.ts";
 import { bytes, message, repeated, text, uint } from "../../../../base/codec.ts";
 import { decodeSyncMessage } from "../../../../consensus/messages.ts";
 import { decodeGossip, findFrameFeature } from "../../../../consensus/gossip/messages.ts";
-import { MESSAGE_KINDS } from "../../../../consensus/replica/inbox/messageAccessTable.ts";
+import { MESSAGE_KINDS } from "../../../../consensus/replica/inbox/access.ts";
 import { decodeFramePayload } from "../../../../tools/sim/byzantine/messageBehaviours.ts";
 import { drawExtremeMessage } from "../../../../tools/sim/extreme/fields.ts";
 import { makeChainFieldSource } from "../../../../tools/sim/extreme/chainFieldSource.ts";

@@ -7,7 +7,7 @@ import {
   type MessageKind,
   SENDER_ROLES,
   STATUSES,
-} from "../../../../consensus/replica/inbox/messageAccessTable.ts";
+} from "../../../../consensus/replica/inbox/access.ts";
 
 /** A row of the table in docs/design/network.md. */
 interface Row {
