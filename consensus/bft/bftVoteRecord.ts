@@ -3,7 +3,7 @@
  */
 import { type BlockRef, isRankGreater, refMessage } from "../../chain/block/header.ts";
 import { bool, bytes, type Decoded, message, nested, optional, uint } from "../../base/codec.ts";
-import type { ConsensusMessage } from "../messages.ts";
+import type { ConsensusMessage } from "../messages/engineMessages.ts";
 import { getRecordStatus } from "../record/recordStatus.ts";
 import type { VoteRecordRules } from "../record/voteRecord.ts";
 import { QC_MAX_BYTES, type SignedVote } from "../messages/bft.ts";

@@ -9,6 +9,8 @@ import { DocumentFetcher } from "./fetcher.ts";
 import { DocumentStorageManager, type HolderDependencies } from "./documentStorageManager.ts";
 import { type DocumentInput, type DocumentsView, EMPTY_HOLDER_REPORT } from "./types.ts";
 import type { DocumentContext } from "./context.ts";
+import type { PeerKey } from "../../base/key.ts";
+import { DOCUMENTS_FEATURE } from "./messages.ts";
 
 /**
  * Timer intervals of a node that stores documents, ms: the regular one, and the minimum when a new block triggers the
@@ -47,9 +49,20 @@ export class DocumentProtocol {
     return this.#holder;
   }
 
-  get sizes(): Readonly<Record<string, number>> {
-    const [documentTasks, documentTransfers] = [this.#holder?.openTasks ?? 0, this.#fetcher?.size ?? 0];
-    return { ...this.exchange.sizes, documentTasks, documentTransfers };
+  get openTasks(): number {
+    return this.#holder?.openTasks ?? 0;
+  }
+
+  get transfers(): number {
+    return this.#fetcher?.size ?? 0;
+  }
+
+  onPeerUp(peer: PeerKey): void {
+    if (this.#core.hasFeature(peer, DOCUMENTS_FEATURE)) this.exchange.onPeerUp(peer);
+  }
+
+  onPeerDown(peer: PeerKey): void {
+    if (this.exchange.isNeighbour(peer)) this.exchange.onPeerDown(peer);
   }
 
   onInput(input: DocumentInput): void {

@@ -9,7 +9,6 @@ import { type Random, createSeededRandom } from "../../base/random.ts";
 import { RecentMap } from "../../base/recentMap.ts";
 import { SIGNATURE_BYTES } from "../../chain/constants.ts";
 import type { Transport } from "../../net/transport/types.ts";
-import { encodeGossip } from "../gossip/messages.ts";
 import { findPayer } from "../peers/payers.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
 import type { PeerWorkLimiter } from "../peers/peerWorkLimiter.ts";
@@ -21,7 +20,9 @@ import {
   type DocumentRequest,
   hashProbeResponse,
   hashDocumentRequest,
+  DOCUMENT_MESSAGES,
 } from "./messages.ts";
+import { sendFeatureMessage } from "../protocol/protocol.ts";
 import type { DocumentContext } from "./context.ts";
 
 /**
@@ -118,7 +119,7 @@ export class DocumentExchange {
     this.#random = createSeededRandom(core.start.seed);
   }
 
-  get sizes(): Readonly<Record<string, number>> {
+  get sizes(): Readonly<Record<"documentQuestions" | "documentRequests", number>> {
     return { documentQuestions: this.#asked.size, documentRequests: this.#received.size };
   }
 
@@ -285,9 +286,8 @@ export class DocumentExchange {
   }
 
   #send(to: PeerKey, message: DocumentMessage): void {
-    if (!this.#peers.has(to)) return;
-    const { lane, frame } = encodeGossip(message);
-    this.#core.effects.add({ kind: "send", to, lane, parts: [frame] });
+    if (this.#peers.has(to))
+      sendFeatureMessage<never>(this.#core, to, DOCUMENT_MESSAGES[message.kind], message as never);
   }
 }
 

@@ -3,11 +3,18 @@ import { concatBytes, fromTrustedHex } from "../../base/bytes.ts";
 import { bool, bytes, type Decoded, fixedBytes, hash, message, nested, text, uint } from "../../base/codec.ts";
 import { computeSigningDigest } from "../../chain/block/signing.ts";
 import { PART_BYTES } from "../../chain/documents/records.ts";
+import type { Result } from "../../base/result.ts";
+import {
+  type Feature,
+  type FrameError,
+  type MessageOf,
+  type MessageTable,
+  encodedInFeature,
+  failUndecodable,
+} from "../messages/declaration.ts";
 
 /** Maximum number of links that a request crosses. */
 export const DOCUMENT_HOPS_MAX = 8;
-/** Message kinds, as encoded in the second byte of a frame. */
-const KINDS = { documentRequest: 0, documentAnswer: 1 } as const;
 
 /** The values of the bytes that answer a probe. Release 0.5.0 refuses a probe for an erased document. */
 export const PROBE_MARKS = { none: 0, copy: 1, erased: 2 } as const;
@@ -41,8 +48,28 @@ export const documentAnswerMessage = message("DocumentAnswer", {
 });
 export type DocumentAnswer = Decoded<typeof documentAnswerMessage>;
 
-export type DocumentMessage =
-  ({ readonly kind: "documentRequest" } & DocumentRequest) | ({ readonly kind: "documentAnswer" } & DocumentAnswer);
+export const DOCUMENTS_FEATURE: Feature = { name: "documents/1", firstByte: 0xfb, lane: "bulk" };
+const requestEncoding = encodedInFeature(DOCUMENTS_FEATURE, 0, documentRequestMessage);
+
+export const DOCUMENT_MESSAGES = {
+  // The requester signs a request, and the node that stores the document checks the permission in the state. Relays
+  // resend it hop by hop, so it counts as a direct message.
+  documentRequest: {
+    ...requestEncoding,
+    decode(content): Result<DocumentRequest, FrameError> {
+      const request = requestEncoding.decode(content);
+      return request.ok && request.value.ttl > DOCUMENT_HOPS_MAX ? failUndecodable("too many hops") : request;
+    },
+    from: "anybody",
+    requests: 1,
+  },
+  documentAnswer: { ...encodedInFeature(DOCUMENTS_FEATURE, 1, documentAnswerMessage), from: "anybody" },
+} satisfies MessageTable;
+export type DocumentMessage = MessageOf<typeof DOCUMENT_MESSAGES>;
+
+export function encodeDocumentMessage(sent: DocumentMessage): Uint8Array {
+  return DOCUMENT_MESSAGES[sent.kind].encode(sent as never);
+}
 
 /** Computes the digest that the requester signs. The answer references the request by this digest. */
 export function hashDocumentRequest(chainId: string, query: DocumentQuery): Uint8Array {
@@ -52,21 +79,4 @@ export function hashDocumentRequest(chainId: string, query: DocumentQuery): Uint
 /** Computes the digest that a node signs when it reports whether it stores a copy of a document, or lacks a file. */
 export function hashProbeResponse(chainId: string, request: string, data: Uint8Array): Uint8Array {
   return computeSigningDigest("documentCopy", chainId, concatBytes(fromTrustedHex(request), data));
-}
-
-export function encodeDocumentMessage(sent: DocumentMessage): Uint8Array {
-  return sent.kind === "documentRequest"
-    ? documentRequestMessage.encodeAs(KINDS.documentRequest, sent)
-    : documentAnswerMessage.encodeAs(KINDS.documentAnswer, sent);
-}
-
-export function decodeDocumentMessage(encoded: Uint8Array): DocumentMessage | undefined {
-  if (encoded[0] === KINDS.documentAnswer) {
-    const answer = documentAnswerMessage.decode(encoded.subarray(1));
-    return answer.ok ? { kind: "documentAnswer", ...answer.value } : undefined;
-  }
-  if (encoded[0] !== KINDS.documentRequest) return undefined;
-  const request = documentRequestMessage.decode(encoded.subarray(1));
-  if (!request.ok || request.value.ttl > DOCUMENT_HOPS_MAX) return undefined;
-  return { kind: "documentRequest", ...request.value };
 }

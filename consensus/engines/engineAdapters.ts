@@ -33,7 +33,7 @@ import {
 import type { Engine, EngineHost } from "../engine.ts";
 import { decodeVoteRecord, type EngineEra, buildVoteRecordForNewEngine } from "./engineChange.ts";
 import { listChangeProofSignatures, createRaftHeaderRule, createVsrHeaderRule } from "../leading/headerRules.ts";
-import type { ConsensusMessage } from "../messages.ts";
+import type { ConsensusMessage } from "../messages/engineMessages.ts";
 import type { KnownSigners } from "../proofs/signerTransitions.ts";
 import { raftRecordMessage } from "../raft/raftVoteRecord.ts";
 import { Raft } from "../raft/raft.ts";

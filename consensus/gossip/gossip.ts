@@ -16,18 +16,18 @@ import { isMember, computeQuorumSize, hasQuorumInEachSet } from "../../chain/pro
 import type { Transport } from "../../net/transport/types.ts";
 import { getMaxFaults } from "../bft/safetyRules.ts";
 import type { Engine } from "../engine.ts";
-import type { DocumentProtocol } from "../documents/documentProtocol.ts";
+import type { Feature } from "../messages/declaration.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
 import type { ProducerMonitor } from "../peers/producerMonitor.ts";
 import type { TransactionIntake } from "../mempool/transactionIntake.ts";
 import { listChangesAcceptedIn, ProducerChangeSubmitter } from "./producerChangeSubmitter.ts";
 import { CODE_FILES_MAX, CodeExchange } from "./codeExchange.ts";
 import { GOSSIP_TICK_MS, type GossipHost } from "./host.ts";
-import { type Feature, GOSSIP_FEATURES, type GossipMessage } from "./messages.ts";
 import { OpenProposals } from "./openProposals.ts";
 import type { GovernanceState } from "./storedProposals.ts";
 import { computeReportedHeight, HealthReports } from "./healthReports.ts";
 import type { GossipContext } from "./context.ts";
+import { CODE_FEATURE, PROPOSALS_FEATURE, REPORTS_FEATURE } from "./messages.ts";
 
 /** The parts of the replica that gossip uses. */
 interface GossipDependencies {
@@ -35,13 +35,12 @@ interface GossipDependencies {
   readonly transport: Transport;
   readonly watch: ProducerMonitor;
   readonly submissions: TransactionIntake;
-  readonly documents: DocumentProtocol;
   readonly getEngine: () => Engine;
   readonly isSynced: () => boolean;
 }
 
-/** A gossip protocol. It is notified only of neighbours that support its feature. */
-interface GossipProtocol {
+/** An exchange of gossip. It is notified only of neighbours that support its feature. */
+interface Exchange {
   onPeerUp(peer: PeerKey): void;
   onPeerDown(peer: PeerKey): void;
   tick?(): void;
@@ -50,13 +49,13 @@ interface GossipProtocol {
 export class Gossip {
   readonly reports: HealthReports;
   readonly proposals: OpenProposals;
-  readonly #code: CodeExchange;
-  readonly #protocols: Readonly<Record<Feature, GossipProtocol>>;
+  readonly code: CodeExchange;
+  readonly #exchanges: ReadonlyMap<Feature, Exchange>;
+  /** The neighbours that take part in any exchange. */
+  readonly #peers = new Set<PeerKey>();
   readonly #core: GossipContext;
   readonly #around: GossipDependencies;
   readonly #submitter: ProducerChangeSubmitter;
-  /** The gossip protocols that each neighbour supports. Neighbours that support none have no entry. */
-  readonly #features = new Map<PeerKey, readonly Feature[]>();
   #tickAt = 0;
 
   constructor(core: GossipContext, around: GossipDependencies) {
@@ -95,37 +94,35 @@ export class Gossip {
       },
       start.proposals ?? [],
     );
-    this.#code = new CodeExchange({
+    this.code = new CodeExchange({
       ...host,
       store: start.code,
       listReferencedCodeHashes: () => this.#listReferencedCodeHashes(),
       storeCode: (code, file) => effects.add({ kind: "keepCode", code, file, named: this.#listReferencedCodeHashes() }),
     });
-    this.#protocols = {
-      "reports/1": this.reports,
-      "code/1": this.#code,
-      "proposals/1": this.proposals,
-      "documents/1": around.documents.exchange,
-    };
+    this.#exchanges = new Map<Feature, Exchange>([
+      [REPORTS_FEATURE, this.reports],
+      [CODE_FEATURE, this.code],
+      [PROPOSALS_FEATURE, this.proposals],
+    ]);
   }
 
   get deadline(): number {
-    return this.#features.size > 0 || this.proposals.hasCurrent ? this.#tickAt : Number.POSITIVE_INFINITY;
+    return this.#peers.size > 0 || this.proposals.hasCurrent ? this.#tickAt : Number.POSITIVE_INFINITY;
   }
 
-  get sizes(): Readonly<Record<string, number>> {
-    return { reports: this.reports.size, proposals: this.proposals.size, codeRequests: this.#code.size };
-  }
-
-  onPeerUp(peer: PeerKey, features: readonly string[]): void {
-    const spoken = GOSSIP_FEATURES.filter((feature) => features.includes(feature));
-    if (spoken.length > 0) this.#features.set(peer, spoken);
-    for (const feature of spoken) this.#protocols[feature].onPeerUp(peer);
+  onPeerUp(peer: PeerKey): void {
+    for (const [feature, exchange] of this.#exchanges) {
+      if (!this.#core.hasFeature(peer, feature)) continue;
+      this.#peers.add(peer);
+      exchange.onPeerUp(peer);
+    }
   }
 
   onPeerDown(peer: PeerKey): void {
-    for (const feature of this.#features.get(peer) ?? []) this.#protocols[feature].onPeerDown(peer);
-    this.#features.delete(peer);
+    for (const [feature, exchange] of this.#exchanges)
+      if (this.#core.hasFeature(peer, feature)) exchange.onPeerDown(peer);
+    this.#peers.delete(peer);
   }
 
   /**
@@ -140,37 +137,11 @@ export class Gossip {
     return [...new Set(codes)].filter((code) => 3 * codes.filter((each) => each === code).length > members.length);
   }
 
-  supportsFeature(peer: PeerKey, feature: Feature): boolean {
-    return this.#features.get(peer)?.includes(feature) === true;
-  }
-
   tick(): void {
     const now = this.#core.now();
     if (now < this.deadline) return;
     this.#tickAt = now + GOSSIP_TICK_MS;
-    for (const protocol of Object.values(this.#protocols)) protocol.tick?.();
-  }
-
-  /** Dispatches a gossip message that the access table has accepted. */
-  onMessage(from: PeerKey, message: GossipMessage): void {
-    switch (message.kind) {
-      case "report":
-        return this.reports.onReport(from, message);
-      case "codeRequest":
-        return this.#code.onRequest(from, message);
-      case "codeResponse":
-        return this.#code.onResponse(from, message);
-      case "position":
-        return this.proposals.onPeerGovernanceEpoch(from, message.position);
-      case "proposal":
-        return this.proposals.onProposal(from, message.signed);
-      case "documentRequest":
-        return this.#around.documents.exchange.onRequest(from, message);
-      case "documentAnswer":
-        return this.#around.documents.exchange.onAnswer(from, message);
-      default:
-        return message satisfies never;
-    }
+    for (const exchange of this.#exchanges.values()) exchange.tick?.();
   }
 
   onIrreversible(nodes: readonly BlockNode[]): void {

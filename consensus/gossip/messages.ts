@@ -1,48 +1,24 @@
-/**
- * Defines each gossip message's first byte, lane (channel of the connection), feature name, encoder and decoder
- * (`proto/gossip.proto`). Gossip is sent without a routing envelope, to neighbours that list the feature. The first
- * bytes are unambiguous, because no envelope is long enough to begin with one of them.
- */
+/** The messages of gossip (`proto/gossip.proto`). Each of its three exchanges is a feature of its own. */
 import { concatBytes, EMPTY_BYTES, fromTrustedHex, toHex, utf8 } from "../../base/bytes.ts";
 import { HASH_BYTES } from "../../base/hash.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { isPrintable } from "../../base/printable.ts";
 import { PACKED_CODE_MAX_BYTES, PRODUCERS_MAX, PROPOSAL_MAX_CHARACTERS } from "../../chain/constants.ts";
 import type { Lane } from "../../net/types.ts";
-import { signedMessage } from "../messages.ts";
-import { decodeDocumentMessage, type DocumentMessage, encodeDocumentMessage } from "../documents/messages.ts";
+import { signedMessage } from "../messages/signed.ts";
 import { integer, list, object, optional, readJson, type ShapeValue, text } from "./jsonShape.ts";
+import { type Result, ok } from "../../base/result.ts";
+import {
+  type Feature,
+  type FrameError,
+  type MessageOf,
+  type MessageTable,
+  failUndecodable,
+} from "../messages/declaration.ts";
 
-export type GossipMessage =
-  | DocumentMessage
-  /**
-   * A node's health report. `content` is JSON in {@link reportShape}, and is parsed only if this node accepts reports
-   * from `signer`.
-   */
-  | { readonly kind: "report"; readonly signer: PeerKey; readonly content: Uint8Array; readonly signature: Uint8Array }
-  | { readonly kind: "codeRequest"; readonly code: string }
-  /** The application file whose hash is `code`. `file` is empty if the peer does not serve it. */
-  | { readonly kind: "codeResponse"; readonly code: string; readonly file: Uint8Array }
-  | { readonly kind: "position"; readonly position: string }
-  | { readonly kind: "proposal"; readonly signed: SignedProposal };
-export type GossipMessageByKind<Kind extends GossipMessage["kind"]> = Extract<GossipMessage, { kind: Kind }>;
-
-/**
- * The gossip protocols, by the feature name that a node lists in its Init message. `decode` reads what follows the
- * first byte.
- */
-export const PROTOCOLS = {
-  "reports/1": { firstByte: 0xff, lane: "urgent", decode: decodeReport },
-  "code/1": { firstByte: 0xfc, lane: "bulk", decode: decodeCode },
-  "proposals/1": { firstByte: 0xf0, lane: "urgent", decode: decodeProposals },
-  "documents/1": { firstByte: 0xfb, lane: "bulk", decode: decodeDocumentMessage },
-} as const;
-export type Feature = keyof typeof PROTOCOLS;
-export const GOSSIP_FEATURES = Object.keys(PROTOCOLS) as readonly Feature[];
-
-const BY_FIRST_BYTE = new Map<number | undefined, Feature>(
-  GOSSIP_FEATURES.map((feature) => [PROTOCOLS[feature].firstByte, feature]),
-);
+export const REPORTS_FEATURE: Feature = { name: "reports/1", firstByte: 0xff, lane: "urgent" };
+export const CODE_FEATURE: Feature = { name: "code/1", firstByte: 0xfc, lane: "bulk" };
+export const PROPOSALS_FEATURE: Feature = { name: "proposals/1", firstByte: 0xf0, lane: "urgent" };
 
 /** Maximum size of a frame with a report. */
 const REPORT_MAX_BYTES = 4 * 1024;
@@ -96,16 +72,32 @@ export const proposalsShape = object("refused", {
   signed: optional(signedProposalShape),
 });
 
-/** The protocol to which a frame belongs; undefined if the frame is not gossip. */
-export function findFrameFeature(lane: Lane, frame: Uint8Array): Feature | undefined {
-  const feature = BY_FIRST_BYTE.get(frame[0]);
-  return feature !== undefined && PROTOCOLS[feature].lane === lane ? feature : undefined;
-}
+/** A health report. `content` is JSON in {@link reportShape}, and is parsed only if this node accepts `signer`. */
+type SignedReport = { signer: PeerKey; content: Uint8Array; signature: Uint8Array };
+/** The application file whose hash is `code`. `file` is empty if the peer does not serve it. */
+type CodeFile = { code: string; file: Uint8Array };
 
-/** @returns undefined for a frame that no correct node sends */
-export function decodeGossip(feature: Feature, frame: Uint8Array): GossipMessage | undefined {
-  return PROTOCOLS[feature].decode(frame.subarray(1));
-}
+export const GOSSIP_MESSAGES = {
+  report: declareGossip(REPORTS_FEATURE, decodeReport, (report) => [
+    signedMessage.encode({ ...report, attachment: EMPTY_BYTES }),
+  ]),
+  codeRequest: {
+    ...declareGossip(CODE_FEATURE, decodeCodeRequest, ({ code }) => [
+      Uint8Array.of(CODE_KINDS.codeRequest),
+      fromTrustedHex(code),
+    ]),
+    requests: 1,
+  },
+  codeResponse: declareGossip(CODE_FEATURE, decodeCodeFile, ({ code, file }) => [
+    Uint8Array.of(CODE_KINDS.codeResponse),
+    fromTrustedHex(code),
+    file,
+  ]),
+  position: declareGossip(PROPOSALS_FEATURE, decodePosition, ({ position }) => [utf8(JSON.stringify({ position }))]),
+  proposal: declareGossip(PROPOSALS_FEATURE, decodeProposal, ({ signed }) => [utf8(JSON.stringify({ signed }))]),
+} satisfies MessageTable;
+export type GossipMessage = MessageOf<typeof GOSSIP_MESSAGES>;
+export type GossipMessageByKind<Kind extends GossipMessage["kind"]> = Extract<GossipMessage, { kind: Kind }>;
 
 /** A gossip message as it goes over a link. */
 export interface GossipFrame {
@@ -114,45 +106,51 @@ export interface GossipFrame {
 }
 
 export function encodeGossip(message: GossipMessage): GossipFrame {
-  switch (message.kind) {
-    case "report":
-      return buildFrame("reports/1", signedMessage.encode({ ...message, attachment: EMPTY_BYTES }));
-    case "codeRequest":
-      return buildFrame("code/1", Uint8Array.of(CODE_KINDS.codeRequest), fromTrustedHex(message.code));
-    case "codeResponse":
-      return buildFrame("code/1", Uint8Array.of(CODE_KINDS.codeResponse), fromTrustedHex(message.code), message.file);
-    case "documentRequest":
-    case "documentAnswer":
-      return buildFrame("documents/1", encodeDocumentMessage(message));
-    case "position":
-      return buildFrame("proposals/1", utf8(JSON.stringify({ position: message.position })));
-    case "proposal":
-      return buildFrame("proposals/1", utf8(JSON.stringify({ signed: message.signed })));
-  }
+  const { feature, encode } = GOSSIP_MESSAGES[message.kind];
+  return { lane: feature.lane, frame: encode(message as never) };
 }
 
-function buildFrame(feature: Feature, ...parts: readonly Uint8Array[]): GossipFrame {
-  const { firstByte, lane } = PROTOCOLS[feature];
-  return { lane, frame: concatBytes(Uint8Array.of(firstByte), ...parts) };
+/**
+ * Declares a message without a codec. Anybody may send it, because reports and proposals are signed by their authors, and
+ * code is verified by its hash. A halted node still accepts it.
+ */
+function declareGossip<T>(
+  feature: Feature,
+  read: (bytes: Uint8Array) => T | undefined,
+  write: (value: T) => Uint8Array[],
+) {
+  const encode = (value: T): Uint8Array => concatBytes(Uint8Array.of(feature.firstByte), ...write(value));
+  const decode = (bytes: Uint8Array): Result<T, FrameError> => {
+    const value = read(bytes);
+    return value === undefined ? failUndecodable(feature.name) : ok(value);
+  };
+  return { feature, encode, decode, from: "anybody", while: "always" } as const;
 }
 
-function decodeReport(bytes: Uint8Array): GossipMessage | undefined {
+function decodeReport(bytes: Uint8Array): SignedReport | undefined {
   const signed = bytes.length < REPORT_MAX_BYTES ? signedMessage.decode(bytes) : undefined;
   if (signed?.ok !== true) return undefined;
   const { signer, content, signature } = signed.value;
-  return { kind: "report", signer, content, signature };
+  return { signer, content, signature };
 }
 
-function decodeCode(bytes: Uint8Array): GossipMessage | undefined {
+function decodeCodeRequest(bytes: Uint8Array): { code: string } | undefined {
+  if (bytes[0] !== CODE_KINDS.codeRequest || bytes.length !== 1 + HASH_BYTES) return undefined;
+  return { code: toHex(bytes.subarray(1)) };
+}
+
+function decodeCodeFile(bytes: Uint8Array): CodeFile | undefined {
   const file = bytes.subarray(1 + HASH_BYTES);
   if (bytes.length < 1 + HASH_BYTES || file.length > PACKED_CODE_MAX_BYTES) return undefined;
-  const code = toHex(bytes.subarray(1, 1 + HASH_BYTES));
-  if (bytes[0] === CODE_KINDS.codeResponse) return { kind: "codeResponse", code, file };
-  return bytes[0] === CODE_KINDS.codeRequest && file.length === 0 ? { kind: "codeRequest", code } : undefined;
+  return bytes[0] === CODE_KINDS.codeResponse ? { code: toHex(bytes.subarray(1, 1 + HASH_BYTES)), file } : undefined;
 }
 
-function decodeProposals(bytes: Uint8Array): GossipMessage | undefined {
+function decodePosition(bytes: Uint8Array): { position: string } | undefined {
+  const { position, signed } = (bytes.length < POSITION_MAX_BYTES && readJson(proposalsShape, bytes)) || {};
+  return position !== undefined && signed === undefined ? { position } : undefined;
+}
+
+function decodeProposal(bytes: Uint8Array): { signed: SignedProposal } | undefined {
   const { position, signed } = readJson(proposalsShape, bytes) ?? {};
-  if (position === undefined) return signed && { kind: "proposal", signed };
-  return signed === undefined && bytes.length < POSITION_MAX_BYTES ? { kind: "position", position } : undefined;
+  return signed !== undefined && position === undefined ? { signed } : undefined;
 }

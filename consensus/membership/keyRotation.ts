@@ -6,7 +6,7 @@
  */
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { isMember, type ProducerSets } from "../../chain/producers/producerSets.ts";
-import type { SignedContent, SignedContentKind } from "../messages.ts";
+import type { SignedContent, SignedContentKind } from "../messages/engineMessages.ts";
 import type { Core } from "../protocol/context.ts";
 import type { SecondKey } from "../protocol/options.ts";
 

@@ -6,7 +6,7 @@ import { NO_VOUCHER, type Voucher, VOUCHER_IDS_MAX, hashPayerVoucher } from "../
 import { encodeList } from "../../chain/block/byteList.ts";
 import { isMember } from "../../chain/producers/producerSets.ts";
 import type { PoolEntry } from "./mempool.ts";
-import { encodeTransactionForward } from "../messages.ts";
+import { encodeTransactionForward } from "./messages.ts";
 import type { Core } from "../protocol/context.ts";
 import { hasUsageCaps } from "../peers/payers.ts";
 

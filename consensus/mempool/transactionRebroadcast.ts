@@ -17,7 +17,7 @@ import { REBROADCAST_DELAY_SHARE } from "../bft/leaderTurnTimer.ts";
 import { FORWARD_MAX_BYTES, FORWARD_RETRY_MS, ANONYMOUS_PAYER } from "../constants.ts";
 import type { Engine } from "../engine.ts";
 import type { PoolEntry } from "./mempool.ts";
-import { encodeTransactionIds, REMINDER_IDS_MAX, type TransactionIds } from "../messages.ts";
+import { REMINDER_IDS_MAX, type TransactionIds, MEMPOOL_MESSAGES } from "./messages.ts";
 import { computeCrossingMs } from "../peers/linkCapacity.ts";
 import type { BlockSync } from "../sync/stream/blockSync.ts";
 import type { CatchUp } from "../sync/catchUp/catchUp.ts";
@@ -177,7 +177,7 @@ export class TransactionRebroadcast {
   }
 
   #sendIds(to: PeerKey, ids: TransactionIds): void {
-    this.#transport.sendToNeighbour(to, "urgent", encodeTransactionIds(ids));
+    this.#transport.sendToNeighbour(to, "urgent", MEMPOOL_MESSAGES.transactionIds.encode(ids));
   }
 
   #sendBytes(entries: readonly PoolEntry[], receivers: readonly PeerKey[]): void {

@@ -110,7 +110,7 @@ export class Discovery {
     this.#tellsAt = now() + ADDRESS_GOSSIP_INTERVAL_MS;
   }
 
-  get sizes(): Readonly<Record<string, number>> {
+  get sizes(): Readonly<Record<"addressBook" | "addressesDialed" | "producersSpared" | "followersSentAway", number>> {
     return {
       addressBook: this.#book.size,
       addressesDialed: this.#outbound.chosen,

@@ -12,7 +12,7 @@ import {
   hasHeaderWithBillHash,
 } from "../bft/evidence.ts";
 import { CAP_RULES } from "../../chain/versions.ts";
-import { encodeEvidencePayload } from "../messages.ts";
+import { PEER_MESSAGES } from "./messages.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { PeerKey } from "../../base/key.ts";
 import type { Core } from "../protocol/context.ts";
@@ -74,7 +74,8 @@ export class EvidenceStore {
   }
 
   onPeerUp(peer: PeerKey): void {
-    for (const { bytes } of this.all) this.#transport.sendToNeighbour(peer, "urgent", encodeEvidencePayload(bytes));
+    for (const { bytes } of this.all)
+      this.#transport.sendToNeighbour(peer, "urgent", PEER_MESSAGES.evidence.encode(bytes));
   }
 
   tick(): void {
@@ -82,7 +83,7 @@ export class EvidenceStore {
     this.#repeatAt = this.#core.now() + EVIDENCE_RESEND_MS;
     for (const { bytes } of this.all)
       for (const peer of this.#sync.getConnections().keys())
-        this.#transport.sendToNeighbour(peer, "urgent", encodeEvidencePayload(bytes));
+        this.#transport.sendToNeighbour(peer, "urgent", PEER_MESSAGES.evidence.encode(bytes));
   }
 
   hasEvidenceAgainst(producer: string): boolean {
@@ -125,7 +126,7 @@ export class EvidenceStore {
     });
     effects.persistEvidence({ producer, kind, bytes: copy.bytes });
     effects.add({ kind: "evidence", evidence: copy });
-    this.#transport.broadcast("urgent", encodeEvidencePayload(copy.bytes), from);
+    this.#transport.broadcast("urgent", PEER_MESSAGES.evidence.encode(copy.bytes), from);
   }
 
   #add(evidence: Evidence): void {

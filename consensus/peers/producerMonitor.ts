@@ -3,8 +3,7 @@
  * three seconds, and counts as faulty after ten seconds without a signed message, until the next arrives. A producer
  * that announced its stop is stopped, not faulty. Time in which this node had no links or was suspended does not count.
  */
-import { encodeLivenessNotice } from "../messages.ts";
-import type { Notice, NoticeKind } from "./messages.ts";
+import { type Notice, type NoticeKind, encodeLivenessNotice } from "./messages.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { PeerKey } from "../../base/key.ts";
 import type { Core } from "../protocol/context.ts";

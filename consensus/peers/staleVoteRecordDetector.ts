@@ -9,7 +9,7 @@
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Certificate } from "../certificate.ts";
 import type { Engine } from "../engine.ts";
-import type { ConsensusMessage } from "../messages.ts";
+import type { ConsensusMessage } from "../messages/engineMessages.ts";
 import { LatestVoteCache } from "../record/latestVoteCache.ts";
 import { isBindingVote } from "../record/voteRecord.ts";
 

@@ -7,6 +7,8 @@ import type { CommonTime } from "./commonTime.ts";
 import type { StepEffects, AnyEffect } from "./stepEffects.ts";
 import type { StepTimer } from "./stepTimer.ts";
 import type { CoreOptions } from "./options.ts";
+import type { PeerKey } from "../../base/key.ts";
+import type { Feature } from "../messages/declaration.ts";
 
 /** `Options` and `Own` are the startup options and the effects that a protocol adds to the shared ones. */
 export interface Core<Options = unknown, Own extends AnyEffect = never> {
@@ -24,6 +26,8 @@ export interface Core<Options = unknown, Own extends AnyEffect = never> {
   readonly getCommonTime: () => number;
   /** Returns the rules and decoders of the current consensus engine. */
   readonly getEngineAdapter: () => EngineAdapter;
+  /** Whether a neighbour has announced a feature. It penalizes the messages of other features. */
+  readonly hasFeature: (peer: PeerKey, feature: Feature) => boolean;
   readonly ledger: Ledger;
   readonly finality: FinalityTracker;
   /** Returns the height of the newest known certified block, stored locally or not; 0 if there is none. */

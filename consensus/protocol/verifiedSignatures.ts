@@ -17,6 +17,11 @@ export class VerifiedSignatures {
     return this.#names.get(toCacheKey(claim)) === true;
   }
 
+  /** Omits signatures that were already verified, as most votes in a certificate are. */
+  filterUnverified(claims: readonly SignatureClaim[]): SignatureClaim[] {
+    return claims.filter((claim) => !this.has(claim));
+  }
+
   add(claim: SignatureClaim): void {
     this.#names.set(toCacheKey(claim), true);
   }

@@ -3,7 +3,7 @@
  */
 import { refMessage } from "../../chain/block/header.ts";
 import { bool, type Decoded, hash, message, nested, optional, uint } from "../../base/codec.ts";
-import type { ConsensusMessage } from "../messages.ts";
+import type { ConsensusMessage } from "../messages/engineMessages.ts";
 import { getRecordStatus } from "../record/recordStatus.ts";
 import { isAckUnrecorded, isBindingVote, type VoteRecordRules } from "../record/voteRecord.ts";
 

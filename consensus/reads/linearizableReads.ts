@@ -4,7 +4,7 @@
  * producers (`quorumReads.ts`). A producer also answers the requests of other nodes.
  */
 import type { Engine } from "../engine.ts";
-import { encodeReadIndex, encodeReadIndexReply, QUORUM_READ_ID_BASE } from "../messages.ts";
+import { encodeReadIndexReply, QUORUM_READ_ID_BASE, READ_MESSAGES } from "./messages.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/hash.ts";
@@ -254,7 +254,7 @@ export class LinearizableReads {
   #send(question: ReadIndexRequest): void {
     question.againAt = this.#core.now() + READ_RETRY_MS;
     this.#engine().onRequestToLeader?.();
-    this.#unicast(question.leader, encodeReadIndex(question.number));
+    this.#unicast(question.leader, READ_MESSAGES.readIndex.encode({ number: question.number }));
   }
 
   /** Cancels the open read index request, and requeues its reads. */

@@ -8,7 +8,7 @@ import type { PeerKey } from "../../base/key.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import { hasQuorum } from "../bft/safetyRules.ts";
 import type { Engine } from "../engine.ts";
-import { encodeReadIndex, QUORUM_READ_ID_BASE } from "../messages.ts";
+import { QUORUM_READ_ID_BASE, READ_MESSAGES } from "./messages.ts";
 import type { ReadRefusal, ReadContext } from "./context.ts";
 
 /** Time after which an unanswered read index request is repeated, ms. */
@@ -139,6 +139,8 @@ export class QuorumReads {
     const awaited = ledger.irreversible.setsAfter.members.filter(
       (key) => !this.#isReportedHeightIrreversible(question, key),
     );
-    this.#transport.multicast(awaited, "urgent", encodeReadIndex(question.number), { durable: false });
+    this.#transport.multicast(awaited, "urgent", READ_MESSAGES.readIndex.encode({ number: question.number }), {
+      durable: false,
+    });
   }
 }

@@ -6,15 +6,20 @@
 import { toHex } from "../../base/bytes.ts";
 import type { Lane } from "../../net/types.ts";
 import { findEnvelopeEnd } from "../../net/transport/envelope.ts";
-import { isHello, getCoalescingKind } from "../messages.ts";
+import { isHello } from "../sync/streamMessages.ts";
+import { SIGNED_CONTENT_KINDS } from "../messages/engineMessages.ts";
+import { SYNC_MESSAGES } from "../sync/messages.ts";
+
+const REPLACED = [...Object.values(SIGNED_CONTENT_KINDS), SYNC_MESSAGES.certificate];
+const REPLACED_KINDS = new Set(REPLACED.map(({ number }) => number));
 
 /** Returns the key by which a queued message replaces older ones; undefined if it replaces none. */
 export function getCoalescingKey(lane: Lane, frame: Uint8Array): string | undefined {
   switch (lane) {
     case "urgent": {
       const end = findEnvelopeEnd(frame);
-      const kind = end === undefined ? undefined : getCoalescingKind(frame.subarray(end));
-      return kind === undefined ? undefined : `${kind} ${toHex(frame.subarray(0, end))}`;
+      const kind = end === undefined ? undefined : frame[end];
+      return REPLACED_KINDS.has(kind) ? `${kind} ${toHex(frame.subarray(0, end))}` : undefined;
     }
     case "chain":
       return isHello(frame) ? "hello" : undefined;

@@ -13,19 +13,14 @@ import type { BftServices } from "../bft/host.ts";
 import { type SignedVote, hashVote, type Votes } from "../messages/bft.ts";
 import type { Engine, EngineHost, EngineStatus, SignedOptions } from "../engine.ts";
 import {
-  BLOCK_PREFIX,
-  BLOCK_RESPONSE_PREFIX,
   hashSignedContent,
-  encodeBlockAnnouncement,
-  encodeBlockRequest,
-  encodeCertificatePayload,
-  encodeHello,
   encodeSigned,
   encodeVotes,
   type SignedContent,
   withClockReading,
-} from "../messages.ts";
-import { getLivenessNoticeKind } from "../peers/messages.ts";
+} from "../messages/engineMessages.ts";
+import { encodeCertificatePayload } from "../sync/messages.ts";
+import { BLOCK_PREFIX, BLOCK_RESPONSE_PREFIX, STREAM_MESSAGES } from "../sync/streamMessages.ts";
 import type { RawBlock } from "../sync/bestChain.ts";
 import { BlockSync } from "../sync/stream/blockSync.ts";
 import type { BlockAdmission } from "../sync/stream/blockAdmission.ts";
@@ -40,6 +35,7 @@ import type { TransactionIntake } from "../mempool/transactionIntake.ts";
 import { isCallOverdue } from "../production/scheduledCallTiming.ts";
 import { computeIdleBlockDelayMs } from "../production/idleBlocks.ts";
 import type { ReplicaContext } from "./replicaComponents.ts";
+import { isLivenessNotice } from "../peers/messages.ts";
 
 export function makeTransport(
   { start, now, getEngineAdapter: kit, ledger, effects }: ReplicaContext,
@@ -58,8 +54,7 @@ export function makeTransport(
       onLinkStateChanged: (peer) => later.getSync().onLinkChanged(peer, kit().trustsProducers),
       // Only the leader's broadcasts may shape the broadcast tree. So exclude liveness announcements, which every
       // producer sends, and all broadcasts under BFT, where every producer also sends evidence.
-      isLeaderBroadcast: ([kind]) =>
-        kit().trustsProducers && (kind === undefined || getLivenessNoticeKind(kind) === undefined),
+      isLeaderBroadcast: (payload) => kit().trustsProducers && !isLivenessNotice(payload),
       needsRedundantRoutes: (source) => !kit().trustsProducers && ledger.isVoter(source),
       // Report a lost route to the engine like a broken connection, because both suggest that the producer has crashed.
       onRouteLost: (lostProducer) => later.getEngine().onLinkDown?.(lostProducer),
@@ -266,14 +261,15 @@ export function makeSync(
       graft: (peer) => links.graft(peer),
     },
     now: core.now,
-    sendHello: (to, hello) => effects.send(to, "chain", [encodeHello(hello)], false),
+    sendHello: (to, hello) => effects.send(to, "chain", [STREAM_MESSAGES.hello.encode(hello)], false),
     sendBlock: (to, block, requested) => {
       const sentBytes = sendBlock(to, block, requested);
       if (sentBytes !== undefined) engine().bft?.onBlockSent(to, block.id);
       return sentBytes;
     },
-    sendBlockRequest: (to, id) => effects.send(to, "chain", [encodeBlockRequest(id)], false),
-    sendBlockAnnouncement: (to, block) => effects.send(to, "chain", [encodeBlockAnnouncement(block)], false),
+    sendBlockRequest: (to, id) => effects.send(to, "chain", [STREAM_MESSAGES.blockRequest.encode({ id })], false),
+    sendBlockAnnouncement: (to, block) =>
+      effects.send(to, "chain", [STREAM_MESSAGES.blockAnnouncement.encode({ block })], false),
     applyCertificate: (certificate, from) => {
       if (!admission.applyCertificate(certificate) || !certificate.isFinal) return;
       // Relay a certificate that arrived in a hello message, because the other neighbours would not receive it

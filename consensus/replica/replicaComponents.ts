@@ -12,7 +12,7 @@ import type { EvidenceStore } from "../peers/evidenceStore.ts";
 import type { GracefulShutdown } from "../production/gracefulShutdown.ts";
 import type { DeferredCertificateChecks } from "../sync/stream/deferredCertificateChecks.ts";
 import type { LinearizableReads } from "../reads/linearizableReads.ts";
-import type { PeerWorkLimiter } from "../peers/peerWorkLimiter.ts";
+import type { PeerWorkLimiter, Flow } from "../peers/peerWorkLimiter.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
 import type { ProducerMonitor } from "../peers/producerMonitor.ts";
 import type { StaleVoteRecordDetector } from "../peers/staleVoteRecordDetector.ts";
@@ -29,10 +29,15 @@ import type { StepEffects } from "../protocol/stepEffects.ts";
 import type { ReplicaOptions } from "./replicaOptions.ts";
 import type { Effect } from "./types.ts";
 import type { SyncContext } from "../sync/context.ts";
+import type { PeerKey } from "../../base/key.ts";
+import type { VerifiedTransactions } from "../mempool/verifiedTransactions.ts";
+import type { StreamValidator } from "../sync/streamValidator.ts";
 
 export interface ReplicaContext extends Omit<SyncContext & MempoolContext, "start" | "effects"> {
   readonly start: ReplicaOptions;
   readonly effects: StepEffects<Effect>;
+  /** The features that each neighbour has announced. */
+  readonly peerFeatures: Map<PeerKey, readonly string[]>;
 }
 
 export interface ReplicaParts extends ReplicaContext {
@@ -51,9 +56,11 @@ export interface ReplicaParts extends ReplicaContext {
    */
   readonly changeEngine: (record: Uint8Array | undefined) => void;
   readonly sync: BlockSync;
+  readonly streamValidator: StreamValidator;
   readonly catchUp: CatchUp;
   readonly backfill: Backfill;
   readonly submissions: TransactionIntake;
+  readonly verifiedTransactions: VerifiedTransactions<Flow>;
   readonly reminders: TransactionRebroadcast;
   readonly newcomer: JoinConfirmer;
   readonly rotation: KeyRotation;

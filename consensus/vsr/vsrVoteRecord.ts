@@ -3,7 +3,7 @@
  */
 import { refMessage } from "../../chain/block/header.ts";
 import { bool, type Decoded, hash, message, nested, optional, repeated, uint } from "../../base/codec.ts";
-import type { ConsensusMessage } from "../messages.ts";
+import type { ConsensusMessage } from "../messages/engineMessages.ts";
 import { isAckUnrecorded, type BaseVoteRecord, type VoteRecordRules } from "../record/voteRecord.ts";
 import { incarnationMessage, INCARNATIONS_MAX } from "../messages/vsr.ts";
 

@@ -4,7 +4,7 @@ import type { EngineName } from "../../chain/producers/engineName.ts";
 import type { BlockRank } from "../../chain/block/header.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { getSupportedVersions, type Versions } from "../../chain/versions.ts";
-import { decodeSyncMessage, isHello } from "../../consensus/messages.ts";
+import { decodeSyncMessage, isHello } from "../../consensus/sync/streamMessages.ts";
 import { LinkError } from "../../net/link/error.ts";
 import { LinkLayer } from "../../net/link/linkLayer.ts";
 import type { Init, ProxyOptions, TargetInfo } from "../../net/link/types.ts";

@@ -11,7 +11,7 @@ import { LinkLayer } from "../../net/link/linkLayer.ts";
 import type { Init, LinkEvents, PeerInfo } from "../../net/link/types.ts";
 import { ADDRESSES_MAX } from "../../net/transport/addressMessages.ts";
 import type { Lane, PeerKey } from "../../net/types.ts";
-import { findFrameFeature } from "../../consensus/gossip/messages.ts";
+import { findFrameFeature, FEATURE_NAMES } from "../../consensus/replica/protocols.ts";
 import { getCoalescingKey } from "../../consensus/replica/coalescingKey.ts";
 import type { Effect, Input } from "../../consensus/replica/types.ts";
 import { includesHonestProducer, type CurrentProducers } from "./currentProducers.ts";
@@ -25,7 +25,6 @@ import { networkInterfaces } from "node:os";
 import { parseAddress } from "../../net/link/address.ts";
 import type { Config } from "../directory/config.ts";
 import { UNANSWERED_RTT_MS } from "../../net/transport/constants.ts";
-import { GOSSIP_FEATURES } from "../../consensus/gossip/messages.ts";
 
 export interface PeerConnectionsHost {
   /** Start of the node, ms since the epoch. */
@@ -262,7 +261,7 @@ export class PeerConnections {
       versionMajor: PROTOCOL_VERSION.major,
       versionMinor: PROTOCOL_VERSION.minor,
       chainId: genesis.chainId,
-      features: [...toVersionFeatures(producers.supportedVersions), ...GOSSIP_FEATURES, HISTORY_FEATURE],
+      features: [...toVersionFeatures(producers.supportedVersions), ...FEATURE_NAMES, HISTORY_FEATURE],
       name: config.name,
       role: producers.role,
       listenAddresses: this.#listAddresses().slice(0, ADDRESSES_MAX),

@@ -3,7 +3,7 @@
  * test/installed/benchmarks.test.ts runs it on real nodes.
  */
 import { describe, expect, it } from "vitest";
-import type { Payload } from "../../consensus/messages.ts";
+import type { Payload } from "../../consensus/replica/protocols.ts";
 import { findWorstByzantineScenario } from "../../tools/bench/faults/command.ts";
 import { FaultyProducer, STRATEGIES, type StrategyName } from "../../tools/bench/faults/strategies.ts";
 

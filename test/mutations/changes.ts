@@ -40,7 +40,7 @@ export const CHANGES: readonly MutationSpec[] = [
     name: "a removed leader holds the last view of BFT under VSR",
     edits: [
       {
-        file: "consensus/replica/inbox/handlers.ts",
+        file: "consensus/replica/engineProtocol.ts",
         find: "if (HEARTBEAT_KINDS.has(kind)) return false;",
         replace: "",
       },

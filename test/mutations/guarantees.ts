@@ -311,7 +311,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "B13",
     name: "a relayed summary tells its signer's clock",
-    file: "consensus/replica/inbox/handlers.ts",
+    file: "consensus/replica/engineProtocol.ts",
     find: "deliverToEngine(parts, message, from);",
     replace: "deliverToEngine(parts, message, message.signer);",
     tests: ["test/sim/scenarios/guarantees/time.test.ts"],

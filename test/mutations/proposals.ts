@@ -97,8 +97,8 @@ export const PROPOSALS: readonly MutationSpec[] = [
     ...SCENARIOS,
     name: "a command that links with a node gets gossip",
     file: `${GOSSIP}/gossip.ts`,
-    find: "GOSSIP_FEATURES.filter((feature) => features.includes(feature))",
-    replace: "GOSSIP_FEATURES",
+    find: "if (!this.#core.hasFeature(peer, feature)) continue;",
+    replace: "",
   },
   {
     ...SCENARIOS,

@@ -37,6 +37,8 @@ const FORBIDDEN_IMPORTS: readonly (readonly [file: string, source: string, why: 
   ["net/transport/x.ts", `import "../../consensus/raft/election.ts";`, "net/transport must not import consensus"],
   ["net/transport/x.ts", `import type {} from "../link/types.ts";`, "net/transport must not import net/link"],
   ["consensus/x.ts", `import "../net/transport/routes.ts";`, "consensus must not import net/transport"],
+  ["consensus/x.ts", `import type {} from "./raft/election.ts";`, "consensus must not import consensus/raft"],
+  ["consensus/sync/x.ts", `import type {} from "../mempool/mempool.ts";`, "sync must not import consensus/mempool"],
   ["consensus/x.ts", `import type {} from "./replica/step.ts";`, "consensus must not import consensus/replica"],
   [
     "consensus/replica/x.ts",

@@ -5,7 +5,7 @@
 import { LinkLayer } from "../../net/link/linkLayer.ts";
 import type { Lane } from "../../net/types.ts";
 import { decodeEnvelope } from "../../net/transport/envelope.ts";
-import { decodePayload } from "../../consensus/messages.ts";
+import { decodePayload } from "../../consensus/replica/protocols.ts";
 import { getElement } from "../../chain/block/byteList.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { readDirectory, serveNode } from "../../tools/network/serveNode.ts";

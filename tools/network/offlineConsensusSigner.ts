@@ -16,7 +16,7 @@ import { hashVote } from "../../consensus/messages/bft.ts";
 import { bftRecordMessage } from "../../consensus/bft/bftVoteRecord.ts";
 import { getViewLeader, getQuorumSize } from "../../consensus/bft/safetyRules.ts";
 import { certificateMessage } from "../../consensus/certificate.ts";
-import { hashSignedContent } from "../../consensus/messages.ts";
+import { hashSignedContent } from "../../consensus/messages/engineMessages.ts";
 import { raftRecordMessage } from "../../consensus/raft/raftVoteRecord.ts";
 import type { NodeKey } from "../../src/directory/keys.ts";
 

@@ -7,8 +7,7 @@ import type { PeerKey } from "../../../base/key.ts";
 import { UNVERIFIED_PATH_TTL } from "../../../net/transport/constants.ts";
 import { decodeEnvelope, findEnvelopeEnd, hasSource } from "../../../net/transport/envelope.ts";
 import type { Lane } from "../../../net/types.ts";
-import { isReadIndexReply } from "../../messages.ts";
-import { findFrameFeature } from "../../gossip/messages.ts";
+import { findFrameFeature, MESSAGES } from "../protocols.ts";
 import type { ReplicaParts } from "../replicaComponents.ts";
 import { type Flow, FLOWS, isFlowQueued } from "../../peers/peerWorkLimiter.ts";
 
@@ -50,7 +49,7 @@ export function classifyFrame(
   const kind = lane === "urgent" ? "relayedUrgent" : "relayedBulk";
   // A read index reply counts as relayed traffic, because any peer can trigger one with a request that claims another
   // node as its source.
-  if (isReadIndexReply(frame[findEnvelopeEnd(frame) ?? 0])) return accounts.findFlow(from, kind);
+  if (frame[findEnvelopeEnd(frame) ?? 0] === MESSAGES.readIndexReply.number) return accounts.findFlow(from, kind);
   if (hasSource(frame, from)) return accounts.findFlow(from, lane);
   const { source = from, ttl = 0 } = decodeEnvelope(frame)?.envelope ?? {};
   if (ttl <= UNVERIFIED_PATH_TTL || source === start.self || sync.getConnections().has(source))

@@ -5,7 +5,7 @@
 import { verifyRange, type RangeProof, type RangeResponse } from "../blockRange.ts";
 import type { Anchor } from "../../certificate.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import { encodeRangeRequestPayload } from "../../messages.ts";
+import { SYNC_MESSAGES } from "../messages.ts";
 import { RequestTable } from "../requestTable.ts";
 import type { BlockSync } from "../stream/blockSync.ts";
 import type { SyncContext } from "../context.ts";
@@ -33,7 +33,7 @@ export class AncestorLookup {
       listPeers: () => sync.getConnections().keys(),
       send: (peer, { height, anchor }) => {
         const request = { from: height, to: height, anchorHeight: anchor.height, anchorId: anchor.id };
-        transport.sendToNeighbour(peer, "bulk", encodeRangeRequestPayload(request));
+        transport.sendToNeighbour(peer, "bulk", SYNC_MESSAGES.rangeRequest.encode(request));
       },
       timeoutMs: ANCESTOR_RETRY_MS,
       asksAll: true,

@@ -10,7 +10,7 @@ import { sha256Hex } from "../../../base/hash.ts";
 import { toBlockSignatureClaim, splitBlock } from "../../../chain/block/block.ts";
 import { historyPageMessage, verifyHistoryPageInSteps, PAGE_MAX_BYTES } from "../../../chain/history/historyPage.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import { encodeHistoryRequest } from "../../messages.ts";
+import { SYNC_MESSAGES } from "../messages.ts";
 import { HISTORY_FEATURE, type HistoryPiece } from "../historyMessages.ts";
 import { INVALID_DATA_PENALTY_MS, UNAVAILABLE_BACKOFF_MS } from "../constants.ts";
 import { RequestTable } from "../requestTable.ts";
@@ -160,7 +160,7 @@ export class Backfill {
   }
 
   #requestChunk({ peer, bytes: offset }: PageDownload, to: number): void {
-    this.#transport.sendToNeighbour(peer, "bulk", encodeHistoryRequest({ to, offset }));
+    this.#transport.sendToNeighbour(peer, "bulk", SYNC_MESSAGES.historyRequest.encode({ to, offset }));
   }
 
   #endDownload(hasDelivered: boolean): void {

@@ -5,7 +5,7 @@
  */
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import { encodeHistoryChunk, encodeProofResponse, encodeRangeResponsePayload } from "../../messages.ts";
+import { encodeRangeResponsePayload, SYNC_MESSAGES } from "../messages.ts";
 import { hasCertificateBytes, buildCatchUpProof, type ProvenChain } from "../catchUpProof.ts";
 import { BulkServer, type ServeResult } from "../bulk/bulkServer.ts";
 import type { HistoryRequest } from "../historyMessages.ts";
@@ -103,7 +103,7 @@ export class CatchUp {
     const serveHistory = (peer: PeerKey, request: HistoryRequest): ServeResult => {
       const piece = readHistoryChunk(pages, ranges.history, request, limits);
       if (piece === undefined) return "begun";
-      const payload = encodeHistoryChunk(piece);
+      const payload = SYNC_MESSAGES.historyPiece.encode(piece);
       transport.sendToNeighbour(peer, "bulk", payload);
       return payload.length;
     };
@@ -278,7 +278,7 @@ export class CatchUp {
       newest,
       this.#core.syncLimits.proofSteps,
     );
-    if (steps.length > 0) this.#transport.sendToNeighbour(from, "bulk", encodeProofResponse(steps));
+    if (steps.length > 0) this.#transport.sendToNeighbour(from, "bulk", SYNC_MESSAGES.proofResponse.encode({ steps }));
   }
 
   /** True if this neighbour was asked to prove its chain and has not answered. */

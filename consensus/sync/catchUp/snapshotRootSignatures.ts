@@ -6,7 +6,7 @@
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { isMember, type ProducerSets, getSetsAt, type SetsFrom } from "../../../chain/producers/producerSets.ts";
 import type { SnapshotRoot } from "../../../chain/snapshot.ts";
-import { encodeSnapshotRoot } from "../../messages.ts";
+import { SYNC_MESSAGES } from "../messages.ts";
 import { hashSnapshotRoot, type SignedRoot, signedRootMessage } from "../../snapshotProof.ts";
 import type { BlockSync } from "../stream/blockSync.ts";
 import type { Transport } from "../../../net/transport/types.ts";
@@ -214,11 +214,11 @@ export class SnapshotRootSignatures {
   }
 
   #sendRoot(peer: PeerKey, signed: SignedRoot): void {
-    this.#transport.sendToNeighbour(peer, "urgent", encodeSnapshotRoot(signed));
+    this.#transport.sendToNeighbour(peer, "urgent", SYNC_MESSAGES.snapshotRoot.encode(signed));
   }
 
   #broadcastRoot(signed: SignedRoot, except?: PeerKey): void {
-    this.#transport.broadcast("urgent", encodeSnapshotRoot(signed), except);
+    this.#transport.broadcast("urgent", SYNC_MESSAGES.snapshotRoot.encode(signed), except);
   }
 
   /**

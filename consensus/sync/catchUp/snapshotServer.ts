@@ -6,7 +6,7 @@ import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { encodeConfiguration } from "../../../chain/producers/configuration.ts";
 import { decodeProducerSets } from "../../../chain/producers/producerSets.ts";
 import { type SnapshotAnchor, SnapshotReader } from "../../../chain/snapshot.ts";
-import { encodeSnapshotResponse } from "../../messages.ts";
+import { SYNC_MESSAGES } from "../messages.ts";
 import { type SignedRoot, signedRootMessage } from "../../snapshotProof.ts";
 import {
   OFFER_MAX_BYTES,
@@ -40,7 +40,7 @@ export class SnapshotServer {
    */
   serve(peer: PeerKey, request: SnapshotRequest): number {
     const { height, piece } = request;
-    const payload = encodeSnapshotResponse({
+    const payload = SYNC_MESSAGES.snapshotPiece.encode({
       height,
       piece,
       content: this.#readRequestedContent(request) ?? EMPTY_BYTES,

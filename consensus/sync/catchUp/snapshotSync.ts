@@ -6,7 +6,7 @@
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import { type Header, isRankGreater } from "../../../chain/block/header.ts";
-import { encodeRangeRequestPayload, encodeSnapshotRequest } from "../../messages.ts";
+import { SYNC_MESSAGES } from "../messages.ts";
 import { signedRootMessage } from "../../snapshotProof.ts";
 import {
   ANCHOR_TIMEOUT_MS,
@@ -93,7 +93,8 @@ export class SnapshotSync {
       expectOffer: (peer) => chains.expectSnapshotOffer(peer),
       isWorthFetching: (offer) => this.#isWorthFetching(offer),
       isCanonicalChainKnown: () => chains.anchor !== undefined,
-      request: (peer, request) => transport.sendToNeighbour(peer, "bulk", encodeSnapshotRequest(request)),
+      request: (peer, request) =>
+        transport.sendToNeighbour(peer, "bulk", SYNC_MESSAGES.snapshotRequest.encode(request)),
       reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
       prepareStore: ({ signed }, hashes) => {
         const { height, parts } = signed.root;
@@ -438,7 +439,7 @@ export function createRangePullHost(
     limits: syncLimits,
     now,
     listSources: () => listSourcePeers(sync, ledger),
-    request: (peer, request) => transport.sendToNeighbour(peer, "bulk", encodeRangeRequestPayload(request)),
+    request: (peer, request) => transport.sendToNeighbour(peer, "bulk", SYNC_MESSAGES.rangeRequest.encode(request)),
     reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
     hasBadSignature: (peer, block) => {
       if (!hasInvalidSignature(start.genesis.chainId, block, start.verify)) return false;

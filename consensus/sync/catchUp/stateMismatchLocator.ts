@@ -7,7 +7,7 @@ import { PIECE_INDEX, type SnapshotPiece } from "../snapshotMessages.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import { encodeSnapshotRequest } from "../../messages.ts";
+import { SYNC_MESSAGES } from "../messages.ts";
 import { RequestTable } from "../requestTable.ts";
 import type { BlockSync } from "../stream/blockSync.ts";
 import type { SyncContext } from "../context.ts";
@@ -36,7 +36,7 @@ export class StateMismatchLocator {
         transport.sendToNeighbour(
           peer,
           "bulk",
-          encodeSnapshotRequest({ height, piece: PIECE_INDEX.hashes, above: height }),
+          SYNC_MESSAGES.snapshotRequest.encode({ height, piece: PIECE_INDEX.hashes, above: height }),
         ),
       timeoutMs: STATE_DIFF_TIMEOUT_MS,
       asksAll: true,

@@ -25,7 +25,7 @@ import type { KnownCertificate } from "../../finalityTracker.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import { encodeProofRequest } from "../../messages.ts";
+import { SYNC_MESSAGES } from "../messages.ts";
 import type { BlockAdmission } from "../stream/blockAdmission.ts";
 import type { AncestorLookup } from "./ancestorLookup.ts";
 import { OFFER_WAIT_MS } from "../constants.ts";
@@ -343,7 +343,7 @@ export class SyncTargetSelector {
       if (!hasNextProofPage(neighbour)) neighbour.proof = { height: 0, compared: 0 };
       else if (neighbour.asks > 0) this.#hasNewProof = true;
       neighbour.askAt = now + computeBackoffMs(PROOF_RETRY_MS, PROOF_RETRY_MAX_MS, neighbour.asks++);
-      this.#transport.sendToNeighbour(peer, "bulk", encodeProofRequest(above));
+      this.#transport.sendToNeighbour(peer, "bulk", SYNC_MESSAGES.proofRequest.encode({ above }));
     }
     if (now < this.#linkedAt + CHAIN_PROOF_WAIT_MS) this.#haveAllResponded ||= this.#hasAllResponses(isCompared);
     const isUsedUp = this.#chosen === undefined || this.#chosen.newest.height <= planned;

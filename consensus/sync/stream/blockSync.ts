@@ -11,7 +11,7 @@ import { unreachable } from "../../../base/result.ts";
 import { Throttle } from "../../../base/throttle.ts";
 import { TokenBucket } from "../../../base/tokenBucket.ts";
 import type { Certificate } from "../../certificate.ts";
-import type { Hello, SyncMessage } from "../../messages.ts";
+import type { Hello, SyncMessage } from "../streamMessages.ts";
 import type { BestChain, RawBlock } from "../bestChain.ts";
 import { RequestTable } from "../requestTable.ts";
 import { SyncConnection } from "./syncConnection.ts";

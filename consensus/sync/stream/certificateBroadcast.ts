@@ -7,7 +7,7 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { Throttle } from "../../../base/throttle.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import { encodeCertificatePayload } from "../../messages.ts";
+import { encodeCertificatePayload } from "../messages.ts";
 import type { BlockSync } from "./blockSync.ts";
 import type { SyncContext } from "../context.ts";
 

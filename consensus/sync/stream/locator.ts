@@ -1,5 +1,5 @@
 /** Locators (as in Bitcoin): some blocks of a chain, from which two nodes find their nearest common ancestor. */
-import { LOCATOR_MAX } from "../../messages.ts";
+import { LOCATOR_MAX } from "../streamMessages.ts";
 
 export interface LocatorEntry {
   readonly height: number;

@@ -12,7 +12,7 @@
  */
 import { invariant } from "../../../base/invariant.ts";
 import { type BlockRef, compareViewAndHeight, compareBlockRefs, toBlockRef } from "../../../chain/block/header.ts";
-import type { Hello } from "../../messages.ts";
+import type { Hello } from "../streamMessages.ts";
 import type { BestChain, RawBlock } from "../bestChain.ts";
 import { AnnouncedBlocks } from "./announcedBlocks.ts";
 import {

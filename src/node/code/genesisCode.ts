@@ -12,7 +12,7 @@ import { isMember, makeSingleSet } from "../../../chain/producers/producerSets.t
 import { getSupportedVersions } from "../../../chain/versions.ts";
 import { CodeExchange } from "../../../consensus/gossip/codeExchange.ts";
 import { GOSSIP_TICK_MS } from "../../../consensus/gossip/host.ts";
-import { decodeGossip, findFrameFeature } from "../../../consensus/gossip/messages.ts";
+import { decodeFeatureFrame, findFrameFeature } from "../../../consensus/replica/protocols.ts";
 import { MemberAdmission } from "../../../consensus/membership/memberAdmission.ts";
 import { LinkLayer } from "../../../net/link/linkLayer.ts";
 import type { Init } from "../../../net/link/types.ts";
@@ -90,7 +90,9 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
       onLinkDown: (peer) => exchange.onPeerDown(peer),
       onMessage: (from, lane, frame) => {
         const message =
-          findFrameFeature(lane, frame) === CODE_FETCH_FEATURE ? decodeGossip(CODE_FETCH_FEATURE, frame) : undefined;
+          findFrameFeature(lane, frame) === CODE_FETCH_FEATURE
+            ? decodeFeatureFrame(CODE_FETCH_FEATURE, frame)
+            : undefined;
         if (message?.kind === "codeRequest") exchange.onRequest(from, message);
         else if (message?.kind === "codeResponse") exchange.onResponse(from, message);
       },

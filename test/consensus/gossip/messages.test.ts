@@ -2,7 +2,8 @@ import { describe, expect, test } from "vitest";
 import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { PACKED_CODE_MAX_BYTES } from "../../../chain/constants.ts";
 import { readJson } from "../../../consensus/gossip/jsonShape.ts";
-import { decodeGossip, encodeGossip, findFrameFeature, reportShape } from "../../../consensus/gossip/messages.ts";
+import { encodeGossip, reportShape } from "../../../consensus/gossip/messages.ts";
+import { decodeFeatureFrame, findFrameFeature } from "../../../consensus/replica/protocols.ts";
 import { encodeEnvelopePrefix } from "../../../net/transport/envelope.ts";
 import { signedProposalSchema } from "../../../src/api/proposals.ts";
 import { decoded } from "./delivery.ts";
@@ -56,7 +57,7 @@ test.for([
   ["a frame with neither position nor proposal", "proposals/1", json({})],
   ["a frame with both position and proposal", "proposals/1", json({ position: "", signed: SIGNED })],
 ])("The decoder refuses %s", ([, feature, frame]) => {
-  expect(decodeGossip(feature, frame)).toBeUndefined();
+  expect(decodeFeatureFrame(feature, frame)).toBeUndefined();
 });
 
 describe("JSON in gossip", () => {
@@ -67,7 +68,7 @@ describe("JSON in gossip", () => {
     for (const name of [...Object.keys(SIGNED), "unknown"])
       for (const value of [...values, ...lists, [{ ...SIGNED.approvals[0], unknown: 1 }]]) {
         const signed = JSON.parse(JSON.stringify({ ...SIGNED, [name]: value }));
-        const taken = decodeGossip("proposals/1", json({ signed }))?.signed;
+        const taken = decodeFeatureFrame("proposals/1", json({ signed }))?.signed;
         expect(taken, `${name}: ${JSON.stringify(value)?.slice(0, 40)}`).toEqual(
           signedProposalSchema.safeParse(signed).data,
         );
@@ -89,5 +90,5 @@ test("Texts in a report are measured in code points, as release 0.3.0 measures t
 
 test("A position with padding does not decode, because no budget covers it", () => {
   const padded = concatBytes(Uint8Array.of(0xf0), utf8(`{"position":"${"x".repeat(1_000)}","position":"p"}`));
-  expect(decodeGossip("proposals/1", padded)).toBeUndefined();
+  expect(decodeFeatureFrame("proposals/1", padded)).toBeUndefined();
 });

@@ -7,7 +7,7 @@ import { encodeProducerChange } from "../../../chain/producers/producerChange.ts
 import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { CONSENSUS_DEFAULTS, FORWARD_RETRY_MS, FORWARD_MAX_BYTES } from "../../../consensus/constants.ts";
 import { Mempool, type PoolEntry } from "../../../consensus/mempool/mempool.ts";
-import { decodePayload, type Payload } from "../../../consensus/messages.ts";
+import { decodePayload, type Payload } from "../../../consensus/replica/protocols.ts";
 import { BlockProducer } from "../../../consensus/production/blockProducer.ts";
 import { LINK_WINDOW } from "../../../consensus/peers/linkCapacity.ts";
 import { TransactionIntake } from "../../../consensus/mempool/transactionIntake.ts";

@@ -7,7 +7,7 @@ import {
   SILENT_AFTER_MS,
   SILENCE_CHECK_INTERVAL_MS,
 } from "../../../consensus/peers/producerMonitor.ts";
-import { decodePayload } from "../../../consensus/messages.ts";
+import { decodePayload } from "../../../consensus/replica/protocols.ts";
 import { CHAIN_ID, fakeSignature, KEYS, START_TIME } from "../../fixtures/naiveChain.ts";
 
 const [SELF, A, B, FOLLOWER] = KEYS;

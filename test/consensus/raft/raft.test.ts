@@ -13,7 +13,8 @@ import { STARTUP_TIMEOUT_FACTOR } from "../../../consensus/leading/electionTimer
 import { decodeCertificate } from "../../../consensus/certificate.ts";
 import type { DurableAction } from "../../../consensus/engine.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
-import { type ConsensusMessage, decodePayload, encodeSigned, type SignedContent } from "../../../consensus/messages.ts";
+import { type ConsensusMessage, encodeSigned, type SignedContent } from "../../../consensus/messages/engineMessages.ts";
+import { decodePayload } from "../../../consensus/replica/protocols.ts";
 import { type RaftRecord, raftRecordMessage } from "../../../consensus/raft/raftVoteRecord.ts";
 import { Raft } from "../../../consensus/raft/raft.ts";
 import { concatBytes, equalBytes } from "../../../base/bytes.ts";

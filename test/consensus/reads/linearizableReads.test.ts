@@ -9,7 +9,7 @@ import {
   READS_MAX,
 } from "../../../consensus/reads/linearizableReads.ts";
 import { toHex } from "../../../base/bytes.ts";
-import { decodePayload } from "../../../consensus/messages.ts";
+import { decodePayload } from "../../../consensus/replica/protocols.ts";
 import { CHAIN_ID, fakeSignature, KEYS } from "../../fixtures/naiveChain.ts";
 
 const [SELF, LEADER, NEXT, A, B] = KEYS;

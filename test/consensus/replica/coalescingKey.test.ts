@@ -1,13 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
-import {
-  BLOCK_PREFIX,
-  encodeBlockRequest,
-  encodeCertificatePayload,
-  encodeHello,
-  encodeReadIndex,
-  encodeSigned,
-} from "../../../consensus/messages.ts";
+import { encodeSigned } from "../../../consensus/messages/engineMessages.ts";
+import { READ_MESSAGES } from "../../../consensus/reads/messages.ts";
+import { encodeCertificatePayload } from "../../../consensus/sync/messages.ts";
+import { BLOCK_PREFIX, STREAM_MESSAGES } from "../../../consensus/sync/streamMessages.ts";
 import { encodeEnvelope } from "../../../net/transport/envelope.ts";
 import { getCoalescingKey } from "../../../consensus/replica/coalescingKey.ts";
 import { CHAIN_ID, fakeSignature, KEYS } from "../../fixtures/naiveChain.ts";
@@ -36,16 +32,17 @@ describe("Messages that a newer one replaces in a full lane", () => {
     }
     expect(key(framed(A, B, encodeCertificatePayload(Uint8Array.of(1))))).toBeDefined();
     // Each question needs its own answer.
-    expect(key(framed(A, B, encodeReadIndex(1)))).toBeUndefined();
+    expect(key(framed(A, B, READ_MESSAGES.readIndex.encode({ number: 1 })))).toBeUndefined();
     for (const junk of [EMPTY_BYTES, Uint8Array.of(0), Uint8Array.of(255, 255, 1)]) expect(key(junk)).toBeUndefined();
   });
 
   it("On the chain lane only hellos are replaced", () => {
     const head = { height: 1, view: 1, id: A };
-    const hello = (seq: number): Uint8Array => encodeHello({ seq, echo: 0, head, certified: head, locator: [head] });
+    const hello = (seq: number): Uint8Array =>
+      STREAM_MESSAGES.hello.encode({ seq, echo: 0, head, certified: head, locator: [head] });
     expect(getCoalescingKey("chain", hello(1))).toBe(getCoalescingKey("chain", hello(2)));
     expect(getCoalescingKey("chain", hello(1))).toBeDefined();
-    expect(getCoalescingKey("chain", encodeBlockRequest(A))).toBeUndefined();
+    expect(getCoalescingKey("chain", STREAM_MESSAGES.blockRequest.encode({ id: A }))).toBeUndefined();
     expect(getCoalescingKey("chain", BLOCK_PREFIX)).toBeUndefined();
   });
 

@@ -1,7 +1,8 @@
 /** Check of a range of blocks by hashes. The blocks must be linked, proven by the anchor and requested. */
 import { describe, expect, it } from "vitest";
 import { buildInclusionProof, hashLeaf } from "../../../chain/history/merkle.ts";
-import { decodePayload, encodeRangeResponsePayload } from "../../../consensus/messages.ts";
+import { decodePayload } from "../../../consensus/replica/protocols.ts";
+import { encodeRangeResponsePayload } from "../../../consensus/sync/messages.ts";
 import { type BlockParts, verifyRange, type RangeResponse } from "../../../consensus/sync/blockRange.ts";
 import type { Anchor } from "../../../consensus/certificate.ts";
 import { concatBytes, fromTrustedHex } from "../../../base/bytes.ts";

@@ -20,7 +20,7 @@ import { listCertificateSignatures } from "../../../consensus/certificate.ts";
 import { createEngineAdapter } from "../../../consensus/engines/engineAdapters.ts";
 import { createCertificateDecoder } from "../../../consensus/proofs/certificateDecoder.ts";
 import { ProducerChangeTree } from "../../../consensus/membership/producerChangeTree.ts";
-import { encodeProofResponse } from "../../../consensus/messages.ts";
+import { SYNC_MESSAGES } from "../../../consensus/sync/messages.ts";
 import {
   type StoredProof,
   PROOF_MAX_BYTES,
@@ -248,7 +248,9 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
     expect(steps.length).toBe(16);
     expect(buildCatchUpProof(many[15]!.height, changesOf(...many), newest)[0]).toEqual(stepOf(many[16]!));
     const large = many.map((each) => ({ ...each, certificate: new Uint8Array(100_000) }));
-    const bytes = encodeProofResponse(buildCatchUpProof(0, changesOf(...large), newest)).length;
+    const bytes = SYNC_MESSAGES.proofResponse.encode({
+      steps: buildCatchUpProof(0, changesOf(...large), newest),
+    }).length;
     expect(bytes).toBeLessThanOrEqual(PROOF_MAX_BYTES);
     expect(bytes).toBeGreaterThan(PROOF_MAX_BYTES - 100_100);
   });

@@ -12,8 +12,10 @@ import { encodeProducerChange } from "../../../chain/producers/producerChange.ts
 import { VERSION_MAX } from "../../../chain/versions.ts";
 import { encodeHandoffJustification } from "../../../consensus/bft/certificates.ts";
 import { encodeBlockEvidence } from "../../../consensus/bft/evidence.ts";
-import { BLOCK_PREFIX, encodeEvidencePayload, encodeHello } from "../../../consensus/messages.ts";
-import { encodeGossip, GOSSIP_FEATURES } from "../../../consensus/gossip/messages.ts";
+import { PEER_MESSAGES } from "../../../consensus/peers/messages.ts";
+import { FEATURE_NAMES } from "../../../consensus/replica/protocols.ts";
+import { BLOCK_PREFIX, STREAM_MESSAGES } from "../../../consensus/sync/streamMessages.ts";
+import { encodeGossip } from "../../../consensus/gossip/messages.ts";
 import { createSignedProposal } from "../../../consensus/gossip/signedProposal.ts";
 import { hashFollowerDecision } from "../../../consensus/membership/followerList.ts";
 import { gateFrameMessage } from "../../../consensus/membership/memberAdmission.ts";
@@ -84,7 +86,7 @@ async function dial(onConnection: (link: AdmissionLink) => void): Promise<Record
   const init = initOf({
     versionMajor: PROTOCOL_VERSION.major,
     chainId: genesis.chainId,
-    features: [...toVersionFeatures({ rules: VERSION_MAX, application: VERSION_MAX }), ...GOSSIP_FEATURES],
+    features: [...toVersionFeatures({ rules: VERSION_MAX, application: VERSION_MAX }), ...FEATURE_NAMES],
     name: "",
     firstHeight: MAX,
     irreversibleHeight: MAX,
@@ -109,7 +111,9 @@ async function dial(onConnection: (link: AdmissionLink) => void): Promise<Record
 
 function claimLongestChain(): void {
   const head = { view: MAX, height: MAX, id: FOLLOWER };
-  links?.send(api().status().node.key, "chain", [encodeHello({ seq: 1, echo: 1, head, certified: head, locator: [] })]);
+  links?.send(api().status().node.key, "chain", [
+    STREAM_MESSAGES.hello.encode({ seq: 1, echo: 1, head, certified: head, locator: [] }),
+  ]);
 }
 
 /** Sends a list of followers, a hello, a report, a proposal, an invalid block and evidence. */
@@ -173,7 +177,7 @@ async function sendExtremeData(): Promise<void> {
   links?.send(to, "chain", [concatBytes(BLOCK_PREFIX, ...encodeBlockParts(invalid))]);
 
   const signAt = (time: number): Block => forgeBlock(signer, genesis, { view: VIEW_MAX, height: MAX, time }).block;
-  const evidence = encodeEvidencePayload(encodeBlockEvidence(signAt(0), signAt(MAX)));
+  const evidence = PEER_MESSAGES.evidence.encode(encodeBlockEvidence(signAt(0), signAt(MAX)));
   links?.send(to, "urgent", encodeEnvelope({ source: member, destinations: [to], ttl: 1, broadcast: false }, evidence));
   await vi.waitUntil(
     () =>

@@ -6,7 +6,7 @@ import { concatBytes, fromTrustedHex } from "../../../base/bytes.ts";
 import { Ledger } from "../../../chain/ledger.ts";
 import { Bft } from "../../../consensus/bft/bft.ts";
 import type { Engine } from "../../../consensus/engine.ts";
-import { decodePayload, type Payload } from "../../../consensus/messages.ts";
+import { decodePayload, type Payload } from "../../../consensus/replica/protocols.ts";
 import { Replica } from "../../../consensus/replica/replica.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../net/transport/envelope.ts";

@@ -1,7 +1,7 @@
 /** The transactions with which the fourth producer of `cairn bench faults` floods the others. */
 import { randomBytes } from "node:crypto";
 import { encodeList } from "../../../chain/block/byteList.ts";
-import { encodeTransactionForward } from "../../../consensus/messages.ts";
+import { encodeTransactionForward } from "../../../consensus/mempool/messages.ts";
 import type { PreparedTransaction } from "../../../src/client/index.ts";
 import type { NodeKey } from "../../../src/directory/keys.ts";
 import { signOperations } from "../project.ts";

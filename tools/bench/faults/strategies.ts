@@ -1,6 +1,6 @@
 /** The ways in which a faulty BFT producer of `cairn bench faults` changes its blocks and messages. */
 import type { NextBlock } from "../../../consensus/engine.ts";
-import type { Payload } from "../../../consensus/messages.ts";
+import type { Payload } from "../../../consensus/replica/protocols.ts";
 
 export interface Strategy {
   /**

@@ -1,6 +1,6 @@
 /** Runs an attack program in a loop, and restarts the program whenever the attacker becomes the leader of a view. */
 import { concatBytes } from "../../../base/bytes.ts";
-import { decodeSyncMessage } from "../../../consensus/messages.ts";
+import { decodeSyncMessage } from "../../../consensus/sync/streamMessages.ts";
 import { listProducedBlocks } from "../byzantine/blockBehaviours.ts";
 import { decodeFramePayload } from "../byzantine/messageBehaviours.ts";
 import type { ByzantineBehaviour, ByzantineToolkit } from "../byzantine/toolkit.ts";

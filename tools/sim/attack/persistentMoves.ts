@@ -1,7 +1,8 @@
 /** Attack moves that last until the attack ends. Most drop or delay frames of the attacker's replica. */
 import { concatBytes } from "../../../base/bytes.ts";
 import type { Header } from "../../../chain/block/header.ts";
-import { decodeSyncMessage, type Payload } from "../../../consensus/messages.ts";
+import type { Payload } from "../../../consensus/replica/protocols.ts";
+import { decodeSyncMessage } from "../../../consensus/sync/streamMessages.ts";
 import type { Lane } from "../../../net/types.ts";
 import { advertiseFalseRoutes } from "../byzantine/hostileNodes.ts";
 import { decodeFramePayload } from "../byzantine/messageBehaviours.ts";

@@ -3,7 +3,7 @@ import { toHex, utf8 } from "../../../base/bytes.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
 import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { FORWARD_MAX_BYTES } from "../../../consensus/constants.ts";
-import { encodeTransactionForward } from "../../../consensus/messages.ts";
+import { encodeTransactionForward } from "../../../consensus/mempool/messages.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
 import { makeSizedPayload } from "../workload.ts";
 import type { ExecutionUs } from "../world/application.ts";

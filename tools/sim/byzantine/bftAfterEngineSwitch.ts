@@ -9,7 +9,7 @@ import {
   encodeHandoffJustification,
   type SignerSignature,
 } from "../../../consensus/bft/certificates.ts";
-import { encodeCertificatePayload } from "../../../consensus/messages.ts";
+import { encodeCertificatePayload } from "../../../consensus/sync/messages.ts";
 import { decodeFramePayload } from "./messageBehaviours.ts";
 import type { BehaviourFactory, ByzantineToolkit } from "./toolkit.ts";
 

@@ -19,7 +19,9 @@ import {
 } from "../../../consensus/bft/certificates.ts";
 import { type SignedVote, hashViewChange } from "../../../consensus/messages/bft.ts";
 import { WINDOW_BLOCKS } from "../../../consensus/constants.ts";
-import { decodePayload, decodeSyncMessage, encodeCertificatePayload } from "../../../consensus/messages.ts";
+import { decodePayload } from "../../../consensus/replica/protocols.ts";
+import { encodeCertificatePayload } from "../../../consensus/sync/messages.ts";
+import { decodeSyncMessage } from "../../../consensus/sync/streamMessages.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import { decodeEnvelope } from "../../../net/transport/envelope.ts";
 import { decodeOwnMessage, decodeFramePayload } from "./messageBehaviours.ts";

@@ -9,7 +9,7 @@ import {
   makePageEntry,
   type PageEntry,
 } from "../../../chain/history/historyPage.ts";
-import { encodeHistoryChunk } from "../../../consensus/messages.ts";
+import { SYNC_MESSAGES } from "../../../consensus/sync/messages.ts";
 import type { HistoryPiece } from "../../../consensus/sync/historyMessages.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
 
@@ -57,10 +57,11 @@ export const PAGE_FORGERIES: Readonly<Record<string, Forgery>> = {
 export function forgeHistoryResponse(piece: HistoryPiece, dice: SeededRandom): Uint8Array | undefined {
   const kind = dice.below(10);
   if (kind === 0) return undefined;
-  if (kind === 1) return encodeHistoryChunk({ ...piece, pageBytes: dice.pick([0, 2 ** 28]), content: EMPTY_BYTES });
+  if (kind === 1)
+    return SYNC_MESSAGES.historyPiece.encode({ ...piece, pageBytes: dice.pick([0, 2 ** 28]), content: EMPTY_BYTES });
   const page = historyPageMessage.decode(piece.content);
-  if (kind < 4 || !page.ok || page.value.entries.length === 0) return encodeHistoryChunk(piece);
+  if (kind < 4 || !page.ok || page.value.entries.length === 0) return SYNC_MESSAGES.historyPiece.encode(piece);
   const forge = dice.pick(Object.values(PAGE_FORGERIES));
   const content = historyPageMessage.encode(forge(page.value, dice.below(page.value.entries.length)));
-  return encodeHistoryChunk({ ...piece, pageBytes: content.length, content });
+  return SYNC_MESSAGES.historyPiece.encode({ ...piece, pageBytes: content.length, content });
 }

@@ -9,7 +9,7 @@ import * as merkle from "../../../chain/history/merkle.ts";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { encodeBlockEvidence, encodeViewChangeEvidence, encodeVoteEvidence } from "../../../consensus/bft/evidence.ts";
 import { hashViewChange, hashVote } from "../../../consensus/messages/bft.ts";
-import { encodeEvidencePayload } from "../../../consensus/messages.ts";
+import { PEER_MESSAGES } from "../../../consensus/peers/messages.ts";
 import type { BehaviourFactory, ByzantineToolkit, Signer } from "./toolkit.ts";
 
 /** A block, with the data needed to forge a child of it. */
@@ -108,7 +108,7 @@ function forgeEvidence(chainId: string, signer: Signer, header: Header): Uint8Ar
       ...report,
       signature: signer.sign(hashViewChange(chainId, report)),
     }),
-  ].map(encodeEvidencePayload);
+  ].map(PEER_MESSAGES.evidence.encode);
 }
 
 function signHeader(chainId: string, signer: Signer, header: Header): Pick<Block, "headerBytes" | "signature"> {

@@ -11,13 +11,13 @@ import { getElement } from "../../../chain/block/byteList.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
+import { encodeSigned } from "../../../consensus/messages/engineMessages.ts";
+import { decodePayload, findFrameFeature } from "../../../consensus/replica/protocols.ts";
 import {
-  decodePayload,
   encodeCertificatePayload,
   encodeRangeResponsePayload,
-  encodeSigned,
-  encodeSnapshotResponse,
-} from "../../../consensus/messages.ts";
+  SYNC_MESSAGES,
+} from "../../../consensus/sync/messages.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import type { RangeResponse } from "../../../consensus/sync/blockRange.ts";
 import { PIECE_INDEX, snapshotOfferMessage, type SnapshotPiece } from "../../../consensus/sync/snapshotMessages.ts";
@@ -26,7 +26,6 @@ import { decodeRoutingMessage, encodeRouteUpdates } from "../../../net/transport
 import type { Lane } from "../../../net/types.ts";
 import { forgeHistoryResponse } from "./forgedHistoryPages.ts";
 import type { SeededRandom } from "../world/seededRandom.ts";
-import { findFrameFeature } from "../../../consensus/gossip/messages.ts";
 
 type FrameParts = readonly Uint8Array[];
 
@@ -143,10 +142,10 @@ export function forgeSnapshotPartResponse(piece: SnapshotPiece, dice: SeededRand
   const kind = piece.content.length === 0 ? 0 : dice.below(5);
   if (kind === 1) return undefined;
   if (kind === 4 && piece.piece === PIECE_INDEX.offer)
-    return encodeSnapshotResponse({ ...piece, content: forgeSnapshotOffer(piece.content, dice) });
+    return SYNC_MESSAGES.snapshotPiece.encode({ ...piece, content: forgeSnapshotOffer(piece.content, dice) });
   const content = kind === 2 ? new Uint8Array(0) : Uint8Array.from(piece.content);
   if (kind === 3) content[dice.below(content.length)]! ^= 1;
-  return encodeSnapshotResponse({ ...piece, content });
+  return SYNC_MESSAGES.snapshotPiece.encode({ ...piece, content });
 }
 
 /** Returns the snapshot offer with a random `firstHeight`, a field that no signature covers. */

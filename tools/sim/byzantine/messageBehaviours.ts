@@ -8,17 +8,10 @@ import { getElement } from "../../../chain/block/byteList.ts";
 import { type BlockRef, headerMessage } from "../../../chain/block/header.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
-import {
-  type ConsensusMessage,
-  decodePayload,
-  decodeSyncMessage,
-  encodeBlockRequest,
-  encodeHello,
-  encodeReadIndexReply,
-  type Hello,
-  type Payload,
-  QUORUM_READ_ID_BASE,
-} from "../../../consensus/messages.ts";
+import type { ConsensusMessage } from "../../../consensus/messages/engineMessages.ts";
+import { encodeReadIndexReply, QUORUM_READ_ID_BASE } from "../../../consensus/reads/messages.ts";
+import { decodePayload, type Payload } from "../../../consensus/replica/protocols.ts";
+import { decodeSyncMessage, type Hello, STREAM_MESSAGES } from "../../../consensus/sync/streamMessages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../net/transport/envelope.ts";
 import { decodeRoutingMessage, encodeRouteUpdates, isRoutingMessage } from "../../../net/transport/routeMessages.ts";
 import type { Lane } from "../../../net/types.ts";
@@ -39,7 +32,7 @@ export const sendForgedHellos: BehaviourFactory = ({ dice }) => ({
   rewriteFrame(lane, parts) {
     const decoded = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
     if (decoded?.ok !== true || decoded.value.kind !== "hello" || !dice.chance(0.7)) return [parts];
-    return [[encodeHello(forgeHello(decoded.value.hello, dice))]];
+    return [[STREAM_MESSAGES.hello.encode(forgeHello(decoded.value.hello, dice))]];
   },
 });
 
@@ -197,7 +190,7 @@ export const floodProducers: BehaviourFactory = (toolkit) => ({
             break;
           }
           case 3:
-            node.sendFrame(to, "chain", [encodeBlockRequest(drawId(dice))]);
+            node.sendFrame(to, "chain", [STREAM_MESSAGES.blockRequest.encode({ id: drawId(dice) })]);
             break;
           default: {
             const hello = {
@@ -207,7 +200,7 @@ export const floodProducers: BehaviourFactory = (toolkit) => ({
               certified: toolkit.genesis,
               locator: [toolkit.genesis],
             };
-            node.sendFrame(to, "chain", [encodeHello(hello)]);
+            node.sendFrame(to, "chain", [STREAM_MESSAGES.hello.encode(hello)]);
           }
         }
       }

@@ -12,9 +12,9 @@ import {
   type DocumentMessage,
   type DocumentQuery,
   hashDocumentRequest,
+  encodeDocumentMessage,
 } from "../../../consensus/documents/messages.ts";
 import { findExpiredUploads } from "../../../consensus/documents/uploadRetention.ts";
-import { encodeGossip } from "../../../consensus/gossip/messages.ts";
 import type { Coroutine, Simulation } from "../simulation.ts";
 import { SeededRandom } from "../world/seededRandom.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
@@ -260,6 +260,5 @@ export class DocumentWorkload {
 }
 
 function send(node: SimulatedNode, to: number, message: DocumentMessage): void {
-  const { lane, frame } = encodeGossip(message);
-  node.sendFrame(to, lane, [frame]);
+  node.sendFrame(to, "bulk", [encodeDocumentMessage(message)]);
 }

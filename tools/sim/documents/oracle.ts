@@ -2,12 +2,12 @@
 import { equalBytes, toHex } from "../../../base/bytes.ts";
 import type { DocumentState } from "../../../chain/documents/records.ts";
 import {
-  decodeDocumentMessage,
   type DocumentMessage,
   type DocumentQuery,
   hashDocumentRequest,
   PROBE_MARKS,
 } from "../../../consensus/documents/messages.ts";
+import { findFrameFeature, decodeFeatureFrame } from "../../../consensus/replica/protocols.ts";
 import {
   type DocumentTask,
   FILE_OVERHEAD_BYTES,
@@ -15,7 +15,6 @@ import {
   type StoredFile,
 } from "../../../consensus/documents/types.ts";
 import type { UploadedFile } from "../../../consensus/documents/uploadRetention.ts";
-import { findFrameFeature } from "../../../consensus/gossip/messages.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import type { Lane } from "../../../net/types.ts";
 import type { Listener } from "../oracles/oracles.ts";
@@ -38,7 +37,7 @@ interface NodeSession {
 
 export function readDocumentFrame(lane: Lane, frame: Uint8Array | undefined): DocumentMessage | undefined {
   return frame && findFrameFeature(lane, frame) === "documents/1"
-    ? decodeDocumentMessage(frame.subarray(1))
+    ? (decodeFeatureFrame("documents/1", frame) as DocumentMessage | undefined)
     : undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Generates well-formed, correctly signed messages with extreme values. EXTREME_MESSAGES needs an entry for every
- * message kind, so a new kind does not compile without one.
+ * Generates well-formed, correctly signed messages with extreme values. A kind that this file does not name is
+ * drawn from its declaration.
  */
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import type { Message } from "../../../base/codec.ts";
@@ -8,25 +8,19 @@ import { encodeList } from "../../../chain/block/byteList.ts";
 import { computeSigningDigest } from "../../../chain/block/signing.ts";
 import { producerChangeMessage } from "../../../chain/producers/producerChange.ts";
 import { evidenceMessage } from "../../../consensus/bft/evidence.ts";
-import { votesMessage } from "../../../consensus/messages/bft.ts";
-import * as wire from "../../../consensus/messages.ts";
-import { type NoticeKind, NOTICES } from "../../../consensus/peers/messages.ts";
+import { type MessageKind, MESSAGES } from "../../../consensus/replica/protocols.ts";
+import { type NoticeKind, NOTICES, PEER_MESSAGES, encodeLivenessNotice } from "../../../consensus/peers/messages.ts";
 import { encodeGossip, type GossipMessage, reportShape } from "../../../consensus/gossip/messages.ts";
 import * as proposals from "../../../consensus/gossip/signedProposal.ts";
-import type { MessageKind } from "../../../consensus/replica/inbox/access.ts";
-import { signedRootMessage } from "../../../consensus/snapshotProof.ts";
-import { historyPieceMessage, historyRequestMessage } from "../../../consensus/sync/historyMessages.ts";
-import { rangeProofMessage, rangeRequestMessage } from "../../../consensus/sync/blockRange.ts";
-import { snapshotPieceMessage, snapshotRequestMessage } from "../../../consensus/sync/snapshotMessages.ts";
-import { proofRequestMessage, proofResponseMessage } from "../../../consensus/sync/catchUpProof.ts";
+import { rangeProofMessage } from "../../../consensus/sync/blockRange.ts";
 import { KIND as ADDRESSES_KIND, addressRecordsMessage } from "../../../net/transport/addressMessages.ts";
 import { encodeEnvelope, envelopeMessage } from "../../../net/transport/envelope.ts";
 import * as routes from "../../../net/transport/routeMessages.ts";
 import {
   DOCUMENT_HOPS_MAX,
-  documentAnswerMessage,
   documentQueryMessage,
   hashDocumentRequest,
+  encodeDocumentMessage,
 } from "../../../consensus/documents/messages.ts";
 import * as tree from "../../../net/transport/plumtreeMessages.ts";
 import { FRAME_BYTES, type Lane } from "../../../net/types.ts";
@@ -37,6 +31,16 @@ import { drawExtremeMessage, drawBoundaryInteger, drawJsonForShape } from "./fie
 import { drawCertificate, type MemberSource } from "./chainFieldSource.ts";
 import { drawExtremeBytes, drawExtremeText } from "./payloads.ts";
 import { drawTransaction } from "./transactions.ts";
+import { encodeTransactionForward } from "../../../consensus/mempool/messages.ts";
+import type { MessageDeclaration } from "../../../consensus/messages/declaration.ts";
+import {
+  SIGNED_CONTENT_KINDS,
+  type SignedContent,
+  type SignedContentKind,
+} from "../../../consensus/messages/engineMessages.ts";
+import { encodeReadIndexReply, readIndexReplyMessage } from "../../../consensus/reads/messages.ts";
+import { encodeCertificatePayload, encodeRangeResponsePayload } from "../../../consensus/sync/messages.ts";
+import { helloMessage, isHello } from "../../../consensus/sync/streamMessages.ts";
 
 export type ExtremeKind = MessageKind | routes.RoutingMessage["kind"] | tree.TreeMessage["kind"];
 
@@ -59,10 +63,6 @@ function makePrefixedBytesGenerator<T>(firstByte: number, codec: Message<T>): Dr
   return makeBytesGenerator(codec, (value) => codec.encodeAs(firstByte, value));
 }
 
-function makeChainFrameGenerator(draw: DrawBytes): DrawFrame {
-  return (source, _, content) => ({ lane: "chain", parts: [draw(source, content)] });
-}
-
 /**
  * Wraps generated payloads in a routing envelope. Some envelopes have boundary values, address a third node, or use a
  * random channel.
@@ -76,6 +76,16 @@ function makeEnvelopeFrameGenerator(lane: Lane, draw: DrawBytes, broadcast = fal
     const parts = encodeEnvelope(envelope, draw(source, content));
     return { lane: dice.chance(0.1) ? dice.pick(["urgent", "bulk"]) : lane, parts };
   };
+}
+
+/** Draws a message from its declared codec. A message without one needs a generator of its own. */
+function makeDeclaredFrameGenerator(declared: MessageDeclaration, lane: Lane = "urgent"): DrawFrame {
+  const { codec, feature } = declared;
+  if (codec === undefined || declared.encode === undefined) throw new Error("a message needs a codec or a generator");
+  const draw = makeBytesGenerator(codec, declared.encode.bind(declared));
+  if (feature === undefined && lane !== "chain")
+    return makeEnvelopeFrameGenerator(lane, draw, declared.by === "broadcast");
+  return (source, _, content) => ({ lane: feature?.lane ?? lane, parts: [draw(source, content)] });
 }
 
 function makeGossipFrameGenerator(draw: (source: MemberSource) => GossipMessage): DrawFrame {
@@ -95,19 +105,17 @@ function makeBlockFrameGenerator(isRequested: boolean): DrawFrame {
   };
 }
 
-function makeSignedFrameGenerator(kind: wire.SignedContentKind): DrawFrame {
+function makeSignedFrameGenerator(kind: SignedContentKind): DrawFrame {
   const sign = (content: unknown, source: MemberSource): Uint8Array => {
     const attachment = kind === "viewChange" || source.dice.chance(0.2) ? drawCertificate(source) : undefined;
-    return source.toolkit.signMessage({ kind, content } as wire.SignedContent, attachment);
+    return source.toolkit.signMessage({ kind, content } as SignedContent, attachment);
   };
-  return makeEnvelopeFrameGenerator("urgent", makeBytesGenerator<unknown>(wire.SIGNED_CONTENT_KINDS[kind].codec, sign));
+  return makeEnvelopeFrameGenerator("urgent", makeBytesGenerator<unknown>(SIGNED_CONTENT_KINDS[kind].codec, sign));
 }
 
 function makeNoticeFrameGenerator(kind: NoticeKind): DrawFrame {
   const draw = makeBytesGenerator(NOTICES[kind].codec, (content, { toolkit }) =>
-    wire.encodeLivenessNotice(toolkit.chainId, { ...content, kind, signer: toolkit.key }, (digest) =>
-      toolkit.sign(digest),
-    ),
+    encodeLivenessNotice(toolkit.chainId, { ...content, kind, signer: toolkit.key }, (digest) => toolkit.sign(digest)),
   );
   return makeEnvelopeFrameGenerator("urgent", draw, true);
 }
@@ -140,65 +148,42 @@ function drawProposal(source: MemberSource): GossipMessage {
 }
 
 const drawEvidence = makeBytesGenerator(evidenceMessage, (value) =>
-  wire.encodeEvidencePayload(evidenceMessage.encode(value)),
+  PEER_MESSAGES.evidence.encode(evidenceMessage.encode(value)),
 );
-const drawReadIndex = makeBytesGenerator(wire.readIndexMessage, ({ number }) => wire.encodeReadIndex(number));
-const drawReadIndexReply = makeBytesGenerator(wire.readIndexReplyMessage, (answer, { toolkit }) =>
-  wire.encodeReadIndexReply(toolkit.chainId, toolkit.key, answer, (digest) => toolkit.sign(digest)),
+const drawReadIndexReply = makeBytesGenerator(readIndexReplyMessage, (answer, { toolkit }) =>
+  encodeReadIndexReply(toolkit.chainId, toolkit.key, answer, (digest) => toolkit.sign(digest)),
 );
-const drawProofRequest = makeBytesGenerator(proofRequestMessage, ({ above }) => wire.encodeProofRequest(above));
-const drawProofResponse = makeBytesGenerator(proofResponseMessage, ({ steps }) => wire.encodeProofResponse(steps));
 const drawRange = makeBytesGenerator(rangeProofMessage, (proof, source) =>
-  wire.encodeRangeResponsePayload(drawExtremeBranch(source, source.toolkit.ledger.committed), proof),
+  encodeRangeResponsePayload(drawExtremeBranch(source, source.toolkit.ledger.committed), proof),
 );
 const drawTransactionForward: DrawBytes = (source) =>
-  wire.encodeTransactionForward(
-    encodeList(Array.from({ length: source.dice.below(4) }, () => drawTransaction(source))),
-  );
+  encodeTransactionForward(encodeList(Array.from({ length: source.dice.below(4) }, () => drawTransaction(source))));
 
-export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
-  ...makeGeneratorsByKind(wire.SIGNED_CONTENT_KINDS, makeSignedFrameGenerator),
+/** The order of these kinds is part of what a seed draws. */
+const GENERATORS: Partial<Record<ExtremeKind, DrawFrame>> = {
+  ...makeGeneratorsByKind(SIGNED_CONTENT_KINDS, makeSignedFrameGenerator),
   ...makeGeneratorsByKind(NOTICES, makeNoticeFrameGenerator),
-  hello: makeChainFrameGenerator(makeBytesGenerator(wire.helloMessage, wire.encodeHello)),
+  hello: makeDeclaredFrameGenerator(MESSAGES.hello, "chain"),
   block: makeBlockFrameGenerator(false),
   blockResponse: makeBlockFrameGenerator(true),
-  blockRequest: makeChainFrameGenerator(
-    makeBytesGenerator(wire.blockRequestMessage, ({ id }) => wire.encodeBlockRequest(id)),
-  ),
-  blockAnnouncement: makeChainFrameGenerator(
-    makeBytesGenerator(wire.blockAnnouncementMessage, ({ block }) => wire.encodeBlockAnnouncement(block)),
-  ),
-  votes: makeEnvelopeFrameGenerator("urgent", makeBytesGenerator(votesMessage, wire.encodeVotes)),
-  certificate: makeEnvelopeFrameGenerator("urgent", (source) => wire.encodeCertificatePayload(drawCertificate(source))),
+  blockRequest: makeDeclaredFrameGenerator(MESSAGES.blockRequest, "chain"),
+  blockAnnouncement: makeDeclaredFrameGenerator(MESSAGES.blockAnnouncement, "chain"),
+  votes: makeDeclaredFrameGenerator(MESSAGES.votes),
+  certificate: makeEnvelopeFrameGenerator("urgent", (source) => encodeCertificatePayload(drawCertificate(source))),
   evidence: makeEnvelopeFrameGenerator("urgent", drawEvidence),
   transactionForward: makeEnvelopeFrameGenerator("bulk", drawTransactionForward),
-  transactionIds: makeEnvelopeFrameGenerator(
-    "urgent",
-    makeBytesGenerator(wire.transactionIdsMessage, wire.encodeTransactionIds),
-  ),
-  readIndex: makeEnvelopeFrameGenerator("urgent", drawReadIndex),
+  transactionIds: makeDeclaredFrameGenerator(MESSAGES.transactionIds),
+  readIndex: makeDeclaredFrameGenerator(MESSAGES.readIndex),
   readIndexReply: makeEnvelopeFrameGenerator("urgent", drawReadIndexReply),
-  rangeRequest: makeEnvelopeFrameGenerator(
-    "urgent",
-    makeBytesGenerator(rangeRequestMessage, wire.encodeRangeRequestPayload),
-  ),
+  rangeRequest: makeDeclaredFrameGenerator(MESSAGES.rangeRequest),
   rangeResponse: makeEnvelopeFrameGenerator("bulk", drawRange),
-  proofRequest: makeEnvelopeFrameGenerator("urgent", drawProofRequest),
-  proofResponse: makeEnvelopeFrameGenerator("bulk", drawProofResponse),
-  snapshotRoot: makeEnvelopeFrameGenerator("urgent", makeBytesGenerator(signedRootMessage, wire.encodeSnapshotRoot)),
-  snapshotRequest: makeEnvelopeFrameGenerator(
-    "urgent",
-    makeBytesGenerator(snapshotRequestMessage, wire.encodeSnapshotRequest),
-  ),
-  snapshotPiece: makeEnvelopeFrameGenerator(
-    "bulk",
-    makeBytesGenerator(snapshotPieceMessage, wire.encodeSnapshotResponse),
-  ),
-  historyRequest: makeEnvelopeFrameGenerator(
-    "bulk",
-    makeBytesGenerator(historyRequestMessage, wire.encodeHistoryRequest),
-  ),
-  historyPiece: makeEnvelopeFrameGenerator("bulk", makeBytesGenerator(historyPieceMessage, wire.encodeHistoryChunk)),
+  proofRequest: makeDeclaredFrameGenerator(MESSAGES.proofRequest),
+  proofResponse: makeDeclaredFrameGenerator(MESSAGES.proofResponse, "bulk"),
+  snapshotRoot: makeDeclaredFrameGenerator(MESSAGES.snapshotRoot),
+  snapshotRequest: makeDeclaredFrameGenerator(MESSAGES.snapshotRequest),
+  snapshotPiece: makeDeclaredFrameGenerator(MESSAGES.snapshotPiece, "bulk"),
+  historyRequest: makeDeclaredFrameGenerator(MESSAGES.historyRequest, "bulk"),
+  historyPiece: makeDeclaredFrameGenerator(MESSAGES.historyPiece, "bulk"),
   addresses: makeEnvelopeFrameGenerator("urgent", makePrefixedBytesGenerator(ADDRESSES_KIND, addressRecordsMessage)),
   updates: makeEnvelopeFrameGenerator(
     "urgent",
@@ -222,24 +207,27 @@ export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
   proposal: makeGossipFrameGenerator(drawProposal),
   position: makeGossipFrameGenerator(({ dice }) => ({ kind: "position", position: drawExtremeText(dice, 100) })),
   codeRequest: makeGossipFrameGenerator(({ dice, hashes }) => ({ kind: "codeRequest", code: dice.pick(hashes) })),
-  documentRequest: makeGossipFrameGenerator((source) => {
+  documentRequest: (source) => {
     const { toolkit, dice } = source;
     const holder = toolkit.getNodeKey(dice.pick(toolkit.others));
     const drawn = { ...drawExtremeMessage(source, documentQueryMessage, undefined), asker: toolkit.key };
     const query = dice.chance(0.2) ? drawn : { ...drawn, holder, time: Math.floor(toolkit.node.timeMs) };
     const signature = toolkit.sign(hashDocumentRequest(toolkit.chainId, query));
-    return { kind: "documentRequest", query, signature, ttl: dice.integer(0, DOCUMENT_HOPS_MAX) };
-  }),
-  documentAnswer: makeGossipFrameGenerator((source) => ({
-    kind: "documentAnswer",
-    ...drawExtremeMessage(source, documentAnswerMessage, undefined),
-  })),
+    const ttl = dice.integer(0, DOCUMENT_HOPS_MAX);
+    return { lane: "bulk", parts: [encodeDocumentMessage({ kind: "documentRequest", query, signature, ttl })] };
+  },
+  documentAnswer: makeDeclaredFrameGenerator(MESSAGES.documentAnswer),
   codeResponse: makeGossipFrameGenerator(({ dice, hashes, maxBytes }) => ({
     kind: "codeResponse",
     code: dice.pick(hashes),
     file: drawExtremeBytes(dice, maxBytes),
   })),
 };
+
+export const EXTREME_MESSAGES = {
+  ...GENERATORS,
+  ...makeGeneratorsByKind(MESSAGES, (kind) => GENERATORS[kind] ?? makeDeclaredFrameGenerator(MESSAGES[kind])),
+} as Readonly<Record<ExtremeKind, DrawFrame>>;
 
 /** Generates a boundary-value message, and sends it unless it exceeds the frame size limit of its channel (lane). */
 export function sendExtremeMessage(source: MemberSource, kind: ExtremeKind, to: number, content?: unknown): void {
@@ -257,8 +245,7 @@ export function decodeResponseAsTemplate(
   { lane, parts }: Frame,
 ): { readonly kind: ExtremeKind; readonly content: unknown } | undefined {
   if (lane === "chain") {
-    const isHello = wire.isHello(parts[0] as Uint8Array);
-    const hello = isHello ? wire.helloMessage.decode(concatBytes(...parts).subarray(1)) : undefined;
+    const hello = isHello(parts[0] as Uint8Array) ? helloMessage.decode(concatBytes(...parts).subarray(1)) : undefined;
     return hello?.ok === true ? { kind: "hello", content: hello.value } : undefined;
   }
   const payload = decodeFramePayload(toolkit, parts);

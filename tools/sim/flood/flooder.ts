@@ -5,7 +5,7 @@ import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { PRODUCERS_MAX } from "../../../chain/constants.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import { computeApprovalDigest, encodeProducerChange } from "../../../chain/producers/producerChange.ts";
-import { encodeTransactionForward } from "../../../consensus/messages.ts";
+import { encodeTransactionForward } from "../../../consensus/mempool/messages.ts";
 import { encodeEnvelope } from "../../../net/transport/envelope.ts";
 import { Attacker } from "../attack/attacker.ts";
 import { PERSISTENT_MOVES } from "../attack/persistentMoves.ts";

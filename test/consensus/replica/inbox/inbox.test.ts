@@ -8,23 +8,20 @@ import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { ENGINE_RULES, RULES_VERSION } from "../../../../chain/versions.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
 import { createEngineAdapter } from "../../../../consensus/engines/engineAdapters.ts";
+import { encodeTransactionForward } from "../../../../consensus/mempool/messages.ts";
+import { encodeSigned, encodeVotes } from "../../../../consensus/messages/engineMessages.ts";
+import { encodeReadIndexReply, READ_MESSAGES } from "../../../../consensus/reads/messages.ts";
+import {
+  encodeCertificatePayload,
+  encodeRangeResponsePayload,
+  SYNC_MESSAGES,
+} from "../../../../consensus/sync/messages.ts";
 import {
   BLOCK_PREFIX,
   BLOCK_RESPONSE_PREFIX,
-  encodeBlockRequest,
-  encodeCertificatePayload,
-  encodeHello,
-  encodeProofRequest,
-  encodeProofResponse,
-  encodeRangeResponsePayload,
-  encodeReadIndex,
-  encodeReadIndexReply,
-  encodeSigned,
-  encodeSnapshotResponse,
-  encodeTransactionForward,
-  encodeVotes,
   type Hello,
-} from "../../../../consensus/messages.ts";
+  STREAM_MESSAGES,
+} from "../../../../consensus/sync/streamMessages.ts";
 import { PROOF_STEPS_MAX } from "../../../../consensus/sync/catchUpProof.ts";
 import { PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import type { Lane, PeerKey } from "../../../../net/types.ts";
@@ -50,6 +47,8 @@ import {
   START_TIME,
   testGenesis,
 } from "../../../fixtures/naiveChain.ts";
+import { VerifiedTransactions } from "../../../../consensus/mempool/verifiedTransactions.ts";
+import { StreamValidator } from "../../../../consensus/sync/streamValidator.ts";
 
 const genesis = testGenesis();
 const root = naiveGenesis(genesis);
@@ -148,7 +147,11 @@ class Node {
     },
     () => false,
   );
-  readonly inbox = new Inbox({
+  readonly #parts = {
+    gossip: {},
+    verifiedTransactions: new VerifiedTransactions(),
+    getEngine: () => this.engine,
+    isInboxIdle: () => this.inbox.waiting === 0,
     accounts: this.accounts,
     verified: new VerifiedSignatures(),
     start: { self: SELF, genesis },
@@ -216,7 +219,9 @@ class Node {
     certificates: { sendToPeers: (_, from) => this.#got(from, "certificate", { certificate: this.#adopted }) },
     submissions: { onForwardedTransactions: (from, transactions) => this.#got(from, "transactions", { transactions }) },
     reads: { onReadIndexReply: (from) => this.#got(from, "readIndexReply") },
-  });
+  };
+  readonly streamValidator = new StreamValidator(this.#parts);
+  readonly inbox = new Inbox({ ...this.#parts, streamValidator: this.streamValidator });
   #adopted: unknown;
 
   constructor() {
@@ -312,7 +317,7 @@ function helloOf({ view, height, id }: NaiveBlock, certificate?: Uint8Array): Ui
     ...(certificate && { certificate }),
     locator: [{ height, id }],
   };
-  return encodeHello(hello);
+  return STREAM_MESSAGES.hello.encode(hello);
 }
 
 function signedBy(signer: string): Uint8Array {
@@ -452,7 +457,7 @@ describe("Messages that need no check because their content is known", () => {
     node.known.add(first.id);
     node.sync(A, blockFrame(second.block));
     node.sync(A, blockFrame(first.block));
-    node.sync(A, encodeBlockRequest(third.id));
+    node.sync(A, STREAM_MESSAGES.blockRequest.encode({ id: third.id }));
     node.sync(B, blockFrame(first.block));
     expect(node.delivered.map(({ from }) => from)).toEqual([B]);
     node.check();
@@ -597,7 +602,7 @@ describe("Certificates in the inbox", () => {
     for (const block of [first, second]) send(A, block);
     send(B, first);
     node.inbox.onProducersChanged();
-    expect(node.inbox.earlyCertificates).toBe(2);
+    expect(node.streamValidator.earlyCertificates).toBe(2);
     node.expectNothing();
     node.inbox.onPeerDown(B);
     node.kit.decodeCertificate = decodeCertificate;
@@ -606,7 +611,7 @@ describe("Certificates in the inbox", () => {
     expect(node.delivered).toMatchObject([
       { from: A, content: { kind: "certificate", certificate: { id: second.id } } },
     ]);
-    expect(node.inbox.earlyCertificates).toBe(0);
+    expect(node.streamValidator.earlyCertificates).toBe(0);
   });
 
   it("A certificate that proves nothing new is dropped without a check", () => {
@@ -661,7 +666,7 @@ describe("Ranges of blocks in the inbox", () => {
 });
 
 describe("Pieces of snapshots in the inbox", () => {
-  const piece = encodeSnapshotResponse({ height: 0, piece: PIECE_INDEX.offer, content: new Uint8Array(0) });
+  const piece = SYNC_MESSAGES.snapshotPiece.encode({ height: 0, piece: PIECE_INDEX.offer, content: new Uint8Array(0) });
 
   it("A requested piece of a snapshot passes before the hello of its sender was read", () => {
     const node = new Node();
@@ -680,13 +685,15 @@ describe("Pieces of snapshots in the inbox", () => {
 describe("Proofs of chains in the inbox", () => {
   it("A request for a proof counts as many requests as a proof has certificates at most", () => {
     const node = new Node();
-    node.unicast(STRANGER, encodeProofRequest(7));
+    node.unicast(STRANGER, SYNC_MESSAGES.proofRequest.encode({ above: 7 }));
     expect(node.delivered).toMatchObject([{ from: STRANGER, content: { kind: "proofRequest", above: 7 } }]);
     expect(node.accounts.usage[0].ms).toBeCloseTo((PROOF_STEPS_MAX * WORK_FEES.request) / STEPS_PER_MS, 1);
   });
 
   const proof = (...certificates: Uint8Array[]): Uint8Array =>
-    encodeProofResponse(certificates.map((certificate) => ({ certificate, producers: undefined })));
+    SYNC_MESSAGES.proofResponse.encode({
+      steps: certificates.map((certificate) => ({ certificate, producers: undefined })),
+    });
 
   it("A proof with valid signatures passes as the chain that it shows", () => {
     const node = new Node();
@@ -791,7 +798,7 @@ describe("Messages for other nodes", () => {
   it.each([
     ["A forwarded transaction", forwardOf(makeTransaction("put k v", 1)), STRANGER, []],
     ["A forwarded transaction with a signature", forwardOf(signedTransaction(1, STRANGER)), STRANGER, [STRANGER]],
-    ["A read index request", encodeReadIndex(3), STRANGER, []],
+    ["A read index request", READ_MESSAGES.readIndex.encode({ number: 3 }), STRANGER, []],
     ["A read index reply", readIndexReplyOf(A, B), A, [A]],
     ["A consensus message", signedBy(A), A, [A]],
   ])("%s is relayed by a node that does not lead, after its signatures were checked", (_, payload, source, signers) => {

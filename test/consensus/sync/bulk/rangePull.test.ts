@@ -4,7 +4,8 @@
  */
 import { describe, expect, it } from "vitest";
 import { buildInclusionProof, hashLeaf } from "../../../../chain/history/merkle.ts";
-import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
+import { encodeRangeResponsePayload } from "../../../../consensus/sync/messages.ts";
 import {
   ANCHOR_TIMEOUT_MS,
   UNAVAILABLE_BACKOFF_MS,

@@ -5,7 +5,7 @@ import { hasMajority, makeJointSets, makeSingleSet } from "../../../../chain/pro
 import { concatBytes, fromTrustedHex } from "../../../../base/bytes.ts";
 import { PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import { computeSnapshotRoot } from "../../../../chain/snapshot.ts";
-import { decodePayload } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
 import {
   SnapshotRootSignatures,
   ROOT_CHECK_INTERVAL_MS,

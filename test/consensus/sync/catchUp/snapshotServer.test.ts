@@ -5,7 +5,7 @@ import { ATTACHMENTS_MAX_BYTES } from "../../../../chain/constants.ts";
 import { EMPTY_PRUNED_SUMMARY } from "../../../../chain/history/historyTree.ts";
 import { encodeProducerSets, makeSingleSet } from "../../../../chain/producers/producerSets.ts";
 import { hashSnapshotPart, encodeSnapshotParts, computeSnapshotRoot } from "../../../../chain/snapshot.ts";
-import { decodePayload } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
 import { signedRootMessage } from "../../../../consensus/snapshotProof.ts";
 import { OFFER_STEPS_MAX, PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import { SnapshotServer } from "../../../../consensus/sync/catchUp/snapshotServer.ts";

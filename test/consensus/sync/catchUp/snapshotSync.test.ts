@@ -1,7 +1,8 @@
 /** A node that joins gives up nothing that it may have promised, and depends on no single neighbour. */
 import { expect, it } from "vitest";
 import { hashSnapshotPart, computeSnapshotRoot } from "../../../../chain/snapshot.ts";
-import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
+import { encodeRangeResponsePayload } from "../../../../consensus/sync/messages.ts";
 import {
   ANCHOR_TIMEOUT_MS,
   BLOCKS_UNAVAILABLE_MS,

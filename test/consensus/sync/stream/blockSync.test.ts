@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from "vitest";
-import type { Hello, SyncMessage } from "../../../../consensus/messages.ts";
+import type { Hello, SyncMessage } from "../../../../consensus/sync/streamMessages.ts";
 import { BestChain, type BlockLog, type RawBlock } from "../../../../consensus/sync/bestChain.ts";
 import {
   ANNOUNCED_BLOCKS_MAX,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Hello } from "../../../../consensus/messages.ts";
+import type { Hello } from "../../../../consensus/sync/streamMessages.ts";
 import { HELLO_INTERVAL_MS, HELLO_BURST } from "../../../../consensus/sync/constants.ts";
 import { HelloRateLimit } from "../../../../consensus/sync/stream/blockSync.ts";
 

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { LOCATOR_MAX } from "../../../../consensus/messages.ts";
+import { LOCATOR_MAX } from "../../../../consensus/sync/streamMessages.ts";
 import {
   type Interval,
   isAncestorPinpointed,

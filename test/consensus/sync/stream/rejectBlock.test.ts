@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type Block, encodeBlockParts } from "../../../../chain/block/block.ts";
-import { BLOCK_PREFIX } from "../../../../consensus/messages.ts";
+import { BLOCK_PREFIX } from "../../../../consensus/sync/streamMessages.ts";
 import { raftRecordMessage } from "../../../../consensus/raft/raftVoteRecord.ts";
 import { concatBytes } from "../../../../base/bytes.ts";
 import type { Replica } from "../../../../consensus/replica/replica.ts";

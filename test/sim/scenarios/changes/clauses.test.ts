@@ -5,7 +5,7 @@ import { encodeList } from "../../../../chain/block/byteList.ts";
 import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
-import { encodeTransactionForward } from "../../../../consensus/messages.ts";
+import { encodeTransactionForward } from "../../../../consensus/mempool/messages.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { makeSizedPayload } from "../../../../tools/sim/workload.ts";

@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes, utf8 } from "../../../../base/bytes.ts";
 import type { EngineName } from "../../../../chain/producers/engineName.ts";
-import { decodeSyncMessage, encodeHello } from "../../../../consensus/messages.ts";
+import { decodeSyncMessage, STREAM_MESSAGES } from "../../../../consensus/sync/streamMessages.ts";
 import type { Lane } from "../../../../net/types.ts";
 import { createKvApplication } from "../../../../src/kv/kv.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
@@ -42,7 +42,7 @@ function withoutCertificate(parts: readonly Uint8Array[]): readonly Uint8Array[]
   const decoded = decodeSyncMessage(concatBytes(...parts));
   if (!decoded.ok || decoded.value.kind !== "hello") throw new Error("no hello");
   const { certificate: _, ...hello } = decoded.value.hello;
-  return [encodeHello(hello)];
+  return [STREAM_MESSAGES.hello.encode(hello)];
 }
 
 /** Checks that nodes follow the chain to its end and that the producer votes: the others are too few without it. */

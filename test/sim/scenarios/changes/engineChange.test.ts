@@ -6,7 +6,7 @@ import type { BlockNode } from "../../../../chain/forkDatabase.ts";
 import { headerMessage } from "../../../../chain/block/header.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { hashVote } from "../../../../consensus/messages/bft.ts";
-import { encodeHello } from "../../../../consensus/messages.ts";
+import { STREAM_MESSAGES } from "../../../../consensus/sync/streamMessages.ts";
 import { Cluster, startByzantineBehaviour } from "../../../../tools/sim/scenarios/cluster.ts";
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 
@@ -173,7 +173,7 @@ it("A node takes no block that another one has only prepared under BFT for an ir
     certificate,
     locator: [{ height: 1, id: header.parent }],
   };
-  late.sendFrame(0, "chain", encodeHello(hello));
+  late.sendFrame(0, "chain", STREAM_MESSAGES.hello.encode(hello));
   cluster.advance(100);
   expect(late.closed).toEqual([]);
 });

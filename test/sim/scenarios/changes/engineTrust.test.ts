@@ -7,7 +7,8 @@ import type { Block } from "../../../../chain/block/block.ts";
 import type { EngineName } from "../../../../chain/producers/engineName.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
 import { toAckContent } from "../../../../consensus/leading/ackTable.ts";
-import { hashSignedContent, encodeCertificatePayload } from "../../../../consensus/messages.ts";
+import { hashSignedContent } from "../../../../consensus/messages/engineMessages.ts";
+import { encodeCertificatePayload } from "../../../../consensus/sync/messages.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 

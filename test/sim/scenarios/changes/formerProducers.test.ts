@@ -12,13 +12,10 @@ import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { encodeQuorumCertificate, encodeTimeoutJustification } from "../../../../consensus/bft/certificates.ts";
 import { hashViewChange } from "../../../../consensus/messages/bft.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
-import {
-  decodePayload,
-  encodeCertificatePayload,
-  encodeReadIndexReply,
-  encodeSnapshotRoot,
-  type SignedContent,
-} from "../../../../consensus/messages.ts";
+import type { SignedContent } from "../../../../consensus/messages/engineMessages.ts";
+import { encodeReadIndexReply } from "../../../../consensus/reads/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
+import { encodeCertificatePayload, SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import { SnapshotServer } from "../../../../consensus/sync/catchUp/snapshotServer.ts";
 import { hashSnapshotRoot, signedRootMessage } from "../../../../consensus/snapshotProof.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
@@ -177,7 +174,11 @@ describe("former producers under BFT", () => {
     for (const to of HONEST) {
       byzantine.connect(to);
       byzantine.answerVoteRecoveryRequest(to);
-      byzantine.unicast(to, "urgent", encodeSnapshotRoot({ root, signatures: [{ signer: byzantine.key, signature }] }));
+      byzantine.unicast(
+        to,
+        "urgent",
+        SYNC_MESSAGES.snapshotRoot.encode({ root, signatures: [{ signer: byzantine.key, signature }] }),
+      );
     }
     cluster.advance(60_000);
     for (const index of HONEST) expect(cluster.status(index).halted).toBeUndefined();

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../../chain/producers/producerChange.ts";
-import { decodeSyncMessage, encodeHello } from "../../../../consensus/messages.ts";
+import { decodeSyncMessage, STREAM_MESSAGES } from "../../../../consensus/sync/streamMessages.ts";
 import type { Lane } from "../../../../net/types.ts";
 import type { FrameParts } from "../../../../tools/sim/byzantine/toolkit.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -76,7 +76,7 @@ it("A BFT producer that claims a better chain keeps no node from being synced, a
     const message = decodeSyncMessage(concatBytes(...parts));
     if (!message.ok || message.value.kind !== "hello") return [];
     const head = { view: 1_000, height: 100, id: "a".repeat(64) };
-    return [[encodeHello({ ...message.value.hello, head, locator: [] })]];
+    return [[STREAM_MESSAGES.hello.encode({ ...message.value.hello, head, locator: [] })]];
   };
   byzantine.hostile = { index: byzantine.index, garbles: true, rewriteFrame: instead, onHeal: () => undefined };
   cluster.advance(15_000);

@@ -4,7 +4,8 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/genesis.ts";
-import { decodePayload, encodeProofResponse, type Payload } from "../../../../consensus/messages.ts";
+import { decodePayload, type Payload } from "../../../../consensus/replica/protocols.ts";
+import { SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/sync/catchUp/syncTarget.ts";
 import { SYNC_LIMITS } from "../../../../consensus/sync/constants.ts";
 import type { ProofStep } from "../../../../consensus/sync/catchUpProof.ts";
@@ -261,7 +262,7 @@ function withByzantine(
       cluster.simulation.oracles.markFaulty(cluster.node(index).key);
       const steps = changed(payload.steps);
       const { envelope } = decodeEnvelope(concatBytes(...parts))!;
-      return steps === undefined ? [] : [encodeEnvelope(envelope, encodeProofResponse(steps))];
+      return steps === undefined ? [] : [encodeEnvelope(envelope, SYNC_MESSAGES.proofResponse.encode({ steps }))];
     });
   }
 }

@@ -5,7 +5,9 @@ import type { Block } from "../../../../chain/block/block.ts";
 import { createStaticProducerLookup } from "../../../../chain/producers/producerSets.ts";
 import { decodeQuorumCertificate, encodeHandoffJustification } from "../../../../consensus/bft/certificates.ts";
 import { CONSENSUS_DEFAULTS, EARLY_VOTE_TTL_MS } from "../../../../consensus/constants.ts";
-import { decodePayload, decodeSyncMessage, encodeBlockRequest, encodeVotes } from "../../../../consensus/messages.ts";
+import { encodeVotes } from "../../../../consensus/messages/engineMessages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
+import { decodeSyncMessage, STREAM_MESSAGES } from "../../../../consensus/sync/streamMessages.ts";
 import type { Effect } from "../../../../consensus/replica/types.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { assertCommitConflictDetected } from "../../../../tools/sim/oracles/convergence.ts";
@@ -647,7 +649,7 @@ describe("a peer that lacks a block", () => {
     const { id, height } = cluster.head(voter);
     expect(height).toBe(cluster.height(voter) + 1);
     scripted.heard.length = 0;
-    scripted.sendFrame(voter, "chain", encodeBlockRequest(id));
+    scripted.sendFrame(voter, "chain", STREAM_MESSAGES.blockRequest.encode({ id }));
     cluster.advance(100);
     const kinds = scripted.heard.map(({ lane, frame }) =>
       lane === "urgent" ? frame[2 + 256 * (frame[0] as number) + (frame[1] as number)] : 0,

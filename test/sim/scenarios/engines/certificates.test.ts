@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { encodeBlockParts } from "../../../../chain/block/block.ts";
-import { decodeSyncMessage } from "../../../../consensus/messages.ts";
+import { decodeSyncMessage } from "../../../../consensus/sync/streamMessages.ts";
 import { SeededRandom } from "../../../../tools/sim/world/seededRandom.ts";
 import { withInvalidSignature, BadSignatureProducer } from "../../../../tools/sim/byzantine/hostileNodes.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";

@@ -7,7 +7,7 @@ import { utf8 } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
 import { encodeVoteEvidence } from "../../../../consensus/bft/evidence.ts";
 import { type SignedVote, hashVote } from "../../../../consensus/messages/bft.ts";
-import { encodeEvidencePayload } from "../../../../consensus/messages.ts";
+import { PEER_MESSAGES } from "../../../../consensus/peers/messages.ts";
 import { EXCESS_DUPLICATES_MAX } from "../../../../consensus/peers/peerScore.ts";
 import { FAULT_WEIGHTS, SCORE_DISCONNECT } from "../../../../consensus/protocol/faults.ts";
 import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -49,7 +49,7 @@ function piece(cluster: Cluster, first = "a", second = "b"): Uint8Array {
 }
 
 function tell(teller: ScriptedPeer, evidence: Uint8Array): boolean {
-  return teller.unicast(0, "urgent", encodeEvidencePayload(evidence));
+  return teller.unicast(0, "urgent", PEER_MESSAGES.evidence.encode(evidence));
 }
 
 const namedAt = (cluster: Cluster, index: number): string[] =>

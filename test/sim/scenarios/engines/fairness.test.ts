@@ -12,11 +12,9 @@ import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
 import { hashVote } from "../../../../consensus/messages/bft.ts";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
-import {
-  decodeSyncMessage,
-  encodeCertificatePayload,
-  encodeTransactionForward,
-} from "../../../../consensus/messages.ts";
+import { encodeTransactionForward } from "../../../../consensus/mempool/messages.ts";
+import { encodeCertificatePayload } from "../../../../consensus/sync/messages.ts";
+import { decodeSyncMessage } from "../../../../consensus/sync/streamMessages.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostileNodes.ts";
 import type { BehaviourName } from "../../../../tools/sim/byzantine/producer.ts";

@@ -6,7 +6,7 @@
 import { expect, it } from "vitest";
 import { encodeHandoffJustification } from "../../../../consensus/bft/certificates.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
-import { decodePayload } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { type Cluster, createByzantineToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";

@@ -1,7 +1,8 @@
 /** Linearizable reads under BFT [B10] (docs/design/protocol.md, section 7). The oracle checks that no read misses a block. */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
-import { decodePayload, encodeReadIndexReply } from "../../../../consensus/messages.ts";
+import { encodeReadIndexReply } from "../../../../consensus/reads/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
 import { READ_TIMEOUT_MS } from "../../../../consensus/reads/linearizableReads.ts";
 import { QUORUM_READ_INTERVAL_MS } from "../../../../consensus/reads/quorumReads.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";

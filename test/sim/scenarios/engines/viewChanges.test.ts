@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { toBlockRef } from "../../../../chain/block/header.ts";
 import { getPrimary } from "../../../../consensus/leading/headerRules.ts";
-import { encodeSigned } from "../../../../consensus/messages.ts";
+import { encodeSigned } from "../../../../consensus/messages/engineMessages.ts";
 import { Incarnations } from "../../../../consensus/vsr/incarnations.ts";
 import { vsrRecordMessage } from "../../../../consensus/vsr/vsrVoteRecord.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { VIEW_REQUEST_ID } from "../../../../consensus/bft/viewSkipRequests.ts";
-import { decodePayload } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 

@@ -8,7 +8,8 @@ import { computeFee } from "../../../../chain/execution/cost.ts";
 import { getUsageCaps } from "../../../../chain/producers/usageCaps.ts";
 import { encodeBlockEvidence } from "../../../../consensus/bft/evidence.ts";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
-import { encodeEvidencePayload, encodeTransactionForward } from "../../../../consensus/messages.ts";
+import { encodeTransactionForward } from "../../../../consensus/mempool/messages.ts";
+import { PEER_MESSAGES } from "../../../../consensus/peers/messages.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -253,7 +254,7 @@ it.each([
   const ids = [toHex(computeTransactionId(bytes))];
   const voucher = { signer: toolkit.key, ids, signature: toolkit.sign(hashPayerVoucher(toolkit.chainId, ids)) };
   peer.unicast(honest[0], "bulk", encodeTransactionForward(encodeList([bytes]), [voucher]));
-  tell(encodeEvidencePayload(encodeBlockEvidence(one, other)));
+  tell(PEER_MESSAGES.evidence.encode(encodeBlockEvidence(one, other)));
   expect([replica.mempool.count > 0, replica.sizes.evidence > 0]).toEqual([isKept, isKept]);
   show(one);
   expect(replica.ledger.get(one.id)).toBeUndefined();

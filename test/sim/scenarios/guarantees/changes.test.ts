@@ -9,7 +9,7 @@ import { type Configuration, encodeConfiguration } from "../../../../chain/produ
 import { makeJointSets } from "../../../../chain/producers/producerSets.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
-import { encodeProofResponse } from "../../../../consensus/messages.ts";
+import { SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import { forgeBlock } from "../../../../tools/sim/byzantine/forgery.ts";
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
@@ -71,7 +71,7 @@ it.each([
   });
   const { heard } = followers[0] as ScriptedPeer;
   heard.length = 0;
-  const proof = encodeProofResponse(steps);
+  const proof = SYNC_MESSAGES.proofResponse.encode({ steps });
   for (const after of shownTo) for (let i = 0; i < 20; i++) peer.unicast((byzantine + after) % 4, "bulk", proof);
   cluster.advance(10);
   // Each of the two certificates is passed on once at most.

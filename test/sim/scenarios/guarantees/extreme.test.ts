@@ -2,9 +2,8 @@
 import { expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { bytes, message, repeated, text, uint } from "../../../../base/codec.ts";
-import { decodeSyncMessage } from "../../../../consensus/messages.ts";
-import { decodeGossip, findFrameFeature } from "../../../../consensus/gossip/messages.ts";
-import { MESSAGE_KINDS } from "../../../../consensus/replica/inbox/access.ts";
+import { decodeFeatureFrame, findFrameFeature, MESSAGES } from "../../../../consensus/replica/protocols.ts";
+import { decodeSyncMessage } from "../../../../consensus/sync/streamMessages.ts";
 import { decodeFramePayload } from "../../../../tools/sim/byzantine/messageBehaviours.ts";
 import { drawExtremeMessage } from "../../../../tools/sim/extreme/fields.ts";
 import { makeChainFieldSource } from "../../../../tools/sim/extreme/chainFieldSource.ts";
@@ -30,13 +29,13 @@ it("Extreme messages of each kind decode as that kind, and their signatures hold
     const frame = concatBytes(...parts);
     if (lane === "chain") return decodeSyncMessage(frame).value?.kind;
     const feature = findFrameFeature(lane, frame);
-    if (feature !== undefined) return decodeGossip(feature, frame)?.kind;
+    if (feature !== undefined) return decodeFeatureFrame(feature, frame)?.kind;
     const payload = decodeFramePayload(toolkit, parts);
     if (payload?.claim !== undefined && !cluster.simulation.keys.verify(payload.claim)) return undefined;
     return (payload?.message ?? payload?.notice ?? payload)?.kind;
   };
   // Addresses are no message of consensus, and a view beyond its bound does not decode.
-  for (const kind of MESSAGE_KINDS.filter((each) => each !== "addresses"))
+  for (const kind of Object.keys(MESSAGES).filter((each) => each !== "addresses"))
     expect(
       Array.from({ length: 30 }, () => drawKind(kind)).filter((each) => each === kind).length,
       kind,

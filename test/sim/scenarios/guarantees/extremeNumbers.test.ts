@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { VIEW_MAX } from "../../../../chain/constants.ts";
 import { computeCounterCeiling } from "../../../../consensus/constants.ts";
-import { SIGNED_CONTENT_KINDS } from "../../../../consensus/messages.ts";
+import { SIGNED_CONTENT_KINDS } from "../../../../consensus/messages/engineMessages.ts";
 import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/sync/catchUp/syncTarget.ts";
 import { INCARNATIONS_MAX } from "../../../../consensus/messages/vsr.ts";
 import { decodeFramePayload } from "../../../../tools/sim/byzantine/messageBehaviours.ts";

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
-import { encodeProofResponse } from "../../../../consensus/messages.ts";
+import { SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { advertiseFalseRoutes } from "../../../../tools/sim/byzantine/hostileNodes.ts";
 import { createByzantineToolkit, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -75,7 +75,7 @@ describe("Byzantine followers", () => {
       });
       cluster.commit(0);
       const certificate = cluster.node(0).replica.newestCertificate?.bytes as Uint8Array;
-      peers[0]?.unicast(victim, "bulk", encodeProofResponse([{ certificate }]));
+      peers[0]?.unicast(victim, "bulk", SYNC_MESSAGES.proofResponse.encode({ steps: [{ certificate }] }));
       cluster.advance(5);
       expect(cluster.node(victim).replica.shownChain?.newest.height).toBe(cluster.height(victim) + 1);
       const late = held;

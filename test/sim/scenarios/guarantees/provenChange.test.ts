@@ -4,13 +4,8 @@
  */
 import { expect, it } from "vitest";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
-import {
-  decodePayload,
-  encodeProofRequest,
-  encodeProofResponse,
-  encodeRangeRequestPayload,
-  encodeRangeResponsePayload,
-} from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
+import { encodeRangeResponsePayload, SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import type { RangeRequest } from "../../../../consensus/sync/blockRange.ts";
 import { RANGE_TIMEOUT_MS } from "../../../../consensus/sync/constants.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
@@ -51,7 +46,7 @@ function changeUnseen(): { cluster: Cluster; peers: ScriptedPeer[]; proof: Uint8
   cluster.growChain(0, 4);
   cluster.propose(0, [1, 2, 3, 0]);
   cluster.awaitProducerChangeDone([1, 2, 3, 0], 1_000, [VICTIM]);
-  const proof = askProducer(cluster, peers[0] as ScriptedPeer, encodeProofRequest(0));
+  const proof = askProducer(cluster, peers[0] as ScriptedPeer, SYNC_MESSAGES.proofRequest.encode({ above: 0 }));
   const deliver = (): void => {
     const late = held ?? [];
     held = undefined;
@@ -85,7 +80,7 @@ const ANSWERS: Record<string, (cluster: Cluster, peer: ScriptedPeer, request: Ra
     peer.unicast(
       VICTIM,
       "bulk",
-      askProducer(cluster, peer, encodeRangeRequestPayload({ ...request, to: request.from })),
+      askProducer(cluster, peer, SYNC_MESSAGES.rangeRequest.encode({ ...request, to: request.from })),
     ),
 };
 
@@ -130,7 +125,7 @@ it("A follower that has not stored a change takes one answer to its request for 
   const certificate = cluster.node(0).replica.newestCertificate?.bytes as Uint8Array;
   const checksOfAnswer = (): number => {
     prover.readAndResetCost();
-    prover.unicast(VICTIM, "bulk", encodeProofResponse([{ certificate }]));
+    prover.unicast(VICTIM, "bulk", SYNC_MESSAGES.proofResponse.encode({ steps: [{ certificate }] }));
     cluster.advance(STEP_MS);
     return prover.readAndResetCost().signatureChecks;
   };

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/bftVoteRecord.ts";
-import { decodePayload } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { openBftCluster, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";

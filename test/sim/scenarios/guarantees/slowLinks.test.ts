@@ -1,7 +1,7 @@
 /** Under BFT, a burst takes what the links carry, and no more. */
 import { expect, it } from "vitest";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
-import { encodeTransactionIds } from "../../../../consensus/messages.ts";
+import { MEMPOOL_MESSAGES } from "../../../../consensus/mempool/messages.ts";
 import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { createDeclaredCostApplication, encodeCostPayload } from "../../../../tools/sim/flood/application.ts";
 import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -54,7 +54,11 @@ it("Ids without their transactions cause neither a block nor a view change", () 
   const peer = cluster.replaceWithScriptedPeer(4);
   for (const to of cluster.listOtherNodes(4)) {
     peer.connect(to);
-    peer.unicast(to, "urgent", encodeTransactionIds({ waiting: ["a".repeat(64)], missing: ["b".repeat(64)] }));
+    peer.unicast(
+      to,
+      "urgent",
+      MEMPOOL_MESSAGES.transactionIds.encode({ waiting: ["a".repeat(64)], missing: ["b".repeat(64)] }),
+    );
   }
   cluster.advance(4_000);
   expect([viewChanges(), cluster.height(0)]).toEqual([0, height]);

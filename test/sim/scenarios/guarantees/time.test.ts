@@ -4,7 +4,7 @@ import { toHex } from "../../../../base/bytes.ts";
 import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { computeApprovalDigest, encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
 import { BLOCK_TIME_SKEW_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
-import { encodeSigned } from "../../../../consensus/messages.ts";
+import { encodeSigned } from "../../../../consensus/messages/engineMessages.ts";
 import { Attacker } from "../../../../tools/sim/attack/attacker.ts";
 import { runAttackProgram } from "../../../../tools/sim/attack/interpreter.ts";
 import { parseProgramText } from "../../../../tools/sim/attack/attackProgram.ts";

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { NODES_MAX, PART_BYTES } from "../../../../chain/documents/records.ts";
 import { OPEN_REQUEST_LIMITS } from "../../../../consensus/documents/exchange.ts";
 import { FILE_OVERHEAD_BYTES } from "../../../../consensus/documents/types.ts";
-import { encodeGossip } from "../../../../consensus/gossip/messages.ts";
+import { encodeDocumentMessage } from "../../../../consensus/documents/messages.ts";
 import { readDocumentFrame } from "../../../../tools/sim/documents/oracle.ts";
 import { DocumentWorkload } from "../../../../tools/sim/documents/documentWorkload.ts";
 import { DocumentEdit } from "../../../../tools/sim/documents/state.ts";
@@ -75,7 +75,7 @@ function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined)
 function tamper(cluster: Cluster, index: number, change): void {
   cluster.interceptFrames(index, (lane, parts) => {
     const message = readDocumentFrame(lane, parts[0]);
-    return message === undefined ? [parts] : change(message).map((each) => [encodeGossip(each).frame]);
+    return message === undefined ? [parts] : change(message).map((each) => [encodeDocumentMessage(each)]);
   });
 }
 
@@ -250,7 +250,7 @@ test("A piece that arrives after the erasure is not stored", () => {
   cluster.runUntil("both files are on their way", () => delayed.length === 2, 3_000);
   commit((edit) => edit.erase(id));
   cluster.advance(1_000);
-  for (const answer of delayed) cluster.node(0).sendFrame(1, "bulk", [encodeGossip(answer).frame]);
+  for (const answer of delayed) cluster.node(0).sendFrame(1, "bulk", [encodeDocumentMessage(answer)]);
   settle();
   expect(listHolders(id)).toEqual([]);
 });
@@ -432,7 +432,7 @@ test("A document passes a relay that holds back each piece almost until the time
     const { queue } = cluster.simulation;
     tamper(cluster, relay, (sent) => {
       if (!(sent.data?.length > 0)) return [sent];
-      queue.schedule(queue.now + 9e6, () => cluster.node(relay).sendFrame(2, "bulk", [encodeGossip(sent).frame]));
+      queue.schedule(queue.now + 9e6, () => cluster.node(relay).sendFrame(2, "bulk", [encodeDocumentMessage(sent)]));
       return [];
     });
     const ids = Array.from({ length: 10 }, () => attach(["east"]));
@@ -457,7 +457,7 @@ test("A document crosses a relay although each piece takes longer than the first
   const { cluster, attach, listStates } = open({ wired: linking("01 12 13") });
   const { queue } = cluster.simulation;
   tamper(cluster, 0, (sent) => {
-    queue.schedule(queue.now + 12e6, () => cluster.node(0).sendFrame(1, "bulk", [encodeGossip(sent).frame]));
+    queue.schedule(queue.now + 12e6, () => cluster.node(0).sendFrame(1, "bulk", [encodeDocumentMessage(sent)]));
     return [];
   });
   const id = attach(["east"], LARGE);

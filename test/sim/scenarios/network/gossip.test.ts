@@ -2,7 +2,8 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
-import { encodeGossip, findFrameFeature } from "../../../../consensus/gossip/messages.ts";
+import { encodeGossip } from "../../../../consensus/gossip/messages.ts";
+import { findFrameFeature } from "../../../../consensus/replica/protocols.ts";
 import { ProposalWorkload } from "../../../../tools/sim/proposalWorkload.ts";
 import { runSimulation } from "../../../../tools/sim/run.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";

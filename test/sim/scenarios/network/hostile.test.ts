@@ -11,13 +11,10 @@ import { BLOCK_MAX_BYTES } from "../../../../chain/block/block.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { EARLY_VOTE_TTL_MS } from "../../../../consensus/constants.ts";
-import {
-  encodeBlockRequest,
-  encodeCertificatePayload,
-  encodeHello,
-  encodeSigned,
-  encodeTransactionForward,
-} from "../../../../consensus/messages.ts";
+import { encodeTransactionForward } from "../../../../consensus/mempool/messages.ts";
+import { encodeSigned } from "../../../../consensus/messages/engineMessages.ts";
+import { encodeCertificatePayload } from "../../../../consensus/sync/messages.ts";
+import { STREAM_MESSAGES } from "../../../../consensus/sync/streamMessages.ts";
 import { SEND_BUDGET_BYTES } from "../../../../consensus/sync/constants.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { LANES } from "../../../../net/types.ts";
@@ -63,10 +60,11 @@ describe("a peer that reads slowly", () => {
     attacker.sendFrame(
       victim,
       "chain",
-      encodeHello({ seq: 1, echo: 1, head: genesis, certified: genesis, locator: [genesis] }),
+      STREAM_MESSAGES.hello.encode({ seq: 1, echo: 1, head: genesis, certified: genesis, locator: [genesis] }),
     );
     const head = cluster.head(victim).id;
-    for (let i = 0; i < 100; i++) attacker.sendFrame(victim, "chain", encodeBlockRequest(head));
+    for (let i = 0; i < 100; i++)
+      attacker.sendFrame(victim, "chain", STREAM_MESSAGES.blockRequest.encode({ id: head }));
     cluster.commit(victim, 8);
     cluster.advance(5_000);
     const { bytesOut } = attacker.readAndResetCost();
@@ -126,7 +124,7 @@ describe("floods", () => {
       attacker.sendFrame(
         victim,
         "chain",
-        encodeHello({ seq, echo: 0, head: genesis, certified: genesis, locator: [] }),
+        STREAM_MESSAGES.hello.encode({ seq, echo: 0, head: genesis, certified: genesis, locator: [] }),
       );
       if (seq % 10 === 0) cluster.advance(1);
     }
@@ -178,7 +176,7 @@ describe("invalid frames", () => {
     const frames = [
       [
         "chain",
-        encodeHello({
+        STREAM_MESSAGES.hello.encode({
           seq: 1,
           echo: 1,
           head: genesis,
@@ -187,7 +185,7 @@ describe("invalid frames", () => {
         }),
       ],
       ["chain", encodeBlockFrame(cluster.simulation.oracles.getBlock(id))],
-      ["chain", encodeBlockRequest(id)],
+      ["chain", STREAM_MESSAGES.blockRequest.encode({ id })],
       [
         "bulk",
         envelope(attacker, victim, cluster, encodeTransactionForward(encodeList([junkTransaction(cluster, 1)]))),

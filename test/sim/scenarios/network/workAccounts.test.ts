@@ -4,13 +4,11 @@ import { concatBytes, utf8 } from "../../../../base/bytes.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import { prepareForSigning } from "../../../../chain/block/transaction.ts";
 import { NONCE_BYTES } from "../../../../chain/constants.ts";
-import {
-  encodeBlockRequest,
-  encodeProofRequest,
-  encodeReadIndexReply,
-  encodeSigned,
-  encodeTransactionForward,
-} from "../../../../consensus/messages.ts";
+import { encodeTransactionForward } from "../../../../consensus/mempool/messages.ts";
+import { encodeSigned } from "../../../../consensus/messages/engineMessages.ts";
+import { encodeReadIndexReply } from "../../../../consensus/reads/messages.ts";
+import { SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
+import { STREAM_MESSAGES } from "../../../../consensus/sync/streamMessages.ts";
 import { HOPS_MAX } from "../../../../net/transport/constants.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
@@ -111,7 +109,7 @@ describe("A flood", () => {
     cluster.commit(0);
     peer.connect(0);
     const countAnswers = (): number => peer.heard.filter(({ lane }) => lane === "bulk").length;
-    for (let i = 0; i < 200; i++) peer.unicast(0, "bulk", encodeProofRequest(0));
+    for (let i = 0; i < 200; i++) peer.unicast(0, "bulk", SYNC_MESSAGES.proofRequest.encode({ above: 0 }));
     expect([countAnswers() < 150, seen.paused, seen.resumed.size]).toEqual([true, new Set([1]), 0]);
     cluster.advance(3_000);
     expect([countAnswers(), seen.resumed]).toEqual([200, new Set([1])]);
@@ -124,7 +122,8 @@ describe("A flood", () => {
     workload.submit(cluster.node(0), [workload.makeSizedTransaction(cluster.node(0), 60_000)]);
     cluster.advance(100);
     peer.connect(0);
-    for (let i = 0; i < 100; i++) peer.sendFrame(0, "chain", encodeBlockRequest(cluster.head(0).id));
+    for (let i = 0; i < 100; i++)
+      peer.sendFrame(0, "chain", STREAM_MESSAGES.blockRequest.encode({ id: cluster.head(0).id }));
     expect(cluster.status(0).peerWork[0]?.ms).toBeGreaterThan(25);
   });
 

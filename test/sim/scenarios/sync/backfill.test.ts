@@ -2,7 +2,8 @@
 import { expect, test } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { historyPageMessage } from "../../../../chain/history/historyPage.ts";
-import { decodePayload, encodeHistoryChunk } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
+import { SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { PAGE_FORGERIES } from "../../../../tools/sim/byzantine/forgedHistoryPages.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -27,7 +28,7 @@ function join(producers: number, answer?, options = {}) {
     if (piece?.pageBytes === undefined) return [parts];
     asked.push(piece);
     const said = answer === undefined ? piece : answer(piece, asked.length);
-    return said === undefined ? [] : [encodeEnvelope(opened.envelope, encodeHistoryChunk(said))];
+    return said === undefined ? [] : [encodeEnvelope(opened.envelope, SYNC_MESSAGES.historyPiece.encode(said))];
   });
   cluster.start(producers);
   cluster.runUntil("it has joined", () => oracles.snapshots.joined === 1, 30_000);

@@ -2,7 +2,8 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { encodeConfiguration } from "../../../../chain/producers/configuration.ts";
-import { decodePayload, encodeProofResponse, encodeSnapshotResponse } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
+import { SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import { PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import { PIECE_LOST_MS } from "../../../../consensus/sync/constants.ts";
 import { buildCatchUpProof } from "../../../../consensus/sync/catchUpProof.ts";
@@ -62,7 +63,7 @@ describe("a chain whose producers change from A to B, back to A, and to C", () =
     const certificate = new Uint8Array(certificates.findLast((bytes) => bytes.includes(jointHeader)));
     const shows = (index, shown) => {
       cluster.simulation.oracles.markFaulty(cluster.node(index).key);
-      replace(cluster, index, "proofResponse", () => [encodeProofResponse(shown)]);
+      replace(cluster, index, "proofResponse", () => [SYNC_MESSAGES.proofResponse.encode({ steps: shown })]);
     };
     return { cluster, steps, joint: { certificate, producers: encodeConfiguration(first.producers) }, shows };
   }
@@ -83,7 +84,7 @@ describe("a chain whose producers change from A to B, back to A, and to C", () =
   });
 });
 
-const deleted = (piece) => [encodeSnapshotResponse({ ...piece, content: new Uint8Array() })];
+const deleted = (piece) => [SYNC_MESSAGES.snapshotPiece.encode({ ...piece, content: new Uint8Array() })];
 
 it.each([
   ["sends nothing of it", PIECE_INDEX.hashes, () => [], 30_000],

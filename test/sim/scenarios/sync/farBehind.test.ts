@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { FORWARD_RETRY_MS } from "../../../../consensus/constants.ts";
-import { decodePayload } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { GAP_MIN_BLOCKS } from "../../../../consensus/sync/catchUp/catchUp.ts";
 import { CHAIN_PROOF_WAIT_MS } from "../../../../consensus/sync/catchUp/syncTarget.ts";

@@ -4,7 +4,8 @@
  */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { decodePayload, encodeSnapshotResponse } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
+import { SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import { PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
@@ -208,7 +209,9 @@ describe("a node that is far behind", () => {
     const dice = new SeededRandom(1);
     const isOffer = ({ piece, content }) => piece === PIECE_INDEX.offer && content.length > 0;
     misbehave(cluster, (piece) =>
-      encodeSnapshotResponse(isOffer(piece) ? { ...piece, content: forgeSnapshotOffer(piece.content, dice) } : piece),
+      SYNC_MESSAGES.snapshotPiece.encode(
+        isOffer(piece) ? { ...piece, content: forgeSnapshotOffer(piece.content, dice) } : piece,
+      ),
     );
     cluster.part([NEWCOMER], [0, 1, 2]);
     cluster.start(NEWCOMER);

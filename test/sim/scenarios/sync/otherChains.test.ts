@@ -4,7 +4,8 @@
  */
 import { describe, expect, it } from "vitest";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
-import { decodePayload, encodeCertificatePayload, encodeProofResponse } from "../../../../consensus/messages.ts";
+import { decodePayload } from "../../../../consensus/replica/protocols.ts";
+import { encodeCertificatePayload, SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import type { TrustedRef } from "../../../../consensus/sync/context.ts";
 import type { Input } from "../../../../consensus/replica/types.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
@@ -164,7 +165,11 @@ it.each(["raft", "bft"])(
     const toolkit = createByzantineToolkit(cluster, omitting);
     cluster.interceptFrames(omitting, (lane, parts) => {
       const payload = lane === "bulk" ? decodeFramePayload(toolkit, parts) : undefined;
-      return [payload?.kind === "proofResponse" ? [parts[0], encodeProofResponse(payload.steps.slice(-2))] : parts];
+      return [
+        payload?.kind === "proofResponse"
+          ? [parts[0], SYNC_MESSAGES.proofResponse.encode({ steps: payload.steps.slice(-2) })]
+          : parts,
+      ];
     });
     cluster.part([lagging], [0, 1, omitting]);
     cluster.part([NEWCOMER], [0, 1]);

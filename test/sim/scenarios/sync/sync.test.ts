@@ -5,7 +5,7 @@ import type { Block } from "../../../../chain/block/block.ts";
 import { encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
 import { encodeTransaction, computeTransactionId } from "../../../../chain/block/transaction.ts";
 import { RULES_VERSION, ENGINE_RULES } from "../../../../chain/versions.ts";
-import { encodeHello } from "../../../../consensus/messages.ts";
+import { STREAM_MESSAGES } from "../../../../consensus/sync/streamMessages.ts";
 import { encodeProposalPayload } from "../../../../tools/sim/world/application.ts";
 import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/faultProfiles.ts";
 import { encodeBlockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
@@ -190,7 +190,7 @@ describe("streams of blocks", () => {
     garbler.sendFrame(
       3,
       "chain",
-      encodeHello({ seq: 1, echo: 0, head: genesis, certified: genesis, locator: [genesis] }),
+      STREAM_MESSAGES.hello.encode({ seq: 1, echo: 0, head: genesis, certified: genesis, locator: [genesis] }),
     );
     for (let height = 1; height < 20; height++) garbler.sendFrame(3, "chain", encodeBlockFrame(blockAt(height)));
     cluster.advance(50);
@@ -211,7 +211,7 @@ describe("streams of blocks", () => {
     const claimed = { view: 90, height: 5_000, id: "ab".repeat(32) };
     const genesis = { height: 0, id: cluster.blockMaker.genesis.id };
     const hello = (seq: number, echo: number): Uint8Array =>
-      encodeHello({
+      STREAM_MESSAGES.hello.encode({
         seq,
         echo,
         head: claimed,
