@@ -107,7 +107,7 @@ export class NetworkRingView {
   }
 
   #createNodeElements({ index, name }: NodeView): NodeElements {
-    const stones = createSvgElement("g");
+    const stones = createSvgElement("g", { "aria-hidden": "true" });
     const mark: NodeElements = {
       root: createSvgElement("g", {
         class: "node",
@@ -162,7 +162,7 @@ export class NetworkRingView {
     const role = (usual === "producer" && faults.length > 0 ? faults : [usual, ...faults]).join(", ");
     setText(mark.role, role);
     setText(mark.view, `view ${node.view}`);
-    setAttribute(mark.root, "aria-label", `${node.name} ${role}, view ${node.view}, block ${node.head.height}`);
+    setAttribute(mark.root, "aria-description", `block ${node.head.height}`);
 
     const bottom = Math.max(0, network.top - this.#stones);
     const blocks = network.listAncestry(node.head.id).filter(({ height }) => height > bottom);
