@@ -171,11 +171,14 @@ export function getPageElement(id: string): HTMLElement {
 
 /** Renders a chain timestamp as a full date and time, with the user's time zone. */
 export function renderFullTime(timeMs: number): HTMLElement {
+  return renderTime(timeMs, new Date(timeMs).toLocaleString(undefined, { dateStyle: "full", timeStyle: "long" }));
+}
+
+/** Renders a timestamp as a date, and shows its number on hover. */
+export function renderTime(timeMs: number, text = formatDateTime(timeMs)): HTMLElement {
   const time = new Date(timeMs);
   if (Number.isNaN(time.getTime())) return createElement("span", "", String(timeMs));
-  const made = createElement("time", "", time.toLocaleString(undefined, { dateStyle: "full", timeStyle: "long" }));
-  made.dateTime = time.toISOString();
-  return made;
+  return Object.assign(createElement("time", "", text), { dateTime: time.toISOString(), title: String(timeMs) });
 }
 
 /** Shows the month by name, because a numeric date such as 03/01 is ambiguous between countries. */

@@ -19,6 +19,7 @@ import {
   type View,
   escapeInvisibleCharacters,
 } from "./dom.ts";
+import { focusHeading, keepFocusWithin } from "./focus.ts";
 import { renderForksView } from "./forks.ts";
 import { showHealth, showNodeUnreachable, showTitle, showError } from "./health.ts";
 import { renderKeysView, renderKeyView } from "./keys.ts";
@@ -99,12 +100,17 @@ async function showView(): Promise<void> {
 }
 
 function mountView(view: View | undefined, name: string): void {
+  const main = getPageElement("main");
+  const readHeading = () => getPageElement("shown").querySelector("h2")?.textContent;
+  const [heading, hadFocus] = [readHeading(), main.contains(document.activeElement)];
   currentView = view;
   getPageElement("overview").hidden = view !== undefined;
   getPageElement("shown").hidden = view === undefined;
   getPageElement("shown").replaceChildren(...(view?.content ?? []));
   document.body.classList.toggle("within", view !== undefined);
   showTitle(view?.title ?? "");
+  // Under the same heading a view has the same controls, so the focus stays on the one that was used.
+  if (hadFocus && readHeading() !== heading) focusHeading(main);
   for (const entry of document.querySelectorAll("#views a")) {
     if (entry.getAttribute("href") === buildPageRoute(TAB_BY_VIEW[name] ?? name))
       entry.setAttribute("aria-current", "page");
@@ -154,16 +160,11 @@ function runPeriodically(everyMs: number, hiddenMs: number, work: () => Promise<
   void again();
 }
 
-/** Refreshes the current view, unless the user has selected text or focused one of its controls. */
+/** Refreshes the current view, unless the user has selected text. */
 async function refreshCurrentView(): Promise<void> {
   if (shouldRetry) return showView();
   if (currentView === undefined) return refreshCharts();
-  const [all, focused] = [getPageElement("shown"), document.activeElement];
-  const link = all.contains(focused) ? focused?.getAttribute("href") : undefined;
-  if (link === null || getSelection()?.isCollapsed === false) return;
-  await currentView.refresh?.();
-  if (link === undefined || focused?.isConnected === true) return;
-  [...all.querySelectorAll("a")].find((each) => each.getAttribute("href") === link)?.focus({ preventScroll: true });
+  if (getSelection()?.isCollapsed !== false) await currentView.refresh?.();
 }
 
 /** Reads the genesis, to adapt the navigation to a custom application and to detect a recovered chain. */
@@ -181,6 +182,7 @@ async function readGenesis(): Promise<void> {
 async function start(): Promise<void> {
   getPageElement("overview").hidden = location.hash.length > 2;
   trackNavigation();
+  keepFocusWithin(getPageElement("main"));
   getPageElement("find").addEventListener("submit", (event) => {
     event.preventDefault();
     const what = (getPageElement("ref") as HTMLInputElement).value.trim();

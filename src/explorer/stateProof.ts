@@ -1,6 +1,7 @@
 /** Buttons that verify a part of the state in the browser, and that save its proof. */
 import { getErrorMessage } from "./nodeApi.ts";
 import { createElement } from "./dom.ts";
+import { runUnlessBusy } from "./focus.ts";
 import { renderSaveProofButton } from "./proofFile.ts";
 import type { StateOutcome } from "./verify.ts";
 
@@ -23,11 +24,11 @@ export function renderProofButtons(
     result.textContent = text;
   };
   button.addEventListener("click", () => {
-    button.disabled = true;
-    void verify(new URL(".", location.href).href.slice(0, -1))
-      .then(({ holds, text }) => tell(holds ? "good" : "bad", text))
-      .catch((error: unknown) => tell("bad", `cannot be verified in this browser: ${getErrorMessage(error)}`))
-      .finally(() => (button.disabled = false));
+    runUnlessBusy(button, () =>
+      verify(new URL(".", location.href).href.slice(0, -1))
+        .then(({ holds, text }) => tell(holds ? "good" : "bad", text))
+        .catch((error: unknown) => tell("bad", `cannot be verified in this browser: ${getErrorMessage(error)}`)),
+    );
   });
   return createElement("span", "actions", button, renderSaveProofButton(name, proof, result), result);
 }

@@ -1,7 +1,12 @@
 /** How the explorer turns an application's entries into columns, CSV and differences. */
 import { expect, test } from "vitest";
+import { documents } from "../../src/accounts/documents/documents.ts";
+import { accounts as accounts1 } from "../../src/accounts/v1/index.ts";
+import { accounts, keepRequests } from "../../src/accounts/v2/index.ts";
+import { application, collection } from "../../src/application/index.ts";
+import { splitCollections } from "../../src/explorer/application/collectionRequests.ts";
 import { computeColumns, formatCsv } from "../../src/explorer/application/columns.ts";
-import { listChangedFields } from "../../src/explorer/application/values.ts";
+import { isTimestamp, listChangedFields } from "../../src/explorer/application/values.ts";
 import { listPartiesYetToApprove } from "../../src/explorer/application/pendingRequests.ts";
 
 test("CSV has a column for each element of the key and each field, and keeps values that have no fields", () => {
@@ -74,4 +79,54 @@ test("A party that has approved is not awaited, unless its approval may count fo
   const approvedBy = ["north/ann"];
   expect(listPartiesYetToApprove({ parties: [north!, south!], approvedBy })).toEqual([south]);
   expect(listPartiesYetToApprove({ parties: [north!, either!], approvedBy })).toContainEqual(either);
+});
+
+test.each([
+  "until",
+  "at",
+  "bidsUntil",
+  "priceUpdatedAt",
+  "created_at",
+  "dueDate",
+  "timestampMs",
+  "paidOn",
+  "validFrom",
+  "asOf",
+])("A field named %s is a time only if its number can be one", (name) => {
+  expect([1.8e12, 5_000, 1.8e15, 1.8e12 + 0.5, "1800000000000"].filter((value) => isTimestamp(value, name))).toEqual([
+    1.8e12,
+  ]);
+});
+
+test("An amount, an id or a duration is no time, although its number could be one", () => {
+  const amounts = [
+    "",
+    "value",
+    "cents",
+    "issued",
+    "due",
+    "vat",
+    "netVAT",
+    "paidToDate",
+    "balanceAt",
+    "priceAtExpiry",
+    "tokensCreated",
+  ];
+  const others = ["id", "ean", "from", "seat", "mandate", "timeId", "lifetime", "totalTime", "withinMs"];
+  expect([...amounts, ...others].filter((name) => isTimestamp(1.8e12, name))).toEqual([]);
+});
+
+test("The collections of Cairn's libraries are internal, and an application's own are not, even under their names", () => {
+  const start = (name: string) => application("shop", { [name]: collection() });
+  for (const [name, made] of Object.entries({
+    organisations: start("organisations"),
+    operationRequests: start("operationRequests").use(accounts1()),
+    documentRecords: start("documentRecords").use(accounts()),
+    orders: start("orders")
+      .use(accounts({ inbox: true }))
+      .use(documents())
+      .nextVersion({})
+      .use(keepRequests()),
+  }))
+    expect(splitCollections(made.describe().collections).own).toEqual([name]);
 });

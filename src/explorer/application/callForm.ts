@@ -10,7 +10,7 @@ import {
   renderDefinitionList,
   renderCollapsible,
   createElement,
-  formatDateTime,
+  renderTime,
   renderUserText,
   type View,
 } from "../dom.ts";
@@ -34,7 +34,7 @@ export async function renderCallView(asked: Readonly<Record<string, string>>): P
   const name = asked[kind] ?? "";
   const menu = (of: string, title: string): HTMLElement[] => [
     createElement("h3", "menu", title),
-    renderTabs(listCallNames(of), of === kind ? name : "", (each) =>
+    renderTabs(title, listCallNames(of), of === kind ? name : "", (each) =>
       buildPageRoute("run", "", { [of]: each, as: asked["as"] }),
     ),
   ];
@@ -116,7 +116,7 @@ async function executeDryRun(name: string, input: unknown, as: string): Promise<
   for (const { at, operation } of scheduled)
     facts.push([
       "schedules",
-      createElement("div", "", ...renderOperationLines({ operations: [operation], payload: "" }), formatDateTime(at)),
+      createElement("div", "", ...renderOperationLines({ operations: [operation], payload: "" }), renderTime(at)),
     ]);
   if (warning !== undefined) facts.push(["warning", createElement("span", "warn", warning)]);
   if (steps !== null) facts.push(["steps", steps.toLocaleString()]);

@@ -16,6 +16,7 @@ import {
   renderTextInput,
   type View,
 } from "../dom.ts";
+import { runUnlessBusy } from "../focus.ts";
 import { renderProofButtons } from "../stateProof.ts";
 import { verifyEntries } from "../verify.ts";
 import { type Column, computeColumns, formatCsv, type DecimalMark, type Entry } from "./columns.ts";
@@ -29,7 +30,7 @@ import {
   renderTabs,
 } from "./controls.ts";
 import { fetchCollections, renderOutdatedFormatWarning } from "./collectionRequests.ts";
-import { buildEntryRoute, toKeyParts, renderShortValue } from "./values.ts";
+import { buildEntryRoute, isTimestamp, toKeyParts, renderShortValue } from "./values.ts";
 
 /** Filter, order and time of a collection view, from the page's URL. */
 type CollectionFilter = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse" | "time", string | undefined>>>;
@@ -46,18 +47,18 @@ export async function renderCollectionsView(
   name: string,
   { index, is, prefix, reverse, time }: CollectionFilter,
 ): Promise<View> {
-  const { application, shown: all, keyNames, indexes, versioned = [] } = await fetchCollections();
+  const { application, shown: all, own, internal, keyNames, indexes, versioned = [] } = await fetchCollections();
   const shown = name === "" ? all[0] : name;
   const title = createElement("h2", "", `Data of ${application}`);
   if (shown === undefined)
     return { title: "Data", content: [title, createElement("p", "faint", "This application has no collections.")] };
-  const own = (byName: Readonly<Record<string, readonly string[]>>) =>
+  const lookUp = (byName: Readonly<Record<string, readonly string[]>>) =>
     (Object.hasOwn(byName, shown) && byName[shown]) || [];
   // Indexes store no history, so a view of a past time offers no index to sort or filter by.
   const collection = {
     name: shown,
-    keyNames: own(keyNames),
-    indexes: time === undefined ? own(indexes) : [],
+    keyNames: lookUp(keyNames),
+    indexes: time === undefined ? lookUp(indexes) : [],
     isVersioned: versioned.includes(shown),
   };
   const selection = { index, is, prefix, reverse, time };
@@ -65,8 +66,19 @@ export async function renderCollectionsView(
     withErrorFallback(renderEntries(collection, selection)),
     renderOperationCounts(),
   ]);
-  const menu = renderTabs(all, shown, (each) => buildPageRoute("collections", each));
+  const menu = renderCollectionMenu(own, internal, shown);
   return { title: shown, content: [title, menu, renderFilterForm(collection, selection), ...list, ...statistics] };
+}
+
+function renderCollectionMenu(own: readonly string[], internal: readonly string[], shown: string): HTMLElement {
+  const addressOf = (name: string): string => buildPageRoute("collections", name);
+  const folded = renderCollapsible(
+    formatCount(internal.length, "internal collection"),
+    renderTabs("internal collections", internal, shown, addressOf),
+  );
+  folded.open = internal.includes(shown);
+  folded.hidden = internal.length === 0;
+  return createElement("div", "collections", renderTabs("collections", own, shown, addressOf), folded);
 }
 
 interface Collection {
@@ -175,7 +187,7 @@ async function renderEntries(collection: Collection, selection: CollectionFilter
       isAll: next === undefined,
     };
   });
-  foot.append(...renderCsvButton(collection, path, query));
+  const table = [frame, foot, renderCsvExport(collection, path, query)];
   const { index, reverse, value, prefix = "" } = query;
   const source = renderApiLinks(buildRequestPath(path, query));
   if (time !== undefined) {
@@ -185,16 +197,15 @@ async function renderEntries(collection: Collection, selection: CollectionFilter
     );
     return [
       createElement("p", "past", "The entries on ", renderFullTime(Number(time) || Date.parse(time)), ". ", present),
-      frame,
-      foot,
+      ...table,
       source,
     ];
   }
-  if ((index ?? reverse ?? value) !== undefined) return [frame, foot, source];
+  if ((index ?? reverse ?? value) !== undefined) return [...table, source];
   const limit = (): number => Math.min(Math.max(shown.length, 1), PAGE_MAX);
   const proof = () => fetchJson(buildRequestPath(path, { prefix, limit: limit(), proof: "true" }));
   const verify = (url: string) => verifyEntries(url, collection.name, String(prefix), shown, next === undefined);
-  return [frame, foot, renderProofButtons(collection.name, verify, proof), source];
+  return [...table, renderProofButtons(collection.name, verify, proof), source];
 }
 
 function hasOutdatedFormat({ oldForm, unconverted }: Entry): boolean {
@@ -203,7 +214,10 @@ function hasOutdatedFormat({ oldForm, unconverted }: Entry): boolean {
 
 function renderEntryTable(collection: Collection, selection: CollectionFilter, shown: readonly Entry[]): HTMLElement {
   const columns = computeColumns(shown, collection.keyNames);
-  const isNumber = columns.map(({ getValue: of, isKey }) => !isKey && shown.every((entry) => isNumeric(of(entry))));
+  const isNumber = columns.map(
+    ({ name, getValue: of, isKey }) =>
+      !isKey && shown.map(of).every((value) => isNumeric(value) && !isTimestamp(value, name)),
+  );
   const rows = shown.map((entry) =>
     renderRow(
       ...columns.map(({ name, isKey, getValue: of }, at) => {
@@ -261,21 +275,16 @@ function renderColumnHeader(
   return head;
 }
 
-function renderCsvButton(
-  { name, keyNames }: Collection,
-  path: `/v1/collections/${string}`,
-  query: Query,
-): HTMLElement[] {
+function renderCsvExport({ name, keyNames }: Collection, path: `/v1/collections/${string}`, query: Query): HTMLElement {
   const [button, told] = [createElement("button", "quiet", "Save as CSV"), createElement("span", "faint")];
   told.setAttribute("role", "status");
   const mark = renderSelect(
     [
-      [".", "decimal point"],
-      [",", "decimal comma"],
+      [".", "decimal point (1.5)"],
+      [",", "decimal comma (1,5)"],
     ],
     (1.5).toLocaleString().charAt(1),
   );
-  mark.setAttribute("aria-label", "Numbers in the file");
   const time =
     query.time === undefined ? undefined : new Date(Number(query.time) || Date.parse(String(query.time))).toISOString();
   const save = async (): Promise<string> => {
@@ -304,13 +313,13 @@ function renderCsvButton(
     return `saved ${formatCount(all.length, "entry", "entries")}, ${time === undefined ? when : `as of ${time}`}`;
   };
   button.addEventListener("click", () => {
-    button.disabled = true;
-    void save()
-      .catch((error: unknown) => `nothing was saved: ${getErrorMessage(error)}`)
-      .then((text) => (told.textContent = text))
-      .finally(() => (button.disabled = false));
+    runUnlessBusy(button, () =>
+      save()
+        .catch((error: unknown) => `nothing was saved: ${getErrorMessage(error)}`)
+        .then((text) => (told.textContent = text)),
+    );
   });
-  return [button, mark, told];
+  return createElement("div", "fields export", renderLabelledControl("Numbers in the CSV file", mark), button, told);
 }
 
 async function fetchActiveApplicationVersion(): Promise<number | undefined> {

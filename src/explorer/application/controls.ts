@@ -1,6 +1,7 @@
 /** Form controls and list helpers shared by the explorer's application views. */
 import { getErrorMessage } from "../nodeApi.ts";
 import { type Child, createElement, renderLink } from "../dom.ts";
+import { runUnlessBusy } from "../focus.ts";
 
 export function renderSelect(
   options: readonly (readonly [value: string, text: string])[],
@@ -65,6 +66,7 @@ export function makeTimeFields(
 }
 
 export function renderTabs(
+  label: string,
   names: readonly string[],
   current: string,
   addressOf: (name: string) => string,
@@ -74,7 +76,7 @@ export function renderTabs(
     if (name === current) tab.setAttribute("aria-current", "page");
     return tab;
   });
-  return createElement("nav", "tabs wrapped", ...links);
+  return Object.assign(createElement("nav", "tabs wrapped", ...links), { ariaLabel: label });
 }
 
 /**
@@ -91,10 +93,7 @@ export async function renderPager(
     more.hidden = page.isAll;
   };
   more.addEventListener("click", () => {
-    more.disabled = true;
-    void show()
-      .catch((error: unknown) => (note.textContent = getErrorMessage(error)))
-      .finally(() => (more.disabled = false));
+    runUnlessBusy(more, () => show().catch((error: unknown) => (note.textContent = getErrorMessage(error))));
   });
   await show();
   return createElement("p", "foot", note, more);

@@ -15,6 +15,7 @@ import {
   renderRow,
   renderTable,
   formatDateTime,
+  renderTime,
   renderUserText,
   type View,
 } from "../dom.ts";
@@ -192,7 +193,7 @@ async function renderHistory(collection: string, key: unknown): Promise<HTMLElem
           "when",
           renderLink(address, `Version ${number}`),
           " ",
-          createElement("span", "faint", time === undefined ? "" : formatDateTime(time)),
+          createElement("span", "faint", time === undefined ? "" : renderTime(time)),
         ),
         createElement(
           "div",

@@ -10,7 +10,7 @@ import {
   renderRow,
   renderShortId,
   renderTable,
-  formatDateTime,
+  renderTime,
 } from "../dom.ts";
 import { renderRequestSigners, renderOperationLines } from "../operations.ts";
 import { renderAccountLink } from "./authors.ts";
@@ -131,7 +131,7 @@ function renderRequestRow(each: PendingRequest, hasPreview: boolean, reader: str
     ),
     createElement("span", "", renderAccountLink(requester), ...approved),
     createElement("span", "", ...awaited),
-    formatDateTime(expiresAt),
+    renderTime(expiresAt),
   );
   for (const [at, label] of ["asked by", "waits for", "expires"].entries())
     made.cells[at + 1]?.setAttribute("data-label", label);

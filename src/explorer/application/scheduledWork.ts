@@ -11,7 +11,7 @@ import {
   renderLink,
   renderRow,
   renderTable,
-  formatDateTime,
+  renderTime,
   renderUserText,
   type View,
 } from "../dom.ts";
@@ -72,7 +72,7 @@ function renderFailedCallRow(call: NonNullable<Page["failed"]>[number]): HTMLEle
   return renderRow(
     renderScheduledCall(call),
     error,
-    renderLink(buildPageRoute("tx", call.transaction), formatDateTime(call.time)),
+    renderLink(buildPageRoute("tx", call.transaction), renderTime(call.time)),
   );
 }
 
@@ -81,7 +81,7 @@ function renderJobRow({ name, id, status, entries, startedAt }: NonNullable<Page
   return renderRow(
     createElement("span", "", createElement("strong", "", name), " ", renderUserText(id)),
     createElement("span", status === "failed" ? "bad" : "", progress),
-    formatDateTime(startedAt),
+    renderTime(startedAt),
   );
 }
 
@@ -89,6 +89,6 @@ function renderPendingCallRow(call: Page["calls"][number]): HTMLElement {
   return renderRow(
     renderScheduledCall(call),
     call.hasPriority ? "with priority" : "in its turn",
-    formatDateTime(call.scheduledFor),
+    renderTime(call.scheduledFor),
   );
 }

@@ -9,6 +9,9 @@ import {
   createElement,
   renderLink,
   formatDateTime,
+  renderTime,
+  truncateText,
+  escapeInvisibleCharacters,
   renderUserText,
 } from "../dom.ts";
 
@@ -43,17 +46,23 @@ export function renderEntryLink(collection: string, key: unknown): HTMLElement {
 export function renderShortValue(value: unknown, name = ""): HTMLElement {
   if (value === undefined) return createElement("span", "");
   if (value === null) return createElement("span", "faint", "none");
-  return renderIfTimestamp(value, name) ?? renderUserText(formatValueInline(value, 0), CELL_LENGTH);
+  if (isTimestamp(value, name)) return renderTime(value);
+  const made = renderUserText(formatValueInline(value, 0, name), CELL_LENGTH);
+  // The JSON has the numbers of nested times.
+  if (typeof value === "object")
+    made.title = escapeInvisibleCharacters(truncateText(JSON.stringify(value), UNFOLDED_LENGTH));
+  return made;
 }
 
-function formatValueInline(value: unknown, depth: number): string {
+function formatValueInline(value: unknown, depth: number, name = ""): string {
+  if (isTimestamp(value, name)) return formatDateTime(value);
   if (typeof value === "string" && value !== "") return value;
   if (typeof value !== "object" || value === null) return value === null ? "none" : JSON.stringify(value);
   if (isSealed(value)) return `(sealed for ${value.to.join(", ")})`;
   const isList = Array.isArray(value);
   const parts = Object.entries(value).slice(0, FIELDS_SHOWN);
   const line = parts
-    .map(([name, each]) => `${isList ? "" : `${name}: `}${formatValueInline(each, depth + 1)}`)
+    .map(([field, each]) => `${isList ? "" : `${field}: `}${formatValueInline(each, depth + 1, isList ? name : field)}`)
     .join(", ");
   if (depth === 0 && line !== "") return line;
   return isList ? `[${line}]` : `{${line}}`;
@@ -61,8 +70,9 @@ function formatValueInline(value: unknown, depth: number): string {
 
 export function renderFullValue(value: unknown, name = "", depth = 0): HTMLElement {
   if (value === null || value === undefined) return renderShortValue(null);
-  if (typeof value !== "object")
-    return renderIfTimestamp(value, name) ?? renderCollapsedIfLong(formatValueInline(value, 0));
+  if (isTimestamp(value, name))
+    return createElement("span", "", renderTime(value), " ", createElement("code", "faint", `(${value})`));
+  if (typeof value !== "object") return renderCollapsedIfLong(formatValueInline(value, 0));
   if (isSealed(value))
     return renderCollapsible(formatValueInline(value, 0), renderUserText(JSON.stringify(value, null, 1)));
   const fields = Object.entries(value);
@@ -82,13 +92,28 @@ function renderCollapsedIfLong(text: string): HTMLElement {
   return renderCollapsible(`${text.length.toLocaleString()} characters`, renderUserText(text));
 }
 
-/** Renders a number as a time if it lies in the years 2001 to 2286, and its field has a name like `expiresAt`. */
-function renderIfTimestamp(value: unknown, name: string): HTMLElement | undefined {
-  if (typeof value !== "number" || value < 1e12 || value >= 1e13) return undefined;
-  if (!/^(?:at|time|deadline)$|(?:At|Until|Time|Deadline)$/.test(name)) return undefined;
-  const made = createElement("time", "", formatDateTime(value));
-  made.title = String(value);
-  return made;
+/** These match the names of times, written as lower-case words. `due`, `issued` and `from` also name amounts and ids. */
+const TIME_NAMES = [
+  /\b(?:at|until|since|time|timestamp|datetime|date|deadline|expires|expiry|expiration)$/,
+  /^(?:last )?(?:created|updated|modified|seen)$/,
+  /(?:ed|paid|sent|due|expires) on$/,
+  /^(?:now|when|as of|valid from|valid to|not before|not after|scheduled for)$/,
+];
+/** This matches amounts and durations whose names end like those of times, such as `paidToDate` and `balanceAt`. */
+const QUANTITY_NAME =
+  /.\b(?:to|at|by|on|per|all|over) [a-z]+$|\b(?:amount|balance|price|total|sum|count|elapsed|cpu) [a-z]+$/;
+
+/**
+ * Whether a value is a time. Stored values have no schema, so both its size and its field's name must say so: it is a
+ * whole number of milliseconds in the years 2001 to 2286, with a name like `until`, `expiresAt` or `due_date`.
+ */
+export function isTimestamp(value: unknown, name: string): value is number {
+  if (typeof value !== "number" || !Number.isInteger(value) || value < 1e12 || value >= 1e13) return false;
+  const words = name
+    .replace(/(?<=[a-z])(?=[A-Z])|[_-]/g, " ")
+    .toLowerCase()
+    .replace(/ ms$/, "");
+  return TIME_NAMES.some((pattern) => pattern.test(words)) && !QUANTITY_NAME.test(words);
 }
 
 export interface FieldChange {

@@ -9,6 +9,7 @@ import { renderWithAuthor } from "../application/authors.ts";
 import {
   renderBlockLink,
   formatTimeOfDay,
+  renderTime,
   renderLink,
   getPageElement,
   renderProducerName,
@@ -62,7 +63,7 @@ function renderBlockRow({ height, header, transactionCount }: BlockResponse): HT
     renderBlockLink(height),
     renderProducerName(header.producer),
     { number: transactionCount.toLocaleString() },
-    { number: formatTimeOfDay(header.time) },
+    { number: renderTime(header.time, formatTimeOfDay(header.time)) },
   );
 }
 

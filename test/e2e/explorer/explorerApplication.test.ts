@@ -7,10 +7,12 @@ import { z } from "zod";
 import { accounts, allow, approvedBy } from "../../../src/accounts/v2/index.ts";
 import { application, collection, fail } from "../../../src/application/index.ts";
 import { newSigner } from "../../../src/client/index.ts";
+import { expectAccessible } from "../../explorer/accessibility.ts";
 import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 
+const TIME = 1_800_000_000_000;
 const MARKUP = "=<img src=x>";
 const [ann, bob, cid, dee] = await Promise.all([newSigner(), newSigner(), newSigner(), newSigner()]);
 const organisations = {
@@ -26,7 +28,9 @@ const lots = application("lots", {
   receipts: collection<{ payer: string; amount: number; note: string }, [string, number]>()
     .index("payer", ({ payer }) => payer)
     .index("amount", ({ amount }) => amount),
+  offers: collection<object>(),
 })
+  .setUp(({ offers }) => offers.set("a", { until: TIME, cents: TIME, seen: { at: TIME } }))
   .use(accounts({ organisations }))
   .operation("give", lot, allow("admin"), ({ lot: key, ...value }, state) => {
     if (value.size < 0) fail("NEGATIVE", "a size is not negative");
@@ -80,7 +84,7 @@ describe.skipIf(CHROMIUM === undefined)(
     it("A table is ordered and filtered by its indexes, and saved as CSV", async () => {
       await open("#/collections/lots");
       await shown(".entries th").toEqual(["lot", "owner", "size"]);
-      expect(await page.locator("#shown .tabs").innerText()).not.toContain("history");
+      expect(await page.locator("#shown .collections").textContent()).not.toContain("history");
       await page.locator("th").getByText("size").click();
       await shown(".entries td:first-child").toEqual(["rye", "wheat", "oats"]);
       await page.locator("th").getByText("size").click();
@@ -96,6 +100,39 @@ describe.skipIf(CHROMIUM === undefined)(
       await shown(".entries td:first-child").toEqual(["oats"]);
     });
 
+    it("The application's own collections come first, and the internal ones are folded away unless one is shown", async () => {
+      await open("#/collections");
+      await shown(".tabs a:visible").toEqual(["lots", "receipts", "offers"]);
+      await click("6 internal collections");
+      await click("namedAccounts");
+      await shown("[aria-current]:visible:focus").toEqual(["namedAccounts"]);
+      await shown(".export label > span").toEqual(["Numbers in the CSV file"]);
+      await expectAccessible(page);
+    });
+
+    it("A time is shown as a date with its number, and an amount of the same size as a number", async () => {
+      const date = expect.stringMatching(/Jan.* 2027/);
+      await open("#/collections/offers");
+      await shown(".entries td.number").toEqual([`${TIME}`]);
+      await shown(`.entries [title*="${TIME}"]`).toEqual([date, date]);
+      await click("a");
+      await shown(".record time + code").toEqual([`(${TIME})`, `(${TIME})`]);
+    });
+
+    it("The focus stays on the control that changed a view, and moves to the heading of another view", async () => {
+      await open("#/collections/lots");
+      await page.locator("th").getByText("size").press("Enter");
+      await shown("[aria-sort=ascending] :focus").toEqual(["size"]);
+      await page.getByLabel("Value").fill("3");
+      await page.keyboard.press("Enter");
+      await shown(".entries td:first-child").toEqual(["rye"]);
+      await shown("label:focus-within").toEqual(["Value"]);
+      await page.getByRole("link", { name: "rye" }).press("Enter");
+      await shown("h2:focus").toEqual(["rye"]);
+      await verifies("that the entry has these fields");
+      await shown(":focus").toEqual(["Verify in this browser"]);
+    });
+
     it("An entry has its fields, its history, its earlier state, and proofs of both", async () => {
       await open("#/find/wheat");
       await shown(".record dd").toEqual(["bank", "20"]);
@@ -105,6 +142,7 @@ describe.skipIf(CHROMIUM === undefined)(
       await click("Version 1");
       await shown(".record dd").toEqual(["north", "20"]);
       await verifies("that version 1 is as shown");
+      await expectAccessible(page);
       const inTokyo = (ms: number): string => new Date(ms + 9 * 3_600_000).toISOString().slice(0, 16);
       for (const [hours, words] of [
         [-1, "did not exist yet"],
@@ -124,6 +162,7 @@ describe.skipIf(CHROMIUM === undefined)(
       await open(`#/tx/${sale}`);
       await shown("h2.good").toEqual(["bank/cid ran give: lot wheat, owner bank, size 20"]);
       await shown(".changes td").toEqual(["lots wheat", "owner north → bank"]);
+      await expectAccessible(page);
       await page
         .locator("#shown")
         .getByRole("link", { name: /^block \d+$/ })
@@ -144,6 +183,7 @@ describe.skipIf(CHROMIUM === undefined)(
       await open("");
       await page.getByRole("link", { name: "Requests", exact: true }).click();
       await shown(".party").toEqual(["bank (1 × any role)"]);
+      await expectAccessible(page);
       await open("#/find/bank");
       await shown(".stacked td:nth-child(-n+3)").toEqual([
         expect.stringContaining("pledge: lot oats"),
@@ -153,11 +193,15 @@ describe.skipIf(CHROMIUM === undefined)(
       await click("bank/cid");
       await shown(".does").toEqual(["give: lot wheat, owner bank, size 20"]);
       await shown(".stacked td:first-child").toEqual([expect.stringContaining("pledge")]);
+      await expectAccessible(page);
       for (const name of ["north", "north%2Fbob"]) {
         await open(`#/account/${name}`);
         await shown("h2").toEqual([decodeURIComponent(name)]);
         await shown(".foot").toContain("No request waits.");
       }
+      await open("#/account");
+      await shown("a").toContain("bank");
+      await expectAccessible(page);
     });
 
     it("A request is told with what has become of it, in its heading and in lists", async () => {
@@ -168,11 +212,13 @@ describe.skipIf(CHROMIUM === undefined)(
         "pledge was only requested here, and was declined later",
         "pledge was only requested here, and still waits for approval",
       ]);
+      await expectAccessible(page);
     });
 
     it("A search finds an entry by a word inside it", async () => {
       await open("#/find/IMG");
       await shown("table:not(.found) td").toEqual(["lots", `rye owner: ${MARKUP}, size: 3`]);
+      await expectAccessible(page);
     });
 
     it("A search finds a late entry of a large collection by its key, a part of it or an index, and by a word on request", async () => {
@@ -192,7 +238,7 @@ describe.skipIf(CHROMIUM === undefined)(
       const [newest] = (await node.client.for("lots").history("lots", "wheat")).versions;
       await open(`#/collections/lots?reverse=true&time=${(newest?.time ?? 0) - 1}`);
       await shown(".entries td:nth-child(2)").toEqual(["north", MARKUP, "north"]);
-      await page.getByLabel("Numbers in the file").selectOption("decimal comma");
+      await page.getByLabel("Numbers in the CSV file").selectOption(",");
       const [download] = await Promise.all([page.waitForEvent("download"), click("Save as CSV")]);
       expect(readFileSync(await download.path(), "utf8")).toContain('"size"\r\n"wheat";"north";20\r\n');
       await page.getByLabel("As it was on").fill("2020-12-31");
@@ -218,6 +264,7 @@ describe.skipIf(CHROMIUM === undefined)(
       await page.getByLabel("size").fill("20");
       await click("Dry run");
       await shown(".changes td").toEqual(["lots wheat", "owner bank → 7"]);
+      await expectAccessible(page);
       expect((await node.client.status()).head).toEqual(head);
     });
   },

@@ -1,11 +1,12 @@
 /** The explorer page in Chromium, as its readers use it: what it says first, and what it does without being asked. */
 import type { Browser, Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { toHex, utf8 } from "../../../base/bytes.ts";
 import { encodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { type HttpServer, startHttp } from "../../../src/http/server.ts";
 import { encodeKvPayload, encodeKvReceipt, type Operation } from "../../../src/kv/kvPayload.ts";
 import { SILENT } from "../../../src/system/logging.ts";
+import { expectAccessible } from "../../explorer/accessibility.ts";
 import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
 import { FakeNode, NOW } from "../../http/fakeNode.ts";
 
@@ -68,12 +69,14 @@ describe.skipIf(CHROMIUM === undefined)(
       await page.context().setOffline(true);
       await page.locator("#trouble", { hasText: /has not answered since \d+:\d\d/ }).waitFor();
       expect(await page.title()).toMatch(/^No answer · /);
+      await expectAccessible(page);
       await page.getByRole("link", { name: "Keys" }).click();
       await page.locator("#shown .bad").waitFor();
       expect(await page.locator("#views [aria-current]").innerText()).toBe("Keys");
       await page.context().setOffline(false);
       await page.locator("#shown td", { hasText: "greeting" }).waitFor();
       await expect.poll(() => page.locator("#trouble").isHidden()).toBe(true);
+      await expectAccessible(page);
       const height = node.head.header.height + 1;
       await page.getByRole("link", { name: "Overview" }).click();
       put("greeting", "again");
@@ -115,8 +118,10 @@ describe.skipIf(CHROMIUM === undefined)(
       );
       await page.goto(`${server.url}/#/tx/${id}`);
       await page.locator("h2", { hasText: "is waiting for a block" }).waitFor();
+      await page.locator("#shown .source a").focus();
       isCommitted = true;
       await page.locator("h2", { hasText: "a was set to b" }).waitFor();
+      expect(await page.locator("#shown .source a:focus").count()).toBe(1);
       await page.context().close();
     });
 
@@ -152,6 +157,22 @@ describe.skipIf(CHROMIUM === undefined)(
       await page.goBack();
       await expect.poll(() => page.locator("#shown a:focus").getAttribute("href")).toBe(address);
       expect(await page.evaluate("scrollY")).toBeGreaterThan(300);
+      await page.context().close();
+    });
+
+    it("keeps the focus near a row or button that goes away, and is not pulled back after leaving it", async () => {
+      await open("");
+      await page.locator("#blocks a").last().focus();
+      for (let i = 0; i < 5; i++) put("newer", "x");
+      await page.locator("#blocks:focus").waitFor();
+      onTestFinished(() => node.state.clear());
+      for (let i = 0; i < 101; i++) node.put(utf8(`many/${i}`), utf8("x"));
+      await page.goto(`${server.url}/#/keys?prefix=many`);
+      await page.getByRole("button", { name: "More" }).press("Enter");
+      await page.locator(".foot:focus", { hasText: "101 keys" }).waitFor();
+      await page.getByRole("link", { name: "Forks" }).press("Enter");
+      await page.locator(".forks").waitFor();
+      expect(await page.locator(":focus").innerText()).toBe("Forks");
       await page.context().close();
     });
 

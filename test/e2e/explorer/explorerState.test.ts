@@ -15,6 +15,7 @@ import { readStaticFile } from "../../../src/http/routes/explorerRoutes.ts";
 import { decodeKvValue } from "../../../src/kv/kvPayload.ts";
 import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
+import { expectAccessible } from "../../explorer/accessibility.ts";
 import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { ServedChain } from "../../fixtures/byzantineServer.ts";
@@ -76,11 +77,12 @@ describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undef
   }
 
   /** What the page that checks files says of the saved one. */
-  async function judged(): Promise<string> {
+  async function judged(check?: (page: Page) => Promise<void>): Promise<string> {
     const page = await opened(pathToFileURL(pageFile).href);
     await page.locator("#chosen").setInputFiles([genesis, proof]);
     await page.locator("#shown .outcome").waitFor();
     const said = await page.locator("#shown").innerText();
+    await check?.(page);
     await page.close();
     return said;
   }
@@ -98,6 +100,7 @@ describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undef
         .toMatch(
           /^verified after block 16 of chain \w+\. The block was committed by bft\. The proof is reliable if .* the change to bft in block 9$/,
         );
+      if (name === key) await expectAccessible(page);
       const saving = page.waitForEvent("download");
       await page.getByRole("button", { name: "Save proof" }).click();
       await (await saving).saveAs(proof);
@@ -118,7 +121,7 @@ describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undef
     await page.getByRole("button", { name: "Save evidence" }).click();
     await (await saving).saveAs(proof);
     await page.close();
-    expect(await judged()).toMatch(/^Proven: a producer is Byzantine/);
+    expect(await judged(expectAccessible)).toMatch(/^Proven: a producer is Byzantine/);
     const { status, out } = await answerOf(["audit", "verify", proof, "--genesis", genesis], root);
     expect([status, out]).toEqual([0, expect.stringContaining("a producer is Byzantine")]);
   });

@@ -15,6 +15,7 @@ import { encodeKey } from "../../../src/application/key.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
 import { type HttpServer, startHttp } from "../../../src/http/server.ts";
 import { SILENT } from "../../../src/system/logging.ts";
+import { expectAccessible } from "../../explorer/accessibility.ts";
 import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
 import { FakeNode, NOW, PRODUCER, testGenesis } from "../../http/fakeNode.ts";
 
@@ -91,11 +92,14 @@ describe.skipIf(CHROMIUM === undefined)(
       await expect.poll(() => now.locator("li", { hasText: "head" }).locator("a").innerText()).toBe("5");
       await expect.poll(() => before.locator("li", { hasText: "lost" }).innerText()).toContain(MARKUP);
       expect(await page.locator(".lost").innerText()).toContain(`It lost because ${MARKUP} lost its leadership`);
+      await expectAccessible(page);
       await before.locator("li", { hasText: "lost" }).locator("a").click();
       await page.getByRole("heading", { name: "Block 2, lost" }).waitFor();
+      await expectAccessible(page);
       await page.getByRole("link", { name: "block 2" }).click();
       await page.getByText("signed by").waitFor();
       expect(await page.getByRole("button", { name: "Copy block id" }).count()).toBe(1);
+      await expectAccessible(page);
       await page.close();
     });
 
@@ -110,6 +114,7 @@ describe.skipIf(CHROMIUM === undefined)(
       await expect.poll(() => page.locator(".piece").innerText()).toContain(`${MARKUP} voted twice`);
       const marked = page.locator(".piece tr", { has: page.locator("mark") }).locator("td:first-child");
       expect(await marked.allInnerTexts()).toEqual(["id", "signature"]);
+      await expectAccessible(page);
       await expect.poll(() => page.locator("main b").count()).toBe(0);
       await page.close();
     });
@@ -146,6 +151,7 @@ describe.skipIf(CHROMIUM === undefined)(
       await expect
         .poll(() => page.locator("#shown table").last().locator("tbody").innerText())
         .toMatch(/far\s+near\s+42 ms/);
+      await expectAccessible(page);
       await page.close();
     });
 
@@ -157,6 +163,7 @@ describe.skipIf(CHROMIUM === undefined)(
       await plot.press("ArrowLeft");
       const time = await page.evaluate(`new Date(${NOW + 10_000}).toLocaleTimeString()`);
       await expect.poll(() => plot.getAttribute("aria-valuetext")).toBe(`1, ${String(time)}, a producer is down`);
+      await expectAccessible(page);
       await page.close();
     });
 

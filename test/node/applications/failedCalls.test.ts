@@ -5,6 +5,7 @@ import { z } from "zod";
 import { scheduledRoute } from "../../../src/api/collections.ts";
 import { application, collection, fail, onlyScheduled } from "../../../src/application/index.ts";
 import { callRoute } from "../../../src/client/callRoute.ts";
+import { expectAccessible } from "../../explorer/accessibility.ts";
 import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
@@ -99,4 +100,5 @@ test.skipIf(CHROMIUM === undefined)("The explorer lists failures, jobs and waiti
     expect.stringContaining("failed, 1 entry done"),
     expect.stringContaining("key later"),
   ]);
+  await expectAccessible(page);
 });
