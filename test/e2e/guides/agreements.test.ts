@@ -19,6 +19,7 @@ const PAGES = [
   ["purchases.ts", new Guide("accounts", programmer), "Write the application", "Try it"],
   ["auctions.ts", deadlines, "Schedule a call", "Try the auction"],
   ["club.ts", deadlines, "Run a job", "Try the club"],
+  ["reports.ts", deadlines, "Follow a cron expression", "Try the reports"],
   ["orders.ts", agreements, "Write the application", "Try it"],
 ] as const;
 

@@ -15,7 +15,16 @@ export class Programmer implements Reader {
     for (const folder of ["@types", ".bin"]) mkdirSync(join(packages, folder), { recursive: true });
     symlinkSync(INSTALLED.root, join(packages, "cairn-ledger"));
     symlinkSync(join(INSTALLED.root, "node_modules", "zod"), join(packages, "zod"));
-    for (const name of ["vite", "@types/node", ".bin/tsc", ".bin/vite"])
+    for (const name of [
+      "croner",
+      "moment-timezone",
+      "react",
+      "vite",
+      "@types/react",
+      "@types/node",
+      ".bin/tsc",
+      ".bin/vite",
+    ])
       symlinkSync(join(REPOSITORY, "node_modules", name), join(packages, name));
   }
 

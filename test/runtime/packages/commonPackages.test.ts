@@ -93,6 +93,34 @@ it("The guide's due date skips weekends and follows summer time, in a small part
   expect(pack(recipe?.slice(2).replace("Berlin", "Munich") ?? "", []).ok).toBe(false);
 });
 
+it("The guide's cron recipe follows both changes of the clocks, within the steps that it states", () => {
+  const [recipe] = /^import \{ Cron \}.*?(?=^export default)/ms.exec(read("docs/guides/deadlines.md"));
+  const cases = [
+    ["30 2 * * *", "America/New_York", "2026-03-07T07:30Z", "2026-03-08T07:30Z"],
+    ["30 1 * * *", "America/New_York", "2026-11-01T05:30Z", "2026-11-02T06:30Z"],
+    ["0 9 * * MON-FRI", "Europe/Berlin", "2026-03-27T08:00Z", "2026-03-30T07:00Z"],
+    ["* * * * *", "Europe/Berlin", "2026-03-29T00:59Z", "2026-03-29T01:00Z"],
+    ["* * * * *", "Europe/Berlin", "2026-03-29T01:00Z", "2026-03-29T01:01Z"],
+    ["* * * * *", "Europe/Berlin", "2026-10-25T00:59Z", "2026-10-25T02:00Z"],
+    ["* * * * *", "Europe/Berlin", "2026-10-25T01:00Z", "2026-10-25T02:00Z"],
+    ["0 17 L * *", "Europe/Berlin", "2026-09-30T15:00Z", "2026-10-31T16:00Z"],
+    ["0 0 29 2 *", "Europe/Berlin", "2028-02-28T23:00Z", "2032-02-28T23:00Z"],
+  ];
+  const calls = [...cases, ["61 * * * *", "Europe/Berlin", "2026"], ["0 0 30 2 *", "Europe/Berlin", "2026"]].map(
+    ([cron, zone, after]) => `findNextRun(${Date.parse(after)}, ${JSON.stringify({ cron, zone })})`,
+  );
+  const packed = pack(recipe, calls);
+  if (!packed.ok) expect.fail(packed.error.message);
+  for (const [run, [, , , next]] of cases.entries()) {
+    expect
+      .soft(outcomeOf(packed.value, { run }), calls[run])
+      .toBe(JSON.stringify({ ok: true, result: Date.parse(next) }));
+    expect.soft(packed.value.usedSteps?.(), calls[run]).toBeLessThan(2_000_000);
+  }
+  expect(outcomeOf(packed.value, { run: cases.length })).toMatch(/^BAD_CRON/);
+  expect(outcomeOf(packed.value, { run: cases.length + 1 })).toBe('{"ok":true,"result":null}');
+});
+
 it("The manual lists the results of the tested packages", () => {
   const writeRow = (subject: string, name: string, result: string): string =>
     `| ${subject} | \`${name}\` ${JSON.parse(read(`node_modules/${name}/package.json`)).version} | ${result} |`;
