@@ -1,8 +1,9 @@
+import { useLiveQuery } from "cairn-ledger/client/react";
 import { createContext, type ReactNode, use, useState } from "react";
 import { createRoot } from "react-dom/client";
 import type { Invoice } from "../src/application.ts";
 import { openSession, type Session } from "./session.ts";
-import { Action, Live, Pager } from "./widgets.tsx";
+import { Action, Answer, Pager } from "./widgets.tsx";
 
 const SignedIn = createContext<Session>(null!);
 const euros = new Intl.NumberFormat("en-GB", { style: "currency", currency: "EUR" });
@@ -35,10 +36,11 @@ function InvoiceRow({ id, invoice, children }: { id: string; invoice: Invoice; c
 function Inbox() {
   const { app, account } = use(SignedIn);
   const [after, setAfter] = useState<string>();
+  const inbox = useLiveQuery(app, "inbox", { debtor: account.organisation, after });
   return (
     <section>
       <h2>Inbox</h2>
-      <Live query={app.live.inbox} input={{ debtor: account.organisation, after }}>
+      <Answer of={inbox}>
         {({ invoices, next }) => (
           <>
             {invoices.length === 0 && <p>No invoice is open.</p>}
@@ -54,7 +56,7 @@ function Inbox() {
             <Pager after={after} next={next} onTurn={setAfter} />
           </>
         )}
-      </Live>
+      </Answer>
     </section>
   );
 }
@@ -62,17 +64,18 @@ function Inbox() {
 function Approvals() {
   const { app, account } = use(SignedIn);
   const [after, setAfter] = useState<string>();
+  const pending = useLiveQuery(app, "pendingApprovals", { account: account.name, after });
   return (
     <section>
       <h2>Waiting for your approval</h2>
-      <Live query={app.live.pendingApprovals} input={{ account: account.name, after }}>
+      <Answer of={pending}>
         {({ requests, next }) => (
           <>
             <Requests requests={requests.filter(({ operation }) => operation === "accept")} />
             <Pager after={after} next={next} onTurn={setAfter} />
           </>
         )}
-      </Live>
+      </Answer>
     </section>
   );
 }
@@ -93,10 +96,11 @@ function Requests({ requests }: { requests: { request: string; requester: string
     const reasons = new Set(others.map((each) => (each.status === "failed" ? each.error.message : each.status)));
     throw new Error(`${summary} The others: ${[...reasons].join(", ")}`);
   }
+  const requested = useLiveQuery(app, "invoices", { ids });
   return (
     <>
       {requests.length === 0 && <p>No invoice waits.</p>}
-      <Live query={app.live.invoices} input={{ ids }}>
+      <Answer of={requested}>
         {(invoices) => (
           <table>
             <tbody>
@@ -115,7 +119,7 @@ function Requests({ requests }: { requests: { request: string; requester: string
             </tbody>
           </table>
         )}
-      </Live>
+      </Answer>
       <Action label="Approve selected" run={approveSelected}>
         <button type="button" onClick={selectAll}>
           Select all
@@ -160,10 +164,11 @@ function NewInvoice() {
 
 function Statements() {
   const { app, account } = use(SignedIn);
+  const netting = useLiveQuery(app, "statements", {});
   return (
     <section>
       <h2>Monthly netting</h2>
-      <Live query={app.live.statements} input={{}}>
+      <Answer of={netting}>
         {(statements) =>
           statements.map(([month, { positions }]) => {
             const cents = Number(positions[account.organisation] ?? 0);
@@ -174,7 +179,7 @@ function Statements() {
             );
           })
         }
-      </Live>
+      </Answer>
     </section>
   );
 }

@@ -1,25 +1,11 @@
 /** Components for live queries and actions. They know nothing of invoices. */
-import { type ReactNode, useEffect, useState, useTransition } from "react";
+import type { LiveQueryState } from "cairn-ledger/client/react";
+import { type ReactNode, useState, useTransition } from "react";
 
-interface LiveProps<I, A> {
-  query: (input: I, onAnswer: (answer: A) => void, options: { onError: (error: Error) => void }) => () => void;
-  input: NoInfer<I>;
-  children: (answer: NoInfer<A>) => ReactNode;
-}
-
-/** Shows the newest answer of a live query, and never that for an earlier input. */
-export function Live<I, A>({ query, input, children }: LiveProps<I, A>) {
-  const [latest, setLatest] = useState<{ json: string; answer?: A; error?: Error }>();
-  const json = JSON.stringify(input);
-  useEffect(
-    () =>
-      query(JSON.parse(json), (answer) => setLatest({ json, answer }), {
-        onError: (error) => setLatest({ json, error }),
-      }),
-    [json],
-  );
-  if (latest?.json !== json) return <p>Loading…</p>;
-  return latest.error ? <p role="alert">{latest.error.message}</p> : children(latest.answer as A);
+/** Shows the answer of a live query, or why there is none. */
+export function Answer<A>({ of, children }: { of: LiveQueryState<A>; children: (answer: A) => ReactNode }) {
+  if (of.error) return <p role="alert">{of.error.message}</p>;
+  return of.data === undefined ? <p>Loading…</p> : children(of.data);
 }
 
 interface ActionProps {

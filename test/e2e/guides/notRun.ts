@@ -11,6 +11,12 @@ export interface NotRun {
 
 export const NOT_RUN: readonly NotRun[] = [
   {
+    guide: "web",
+    commands: ["npm install "],
+    reason: "Links stand in for installations in the tests of the guides.",
+    coveredBy: "test/installed/commands.test.ts",
+  },
+  {
     guide: "quick-start",
     commands: ["npm "],
     reason: "A global installation changes the machine. The tests share one under a prefix of their own.",

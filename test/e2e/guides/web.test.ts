@@ -5,8 +5,9 @@ import { expect } from "vitest";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { story } from "../../fixtures/story.ts";
 import { Guide } from "./guide.ts";
+import { blocksOf, readGuide } from "./page.ts";
 import { Programmer, sampleOf } from "./project.ts";
-import { Terminal } from "./terminal.ts";
+import { INSTALLED, Terminal } from "./terminal.ts";
 
 const terminal = new Terminal({ basePort: await reservePorts() });
 const programmer = new Programmer(terminal);
@@ -36,4 +37,17 @@ step("The samples have the right types", async () => {
   const samples = ["Keep a key in the browser", "Live queries", "Verify a proof"].map((each) => sampleOf("web", each));
   programmer.write("board/web/samples.ts", samples.join(""));
   expect(await terminal.type("tsc --listFiles")).toContain("web/samples.ts");
+});
+
+step("The samples for Next.js have the right types, and the hook knows names, inputs and answers", async () => {
+  await terminal.type("mkdir -p ../app/tickets ../ledger");
+  await terminal.type(`cp -r '${INSTALLED.root}/dist/client' ../node_modules/cairn-ledger-client`);
+  await terminal.type(`cp '${INSTALLED.root}/templates/tickets/src/application.ts' ../ledger`);
+  const [page, list] = blocksOf(readGuide("web")).filter(({ language }) => language === "tsx");
+  const mistakes = ['"lost", {})', '"list", { after: 1 })', '"list", {}).data?.[0][1].text', '"list", {}).data.length'];
+  const refused = mistakes.map((each) => `// @ts-expect-error\nuseLiveQuery(app, ${each};\n`);
+  programmer.write("app/tickets/page.tsx", page.text);
+  programmer.write("app/tickets/list.tsx", list.text + refused.join(""));
+  const flags = "--ignoreConfig --noEmit --strict --skipLibCheck --module preserve --jsx react-jsx --types node";
+  expect(await terminal.type(`tsc ${flags} ../app/tickets/page.tsx`)).toBe("");
 });
