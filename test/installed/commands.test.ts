@@ -51,7 +51,7 @@ test("Every relative link in the packed pages leads to a packed file, and so do 
   expect(targets.filter(({ target }) => !isPacked(target))).toEqual([]);
 });
 
-test(`npx ${underOldest} makes a project that depends on the same tarball`, limit, async () => {
+test(`npx ${underOldest} makes a project that has a copy of the same tarball`, limit, async () => {
   const home = new Shell(installDirectory());
   const command = await home.run(
     `npx --yes --package node@24 --package '${tarball}' -c 'cairn new tickets --no-install >&2 && command -v cairn'`,
@@ -60,7 +60,7 @@ test(`npx ${underOldest} makes a project that depends on the same tarball`, limi
   const cached = /^.*\/_npx\/\w+(?=\/node_modules\/)/.exec(command)?.[0];
   if (cached !== undefined) await home.run(`rm -rf '${cached}'`);
   const { dependencies } = JSON.parse(await home.run("cat tickets/package.json"));
-  expect(dependencies["cairn-ledger"]).toBe(`file:${tarball}`);
+  await home.run(`cmp '${tarball}' 'tickets/${dependencies["cairn-ledger"].replace("file:./", "")}'`);
 });
 
 test(`A global install ${underOldest} makes a project that works without the tarball`, limit, async () => {

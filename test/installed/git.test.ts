@@ -32,7 +32,7 @@ test(
   },
 );
 
-test(`A project that installs the package from git under Node.js ${OLDEST_NODE.major} works`, limit, async () => {
+test(`A project that gets the package from git under Node.js ${OLDEST_NODE.major} works`, limit, async () => {
   const shell = new Shell(installDirectory());
   await shell.run(`node '${CAIRN}' new tickets --package '${address}'`);
   await expectWorkingProject(shell.cd("tickets"), "npx cairn");

@@ -204,7 +204,7 @@ export async function installGlobally(address: string, prefix = installDirectory
  */
 export async function expectWorkingProject(project: Shell, cairn: "cairn" | "npx cairn"): Promise<void> {
   const lock = JSON.parse(readFileSync(join(project.dir, "package-lock.json"), "utf8"));
-  expect(lock.packages["node_modules/cairn-ledger"].resolved).toMatch(/^(?:git\+)?file:/);
+  expect(lock.packages["node_modules/cairn-ledger"].resolved).toMatch(/^file:cairn-ledger-/);
   const basePort = await reservePorts();
   const devnet = project.start(`${cairn} devnet --producers 1 --followers 0 --base-port ${basePort}`);
   await devnet.says("ready http");

@@ -24,7 +24,7 @@ const edit = (file: string, from: string, to: string): void =>
   writeFileSync(join(project, file), read(file).replace(from, to));
 
 for (const template of ["web", "tickets", "accounts"])
-  await newCommand(join(root, template), { template, install: false });
+  await newCommand(join(root, template), { template, install: false, package: "unused" });
 mkdirSync(join(root, "node_modules", "@types"), { recursive: true });
 symlinkSync(REPOSITORY, join(root, "node_modules", "cairn-ledger"));
 for (const name of ["zod", "vite", "@types/node"])
