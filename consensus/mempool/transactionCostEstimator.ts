@@ -1,4 +1,5 @@
 /** Estimates a transaction's execution steps from earlier transactions that began with the same operation. */
+import { BoundedMap } from "../../base/boundedMap.ts";
 import { classifyPayload } from "../../chain/execution/cost.ts";
 import { CALL_STEPS_MAX } from "../../chain/execution/isolationLimits.ts";
 
@@ -12,7 +13,7 @@ const OPERATIONS_MAX = 1_024;
 const NEW_SAMPLE_WEIGHT = 1 / 8;
 
 export class TransactionCostEstimator {
-  readonly #averages = new Map<string, number>();
+  readonly #averages = new BoundedMap<string, number>(OPERATIONS_MAX);
 
   /** Estimates the steps of a payload, as a whole number so that sums of costs stay exact. */
   estimate(payload: Uint8Array): number {
@@ -31,6 +32,5 @@ export class TransactionCostEstimator {
     const kind = classifyPayload(payload);
     const before = this.#averages.get(kind) ?? steps;
     this.#averages.set(kind, before + NEW_SAMPLE_WEIGHT * (steps - before));
-    if (this.#averages.size > OPERATIONS_MAX) this.#averages.delete(this.#averages.keys().next().value as string);
   }
 }

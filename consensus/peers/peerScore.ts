@@ -3,6 +3,7 @@
  * Minor faults, which an honest peer may commit, add to a decaying score: half the limit throttles the peer, and the
  * limit disconnects it. A producer is only throttled and logged.
  */
+import { BoundedMap } from "../../base/boundedMap.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { TokenBucket } from "../../base/tokenBucket.ts";
 import type { CloseReason } from "../../net/types.ts";
@@ -46,7 +47,7 @@ export class PeerScore {
   /**
    * Scores by peer, least recent offender first. They outlive the link, so that reconnecting does not clear a score.
    */
-  readonly #scores = new Map<PeerKey, Score>();
+  readonly #scores = new BoundedMap<PeerKey, Score>(SCORED_PEERS_MAX);
   /** The duplicates that each connected peer may still send. */
   readonly #allowances = new Map<PeerKey, TokenBucket>();
   readonly #counts = Object.fromEntries(FAULT_CLASSES.map((each) => [each, 0])) as Record<FaultClass, number>;
@@ -126,21 +127,13 @@ export class PeerScore {
     // Cap the score at twice the disconnect threshold, so that a peer that behaves recovers in bounded time.
     score.value = Math.min(2 * SCORE_DISCONNECT, this.#computeDecayed(score) + weight);
     score.at = this.#core.now();
-    this.#scores.delete(peer);
-    this.#scores.set(peer, score);
-    if (this.#scores.size > SCORED_PEERS_MAX) this.#evictOldest();
+    this.#scores.setNewest(peer, score);
     return score;
   }
 
   #computeDecayed({ value, at }: Score): number {
     const decayed = value * 2 ** (-Math.max(0, this.#core.now() - at) / SCORE_HALF_LIFE_MS);
     return decayed < 0.5 ? 0 : decayed;
-  }
-
-  /** Evicts the score of the peer whose last fault is oldest. */
-  #evictOldest(): void {
-    const [oldest] = this.#scores.keys();
-    this.#scores.delete(oldest as PeerKey);
   }
 
   #logFault(peer: PeerKey, score: Score, what: FaultClass, detail: string): void {

@@ -1,4 +1,5 @@
 /** Checks the messages among producers, and delivers them to the engine that is running. */
+import { BoundedMap } from "../../base/boundedMap.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { EARLY_VOTES_MAX } from "../constants.ts";
 import { type SignedVote, hashVote } from "../messages/bft.ts";
@@ -100,7 +101,7 @@ const DIGEST_CACHE_SIZE = 512;
 /** The digests that producers sign when they vote for a block, computed once for all their votes. */
 class VoteDigestCache {
   readonly #chainId: string;
-  readonly #kept = new Map<string, Uint8Array>();
+  readonly #kept = new BoundedMap<string, Uint8Array>(DIGEST_CACHE_SIZE);
 
   constructor(chainId: string) {
     this.#chainId = chainId;
@@ -111,7 +112,6 @@ class VoteDigestCache {
     const known = this.#kept.get(name);
     if (known !== undefined) return known;
     const digest = hashVote(this.#chainId, commit, vote);
-    if (this.#kept.size >= DIGEST_CACHE_SIZE) this.#kept.delete(this.#kept.keys().next().value as string);
     this.#kept.set(name, digest);
     return digest;
   }

@@ -2,6 +2,7 @@
  * Tracks requests to neighbours, with timeouts and failover. A request tries each neighbour at most once and then ends;
  * a caller that still needs the response must repeat it.
  */
+import { BoundedMap } from "../../base/boundedMap.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { REQUEST_HISTORY_MAX } from "./constants.ts";
 
@@ -38,7 +39,7 @@ export class RequestTable<Subject> {
   readonly #policy: RequestPolicy<Subject>;
   readonly #open = new Map<string, OpenRequest<Subject>>();
   /** Keys for which each neighbour was asked, the newest last. An answer may come after its request has ended. */
-  readonly #keysByPeer = new Map<PeerKey, Set<string>>();
+  readonly #keysByPeer = new Map<PeerKey, BoundedMap<string, true>>();
 
   constructor(policy: RequestPolicy<Subject>) {
     this.#policy = policy;
@@ -72,10 +73,8 @@ export class RequestTable<Subject> {
 
   /** Asks a neighbour once, and nobody else if it does not answer. */
   requestOnce(key: string, subject: Subject, peer: PeerKey): void {
-    const keys = this.#keysByPeer.get(peer) ?? new Set();
-    this.#keysByPeer.set(peer, keys);
-    keys.delete(key);
-    if (keys.add(key).size > REQUEST_HISTORY_MAX) keys.delete(keys.values().next().value as string);
+    const keys = this.#keysByPeer.get(peer) ?? new BoundedMap<string, true>(REQUEST_HISTORY_MAX);
+    this.#keysByPeer.set(peer, keys.setNewest(key, true));
     this.#policy.send(peer, subject);
   }
 

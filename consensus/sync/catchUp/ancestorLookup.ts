@@ -2,6 +2,7 @@
  * Asks neighbours for the ancestor of a known block at a given height. The response is a range of one block, which is
  * verified against the history root in the known block's header.
  */
+import { BoundedMap } from "../../../base/boundedMap.ts";
 import { verifyRange, type RangeProof, type RangeResponse } from "../blockRange.ts";
 import type { Anchor } from "../../certificate.ts";
 import type { Transport } from "../../../net/transport/types.ts";
@@ -25,7 +26,9 @@ interface AncestorRequest {
 export class AncestorLookup {
   readonly requests: RequestTable<AncestorRequest>;
   /** Ancestor lookups, keyed by the requested height and the known block's id; the most recently used is last. */
-  readonly #lookups = new Map<string, AncestorRequest>();
+  readonly #lookups = new BoundedMap<string, AncestorRequest>(ANCESTOR_LOOKUPS_MAX, ({ name }) =>
+    this.requests.end(name),
+  );
 
   constructor({ now }: SyncContext, transport: Transport, sync: BlockSync) {
     this.requests = new RequestTable({
@@ -48,13 +51,7 @@ export class AncestorLookup {
     if (height === anchor.height) return anchor.id;
     const name = `${height} ${anchor.id}`;
     const question = this.#lookups.get(name) ?? { name, height, anchor, id: undefined };
-    this.#lookups.delete(name);
-    this.#lookups.set(name, question);
-    const [oldest] = this.#lookups.keys();
-    if (this.#lookups.size > ANCESTOR_LOOKUPS_MAX) {
-      this.#lookups.delete(oldest as string);
-      this.requests.end(oldest as string);
-    }
+    this.#lookups.setNewest(name, question);
     if (question.id === undefined) this.requests.request(name, question);
     return question.id;
   }

@@ -3,6 +3,7 @@
  * first irreversible block of each period that `SnapshotSchedule` selects. Producers sign the snapshot's root hash, and
  * joining nodes accept a snapshot that a quorum has signed. A node whose state differs from the quorum's halts.
  */
+import { BoundedMap } from "../../../base/boundedMap.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { isMember, type ProducerSets, getSetsAt, type SetsFrom } from "../../../chain/producers/producerSets.ts";
 import type { SnapshotRoot } from "../../../chain/snapshot.ts";
@@ -44,7 +45,7 @@ export class SnapshotRootSignatures {
    * Maps the id of each block whose snapshot is due to the producer sets in force after that block, which sign the
    * snapshot.
    */
-  readonly #dueSnapshots = new Map<string, ProducerSets>();
+  readonly #dueSnapshots = new BoundedMap<string, ProducerSets>(DUE_SNAPSHOTS_MAX);
   readonly schedule: SnapshotSchedule;
   /**
    * Local snapshots newer than the last quorum-signed one, oldest first. Several are retained because a slow producer's
@@ -122,8 +123,6 @@ export class SnapshotRootSignatures {
       if (height + farBehindBlocks < this.#core.getCertifiedHeight()) continue;
       if (!isGuess) this.schedule.onDue(height);
       this.#dueSnapshots.set(id, setsAfter);
-      if (this.#dueSnapshots.size > DUE_SNAPSHOTS_MAX)
-        this.#dueSnapshots.delete(this.#dueSnapshots.keys().next().value as string);
     }
   }
 

@@ -3,6 +3,7 @@
  * blocks that the snapshot needs, because neighbours may prune them soon, and then the snapshot's chunks ("parts"). The
  * shell (the node's I/O layer) stores both, replaces the databases, and starts a new replica on them.
  */
+import { BoundedMap } from "../../../base/boundedMap.ts";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import { type Header, isRankGreater } from "../../../chain/block/header.ts";
@@ -73,7 +74,7 @@ export class SnapshotSync {
    * Roots of snapshots found invalid, which are not fetched again. A signature check would not exclude them, since
    * their signers may still be the newest known producers.
    */
-  readonly #invalidRoots = new Set<string>();
+  readonly #invalidRoots = new BoundedMap<string, true>(INVALID_ROOTS_MAX);
   /** True while fetched blocks are being written to disk. Further blocks wait in the range pull. */
   #isWritingBlocks = false;
 
@@ -276,9 +277,7 @@ export class SnapshotSync {
   onInvalidSnapshot(why: string): void {
     if (this.#phase !== "installing") return;
     const { root } = (this.#snapshot.chosen as SnapshotOffer).signed;
-    this.#invalidRoots.add(root.root);
-    if (this.#invalidRoots.size > INVALID_ROOTS_MAX)
-      this.#invalidRoots.delete(this.#invalidRoots.values().next().value as string);
+    this.#invalidRoots.set(root.root, true);
     const { offeringPeer: from } = this.#snapshot;
     this.#core.effects.log("error", "sync", "producers have signed a false snapshot: looks for another one", {
       height: root.height,

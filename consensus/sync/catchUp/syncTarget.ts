@@ -9,6 +9,7 @@
  * If no peer delivers a chain's blocks, the chain is abandoned, and the neighbour that sent its proof ranks last [J2].
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";
+import { BoundedMap } from "../../../base/boundedMap.ts";
 import {
   type Conflict,
   findChainConflict,
@@ -118,7 +119,7 @@ export class SyncTargetSelector {
   /**
    * Neighbours whose chain could not be fetched: the number of failures, and the time until which they rank last, ms.
    */
-  readonly #fetchFailures = new Map<PeerKey, { times: number; until: number }>();
+  readonly #fetchFailures = new BoundedMap<PeerKey, { times: number; until: number }>(UNFETCHABLE_MAX);
   #chosen: ProvenChain | undefined;
   /** Height at which the current producer set took over. Neighbours prove their chains from there. */
   #producersSince: number;
@@ -371,11 +372,8 @@ export class SyncTargetSelector {
       if (neighbour.chain?.newest.id !== left.newest.id) continue;
       neighbour.chain = undefined;
       const times = (this.#fetchFailures.get(peer)?.times ?? 0) + 1;
-      this.#fetchFailures.delete(peer);
       const ms = computeBackoffMs(UNFETCHABLE_PENALTY_MS, UNFETCHABLE_PENALTY_MAX_MS, times);
-      this.#fetchFailures.set(peer, { times, until: this.#core.now() + ms });
-      const [oldest] = this.#fetchFailures.keys();
-      if (this.#fetchFailures.size > UNFETCHABLE_MAX) this.#fetchFailures.delete(oldest as PeerKey);
+      this.#fetchFailures.setNewest(peer, { times, until: this.#core.now() + ms });
     }
     const { height, id } = left.newest;
     this.#core.effects.log("info", "sync", "leaves a chain, because nobody gives its blocks", { height, id });

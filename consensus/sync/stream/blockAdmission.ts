@@ -2,6 +2,7 @@
  * Decides what enters the ledger: live blocks, blocks proven by a certificate, and certificates. Also applies the
  * operator's rejection of a block.
  */
+import { BoundedMap } from "../../../base/boundedMap.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import type { Header } from "../../../chain/block/header.ts";
 import { findAncestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
@@ -283,7 +284,7 @@ export class BlockAdmission {
  */
 class BlockSenders {
   /** Senders by the id of the block; the oldest block comes first. */
-  readonly #senders = new Map<string, PeerKey[]>();
+  readonly #senders = new BoundedMap<string, PeerKey[]>(DEFERRED_BLOCKS_MAX);
 
   /** Records a sender. At the limit the oldest block is forgotten, so its senders may receive that block needlessly. */
   add(id: string, from: PeerKey): void {
@@ -293,7 +294,6 @@ class BlockSenders {
       return;
     }
     this.#senders.set(id, [from]);
-    if (this.#senders.size > DEFERRED_BLOCKS_MAX) this.#senders.delete(this.#senders.keys().next().value as string);
   }
 
   /**

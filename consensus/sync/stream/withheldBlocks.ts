@@ -5,6 +5,7 @@
  * Each announcement schedules at most one request, at a fixed time. A Byzantine producer therefore cannot postpone the
  * request to an honest one.
  */
+import { BoundedMap } from "../../../base/boundedMap.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockRef } from "../../../chain/block/header.ts";
 import { ANNOUNCED_BLOCKS_MAX, GRAFT_AFTER_MAX_MS, GRAFT_AFTER_MS } from "../constants.ts";
@@ -40,12 +41,11 @@ export class WithheldBlocks {
    * slow network.
    */
   onAnnouncement(peer: PeerKey, block: BlockRef, now: number): void {
-    const own = this.#announced.get(peer) ?? new Map<string, Announcement>();
+    const own = this.#announced.get(peer) ?? new BoundedMap<string, Announcement>(ANNOUNCED_BLOCKS_MAX);
     if (own.has(block.id) || !this.#lacks(block)) return;
     const waitMs = GRAFT_AFTER_MS * 2 ** Math.max(0, this.countAnnouncers(block.id) - 1);
     if (waitMs > GRAFT_AFTER_MAX_MS) return;
     this.#announced.set(peer, own.set(block.id, { block, dueAt: now + waitMs }));
-    if (own.size > ANNOUNCED_BLOCKS_MAX) own.delete(own.keys().next().value as string);
     this.#deadline = Math.min(this.#deadline, now + waitMs);
   }
 
