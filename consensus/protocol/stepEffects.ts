@@ -40,6 +40,22 @@ export type AfterPersist =
 
 export type AnyEffect = { readonly kind: string };
 
+/** What the next write will contain. */
+interface NextWrite {
+  readonly blocks: StoredBlock[];
+  readonly evidence: StoredEvidence[];
+  replaces: boolean;
+  recordChanged: boolean;
+  signedUpTo?: number;
+  irreversible?: { readonly node: BlockNode; readonly persisted: IrreversibleWrite };
+  /** Time at which `irreversible` is written even if nothing else is, ms. */
+  dueAt: number;
+}
+
+function createNextWrite(): NextWrite {
+  return { blocks: [], evidence: [], replaces: false, recordChanged: false, dueAt: Number.POSITIVE_INFINITY };
+}
+
 export class StepEffects<Own extends AnyEffect> {
   /** Number and size of the frames sent since the start. */
   sentFrames = 0;
@@ -47,20 +63,13 @@ export class StepEffects<Own extends AnyEffect> {
   readonly #now: () => number;
   #effects: (CoreEffect | Own)[] = [];
   #sends: { to: PeerKey; lane: Lane; parts: readonly Uint8Array[]; durable: boolean }[] = [];
-  #blocks: StoredBlock[] = [];
-  #recordChanged = false;
+  #next = createNextWrite();
   /** The last vote record that was written. */
   #record: Uint8Array | undefined;
-  #irreversible: { readonly node: BlockNode; readonly persisted: IrreversibleWrite } | undefined;
   /** The newest write that records a block as irreversible. */
   #lastIrreversibleWrite: { readonly node: BlockNode; readonly recorded: Omit<IrreversibleWrite, "below"> } | undefined;
-  /** Time at which `#irreversible` is written even if nothing else is, ms. */
-  #irreversibleDueAt = Number.POSITIVE_INFINITY;
   /** Height of the newest certificate that was written. */
   #certifiedHeight = 0;
-  #evidence: StoredEvidence[] = [];
-  #signedUpTo: number | undefined;
-  #replaces = false;
   /** Actions of this step that wait for all writes up to now. */
   #afterPersistActions: AfterPersist[] = [];
   /** Sequence number (token) of the last write. `#durableToken` is that of the last write that is on disk. */
@@ -167,16 +176,16 @@ export class StepEffects<Own extends AnyEffect> {
   }
 
   persistBlock(block: StoredBlock): void {
-    this.#blocks.push(block);
+    this.#next.blocks.push(block);
     this.#tokenByBlock.set(block.id, this.#token + 1);
   }
   /** Overwrites a wrongly signed stored block with a valid copy. */
   replaceBlock(block: StoredBlock): void {
-    this.#blocks.push(block);
-    this.#replaces = true;
+    this.#next.blocks.push(block);
+    this.#next.replaces = true;
   }
   persistRecord(): void {
-    this.#recordChanged = true;
+    this.#next.recordChanged = true;
   }
   /** The vote record that was last given to the disk; undefined: none since the start. */
   get record(): Uint8Array | undefined {
@@ -191,7 +200,7 @@ export class StepEffects<Own extends AnyEffect> {
     irreversible: Omit<IrreversibleWrite, "below">,
     newest?: StoredCertificate,
   ): void {
-    const before = this.#irreversible?.persisted.producerSets ?? [];
+    const before = this.#next.irreversible?.persisted.producerSets ?? [];
     const producerSets = [...before, ...(irreversible.producerSets ?? [])];
     const isNews =
       irreversible.certificate.length === 0 && newest !== undefined && newest.height > this.#certifiedHeight;
@@ -202,8 +211,8 @@ export class StepEffects<Own extends AnyEffect> {
     };
     const { producerSets: _, ...recorded } = irreversible;
     this.#lastIrreversibleWrite = { node, recorded };
-    this.#irreversible = { node, persisted };
-    this.#irreversibleDueAt = Math.min(this.#irreversibleDueAt, this.#now() + IRREVERSIBLE_DELAY_MS);
+    this.#next.irreversible = { node, persisted };
+    this.#next.dueAt = Math.min(this.#next.dueAt, this.#now() + IRREVERSIBLE_DELAY_MS);
   }
 
   /**
@@ -233,22 +242,22 @@ export class StepEffects<Own extends AnyEffect> {
 
   /** Time at which the irreversible block has to be written, ms; Infinity if none waits. */
   get deadline(): number {
-    return this.#irreversibleDueAt;
+    return this.#next.dueAt;
   }
   /** Shortens the delay of writing the irreversible height, because the engine waits for it. */
   persistIrreversibleSooner(): void {
-    this.#irreversibleDueAt = Math.min(this.#irreversibleDueAt, this.#now() + AWAITED_RECORD_DELAY_MS);
+    this.#next.dueAt = Math.min(this.#next.dueAt, this.#now() + AWAITED_RECORD_DELAY_MS);
   }
   /** Writes the irreversible height without delay, because the replica or its engine is about to stop. */
   onStopping(): void {
-    if (this.#irreversible !== undefined) this.#irreversibleDueAt = this.#now();
+    if (this.#next.irreversible !== undefined) this.#next.dueAt = this.#now();
   }
   persistEvidence(evidence: StoredEvidence): void {
-    this.#evidence.push(evidence);
+    this.#next.evidence.push(evidence);
   }
   /** Records that the signatures of all irreversible blocks up to this height are valid. */
   persistVerifiedHeight(height: number): void {
-    this.#signedUpTo = height;
+    this.#next.signedUpTo = height;
   }
   whenDurable(after: AfterPersist): void {
     this.#afterPersistActions.push(after);
@@ -319,35 +328,30 @@ export class StepEffects<Own extends AnyEffect> {
   finish(encodeRecord: () => Uint8Array): (CoreEffect | Own)[] {
     const effects: (CoreEffect | Own)[] = [];
     if (this.#isDirty()) {
-      this.#token++;
-      if (this.#recordChanged) this.#record = encodeRecord();
+      const { blocks, replaces, recordChanged, irreversible, evidence, signedUpTo } = this.#next;
+      const token = ++this.#token;
+      if (recordChanged) this.#record = encodeRecord();
       effects.push({
         kind: "persist",
-        token: this.#token,
-        blocks: this.#blocks,
-        ...(this.#replaces && { replaces: true }),
-        ...(this.#recordChanged && this.#record && { record: this.#record }),
-        ...(this.#irreversible && { irreversible: this.#irreversible.persisted }),
-        ...(this.#evidence.length > 0 && { evidence: this.#evidence }),
-        ...(this.#signedUpTo !== undefined && { signedUpTo: this.#signedUpTo }),
+        token,
+        blocks,
+        ...(replaces && { replaces }),
+        ...(recordChanged && this.#record && { record: this.#record }),
+        ...(irreversible && { irreversible: irreversible.persisted }),
+        ...(evidence.length > 0 && { evidence }),
+        ...(signedUpTo !== undefined && { signedUpTo }),
       });
-      const bytes = this.#blocks.reduce((sum, { header, body }) => sum + header.length + body.length, 0);
-      this.#writes.push({ token: this.#token, bytes, begunAt: this.#now() });
+      const bytes = blocks.reduce((sum, { header, body }) => sum + header.length + body.length, 0);
+      this.#writes.push({ token, bytes, begunAt: this.#now() });
       this.#outstandingBytes += bytes;
-      this.#blocks = [];
-      this.#replaces = false;
-      this.#recordChanged = false;
-      if (this.#irreversible !== undefined) {
-        const { node, persisted } = this.#irreversible;
+      if (irreversible !== undefined) {
+        const { node, persisted } = irreversible;
         this.#certifiedHeight =
           persisted.certificate.length > 0 ? node.height : (persisted.below?.height ?? this.#certifiedHeight);
         this.#afterPersistActions.push({ kind: "irreversible", node });
-        this.#unstored.push({ token: this.#token, node });
+        this.#unstored.push({ token, node });
       }
-      this.#irreversible = undefined;
-      this.#irreversibleDueAt = Number.POSITIVE_INFINITY;
-      this.#evidence = [];
-      this.#signedUpTo = undefined;
+      this.#next = createNextWrite();
     }
     if (this.#afterPersistActions.length > 0) {
       this.#waitingActions.push({ token: this.#token, after: this.#afterPersistActions });
@@ -374,8 +378,9 @@ export class StepEffects<Own extends AnyEffect> {
   }
 
   #isDirty(): boolean {
-    if (this.#blocks.length > 0 || this.#evidence.length > 0 || this.#signedUpTo !== undefined) return true;
-    return this.#recordChanged || this.#now() >= this.#irreversibleDueAt;
+    if (this.#next.blocks.length > 0 || this.#next.evidence.length > 0 || this.#next.signedUpTo !== undefined)
+      return true;
+    return this.#next.recordChanged || this.#now() >= this.#next.dueAt;
   }
 }
 

@@ -40,7 +40,7 @@ export interface BlockLinks {
    * Reports a block from a peer that always streams. If another link delivered it first, that other link is switched to
    * only announcing blocks.
    */
-  preferLink?(id: string, from: PeerKey): void;
+  preferLink(id: string, from: PeerKey): void;
   /** Asks a peer to stream blocks. */
   graft(peer: PeerKey): void;
 }
@@ -61,11 +61,11 @@ export interface SyncHost {
   acceptBlock(from: PeerKey, block: Block): AddOutcome;
   isBlockKnown(id: string): boolean;
   /** Whether this node and a peer are BFT producers, so that commits may wait for a block that one of them lacks. */
-  areBothBftProducers?(peer: PeerKey): boolean;
+  areBothBftProducers(peer: PeerKey): boolean;
   /** Whether this node votes for new blocks, and the other BFT producers learn from its votes which blocks it has. */
-  votesServeAsAnnouncements?(): boolean;
+  votesServeAsAnnouncements(): boolean;
   /** Whether this node would drop the stream of a peer that has more irreversible blocks. */
-  wouldDropStreamedBlocks?(): boolean;
+  wouldDropStreamedBlocks(): boolean;
   /** Returns the id itself, or for an orphan the id of its nearest ancestor that is not an orphan. */
   findMissingAncestor(id: string): string;
   /** Returns the certificate to include in Hello messages. */
@@ -153,7 +153,7 @@ export class BlockSync {
         getNewestCertificate: () => this.#host.getNewestCertificate(),
         isStreamingLink: () => this.#host.links.isActive(peer),
         isBlockKnown: (id) => this.#host.isBlockKnown(id),
-        wouldDropStreamedBlocks: () => this.#host.wouldDropStreamedBlocks?.() === true,
+        wouldDropStreamedBlocks: () => this.#host.wouldDropStreamedBlocks(),
         onFinalityConflict: (height, theirs, mine) =>
           this.#host.onFinalityConflict(peer, `block ${height} is ${mine} here and ${theirs} there, both irreversible`),
       },
@@ -193,7 +193,7 @@ export class BlockSync {
         this.#requests.end(message.block.id);
         return this.#accept(from, message.block);
       case "blockAnnouncement":
-        if (this.#host.areBothBftProducers?.(from) === true && !connection.isFarAhead)
+        if (this.#host.areBothBftProducers(from) && !connection.isFarAhead)
           this.#hidden.onAnnouncement(from, message.announced, this.#host.now());
         return connection.onAnnouncement(message.announced, this.#host.now());
       case "blockRequest":
@@ -221,7 +221,7 @@ export class BlockSync {
   }
 
   #exchangesVotesWith(peer: PeerKey): boolean {
-    return this.#host.areBothBftProducers?.(peer) === true && this.#host.votesServeAsAnnouncements?.() === true;
+    return this.#host.areBothBftProducers(peer) && this.#host.votesServeAsAnnouncements();
   }
 
   #onHello(from: PeerKey, connection: SyncConnection, hello: Hello): void {
@@ -289,12 +289,8 @@ export class BlockSync {
     connection.onBlock(toBlockRef({ ...block.header, id: block.id }), this.#host.now());
     const { producer, height } = block.header;
     // The direct link to a BFT leader is preferred over a relay, unless its blocks arrive only after their commit.
-    if (
-      from === producer &&
-      height > this.#host.chain.irreversibleHeight &&
-      this.#host.areBothBftProducers?.(from) === true
-    )
-      this.#host.links.preferLink?.(block.id, from);
+    if (from === producer && height > this.#host.chain.irreversibleHeight && this.#host.areBothBftProducers(from))
+      this.#host.links.preferLink(block.id, from);
     this.#host.links.onBlockArrived(block.id, from);
     this.#onLedgerAddResult(from, block, outcome);
   }
@@ -384,7 +380,7 @@ export class BlockSync {
   }
 
   get #voters(): readonly PeerKey[] {
-    return [...this.#connections.keys()].filter((peer) => this.#host.areBothBftProducers?.(peer) === true);
+    return [...this.#connections.keys()].filter((peer) => this.#host.areBothBftProducers(peer));
   }
 
   /**

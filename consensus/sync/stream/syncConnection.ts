@@ -85,7 +85,7 @@ export interface ConnectionOutput {
   /** Whether a block is in the ledger or on its way there. */
   isBlockKnown(id: string): boolean;
   /** Whether this node would drop the stream of a peer that has more irreversible blocks. */
-  wouldDropStreamedBlocks?(): boolean;
+  wouldDropStreamedBlocks(): boolean;
   /** Reports that this node and the peer have different irreversible blocks at the same height. */
   onFinalityConflict(height: number, theirs: string, mine: string): void;
 }
@@ -226,7 +226,7 @@ export class SyncConnection {
 
   /** Acknowledges the peer's Hello once this node accepts streamed blocks again, so that the peer starts streaming. */
   openStream(now: number): void {
-    if (!this.#withholdsEcho || this.#out.wouldDropStreamedBlocks?.() === true) return;
+    if (!this.#withholdsEcho || this.#out.wouldDropStreamedBlocks()) return;
     this.#withholdsEcho = false;
     this.#progressAt = now;
     this.#sendHello();
@@ -246,7 +246,7 @@ export class SyncConnection {
     if (before === undefined || hello.seq > before.seq) {
       // Once this node delays acknowledging the peer's Hello, only `openStream` ends the delay, because this step may
       // still start a range sync.
-      const wantsNoStream = this.#withholdsEcho || this.#out.wouldDropStreamedBlocks?.() === true;
+      const wantsNoStream = this.#withholdsEcho || this.#out.wouldDropStreamedBlocks();
       this.#withholdsEcho = this.#chain.hasPeerFinalizedMore(hello) && wantsNoStream;
       this.#answerHello(hello, before);
     }

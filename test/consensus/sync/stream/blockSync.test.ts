@@ -48,6 +48,7 @@ class Node {
         this.arrivals.push([from, id]);
         if (this.activates && this.backups.delete(from)) this.sync.onLinkChanged(from);
       },
+      preferLink: () => undefined,
       graft: (peer) => void this.grafts.push(peer),
     },
     now: () => this.now,
@@ -66,6 +67,8 @@ class Node {
     },
     isBlockKnown: (id) => this.ledger.get(id) !== undefined || this.ledger.isOrphan(id),
     areBothBftProducers: (peer) => this.voters.includes(peer),
+    votesServeAsAnnouncements: () => false,
+    wouldDropStreamedBlocks: () => false,
     findMissingAncestor: (id) => this.ledger.findMissingAncestor(id),
     getNewestCertificate: () => undefined,
     reportFault: (_, what) => void this.faults.push(what),

@@ -55,6 +55,7 @@ class Peer {
       getNewestCertificate: () => (this.certified === this.ledger.committed.id ? utf8(this.certified) : undefined),
       isStreamingLink: () => this.isActive,
       isBlockKnown: (id: string) => this.ledger.get(id) !== undefined,
+      wouldDropStreamedBlocks: () => false,
       onFinalityConflict: () => void this.conflicts++,
     };
     return new SyncConnection(this.chain, output, 0);
