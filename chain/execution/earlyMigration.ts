@@ -33,8 +33,8 @@ export class EarlyMigration {
   }
 
   isDue(tip: BlockNode): boolean {
-    const { preparations, versions } = this.#setting;
-    return isLastBlockOfAppVersion(tip, versions) && tip.id !== this.#parent && preparations !== undefined;
+    const { migrationCache, versions } = this.#setting;
+    return isLastBlockOfAppVersion(tip, versions) && tip.id !== this.#parent && migrationCache !== undefined;
   }
 
   /** Runs the next batch of the migration on top of the newest executed block. */

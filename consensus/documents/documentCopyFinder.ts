@@ -24,30 +24,30 @@ interface Search {
 
 export class DocumentCopyFinder {
   readonly #core: DocumentContext;
-  readonly #holder: DocumentStorageManager;
+  readonly #storage: DocumentStorageManager;
   readonly #exchange: DocumentExchange;
   readonly #searches = new Set<Search>();
 
-  constructor(core: DocumentContext, holder: DocumentStorageManager, exchange: DocumentExchange) {
+  constructor(core: DocumentContext, storage: DocumentStorageManager, exchange: DocumentExchange) {
     this.#core = core;
-    this.#holder = holder;
+    this.#storage = storage;
     this.#exchange = exchange;
   }
 
   find(request: number, id: string): void {
-    const { start, now, effects } = this.#core;
-    const entitlement = this.#holder.isCurrent ? this.#holder.findEntitlement(id) : undefined;
+    const { options, now, effects } = this.#core;
+    const entitlement = this.#storage.isCurrent ? this.#storage.findEntitlement(id) : undefined;
     if (entitlement === undefined) return effects.add({ kind: "documentCopies", request, ...EMPTY_HOLDER_REPORT });
-    const state = this.#holder.readState();
+    const state = this.#storage.readState();
     const { recipients, erased } = entitlement.record;
     // The nodes of a removed organisation count as no copy, but may still have a document that is to be erased.
     const listNodes = (name: string): string[] => (erased ? (state.findLastNodes(name) ?? []) : state.listNodes(name));
     const candidates = recipients.flatMap(({ organisation }, recipient) =>
       listNodes(organisation).map((node) => ({ organisation, node, recipient })),
     );
-    const marks = new Map([[start.self, this.#holder.buildProbeMarks(id, entitlement.record)]]);
+    const marks = new Map([[options.self, this.#storage.buildProbeMarks(id, entitlement.record)]]);
     const search: Search = { request, endsAt: now() + SEARCH_TIMEOUT_MS, candidates, marks, probes: new Set() };
-    const others = new Set(candidates.map(({ node }) => node).filter((node) => node !== start.self));
+    const others = new Set(candidates.map(({ node }) => node).filter((node) => node !== options.self));
     if (others.size === 0 || !this.#exchange.hasPeers || this.#searches.size >= SEARCHES_MAX)
       return this.#endSearch(search);
     this.#searches.add(search);
@@ -80,7 +80,7 @@ export class DocumentCopyFinder {
 
   #endSearch(search: Search): void {
     this.#searches.delete(search);
-    for (const { cancel: withdraw } of search.probes) withdraw();
+    for (const { cancel } of search.probes) cancel();
     const copies = search.candidates
       .filter(({ node, recipient }) => search.marks.get(node)?.[recipient] === PROBE_MARKS.copy)
       .map(({ organisation, node }) => ({ organisation, node }));

@@ -35,7 +35,7 @@ interface Entitlement {
 type TaskCallback = (ok: boolean, data?: Uint8Array) => void;
 
 export class DocumentStorageManager implements DocumentsView {
-  readonly start: DocumentsOptions;
+  readonly options: DocumentsOptions;
   readonly #core: DocumentContext;
   readonly #parts: HolderDependencies;
   readonly #onProgress: () => void;
@@ -51,9 +51,9 @@ export class DocumentStorageManager implements DocumentsView {
   #turn = 0;
 
   /** @param onProgress is called when there may be more to apply or to fetch */
-  constructor(core: DocumentContext, start: DocumentsOptions, parts: HolderDependencies, onProgress: () => void) {
+  constructor(core: DocumentContext, options: DocumentsOptions, parts: HolderDependencies, onProgress: () => void) {
     this.#core = core;
-    this.start = start;
+    this.options = options;
     this.#parts = parts;
     this.#onProgress = onProgress;
   }
@@ -64,7 +64,7 @@ export class DocumentStorageManager implements DocumentsView {
 
   get isCurrent(): boolean {
     if (this.#phase !== "caughtUp" || this.#core.effects.halted !== undefined) return false;
-    return this.readState().readLastChange() >= Math.max(...this.start.index.readCursors().values());
+    return this.readState().readLastChange() >= Math.max(...this.options.index.readCursors().values());
   }
 
   get isDrained(): boolean {
@@ -79,8 +79,8 @@ export class DocumentStorageManager implements DocumentsView {
     const { height } = this.#core.ledger.irreversible;
     if (this.#listed?.height !== height) {
       const state = this.readState();
-      const agreed = this.start.organisations.includes("*") ? state.listOrganisations() : this.start.organisations;
-      const organisations = agreed.filter((name) => state.listNodes(name).includes(this.#core.start.self));
+      const agreed = this.options.organisations.includes("*") ? state.listOrganisations() : this.options.organisations;
+      const organisations = agreed.filter((name) => state.listNodes(name).includes(this.#core.options.self));
       this.#listed = { height, organisations };
     }
     return this.#listed.organisations;
@@ -88,7 +88,7 @@ export class DocumentStorageManager implements DocumentsView {
 
   readState(): DocumentState {
     const { ledger } = this.#core;
-    return this.start.readState(ledger.getStateAfter(ledger.irreversible.height));
+    return this.options.readState(ledger.getStateAfter(ledger.irreversible.height));
   }
 
   /**
@@ -96,7 +96,7 @@ export class DocumentStorageManager implements DocumentsView {
    * has stopped storing, so that their erasures still apply.
    */
   listFollowedOrganisations(): string[] {
-    return [...new Set([...this.holdsFor, ...this.start.index.readCursors().keys()])];
+    return [...new Set([...this.holdsFor, ...this.options.index.readCursors().keys()])];
   }
 
   /** Finds a document that this node may fetch: one that it is entitled to, and that is not erased. */
@@ -116,9 +116,9 @@ export class DocumentStorageManager implements DocumentsView {
    * the body and that recipient's key file.
    */
   buildProbeMarks(id: string, { recipients, files, erased }: DocumentRecord): Uint8Array {
-    if (erased && !this.start.index.hasAnyFileOfDocument(id))
+    if (erased && !this.options.index.hasAnyFileOfDocument(id))
       return Uint8Array.from(recipients, () => PROBE_MARKS.erased);
-    const isHeld = (file: number): boolean => this.start.index.findFileState(id, files[file]?.root ?? "") === "held";
+    const isHeld = (file: number): boolean => this.options.index.findFileState(id, files[file]?.root ?? "") === "held";
     return Uint8Array.from(recipients, ({ organisation, file }) =>
       this.holdsFor.includes(organisation) && isHeld(0) && isHeld(file) ? PROBE_MARKS.copy : PROBE_MARKS.none,
     );
@@ -148,12 +148,12 @@ export class DocumentStorageManager implements DocumentsView {
   serve(query: DocumentQuery, request: string, reply: Reply): void {
     const { id, piece } = query;
     const record = this.#findRecordIfAuthorized(query);
-    const { sign, genesis } = this.#core.start;
+    const { sign, genesis } = this.#core.options;
     const replySigned = (data: Uint8Array): void =>
       reply(data, sign(hashProbeResponse(genesis.chainId, request, data)));
     if (record !== undefined && query.isProbe) return replySigned(this.buildProbeMarks(id, record));
     const file = record?.files[query.file];
-    const state = file && this.start.index.findFileState(id, file.root);
+    const state = file && this.options.index.findFileState(id, file.root);
     // A file that the index does not list yet may be on the disk, so its absence is not signed.
     if (file === undefined || state === undefined) return reply(EMPTY_BYTES);
     if (state !== "held") return replySigned(EMPTY_BYTES);
@@ -192,7 +192,7 @@ export class DocumentStorageManager implements DocumentsView {
 
   /** Lists the feeds that have rows after their cursor, or no cursor yet. */
   #listFeedsWithNewChanges(): string[] {
-    const [state, cursors] = [this.readState(), this.start.index.readCursors()];
+    const [state, cursors] = [this.readState(), this.options.index.readCursors()];
     const last = state.readLastChange();
     return this.listFollowedOrganisations().filter((name) => {
       const cursor = cursors.get(name);
@@ -204,7 +204,7 @@ export class DocumentStorageManager implements DocumentsView {
     const [state, followed] = [this.readState(), this.listFollowedOrganisations()];
     const files: StoredFile[] = [];
     const erased: string[] = [];
-    let cursor = this.start.index.readCursors().get(organisation) ?? 0;
+    let cursor = this.options.index.readCursors().get(organisation) ?? 0;
     for (const { change, id } of state.listChanges(organisation, cursor, FEED_ROWS_MAX)) {
       const record = state.findRecord(id);
       if (record?.erased === true) erased.push(id);

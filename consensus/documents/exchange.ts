@@ -54,7 +54,7 @@ const READ_BYTE_FEE = 0.15;
 export interface ExchangeDependencies {
   readonly transport: Pick<Transport, "findNextHop">;
   readonly peerScore: Pick<PeerScore, "reportFault">;
-  readonly accounts: Pick<PeerWorkLimiter, "runAndCharge" | "charge" | "findFlow">;
+  readonly workLimiter: Pick<PeerWorkLimiter, "runAndCharge" | "charge" | "findFlow">;
 }
 
 /** Answers a request, at once or later. Empty data refuses it. */
@@ -116,7 +116,7 @@ export class DocumentExchange {
     this.#core = core;
     this.#parts = parts;
     this.#serve = serve;
-    this.#random = createSeededRandom(core.start.seed);
+    this.#random = createSeededRandom(core.options.seed);
   }
 
   get sizes(): Readonly<Record<"documentQuestions" | "documentRequests", number>> {
@@ -159,23 +159,23 @@ export class DocumentExchange {
 
   /** Sends a request. @returns the function that withdraws it, which the caller must call if no answer comes */
   sendRequest(question: OutgoingRequest): () => void {
-    const { start, ledger, now, getCommonTime: time } = this.#core;
+    const { options, ledger, now, getCommonTime } = this.#core;
     const { holder } = question.query;
     const { path: known = 0, isSlow = false } = this.#paths.get(holder) ?? {};
     const path = question.isDetour || isSlow ? this.#random.below(PATH_ID_COUNT) : known;
     if (isSlow) this.#paths.set(holder, { path: known, isSlow: false });
     // The routing table has no routes to followers, so send the request via a producer that may be connected to the
     // target node.
-    const [admitter] = path === 0 ? (start.findAdmittingProducers?.(holder) ?? []) : [];
+    const [admitter] = path === 0 ? (options.findAdmittingProducers?.(holder) ?? []) : [];
     const via = admitter ?? pickPeer(ledger.head.setsAfter.members, path) ?? holder;
     const nonce = this.#random.below(2 ** 32);
-    const query = { ...question.query, asker: start.self, via, path, time: Math.floor(time()), nonce };
-    const digest = hashDocumentRequest(start.genesis.chainId, query);
+    const query = { ...question.query, asker: options.self, via, path, time: Math.floor(getCommonTime()), nonce };
+    const digest = hashDocumentRequest(options.genesis.chainId, query);
     const request = toHex(digest);
     const to = this.#findNextHop(query, undefined, DOCUMENT_HOPS_MAX + 1);
     if (to !== undefined) {
       this.#asked.set(request, { question, to, path, askedAt: now() });
-      this.#send(to, { kind: "documentRequest", query, signature: start.sign(digest), ttl: DOCUMENT_HOPS_MAX });
+      this.#send(to, { kind: "documentRequest", query, signature: options.sign(digest), ttl: DOCUMENT_HOPS_MAX });
     }
     return () => {
       const asked = this.#asked.get(request);
@@ -185,27 +185,27 @@ export class DocumentExchange {
   }
 
   onRequest(from: PeerKey, { query, signature, ttl }: DocumentRequest): void {
-    const { start, now, getCommonTime: time } = this.#core;
-    const digest = hashDocumentRequest(start.genesis.chainId, query);
-    if (!start.verify({ key: query.asker, digest, signature }))
+    const { options, now, getCommonTime } = this.#core;
+    const digest = hashDocumentRequest(options.genesis.chainId, query);
+    if (!options.verify({ key: query.asker, digest, signature }))
       return this.#parts.peerScore.reportFault(from, "badSignature", "a request for a document");
     const request = toHex(digest);
-    const to = query.holder === start.self ? start.self : this.#findNextHop(query, from, ttl);
-    const isRecent = Math.abs(time() - query.time) <= REQUEST_AGE_MAX_MS;
-    const isNew = query.asker !== start.self && !this.#received.has(request);
+    const to = query.holder === options.self ? options.self : this.#findNextHop(query, from, ttl);
+    const isRecent = Math.abs(getCommonTime() - query.time) <= REQUEST_AGE_MAX_MS;
+    const isNew = query.asker !== options.self && !this.#received.has(request);
     const member = to !== undefined && isRecent && isNew ? this.#findFreeRequestSlot(from, to, query.asker) : undefined;
     if (to === undefined || member === undefined)
       return this.#send(from, { kind: "documentAnswer", ...makeRefusal(request) });
     // A request that waits for the disk never expires, or disk reads could pile up.
-    const expiresAt = to === start.self ? Number.POSITIVE_INFINITY : now() + ANSWER_TIMEOUT_MS.least;
+    const expiresAt = to === options.self ? Number.POSITIVE_INFINITY : now() + ANSWER_TIMEOUT_MS.least;
     this.#received.set(request, { from, to, member, expiresAt });
-    if (to !== start.self) return this.#send(to, { kind: "documentRequest", query, signature, ttl: ttl - 1 });
+    if (to !== options.self) return this.#send(to, { kind: "documentRequest", query, signature, ttl: ttl - 1 });
     this.#serve(query, request, (data, signed = EMPTY_BYTES) => {
       if (!this.#peers.has(from)) return void this.#received.delete(request);
-      const { accounts } = this.#parts;
-      const flow = accounts.findFlow(from, "documents");
-      accounts.charge(flow, READ_BYTE_FEE * data.length);
-      accounts.runAndCharge(flow, () => this.onAnswer(to, { request, data, signature: signed }));
+      const { workLimiter } = this.#parts;
+      const flow = workLimiter.findFlow(from, "documents");
+      workLimiter.charge(flow, READ_BYTE_FEE * data.length);
+      workLimiter.runAndCharge(flow, () => this.onAnswer(to, { request, data, signature: signed }));
     });
   }
 
@@ -233,7 +233,7 @@ export class DocumentExchange {
   }
 
   isSignedBy(holder: PeerKey, { request, data, signature }: DocumentAnswer): boolean {
-    const { verify, genesis } = this.#core.start;
+    const { verify, genesis } = this.#core.options;
     if (signature.length !== SIGNATURE_BYTES) return false;
     return verify({ key: holder, digest: hashProbeResponse(genesis.chainId, request, data), signature });
   }

@@ -64,7 +64,7 @@ interface Piece {
 export class DocumentFetcher {
   readonly #self: PeerKey;
   readonly #now: () => number;
-  readonly #holder: DocumentStorageManager;
+  readonly #storage: DocumentStorageManager;
   readonly #exchange: DocumentExchange;
   readonly #requests: RequestTable<Piece>;
   /**
@@ -81,10 +81,10 @@ export class DocumentFetcher {
   #pausedUntil = 0;
   readonly #retries = new TokenBucket(RETRY_POLICY.perSecond, () => this.#now(), 1_000 / RETRY_POLICY.perSecond);
 
-  constructor(self: PeerKey, now: () => number, holder: DocumentStorageManager, exchange: DocumentExchange) {
+  constructor(self: PeerKey, now: () => number, storage: DocumentStorageManager, exchange: DocumentExchange) {
     this.#self = self;
     this.#now = now;
-    this.#holder = holder;
+    this.#storage = storage;
     this.#exchange = exchange;
     this.#requests = new RequestTable({
       now,
@@ -109,8 +109,8 @@ export class DocumentFetcher {
 
   #beginTransfers(): void {
     if (this.#transfers.size >= TRANSFER_LIMITS.all || this.#now() < this.#pausedUntil) return;
-    const payers = this.#holder.start.index.listPayersOfMissingFiles().toSorted();
-    if (payers.length === 0 || !this.#holder.isCurrent) return;
+    const payers = this.#storage.options.index.listPayersOfMissingFiles().toSorted();
+    if (payers.length === 0 || !this.#storage.isCurrent) return;
     const queue = [
       ...payers.filter((name) => name > this.#lastPayer),
       ...payers.filter((name) => name <= this.#lastPayer),
@@ -136,7 +136,7 @@ export class DocumentFetcher {
     if (own.length >= TRANSFER_LIMITS.perPayer) return undefined;
     const mayBeLarge = own.every(({ bytes }) => bytes <= PART_BYTES);
     const mayRetry = this.#retries.hasToken;
-    return this.#holder.start.index
+    return this.#storage.options.index
       .listFilesDueForFetch(payer, this.#now(), DUE_FILES_SCAN_MAX)
       .filter(({ id, root }) => !running.some((file) => file.id === id && file.root === root))
       .find(({ bytes, tries }) => (mayBeLarge || bytes <= PART_BYTES) && (mayRetry || tries === 0));
@@ -148,7 +148,7 @@ export class DocumentFetcher {
 
   #beginTransfer(file: StoredFile, tries: number): void {
     if (tries > 0) this.#retries.charge(1);
-    const { record, organisation = "" } = this.#holder.findAccessibleDocument(file.id) ?? {};
+    const { record, organisation = "" } = this.#storage.findAccessibleDocument(file.id) ?? {};
     const index = record?.files.findIndex(({ root }) => root === file.root) ?? -1;
     const nextPiece = file.bytes > PART_BYTES ? 0 : 1;
     const subject = { file, tries, organisation, index, isOverQuota: index >= 0 && !this.#hasSpace([file]) };
@@ -169,10 +169,10 @@ export class DocumentFetcher {
 
   /** Whether files fit the disk, and the quota of the first one's payer. */
   #hasSpace(files: readonly [StoredFile, ...StoredFile[]]): boolean {
-    const { index, quotaBytes } = this.#holder.start;
+    const { index, quotaBytes } = this.#storage.options;
     const [file] = files;
     if (!index.hasSpace(countBytes(files))) return false;
-    if (this.#holder.holdsFor.includes(file.payer)) return true;
+    if (this.#storage.holdsFor.includes(file.payer)) return true;
     return (
       index.countStoredBytes(file.payer) + countBytes(files.filter(({ payer }) => payer === file.payer)) <= quotaBytes
     );
@@ -200,9 +200,9 @@ export class DocumentFetcher {
 
   /** Lists the other nodes of those recipients for which this node holds. */
   #listOwnHolders({ id }: StoredFile): PeerKey[] {
-    return (this.#holder.findAccessibleDocument(id)?.record.recipients ?? [])
-      .filter(({ organisation }) => this.#holder.holdsFor.includes(organisation))
-      .flatMap(({ organisation }) => this.#holder.readState().listNodes(organisation))
+    return (this.#storage.findAccessibleDocument(id)?.record.recipients ?? [])
+      .filter(({ organisation }) => this.#storage.holdsFor.includes(organisation))
+      .flatMap(({ organisation }) => this.#storage.readState().listNodes(organisation))
       .filter((node) => node !== this.#self);
   }
 
@@ -216,9 +216,9 @@ export class DocumentFetcher {
 
   #listSources({ transfer, round }: Piece): PeerKey[] {
     const { file, index, organisation, source, tries, begunAt, isOverQuota } = transfer;
-    const record = this.#holder.findAccessibleDocument(file.id)?.record;
+    const record = this.#storage.findAccessibleDocument(file.id)?.record;
     if (record === undefined || !this.#exchange.hasPeers) return [];
-    const state = this.#holder.readState();
+    const state = this.#storage.readState();
     const names = [
       record.files[index]?.by ?? record.by,
       organisation,
@@ -279,7 +279,7 @@ export class DocumentFetcher {
   }
 
   #isWanted({ file }: Transfer): boolean {
-    return this.#holder.findAccessibleDocument(file.id) !== undefined;
+    return this.#storage.findAccessibleDocument(file.id) !== undefined;
   }
 
   #writeChunk(piece: Piece, data: Uint8Array): void {
@@ -287,7 +287,7 @@ export class DocumentFetcher {
     const { file, pieces } = transfer;
     if (!this.#isWanted(transfer)) return this.#deferTransfer(transfer);
     if (number === 0) transfer.list = new Uint8Array(data);
-    this.#holder.runTask({ kind: "write", file, piece: number, data, isAbsent: this.#isAbsent(transfer) }, (ok) => {
+    this.#storage.runTask({ kind: "write", file, piece: number, data, isAbsent: this.#isAbsent(transfer) }, (ok) => {
       if (!pieces.delete(piece)) return;
       if (!ok || !this.#isWanted(transfer)) this.#deferTransfer(transfer);
       else if (transfer.nextPiece <= countFileParts(file.bytes)) this.#requestChunks(transfer);
@@ -297,15 +297,15 @@ export class DocumentFetcher {
 
   #deferTransfer(transfer: Transfer): void {
     const { file, tries, pieces, begunAt, isOverQuota } = transfer;
-    const hasSlowNode = this.#holder
+    const hasSlowNode = this.#storage
       .readState()
       .listNodes(file.payer)
       .some((node) => this.#isSlow(node));
     if (hasSlowNode && this.#now() > begunAt + SLOW_HOLDER_POLICY.afterMs)
       this.#stallingUntil.set(file.payer, this.#now() + SLOW_HOLDER_POLICY.forMs);
-    for (const { key, cancel: withdraw } of pieces) {
+    for (const { key, cancel } of pieces) {
       this.#requests.end(key);
-      withdraw?.();
+      cancel?.();
     }
     pieces.clear();
     transfer.nextPiece = Number.POSITIVE_INFINITY;
@@ -315,7 +315,7 @@ export class DocumentFetcher {
   }
 
   #endTransfer(transfer: Transfer, task: DocumentTask): void {
-    this.#holder.runTask(task, (ok) => {
+    this.#storage.runTask(task, (ok) => {
       if (!ok && task.kind === "finish") return this.#deferTransfer(transfer);
       if (!ok) this.#pausedUntil = this.#now() + DISK_RETRY_MS;
       this.#transfers.delete(transfer);

@@ -1,7 +1,7 @@
 /** Nodes fetch private documents from their holders, and relay the requests of others. */
 import { NODES_MAX, RECIPIENTS_MAX } from "../../chain/documents/records.ts";
 import { SEARCHES_MAX } from "./documentCopyFinder.ts";
-import type { DocumentProtocol } from "./documentProtocol.ts";
+import type { DocumentCoordinator } from "./documentCoordinator.ts";
 import { READ_TASKS_MAX } from "./documentStorageManager.ts";
 import { OPEN_REQUEST_LIMITS } from "./exchange.ts";
 import { TRANSFER_LIMITS } from "./fetcher.ts";
@@ -10,7 +10,7 @@ import type { Core } from "../protocol/context.ts";
 import { type Protocol, accept } from "../protocol/protocol.ts";
 
 export interface Parts extends Core {
-  readonly documents: DocumentProtocol;
+  readonly documents: DocumentCoordinator;
 }
 
 export const DOCUMENTS_PROTOCOL: Protocol<typeof DOCUMENT_MESSAGES, Parts> = {

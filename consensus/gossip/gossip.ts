@@ -33,8 +33,8 @@ import { CODE_FEATURE, PROPOSALS_FEATURE, REPORTS_FEATURE } from "./messages.ts"
 interface GossipDependencies {
   readonly peerScore: PeerScore;
   readonly transport: Transport;
-  readonly watch: ProducerMonitor;
-  readonly submissions: TransactionIntake;
+  readonly producerMonitor: ProducerMonitor;
+  readonly intake: TransactionIntake;
   readonly getEngine: () => Engine;
   readonly isSynced: () => boolean;
 }
@@ -61,9 +61,9 @@ export class Gossip {
   constructor(core: GossipContext, around: GossipDependencies) {
     this.#core = core;
     this.#around = around;
-    this.#submitter = new ProducerChangeSubmitter(core, around.submissions);
-    const { start, effects, ledger, now, getCommonTime: time } = core;
-    const { self, verify } = start;
+    this.#submitter = new ProducerChangeSubmitter(core, around.intake);
+    const { options, effects, ledger, now, getCommonTime } = core;
+    const { self, verify } = options;
     const host: GossipHost = {
       now,
       // Gossip frames contain no votes, so they are sent without waiting for the step's disk write.
@@ -72,11 +72,11 @@ export class Gossip {
     };
     this.reports = new HealthReports({
       ...host,
-      chainId: start.genesis.chainId,
+      chainId: options.genesis.chainId,
       self,
-      sign: start.sign,
+      sign: options.sign,
       verify,
-      getCommonTime: time,
+      getCommonTime,
       getChainHeight: () => this.#getChainHeight(),
       isProducer: (key) => isMember(ledger.head.setsAfter, key),
     });
@@ -85,18 +85,18 @@ export class Gossip {
         ...host,
         self,
         verify,
-        getCommonTime: time,
+        getCommonTime,
         getGovernanceState: () => readGovernanceState(core),
         canChainCommit: () => this.#canChainCommit(),
         submitter: this.#submitter,
         saveProposals: (board) => effects.add({ kind: "keepProposals", board }),
         log: (level, message, fields) => effects.log(level, "node", message, fields),
       },
-      start.proposals ?? [],
+      options.proposals ?? [],
     );
     this.code = new CodeExchange({
       ...host,
-      store: start.code,
+      store: options.code,
       listReferencedCodeHashes: () => this.#listReferencedCodeHashes(),
       storeCode: (code, file) => effects.add({ kind: "keepCode", code, file, named: this.#listReferencedCodeHashes() }),
     });
@@ -152,37 +152,37 @@ export class Gossip {
 
   /** Height of the newest irreversible block that this node has, or that producers have reported. */
   #getChainHeight(): number {
-    const { ledger, getEngineAdapter: kit } = this.#core;
+    const { ledger, getEngineAdapter } = this.#core;
     const { members, current } = ledger.head.setsAfter;
-    const byzantine = kit().trustsProducers ? 0 : getMaxFaults(current);
+    const byzantine = getEngineAdapter().trustsProducers ? 0 : getMaxFaults(current);
     return Math.max(ledger.irreversible.height, computeReportedHeight(this.reports.all, members, byzantine));
   }
 
   #listReferencedCodeHashes(): string[] {
-    const { ledger, start } = this.#core;
+    const { ledger, options } = this.#core;
     const sets = ledger.head.setsAfter;
     const { waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "head"));
     const committed = sets.next?.configuration.code ?? waiting?.configuration.code;
-    const named = [getCodeHash(sets, start.genesis), committed, ...this.proposals.listCodeHashes()];
+    const named = [getCodeHash(sets, options.genesis), committed, ...this.proposals.listCodeHashes()];
     return [...new Set(named.filter((code) => code !== undefined))].slice(0, CODE_FILES_MAX);
   }
 
   /** Whether this node is synced, knows the time, and sees enough voting producers for a commit. */
   #canChainCommit(): boolean {
-    const { ledger, start, effects, commonTime } = this.#core;
-    const { transport, watch, getEngine: engine, isSynced } = this.#around;
+    const { ledger, options, effects, commonTime } = this.#core;
+    const { transport, producerMonitor, getEngine, isSynced } = this.#around;
     if (effects.halted !== undefined || commonTime.agreed === undefined || !isSynced()) return false;
     const { notVoting } = this.reports;
-    const others = watch
+    const others = producerMonitor
       .listStates()
       .filter(({ key, state }) => state === "active" && transport.canReach(key) && !notVoting.has(key));
     const votes = (key: PeerKey): boolean =>
-      key === start.self ? engine().knowsPromises : others.some((each) => each.key === key);
-    return hasQuorumInEachSet(ledger.head.setsAfter, (set) => computeQuorumSize(start.genesis.engine, set), votes);
+      key === options.self ? getEngine().knowsPromises : others.some((each) => each.key === key);
+    return hasQuorumInEachSet(ledger.head.setsAfter, (set) => computeQuorumSize(options.genesis.engine, set), votes);
   }
 }
 
-function readGovernanceState({ start: { genesis, firstProducers = [] }, ledger }: GossipContext): GovernanceState {
+function readGovernanceState({ options: { genesis, firstProducers = [] }, ledger }: GossipContext): GovernanceState {
   const { chainId, engine, limits, versions, terms } = genesis;
   const { height, setsAfter } = ledger.irreversible;
   const { current, next } = setsAfter;

@@ -111,7 +111,7 @@ export class HealthReports {
    * started or stopped growing, or the reported usage grew. Call every second.
    */
   onOwnStatus(mine: OwnReport): void {
-    const { now, getCommonTime: time, chainId, self, sign } = this.#host;
+    const { now, getCommonTime, chainId, self, sign } = this.#host;
     // While the chain grows, the height is left out of the comparison. Otherwise a report would go out every second.
     const resting = mine.height === (this.#height ?? mine.height) ? mine.height : "grows";
     this.#height = mine.height;
@@ -124,8 +124,8 @@ export class HealthReports {
     this.#lastSentFingerprint = state;
     // Timestamps normally increase. If the last one was far in the future, peers dropped that report, so restart from
     // the current time.
-    const isBelieved = this.#lastAt <= time() + CLOCK_SKEW_MAX_MS;
-    this.#lastAt = isBelieved ? Math.max(this.#lastAt + REPORT_INTERVAL_MIN_MS, time()) : time();
+    const isBelieved = this.#lastAt <= getCommonTime() + CLOCK_SKEW_MAX_MS;
+    this.#lastAt = isBelieved ? Math.max(this.#lastAt + REPORT_INTERVAL_MIN_MS, getCommonTime()) : getCommonTime();
     const content = utf8(JSON.stringify({ ...mine, at: this.#lastAt }));
     const signature = sign(computeSigningDigest("nodeReport", chainId, content));
     this.#ownReportFrame = encodeGossip({ kind: "report", signer: self, content, signature });
@@ -135,7 +135,7 @@ export class HealthReports {
 
   /** Handles a neighbour's own report, or a producer's report that the neighbour relays. */
   onReport(from: PeerKey, message: GossipMessageByKind<"report">): void {
-    const { chainId, self, now, getCommonTime: time, verify, isProducer } = this.#host;
+    const { chainId, self, now, getCommonTime, verify, isProducer } = this.#host;
     const { signer, content, signature } = message;
     // Ignore a non-producer's relayed report without a fault, since the neighbour may briefly have a different producer
     // set.
@@ -144,12 +144,12 @@ export class HealthReports {
     // An unreadable report is only a minor fault, because a correct node may exceed the length limit of a text field.
     if (report === undefined) return this.#mute(from, "refusedMessage", "a report that cannot be read");
     const known = this.#held.get(signer)?.report.at ?? 0;
-    if (report.at < known + REPORT_INTERVAL_MIN_MS || Math.abs(report.at - time()) > CLOCK_SKEW_MAX_MS) return;
+    if (report.at < known + REPORT_INTERVAL_MIN_MS || Math.abs(report.at - getCommonTime()) > CLOCK_SKEW_MAX_MS) return;
     if (!verify({ key: signer, digest: computeSigningDigest("nodeReport", chainId, content), signature }))
       return this.#mute(from, "badSignature", "the signature of a report is not valid");
     const frame = encodeGossip(message);
     const lag = Math.max(0, this.#host.getChainHeight() - report.height);
-    const isTrue = lag === 0 || time() - report.at <= HEIGHT_FRESH_MS;
+    const isTrue = lag === 0 || getCommonTime() - report.at <= HEIGHT_FRESH_MS;
     this.#held.delete(signer); // Deleting first keeps the map in order of arrival.
     this.#held.set(signer, { report, frame, heardAt: now(), lag: isTrue ? lag : undefined });
     if (isProducer(signer)) this.#broadcast(frame, from, signer);

@@ -34,13 +34,13 @@ type RefusalCallback = (why: string) => void;
 
 export class ProducerChangeSubmitter {
   readonly #core: GossipContext;
-  readonly #submissions: TransactionIntake;
+  readonly #intake: TransactionIntake;
   /** The last transaction, and the time after which this node stops waiting for it. */
   #lastSubmission: { readonly id: string; readonly until: number; readonly refuse: RefusalCallback } | undefined;
 
-  constructor(core: GossipContext, submissions: TransactionIntake) {
+  constructor(core: GossipContext, intake: TransactionIntake) {
     this.#core = core;
-    this.#submissions = submissions;
+    this.#intake = intake;
   }
 
   /** Whether the last transaction may still get into the chain. */
@@ -54,18 +54,18 @@ export class ProducerChangeSubmitter {
    * @param latest the latest expiry of the transaction, ms since the epoch
    */
   submit(payload: Uint8Array, latest: number, refuse: RefusalCallback): void {
-    const { start, getCommonTime: time, now, ledger } = this.#core;
-    const { chainId } = start.genesis;
+    const { options, getCommonTime, now, ledger } = this.#core;
+    const { chainId } = options.genesis;
     const limits = ledger.nextLimits;
     const lifetimeMs = Math.min(SUBMISSION_TTL_MS, limits.expiryAheadMs / 2);
-    const expiresAt = Math.min(latest, Math.floor(time() + lifetimeMs));
+    const expiresAt = Math.min(latest, Math.floor(getCommonTime() + lifetimeMs));
     const content = { payload, nonce: NODE_NONCE, expiresAt };
-    const { digest, encode } = prepareForSigning(chainId, content, start.self);
-    const bytes = limits.signaturesRequired ? encode(start.sign(digest)) : encodeTransaction(content);
+    const { digest, encode } = prepareForSigning(chainId, content, options.self);
+    const bytes = limits.signaturesRequired ? encode(options.sign(digest)) : encodeTransaction(content);
     // Verify the approvals now: they may come from a damaged disk, and a node's own transaction is not checked before
     // it enters a block.
-    if (!listTransactionSignatures(chainId, bytes).every(start.verify)) return refuse("a stored approval is damaged");
-    const answer = this.#submissions.submitInternalTransaction(bytes);
+    if (!listTransactionSignatures(chainId, bytes).every(options.verify)) return refuse("a stored approval is damaged");
+    const answer = this.#intake.submitInternalTransaction(bytes);
     this.#lastSubmission = { id: answer.id, until: now() + 2 * SUBMISSION_TTL_MS, refuse };
     if (answer.status === "invalid") this.#onRefused(answer.code, answer.detail);
   }

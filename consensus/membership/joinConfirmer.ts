@@ -39,7 +39,7 @@ interface Confirmation {
 
 export class JoinConfirmer {
   readonly #core: MempoolContext;
-  readonly #submissions: TransactionIntake;
+  readonly #intake: TransactionIntake;
   readonly #rotation: KeyRotation;
   readonly #engine: () => Engine;
   /** The irreversible block whose state was read last. */
@@ -53,9 +53,9 @@ export class JoinConfirmer {
   /** Transaction id of the last submitted confirmation. */
   #submittedId = "";
 
-  constructor(core: MempoolContext, submissions: TransactionIntake, rotation: KeyRotation, engine: () => Engine) {
+  constructor(core: MempoolContext, intake: TransactionIntake, rotation: KeyRotation, engine: () => Engine) {
     this.#core = core;
-    this.#submissions = submissions;
+    this.#intake = intake;
     this.#rotation = rotation;
     this.#engine = engine;
   }
@@ -77,9 +77,7 @@ export class JoinConfirmer {
     if ((mempool.get(this.#submittedId)?.state ?? "early") !== "early") return;
     if (!this.#engine().knowsPromises || effects.isDiskBehind || !isSynced()) return; // [N1]
     if (this.#isAhead) return;
-    this.#submittedId = this.#submissions.submitInternalTransaction(
-      this.#signConfirmation(this.#neededConfirmation),
-    ).id;
+    this.#submittedId = this.#intake.submitInternalTransaction(this.#signConfirmation(this.#neededConfirmation)).id;
   }
 
   /**
@@ -92,9 +90,9 @@ export class JoinConfirmer {
   }
 
   #readNeededConfirmation(): Confirmation | undefined {
-    const { ledger, start } = this.#core;
+    const { ledger, options } = this.#core;
     const { setsAfter: sets } = ledger.irreversible;
-    if (getProducerSetVersions(sets, start.genesis.versions).rules < NEWCOMER_RULES) return undefined;
+    if (getProducerSetVersions(sets, options.genesis.versions).rules < NEWCOMER_RULES) return undefined;
     const stored = ledger.read(PRODUCER_SET_KEY, "irreversible");
     // The decoded record is cached, because it is read for every block and rarely changes.
     if (this.#known === undefined || !equalBytes(this.#known.stored, stored ?? EMPTY_BYTES))
@@ -102,19 +100,19 @@ export class JoinConfirmer {
     const { record } = this.#known;
     const { waiting } = record;
     if (waiting === undefined) return undefined;
-    const author = isMember(sets, start.self)
+    const author = isMember(sets, options.self)
       ? this.#rotation.findNextKey(sets.current, getPendingConfiguration(waiting))
-      : { key: start.self, sign: start.sign };
+      : { key: options.self, sign: options.sign };
     if (author === undefined || !waiting.awaited.includes(author.key)) return undefined;
     const setsAfter = makeSingleSet(getPendingConfiguration(waiting));
     const isUnderstood =
       ledger.findCodeMissingForChildren({ setsAfter }) === undefined &&
-      findCodeMissingForVoting(start.application, setsAfter, start.genesis) === undefined;
+      findCodeMissingForVoting(options.application, setsAfter, options.genesis) === undefined;
     return isUnderstood ? { payload: encodeJoinConfirmation(sets.current, record), author } : undefined;
   }
 
   #signConfirmation({ payload, author: { key: self, sign } }: Confirmation): Uint8Array {
-    const { genesis } = this.#core.start;
+    const { genesis } = this.#core.options;
     const expiresAt = Math.floor(
       this.#core.getCommonTime() + Math.min(LIFETIME_MS, this.#core.ledger.nextLimits.expiryAheadMs / 2),
     );

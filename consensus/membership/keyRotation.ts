@@ -80,7 +80,7 @@ export class KeyRotation {
    * key.
    */
   findNextKey(current: Configuration, waiting: Configuration): SecondKey | undefined {
-    const other = this.#core.start.getRotationKey?.();
+    const other = this.#core.options.getRotationKey?.();
     return other?.role === "next" && this.#isRotation(current, waiting, other) ? other : undefined;
   }
 
@@ -116,11 +116,11 @@ export class KeyRotation {
   }
 
   #isSelfInSets(sets: ProducerSets): boolean {
-    return isMember(sets, this.#core.start.self);
+    return isMember(sets, this.#core.options.self);
   }
 
   #isRotation(before: Configuration, after: Configuration, { role, key }: SecondKey): boolean {
-    const { self } = this.#core.start;
+    const { self } = this.#core.options;
     return role === "next"
       ? differsOnlyByRotatedKey(before, after, self, key)
       : differsOnlyByRotatedKey(before, after, key, self);
@@ -131,10 +131,10 @@ export class KeyRotation {
    * producer sets change.
    */
   get #other(): SecondKey | undefined {
-    const { ledger, start } = this.#core;
+    const { ledger, options } = this.#core;
     const { setsAfter: sets } = ledger.head;
     if (this.#cachedKey?.sets !== sets) {
-      const key = start.getRotationKey?.();
+      const key = options.getRotationKey?.();
       if (key?.key !== this.#cachedKey?.key?.key) this.#isTold = false;
       this.#cachedKey = { sets, key };
     }

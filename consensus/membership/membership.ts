@@ -57,7 +57,7 @@ export interface MembersHost {
 
 export class Membership {
   readonly #host: MembersHost;
-  readonly #later: ProducerChangeTree;
+  readonly #changeTree: ProducerChangeTree;
   /** Lists of followers, by present or former producer. A list that changes is replaced by another object. */
   readonly #lists = new Map<PeerKey, FollowerList>();
   /** Decisions of this node's operator. They are signed while this node is a producer. */
@@ -95,7 +95,7 @@ export class Membership {
   constructor(host: MembersHost) {
     this.#host = host;
     const { height, setsAfter } = host.replica.ledger.irreversible;
-    this.#later = new ProducerChangeTree(createCertificateDecoder(host.genesis), height, setsAfter);
+    this.#changeTree = new ProducerChangeTree(createCertificateDecoder(host.genesis), height, setsAfter);
     this.#update();
   }
 
@@ -137,7 +137,7 @@ export class Membership {
   }
   /** Proofs of producer changes that this node's own chain does not contain yet. */
   get laterSteps(): ProducersStep[] {
-    return this.#later.steps;
+    return this.#changeTree.steps;
   }
 
   /** Whether a node may connect while the chain is private. */
@@ -193,7 +193,7 @@ export class Membership {
    * wrong
    */
   addChangeProof(step: ProducersStep): boolean {
-    const outcome = this.#later.add(step, this.#host.verify);
+    const outcome = this.#changeTree.add(step, this.#host.verify);
     this.#hasNewSteps ||= outcome === "new";
     return outcome !== "forged";
   }
@@ -276,7 +276,7 @@ export class Membership {
     }
     const next = (irreversible.setsAfter.next ?? irreversible.sets.next)?.configuration;
     if (newest !== undefined) steps.push(toProducerChangeProof(newest.height, newest.bytes, next));
-    return [...steps, ...this.#later.steps];
+    return [...steps, ...this.#changeTree.steps];
   }
 
   #listDecisions(key: PeerKey): FollowerDecision[] {
@@ -305,11 +305,11 @@ export class Membership {
    * switch the new key revokes the old key permanently.
    */
   #signOwnDecisions(): void {
-    const { self, sign, getRotationKey: otherKey, getTime: time } = this.#host;
-    const other = otherKey?.();
+    const { self, sign, getRotationKey, getTime } = this.#host;
+    const other = getRotationKey?.();
     const getDecisions = (key: PeerKey): readonly FollowerDecision[] => this.#lists.get(key)?.decisions ?? [];
     const after = (keys: readonly PeerKey[]): FollowerDecision[] =>
-      withInheritedRevocations(this.#ownDecisions, keys.map(getDecisions), time());
+      withInheritedRevocations(this.#ownDecisions, keys.map(getDecisions), getTime());
     const earlier = listPredecessorKeys(this.#history, self);
     const former =
       other?.role === "former" ? [{ key: other.key, name: "", at: Number.MAX_SAFE_INTEGER, admitted: false }] : [];
@@ -340,8 +340,8 @@ export class Membership {
     const { irreversible, head } = replica.ledger;
     const certified = replica.newestCertificate?.configuration;
     this.#lastLedgerState = [irreversible, irreversible.setsAfter, head.setsAfter, certified];
-    this.#later.advanceRoot(irreversible.height, irreversible.setsAfter);
-    const { newest, isAhead } = this.#later;
+    this.#changeTree.advanceRoot(irreversible.height, irreversible.setsAfter);
+    const { newest, isAhead } = this.#changeTree;
     if (this.#isAhead && !isAhead) this.#keptVersion++;
     this.#isAhead = isAhead;
     const hash = newest.map((sets) => sets.map((set) => set.hash).join("+")).join();

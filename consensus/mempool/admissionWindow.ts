@@ -39,7 +39,7 @@ interface Admitted {
 }
 
 export class AdmissionWindow {
-  readonly #core: Pick<MempoolContext, "start" | "now" | "getCommonTime">;
+  readonly #core: Pick<MempoolContext, "options" | "now" | "getCommonTime">;
   readonly #window: FlowWindow;
   readonly #admitted = new Map<PoolEntry, Admitted>();
   readonly #amountByAuthor = new Map<string, number>();
@@ -52,9 +52,9 @@ export class AdmissionWindow {
    */
   #slowness = 1;
 
-  constructor(core: Pick<MempoolContext, "start" | "now" | "getCommonTime">) {
+  constructor(core: Pick<MempoolContext, "options" | "now" | "getCommonTime">) {
     this.#core = core;
-    this.#estimates = core.start.application.usedSteps && new TransactionCostEstimator();
+    this.#estimates = core.options.application.usedSteps && new TransactionCostEstimator();
     // Metered code begins with a fifth, because it is checked and executed several times, beside other members' work.
     const first = (TARGET_MS * STEPS_PER_MS) / (this.#estimates === undefined ? 1 : 5);
     this.#window = new FlowWindow({

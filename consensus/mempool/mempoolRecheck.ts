@@ -20,8 +20,8 @@ const RECHECK_TIME_SHARE = 1 / 50;
 const RECHECK_BURST_MS = 20;
 
 /** Returns the execution steps that the application has used so far. */
-export function getUsedApplicationSteps({ start }: Pick<MempoolContext, "start">): number {
-  return start.application.usedSteps?.() ?? 0;
+export function getUsedApplicationSteps({ options }: Pick<MempoolContext, "options">): number {
+  return options.application.usedSteps?.() ?? 0;
 }
 
 /**
@@ -65,9 +65,9 @@ export class MempoolRecheck {
    * one.
    */
   recheckPending(): void {
-    const { mempool, start, ledger, stepTime } = this.#core;
+    const { mempool, options, ledger, stepTime } = this.#core;
     let refused = 0;
-    if (mempool.pendingCount === 0 || start.application.screen === undefined) return;
+    if (mempool.pendingCount === 0 || options.application.screen === undefined) return;
     // Skip the check while blocks above the head execute. It would read their state, and a rejection would persist even
     // if they were undone.
     if (!ledger.isIdle) return;

@@ -42,7 +42,7 @@ export function pushNextTransaction(
   const { entry } = grant;
   if (entry.bytes.length > bytesMax) return "tooLarge";
   const stopped = grant.mayBeSlow ? "tooLong" : "stopped";
-  const isStoppable = grant.stepsMax < CALL_STEPS_MAX && core.start.application.usedSteps !== undefined;
+  const isStoppable = grant.stepsMax < CALL_STEPS_MAX && core.options.application.usedSteps !== undefined;
   const stepsMax = isStoppable ? grant.stepsMax : undefined;
   const began = readMeter(core);
   let stepsBefore = getUsedApplicationSteps(core);
@@ -123,8 +123,8 @@ function onTransactionRefused(
 }
 
 /** Whether the payer is {@link ANONYMOUS_PAYER} and the chain is private, so that every node belongs to a member. */
-export function isAnonymousOnPrivateChain({ ledger, start }: MempoolContext, payer: string): boolean {
-  return payer === ANONYMOUS_PAYER && getTermsInForce(ledger.head.setsAfter.current, start.genesis.terms).private;
+export function isAnonymousOnPrivateChain({ ledger, options }: MempoolContext, payer: string): boolean {
+  return payer === ANONYMOUS_PAYER && getTermsInForce(ledger.head.setsAfter.current, options.genesis.terms).private;
 }
 
 function chargePayer(
@@ -135,10 +135,10 @@ function chargePayer(
   height?: number,
 ): void {
   const weight = isAnonymousOnPrivateChain(core, entry.payer) ? ANONYMOUS_WEIGHT : 1;
-  core.mempool.shares.charge(entry, { steps: steps + computeFee(entry.bytes), kind, weight }, height);
+  core.mempool.scheduler.charge(entry, { steps: steps + computeFee(entry.bytes), kind, weight }, height);
 }
 
 /** Reads the application's count of steps. For code without a meter, converts the time of the replica's step. */
-function readMeter({ start, stepTime }: MempoolContext): number {
-  return start.application.usedSteps?.() ?? stepTime.lastedMs * STEPS_PER_MS;
+function readMeter({ options, stepTime }: MempoolContext): number {
+  return options.application.usedSteps?.() ?? stepTime.lastedMs * STEPS_PER_MS;
 }

@@ -11,11 +11,11 @@ import type { Core } from "../protocol/context.ts";
 import { hasUsageCaps } from "../peers/payers.ts";
 
 /** The producers that can pay for the transactions of a node. */
-export function listPayingProducers({ ledger, start }: Core, node: string): readonly string[] {
+export function listPayingProducers({ ledger, options }: Core, node: string): readonly string[] {
   const sets = ledger.head.setsAfter;
   return isMember(sets, node)
     ? [node]
-    : (start.findAdmittingProducers?.(node) ?? []).filter((key) => isMember(sets, key));
+    : (options.findAdmittingProducers?.(node) ?? []).filter((key) => isMember(sets, key));
 }
 
 /** Returns the follower that signed a voucher; undefined if the signer is a producer or no cap is in force. */
@@ -29,7 +29,7 @@ export function findSigningFollower(core: Core, voucher: Voucher | undefined): s
  * caps apply, otherwise the leader.
  */
 export function listForwardTargets(core: Core, leader: string, reaches: (node: string) => boolean): string[] {
-  const { self } = core.start;
+  const { self } = core.options;
   const sponsors = hasUsageCaps(core)
     ? listPayingProducers(core, self).filter((key) => key !== self && reaches(key))
     : [];
@@ -43,15 +43,15 @@ export function listForwardTargets(core: Core, leader: string, reaches: (node: s
 export function encodeForwardedBatch(core: Core, entries: readonly PoolEntry[]): Uint8Array {
   const list = encodeList(entries.map(({ bytes }) => bytes));
   if (!hasUsageCaps(core)) return encodeTransactionForward(list);
-  const { start } = core;
-  const unsigned = entries.filter(({ source, voucher }) => source === undefined && voucher?.signer !== start.self);
+  const { options } = core;
+  const unsigned = entries.filter(({ source, voucher }) => source === undefined && voucher?.signer !== options.self);
   for (let at = 0; at < unsigned.length; at += VOUCHER_IDS_MAX) {
     const batch = unsigned.slice(at, at + VOUCHER_IDS_MAX);
     const ids = batch.map(({ id }) => id);
     const voucher = {
-      signer: start.self,
+      signer: options.self,
       ids,
-      signature: start.sign(hashPayerVoucher(start.genesis.chainId, ids)),
+      signature: options.sign(hashPayerVoucher(options.genesis.chainId, ids)),
     };
     for (const entry of batch) entry.voucher = voucher;
   }

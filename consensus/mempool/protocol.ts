@@ -12,15 +12,15 @@ import { TRANSACTION_CACHE_SIZE, type VerifiedTransactions, listForwardedSignatu
 import { type Protocol, accept } from "../protocol/protocol.ts";
 
 export interface Parts extends MempoolContext {
-  readonly submissions: TransactionIntake;
-  readonly reminders: TransactionRebroadcast;
+  readonly intake: TransactionIntake;
+  readonly rebroadcast: TransactionRebroadcast;
   readonly verifiedTransactions: VerifiedTransactions<unknown>;
 }
 
 export const MEMPOOL_PROTOCOL: Protocol<typeof MEMPOOL_MESSAGES, Parts> = {
   messages: MEMPOOL_MESSAGES,
   createHandlers(parts) {
-    const { chainId } = parts.start.genesis;
+    const { chainId } = parts.options.genesis;
     const isKnown = (id: Uint8Array): boolean =>
       parts.mempool.get(toHex(id)) !== undefined || parts.ledger.findTransaction(id) !== undefined;
     return {
@@ -30,12 +30,12 @@ export const MEMPOOL_PROTOCOL: Protocol<typeof MEMPOOL_MESSAGES, Parts> = {
         if (vouchers.length > 0 && parts.ledger.nextVersions.rules < CAP_RULES) return "drop";
         const findClaims = () => listForwardedSignatures(chainId, transactions, isKnown, parts.verifiedTransactions);
         const take = (source: PeerKey): void =>
-          parts.submissions.onForwardedTransactions(source, transactions, from, vouchers);
+          parts.intake.onForwardedTransactions(source, transactions, from, vouchers);
         const found = findClaims();
         for (const voucher of vouchers) found.claims.push(toVoucherSignatureClaim(chainId, voucher));
         return { ...found, isStillDuplicate: () => findClaims().claims.length === 0, take };
       },
-      transactionIds: ({ ids }) => accept((source) => parts.reminders.onTransactionIds(source, ids)),
+      transactionIds: ({ ids }) => accept((source) => parts.rebroadcast.onTransactionIds(source, ids)),
     };
   },
   bounds: {

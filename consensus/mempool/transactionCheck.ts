@@ -44,8 +44,8 @@ export function checkTransactionPayload(
   { payload, author }: Transaction,
   stepsMax?: number,
 ): CheckResult {
-  const { start, ledger } = core;
-  const { genesis, application } = start;
+  const { options, ledger } = core;
+  const { genesis, application } = options;
   if (isProducerChange(payload)) {
     const fault = findProducerChangeError(core, payload, author);
     return fault === undefined ? ok(undefined) : err(fault);
@@ -70,11 +70,11 @@ export function checkTransactionPayload(
 
 /** Checks a change of the producer set by the rules for the next block. */
 function findProducerChangeError(
-  { start, ledger, getCommonTime: time }: MempoolContext,
+  { options, ledger, getCommonTime }: MempoolContext,
   payload: Uint8Array,
   author: string | undefined,
 ): Fault | undefined {
-  const { engine, limits, versions, terms } = start.genesis;
+  const { engine, limits, versions, terms } = options.genesis;
   const { current, next } = ledger.head.setsAfter;
   const { changes, waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "head"));
   const judged = validateProducerChange(payload, {
@@ -87,7 +87,7 @@ function findProducerChangeError(
     changes,
     waiting,
     author,
-    time: time(),
+    time: getCommonTime(),
   });
   return judged.ok ? undefined : { code: judged.error, detail: CHANGE_REFUSALS[judged.error] };
 }

@@ -53,7 +53,7 @@ export class TransactionForwarder {
   /** Queues a transaction, even if it was sent before. */
   add(entry: PoolEntry): void {
     const { leader, isReachable } = this.#target;
-    const isSendable = isReachable && leader !== this.#core.start.self;
+    const isSendable = isReachable && leader !== this.#core.options.self;
     if (!isSendable) return void (entry.forwardedAt = entry.arrivedAt);
     this.#remove(entry);
     const item = { entry, flow: entry.flow, flight: undefined, retryAt: 0, rank: undefined, start: undefined };
@@ -109,11 +109,11 @@ export class TransactionForwarder {
 
   /** Follows the leader and the route to it. @returns whether there is something to {@link send} */
   setLeader(leader: PeerKey): boolean {
-    const { mempool, ledger, start, now } = this.#core;
+    const { mempool, ledger, options, now } = this.#core;
     const isBft = this.#engine().bft !== undefined;
     // Under Raft and VSR, even the same leader may have dropped the transactions of an earlier view.
     const view = isBft ? 0 : this.#engine().state.view;
-    const isReachable = leader === start.self || this.#transport.canReach(leader);
+    const isReachable = leader === options.self || this.#transport.canReach(leader);
     const isNew = leader !== this.#target.leader || view !== this.#target.view;
     const isLost = this.#mustRestart || isReachable !== this.#target.isReachable;
     if (isNew || isLost) {
@@ -122,7 +122,7 @@ export class TransactionForwarder {
       // Only a block of the new leader proves the expiry of transactions that this node found too old as leader.
       if (isNew) mempool.requeueExpiring(now());
       // A follower does not chase BFT leaders with a transaction that exceeds a frame and its window. The last one passes it on.
-      const mayStay = isBft && !isLost && !ledger.isVoter(start.self);
+      const mayStay = isBft && !isLost && !ledger.isVoter(options.self);
       for (const { entry, flight } of this.#items.values())
         if (!mayStay || (flight?.amount ?? 0) <= Math.max(FORWARD_MAX_BYTES, this.#window.getSize(now())))
           this.#remove(entry);

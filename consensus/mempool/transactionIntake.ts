@@ -57,7 +57,7 @@ export class TransactionIntake {
   #clauses: string | undefined;
   readonly #own = new WeakSet<PoolEntry>();
   readonly #caps: UsageCapEnforcer;
-  readonly #screening: MempoolRecheck;
+  readonly #recheck: MempoolRecheck;
   readonly #admission: AdmissionWindow;
   readonly #margin: ExpiryMargin;
   #warnedAt = Number.NEGATIVE_INFINITY;
@@ -66,12 +66,12 @@ export class TransactionIntake {
     this.#core = core;
     this.#forwarder = new TransactionForwarder(core, transport, engine);
     this.#engine = engine;
-    this.#self = core.start.self;
+    this.#self = core.options.self;
     this.#clauses = core.ledger.head.setsAfter.current.clauses;
     this.#admission = new AdmissionWindow(core);
     this.#margin = new ExpiryMargin(core);
     this.#caps = new UsageCapEnforcer(core);
-    this.#screening = new MempoolRecheck(core);
+    this.#recheck = new MempoolRecheck(core);
   }
 
   get deadline(): number {
@@ -194,11 +194,11 @@ export class TransactionIntake {
    * it under earlier limits.
    */
   #requestBlockToProveExpiry(bytes: Uint8Array): void {
-    const { mempool, ledger, getCommonTime: time } = this.#core;
+    const { mempool, ledger, getCommonTime } = this.#core;
     const decoded = decodeTransaction(bytes);
     if (!decoded.ok || this.#engine().state.status !== "leader") return;
     const { expiresAt } = decoded.value;
-    if (expiresAt >= ledger.head.block.header.time && expiresAt < time()) mempool.setBlockRequested();
+    if (expiresAt >= ledger.head.block.header.time && expiresAt < getCommonTime()) mempool.setBlockRequested();
   }
 
   /**
@@ -226,7 +226,7 @@ export class TransactionIntake {
     origin: Origin,
     voucher: Voucher | undefined,
   ): void {
-    const { mempool, start } = this.#core;
+    const { mempool, options } = this.#core;
     const { expiresAt, payload } = transaction;
     const id = toHex(idBytes);
     const known = mempool.get(id);
@@ -241,7 +241,7 @@ export class TransactionIntake {
     const isPaid = origin.source === undefined || isApproved || this.#caps.canBillVoucherSigner(voucher);
     if (!isPaid && expiresAt >= this.#core.getCommonTime()) return;
     if (!mempool.evictToFit(bytes.length, origin)) return;
-    const needsCheck = start.application.screen !== undefined;
+    const needsCheck = options.application.screen !== undefined;
     // Copy the bytes: a view would keep the whole frame in memory.
     const entry = this.#add({ id, idBytes, bytes: bytes.slice(), expiresAt, isApproved, needsCheck }, origin);
     this.#caps.attachVoucher(entry, voucher);
@@ -349,7 +349,7 @@ export class TransactionIntake {
     // Clear the request for a block unless this node leads. A former leader would otherwise start view changes for work
     // that no other node has.
     if (this.#engine().state.status !== "leader") this.#core.mempool.setBlockRequested(false);
-    this.#screening.recheckPending();
+    this.#recheck.recheckPending();
     if (this.#core.mempool.refused.size > 0)
       this.#expiryCheckAt = Math.min(this.#expiryCheckAt, this.#core.now() + FORWARD_RETRY_MS);
     // Stop counting postponed, refused and left-out transactions as backlog. They can wait until they expire, and would
@@ -420,7 +420,7 @@ export class TransactionIntake {
 
   #validate(bytes: Uint8Array, isAwaited: boolean, decoded = decodeTransaction(bytes)): CheckResult {
     const core = this.#core;
-    if (core.start.application.usedSteps === undefined) return checkSubmitted(core, bytes, isAwaited, decoded);
+    if (core.options.application.usedSteps === undefined) return checkSubmitted(core, bytes, isAwaited, decoded);
     const [stepsBefore, began] = [getUsedApplicationSteps(core), core.stepTime.lastedMs];
     const verdict = checkSubmitted(core, bytes, isAwaited, decoded);
     this.#admission.onAdmissionCheckTimed(getUsedApplicationSteps(core) - stepsBefore, core.stepTime.lastedMs - began);

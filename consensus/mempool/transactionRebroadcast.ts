@@ -118,9 +118,9 @@ export class TransactionRebroadcast {
 
   /** @param arrivedBy the latest arrival of a transaction that is named, ms */
   #remind(arrivedBy: number, isOverdue: boolean, networkMs: number): void {
-    const { ledger, mempool, start, now } = this.#core;
+    const { ledger, mempool, options, now } = this.#core;
     const producers = listBlockAndChildVoters(ledger.head);
-    const isProducer = producers.includes(start.self);
+    const isProducer = producers.includes(options.self);
     const isBatch = isOverdue && !isProducer;
     const all = isBatch ? [...new Set([...producers, ...this.#sync.getConnections().keys()])] : producers;
     const { bft, state } = this.#engine();
@@ -181,13 +181,13 @@ export class TransactionRebroadcast {
   }
 
   #sendBytes(entries: readonly PoolEntry[], receivers: readonly PeerKey[]): void {
-    const { start, now } = this.#core;
+    const { options, now } = this.#core;
     const [needed, all] = [new Set<PoolEntry>(), new Set<PeerKey>()];
     let bytes = 0;
     for (const entry of entries) {
       if (bytes > 0 && bytes + entry.bytes.length > FORWARD_MAX_BYTES) break;
       for (const to of receivers) {
-        if (to === start.self || !recordCopy(entry, to, now())) continue;
+        if (to === options.self || !recordCopy(entry, to, now())) continue;
         needed.add(entry);
         all.add(to);
       }
@@ -214,5 +214,5 @@ function chooseSource(core: MempoolContext, batch: readonly PoolEntry[]): PeerKe
       source === named &&
       (source === undefined || (payer !== ANONYMOUS_PAYER && chooseRelaySource(core, source, payer) === source)),
   );
-  return isProven ? (named ?? core.start.self) : NO_SOURCE;
+  return isProven ? (named ?? core.options.self) : NO_SOURCE;
 }

@@ -101,19 +101,19 @@ export class UsageCapEnforcer {
   /** Records an accepted local transaction, and holds it back if this producer's cap is exhausted. */
   onAccepted(entry: PoolEntry, { author = "" }: Transaction): void {
     if (!hasUsageCaps(this.#core)) return;
-    const { mempool, start, now, getCommonTime: time } = this.#core;
+    const { mempool, options, now, getCommonTime } = this.#core;
     this.#acceptedAt.set(author, now());
     if (
       entry.state === "pending" &&
-      countsAgainstCap(entry, time()) &&
-      !isUnderCap(this.#findAccount(start.self, time()))
+      countsAgainstCap(entry, getCommonTime()) &&
+      !isUnderCap(this.#findAccount(options.self, getCommonTime()))
     )
       mempool.holdOverQuota(entry);
   }
 
   /** Whether this node pays for a follower's transaction: it admits the follower, and its cap is not exhausted. */
   canPayForFollower(follower: string, transaction: Transaction): boolean {
-    const isOwn = listPayingProducers(this.#core, follower).includes(this.#core.start.self);
+    const isOwn = listPayingProducers(this.#core, follower).includes(this.#core.options.self);
     return isOwn && this.findRefusal("", transaction, NO_COST) === undefined;
   }
 
@@ -122,11 +122,11 @@ export class UsageCapEnforcer {
    * its voucher.
    */
   canBillVoucherSigner(voucher: Voucher | undefined): boolean {
-    const { ledger, start, getCommonTime: time } = this.#core;
+    const { ledger, options, getCommonTime } = this.#core;
     const sets = ledger.head.setsAfter;
     if (!hasUsageCaps(this.#core)) return true;
-    if (voucher === undefined || !isMember(sets, voucher.signer) || !isMember(sets, start.self)) return false;
-    return isUnderCap(this.#findAccount(voucher.signer, time()));
+    if (voucher === undefined || !isMember(sets, voucher.signer) || !isMember(sets, options.self)) return false;
+    return isUnderCap(this.#findAccount(voucher.signer, getCommonTime()));
   }
 
   /**
@@ -189,12 +189,12 @@ export class UsageCapEnforcer {
    * @returns the released transactions
    */
   releaseHeldTransactions(): PoolEntry[] {
-    const { mempool, now, getCommonTime: time } = this.#core;
+    const { mempool, now, getCommonTime } = this.#core;
     let released: PoolEntry[] = [];
     if (now() >= this.#releaseAt) {
       this.#releaseAt = Number.POSITIVE_INFINITY;
-      const hasRecovered = isUnderCap(this.#findOwnAccount(time()));
-      released = [...mempool.held].filter(({ expiresAt }) => hasRecovered || expiresAt < time());
+      const hasRecovered = isUnderCap(this.#findOwnAccount(getCommonTime()));
+      released = [...mempool.held].filter(({ expiresAt }) => hasRecovered || expiresAt < getCommonTime());
       for (const entry of released) mempool.releaseOverQuota(entry, now());
     }
     if (mempool.held.size > 0) this.#releaseAt = Math.min(this.#releaseAt, now() + RECOVERY_MS);
@@ -203,7 +203,9 @@ export class UsageCapEnforcer {
 
   /** Returns the usage cap account that can pay soonest for this node's transactions; undefined if no cap applies. */
   #findOwnAccount(time: number, waiting = NO_COST): CapAccount | undefined {
-    const accounts = listPayingProducers(this.#core, this.#core.start.self).map((key) => this.#findAccount(key, time));
+    const accounts = listPayingProducers(this.#core, this.#core.options.self).map((key) =>
+      this.#findAccount(key, time),
+    );
     const waitsMs = accounts.map((account) => account?.computeWaitMs(waiting) ?? 0);
     return accounts[waitsMs.indexOf(Math.min(...waitsMs))];
   }

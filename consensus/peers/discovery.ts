@@ -66,17 +66,17 @@ export class Discovery {
   #choosesAt: number;
   #tellsAt: number;
 
-  constructor(core: Core, transport: Transport, watch: ProducerMonitor) {
+  constructor(core: Core, transport: Transport, producerMonitor: ProducerMonitor) {
     this.#core = core;
     this.#transport = transport;
-    const { start, now, getCommonTime: time, effects } = core;
-    const { self, outboundPeers = OUTBOUND_PEERS, maxPeers = Number.POSITIVE_INFINITY } = start;
-    // Derive a different seed, because the engine uses `start.seed` itself.
-    const random = createSeededRandom(start.seed ^ 0x0add4e55);
+    const { options, now, getCommonTime, effects } = core;
+    const { self, outboundPeers = OUTBOUND_PEERS, maxPeers = Number.POSITIVE_INFINITY } = options;
+    // Derive a different seed, because the engine uses `options.seed` itself.
+    const random = createSeededRandom(options.seed ^ 0x0add4e55);
     this.#random = random;
     const isProducer = (node: PeerKey): boolean => this.#producers.includes(node);
     const isProtected = (node: PeerKey): boolean => isProducer(node) || this.#outbound.isLinked(node);
-    this.#book = new AddressBook({ self, now, getClusterTime: time, isProtected }, start.addresses ?? []);
+    this.#book = new AddressBook({ self, now, getClusterTime: getCommonTime, isProtected }, options.addresses ?? []);
     this.#outbound = new OutboundPeerSelector({
       self,
       book: this.#book,
@@ -87,7 +87,7 @@ export class Discovery {
       stopDialing: (peer, addresses) => effects.add({ kind: "letGo", peer, addresses }),
       isProducer,
       canReachProducers: () =>
-        watch.listStates().some(({ key, state }) => state === "active" && transport.canReach(key)),
+        producerMonitor.listStates().some(({ key, state }) => state === "active" && transport.canReach(key)),
       suspendDialing: (peer) => effects.add({ kind: "spare", peer }),
       resumeDialing: (peer) => effects.add({ kind: "seek", peer }),
     });
@@ -236,7 +236,7 @@ export class Discovery {
    * Whether a record is this node's own from an earlier run, with a higher sequence number because the clock was ahead.
    */
   #isOwnEarlierRecord({ node, sequence }: AddressRecord): boolean {
-    if (node !== this.#core.start.self || this.#own === undefined) return false;
+    if (node !== this.#core.options.self || this.#own === undefined) return false;
     return sequence > this.#own.sequence && sequence <= this.#core.getCommonTime() + ADDRESS_CLOCK_SKEW_MS;
   }
 
@@ -248,13 +248,13 @@ export class Discovery {
 
   /** Signs this node's addresses with a sequence number above `above`, and sends them to all neighbours. */
   #announce(addresses: readonly string[], above: number): void {
-    const { start } = this.#core;
+    const { options } = this.#core;
     // Ignore the previous sequence number if it is stale or dated far ahead. Peers drop a record from the future, so
     // the next one need not exceed it.
     const before = this.#own !== undefined && this.#isOwnRecordFresh(this.#own) ? this.#own.sequence : 0;
     const sequence = Math.max(Math.floor(this.#core.getCommonTime()), before + 1, above + 1);
-    this.#own = makeAddressRecord(start.self, sequence, addresses, (content) =>
-      start.sign(computeSigningDigest("addresses", start.genesis.chainId, content)),
+    this.#own = makeAddressRecord(options.self, sequence, addresses, (content) =>
+      options.sign(computeSigningDigest("addresses", options.genesis.chainId, content)),
     );
     for (const [peer, { scope }] of this.#neighbours) this.#shareAddresses(peer, scope, []);
   }

@@ -29,15 +29,15 @@ export class EvidenceStore {
   readonly #core: Core;
   readonly #transport: Transport;
   readonly #sync: Connections;
-  readonly #watch: ProducerMonitor;
+  readonly #producerMonitor: ProducerMonitor;
   readonly #pieces = new Map<string, Evidence>();
   #repeatAt = Number.POSITIVE_INFINITY;
 
-  constructor(core: Core, transport: Transport, sync: Connections, watch: ProducerMonitor) {
+  constructor(core: Core, transport: Transport, sync: Connections, producerMonitor: ProducerMonitor) {
     this.#core = core;
     this.#transport = transport;
     this.#sync = sync;
-    this.#watch = watch;
+    this.#producerMonitor = producerMonitor;
   }
 
   /**
@@ -46,15 +46,15 @@ export class EvidenceStore {
    * for keys that an invalid block has proposed.
    */
   restore(kept: readonly Uint8Array[]): void {
-    const { getEngineAdapter: kit, start, ledger, effects } = this.#core;
+    const { getEngineAdapter, options, ledger, effects } = this.#core;
     const hasProduced = (key: string): boolean =>
-      ledger.isProducer(key) || start.oldest.producerSets.some(({ sets }) => isMember(sets, key));
+      ledger.isProducer(key) || options.oldest.producerSets.some(({ sets }) => isMember(sets, key));
     for (const bytes of kept) {
-      const evidence = kit().decodeEvidence(bytes, () => true);
+      const evidence = getEngineAdapter().decodeEvidence(bytes, () => true);
       if (evidence.ok && !hasProduced(evidence.value.producer)) continue;
       const fault = !evidence.ok
         ? evidence.error.detail
-        : evidence.value.claims.every((claim) => start.verify(claim))
+        : evidence.value.claims.every((claim) => options.verify(claim))
           ? undefined
           : "a signature is not valid";
       if (evidence.ok && fault === undefined) this.#add(evidence.value);
@@ -100,8 +100,8 @@ export class EvidenceStore {
 
   /** Adds evidence that this node's own engine has found. */
   onLocalEvidence(bytes: Uint8Array): void {
-    const { getEngineAdapter: kit, effects } = this.#core;
-    const evidence = kit().decodeEvidence(bytes);
+    const { getEngineAdapter, effects } = this.#core;
+    const evidence = getEngineAdapter().decodeEvidence(bytes);
     // Drop the evidence if the accused left the producer set so long ago that this node no longer knows that set.
     if (!evidence.ok && evidence.error.code === "PRODUCERS_UNKNOWN") return;
     // Invalid evidence from this node's own engine is a bug. Only log it, because an attacker might know how to trigger
@@ -133,7 +133,7 @@ export class EvidenceStore {
     const { kind, producer } = evidence;
     if (this.#repeatAt === Number.POSITIVE_INFINITY) this.#repeatAt = this.#core.now() + EVIDENCE_RESEND_MS;
     this.#pieces.set(toEvidenceKey(producer, kind), evidence);
-    this.#watch.markByzantine(producer, EVIDENCE_DESCRIPTIONS[kind]);
+    this.#producerMonitor.markByzantine(producer, EVIDENCE_DESCRIPTIONS[kind]);
   }
 }
 

@@ -13,7 +13,7 @@ import { getUsageCaps } from "../../chain/producers/usageCaps.ts";
  * least is charged, so that no member can throttle another's follower by also admitting it.
  */
 export function findPayer(
-  core: Pick<Core, "ledger" | "start">,
+  core: Pick<Core, "ledger" | "options">,
   peer: PeerKey,
   countDebt: (payer: string) => number = () => 0,
 ): string {
@@ -32,7 +32,7 @@ export const NO_SOURCE: PeerKey = "0".repeat(64);
  * only if both belong to the same member.
  */
 export function listPossiblePayers(
-  core: Pick<Core, "ledger" | "start" | "getEngineAdapter">,
+  core: Pick<Core, "ledger" | "options" | "getEngineAdapter">,
   source: PeerKey,
   neighbour: PeerKey,
 ): readonly [string, ...string[]] {
@@ -48,19 +48,22 @@ export function listPossiblePayers(
  * neighbour claims a source within this node's member, so that this member is not charged.
  */
 export function chooseRelaySource(
-  core: Pick<Core, "ledger" | "start" | "getEngineAdapter">,
+  core: Pick<Core, "ledger" | "options" | "getEngineAdapter">,
   source: PeerKey,
   neighbour: PeerKey,
 ): PeerKey {
   if (core.getEngineAdapter().trustsProducers) return source;
-  const [own, vouching] = [listMembersOwningPeer(core, core.start.self), listMembersOwningPeer(core, neighbour)];
+  const [own, vouching] = [listMembersOwningPeer(core, core.options.self), listMembersOwningPeer(core, neighbour)];
   return listMembersOwningPeer(core, source).some((each) => own.includes(each) && !vouching.includes(each))
     ? NO_SOURCE
     : source;
 }
 
-function listMembersOwningPeer({ ledger, start }: Pick<Core, "ledger" | "start">, peer: PeerKey): readonly PeerKey[] {
-  return ledger.isVoter(peer) ? [peer] : (start.findAdmittingProducers?.(peer) ?? []);
+function listMembersOwningPeer(
+  { ledger, options }: Pick<Core, "ledger" | "options">,
+  peer: PeerKey,
+): readonly PeerKey[] {
+  return ledger.isVoter(peer) ? [peer] : (options.findAdmittingProducers?.(peer) ?? []);
 }
 
 export function hasUsageCaps({ ledger }: Pick<Core, "ledger">): boolean {

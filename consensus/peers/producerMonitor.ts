@@ -76,8 +76,8 @@ export class ProducerMonitor {
 
   /** Updates the monitored producers. A new one gets a full timeout before it counts as silent. */
   onProducersChanged(): void {
-    const { start, ledger } = this.#core;
-    const { self } = start;
+    const { options, ledger } = this.#core;
+    const { self } = options;
     const now = this.#core.now();
     const producers = new Set(ledger.head.setsAfter.members);
     // If this node has just become a producer, it announces its presence at once.
@@ -195,13 +195,13 @@ export class ProducerMonitor {
   }
 
   #broadcastLivenessNotice(kind: NoticeKind): void {
-    const { start, commonTime } = this.#core;
+    const { options, commonTime } = this.#core;
     const time = commonTime.now;
     // If the last announcement was dated far ahead, peers have dropped it, so restart from the current time.
     const isBelieved = this.#lastAt <= time + NOTICE_SKEW_MAX_MS;
     this.#lastAt = isBelieved ? Math.max(this.#lastAt + 1, time) : time;
-    const notice = { kind, signer: start.self, at: this.#lastAt, clock: commonTime.reading };
-    this.#transport.broadcast("urgent", encodeLivenessNotice(start.genesis.chainId, notice, start.sign));
+    const notice = { kind, signer: options.self, at: this.#lastAt, clock: commonTime.reading };
+    this.#transport.broadcast("urgent", encodeLivenessNotice(options.genesis.chainId, notice, options.sign));
   }
 
   #markFaulty(producer: PeerKey, watched: MonitoredProducer, evidence: string | undefined): void {

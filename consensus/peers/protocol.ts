@@ -16,8 +16,8 @@ import type { Transport } from "../../net/transport/types.ts";
 export interface Parts extends Core {
   readonly transport: Transport;
   readonly peerScore: PeerScore;
-  readonly accounts: PeerWorkLimiter;
-  readonly watch: ProducerMonitor;
+  readonly workLimiter: PeerWorkLimiter;
+  readonly producerMonitor: ProducerMonitor;
   readonly discovery: Discovery;
   readonly evidence: EvidenceStore;
 }
@@ -25,14 +25,14 @@ export interface Parts extends Core {
 export const PEERS_PROTOCOL: Protocol<typeof PEER_MESSAGES, Parts> = {
   messages: PEER_MESSAGES,
   createHandlers(parts) {
-    const { watch, commonTime, transport, discovery } = parts;
+    const { producerMonitor, commonTime, transport, discovery } = parts;
     return {
       notice({ notice, claim }, { payload }) {
-        const isNews = watch.isFreshLivenessNotice(notice) || commonTime.hasNewerClockReading(notice);
+        const isNews = producerMonitor.isFreshLivenessNotice(notice) || commonTime.hasNewerClockReading(notice);
         const take = (source: PeerKey): void => {
           // Relay the notice even if its timestamp is far from this node's time, because other nodes need the clock reading.
           const tellsTime = commonTime.onLivenessNotice(notice);
-          if (watch.onLivenessNotice(notice) || tellsTime) transport.broadcast("urgent", payload, source);
+          if (producerMonitor.onLivenessNotice(notice) || tellsTime) transport.broadcast("urgent", payload, source);
         };
         return isNews ? { claims: [claim], take } : "drop";
       },
@@ -48,7 +48,7 @@ export const PEERS_PROTOCOL: Protocol<typeof PEER_MESSAGES, Parts> = {
         if (records.length === 0) return "drop";
         const claims = records.map(({ node, content, signature }) => ({
           key: node,
-          digest: computeSigningDigest("addresses", parts.start.genesis.chainId, content),
+          digest: computeSigningDigest("addresses", parts.options.genesis.chainId, content),
           signature,
         }));
         return { claims, take: () => discovery.onAddressRecords(from, records) };
@@ -56,7 +56,7 @@ export const PEERS_PROTOCOL: Protocol<typeof PEER_MESSAGES, Parts> = {
     };
   },
   bounds: {
-    workAccounts: { size: (parts) => parts.accounts.size, max: ({ producers }) => producers + 1 },
+    workAccounts: { size: (parts) => parts.workLimiter.size, max: ({ producers }) => producers + 1 },
     scoredPeers: { size: (parts) => parts.peerScore.scored, max: SCORED_PEERS_MAX },
     evidence: { size: (parts) => parts.evidence.size, max: ({ producers }) => producers * EVIDENCE_PER_PRODUCER },
     addressBook: { size: (parts) => parts.discovery.sizes.addressBook, max: ADDRESS_BOOK_MAX },

@@ -17,7 +17,7 @@ export class StaleVoteRecordDetector {
   readonly #self: string;
   readonly #engine: () => Engine;
   /** This node's newest vote or ack of each kind that a peer has sent back. */
-  readonly #newest = new LatestVoteCache<ConsensusMessage>();
+  readonly #latestVotes = new LatestVoteCache<ConsensusMessage>();
 
   constructor(self: string, engine: () => Engine) {
     this.#self = self;
@@ -27,7 +27,7 @@ export class StaleVoteRecordDetector {
   /** Handles a message that this node has signed and a peer has returned. */
   onOwnVoteReturned(message: ConsensusMessage): void {
     if (!isBindingVote(message) || !("view" in message.content)) return;
-    this.#newest.record(this.#self, message.kind, message.content, message);
+    this.#latestVotes.record(this.#self, message.kind, message.content, message);
     this.#engine().onMessage(message);
   }
 
@@ -43,6 +43,6 @@ export class StaleVoteRecordDetector {
   }
 
   onProducersChanged(): void {
-    for (const message of this.#newest.listBySigner(this.#self)) this.#engine().onMessage(message);
+    for (const message of this.#latestVotes.listBySigner(this.#self)) this.#engine().onMessage(message);
   }
 }

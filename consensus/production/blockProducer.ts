@@ -94,10 +94,10 @@ export class BlockProducer {
     this.#certificates = certificates;
     this.#sync = sync;
     this.#engine = engine;
-    core.mempool.shares.ownsTurn = (payer) =>
-      payer === core.start.self && engine().bft !== undefined && core.ledger.head.setsAfter.members.length > 1;
+    core.mempool.scheduler.ownsTurn = (payer) =>
+      payer === core.options.self && engine().bft !== undefined && core.ledger.head.setsAfter.members.length > 1;
     this.#window = new BlockWindow(core, transport);
-    core.mempool.shares.computeSlowStepsMax = (payer, isAlone) => {
+    core.mempool.scheduler.computeSlowStepsMax = (payer, isAlone) => {
       const { bft } = engine();
       if (bft === undefined) return Number.POSITIVE_INFINITY;
       const steps = bft.computeSlowStepsMax(payer, isAlone);
@@ -127,7 +127,11 @@ export class BlockProducer {
     // Produce nothing until a quorum's clock readings are known. The election may not have supplied them, and the local
     // clock may be wrong.
     const permit = allowed && commonTime.agreed !== undefined ? allowed : undefined;
-    this.#core.mempool.shares.refillTimeBudgets(this.#core.now(), permit !== undefined, this.#core.stepTime.slowness);
+    this.#core.mempool.scheduler.refillTimeBudgets(
+      this.#core.now(),
+      permit !== undefined,
+      this.#core.stepTime.slowness,
+    );
     const current = ledger.blockBuilder;
     const goesOn =
       current !== undefined &&
@@ -179,7 +183,7 @@ export class BlockProducer {
    * through but blocks do not, each new view would add blocks that no node can drop.
    */
   #shouldDelayNewView({ view }: NextBlock): boolean {
-    const { ledger, getEngineAdapter: kit, start } = this.#core;
+    const { ledger, getEngineAdapter, options } = this.#core;
     const { head } = ledger;
     if (view === head.view) return false;
     const oldest = listUncommittedViews(head, ledger.committed).at(-UNCOMMITTED_VIEWS_MAX);
@@ -187,8 +191,8 @@ export class BlockProducer {
     const links = this.#sync.getConnections();
     // Only direct neighbours report their views, so assume that a producer reached through relays is up to date.
     const keepsUp = (key: string): boolean =>
-      key === start.self || (links.get(key)?.peerView ?? (this.#transport.canReach(key) ? view : 0)) >= oldest;
-    return !kit().hasQuorum(head.setsAfter, keepsUp);
+      key === options.self || (links.get(key)?.peerView ?? (this.#transport.canReach(key) ? view : 0)) >= oldest;
+    return !getEngineAdapter().hasQuorum(head.setsAfter, keepsUp);
   }
 
   #isBlockDue(opening: boolean): boolean {
@@ -202,8 +206,8 @@ export class BlockProducer {
 
   /** Time at which the next block is due, ms; Infinity if no block is needed. */
   get #wantedAt(): number {
-    const { ledger, mempool, start } = this.#core;
-    const { settings } = start;
+    const { ledger, mempool, options } = this.#core;
+    const { settings } = options;
     const { pendingCount, pendingBytes, pendingSince } = mempool;
     if (pendingCount === 0) return this.#computeEmptyBlockTime(ledger.head);
     if (!mempool.hasTimeBudget(BLOCK_CREDIT_STEPS))
@@ -229,10 +233,10 @@ export class BlockProducer {
    * @param callsFrom time before which scheduled calls need no block, ms
    */
   #computeEmptyBlockTime(parent: BlockNode, callsFrom = Number.NEGATIVE_INFINITY): number {
-    const { mempool, start } = this.#core;
+    const { mempool, options } = this.#core;
     const callAt = Math.max(callsFrom, this.#core.now() + computeMsUntilScheduledCall(this.#core, this.#chainRestMs));
     // While transactions wait for their share, reminders keep coming. Voters of 0.5.0 need a block in each view timeout.
-    const pauseMs = mempool.pendingCount > 0 ? start.settings.viewTimeoutMs / 2 : start.settings.heartbeatMs;
+    const pauseMs = mempool.pendingCount > 0 ? options.settings.viewTimeoutMs / 2 : options.settings.heartbeatMs;
     if (mempool.needsBlockAfterTime(parent.block.header.time)) return Math.min(callAt, this.#lastProducedAt + pauseMs);
     return Math.min(callAt, this.#core.now() + computeIdleBlockDelayMs(this.#core));
   }
@@ -242,7 +246,7 @@ export class BlockProducer {
   }
 
   #startBlock({ view, closing = false, entry, parent, irreversible: proven }: NextBlock): BlockBuilder | undefined {
-    const { ledger, start } = this.#core;
+    const { ledger, options } = this.#core;
     const { head, irreversible } = ledger;
     const { header } = head.block;
     const passedMs = Math.floor(this.#core.now() - this.#lastProducedAt);
@@ -255,14 +259,14 @@ export class BlockProducer {
     this.#quickestMs = BLOCK_MAX_MS;
     const irreversibleHeight = proven?.height ?? Math.max(header.irreversibleHeight, irreversible.height);
     const proof = proven?.proof;
-    const template = { view, time, producer: start.self, irreversibleHeight, closing, entry, proof };
+    const template = { view, time, producer: options.self, irreversibleHeight, closing, entry, proof };
     return ledger.tryBuilding(() => ledger.startBlock(template, parent));
   }
 
-  #runMigrationAndCalls(production: BlockBuilder, isLate: boolean): "unfinished" | "none" | "full" {
-    const { ledger, mempool, start } = this.#core;
-    if (!production.runPreBlockStep()) return "unfinished";
-    const uncommitted = production.parent.height - ledger.committed.height;
+  #runMigrationAndCalls(builder: BlockBuilder, isLate: boolean): "unfinished" | "none" | "full" {
+    const { ledger, mempool, options } = this.#core;
+    if (!builder.runPreBlockStep()) return "unfinished";
+    const uncommitted = builder.parent.height - ledger.committed.height;
     const load = {
       isLate,
       isRetry: this.#isRetry,
@@ -270,41 +274,41 @@ export class BlockProducer {
       uncommitted,
       chainRestMs: this.#chainRestMs,
     };
-    let called = production.pushScheduledCall(load);
+    let called = builder.pushScheduledCall(load);
     for (let i = 1; called === "pushed"; i++) {
       if (i === EXECUTION_SLICE_TRANSACTIONS || this.#core.stepTime.isLong()) return "unfinished";
-      called = production.pushScheduledCall({
+      called = builder.pushScheduledCall({
         ...load,
-        isLate: isLate || production.bytes >= start.settings.blockBytes,
+        isLate: isLate || builder.bytes >= options.settings.blockBytes,
       });
     }
     return called;
   }
 
   #fillBlock(permit: NextBlock): boolean {
-    const { ledger, start } = this.#core;
-    const { settings } = start;
-    const production = ledger.blockBuilder as NonNullable<Ledger["blockBuilder"]>;
-    const isLate = this.#core.now() >= this.#begunAt + this.#computeBlockBudgetMs(permit, production.steps);
-    const called = ledger.tryBuilding(() => this.#runMigrationAndCalls(production, isLate));
+    const { ledger, options } = this.#core;
+    const { settings } = options;
+    const builder = ledger.blockBuilder as NonNullable<Ledger["blockBuilder"]>;
+    const isLate = this.#core.now() >= this.#begunAt + this.#computeBlockBudgetMs(permit, builder.steps);
+    const called = ledger.tryBuilding(() => this.#runMigrationAndCalls(builder, isLate));
     if (called === undefined) return this.#onException();
     if (called === "unfinished") return true;
     // The block size settings count only submitted transactions, so that scheduled calls cannot crowd them out forever.
-    const { calls } = production;
+    const { calls } = builder;
     const { blockBytes } = this.#window;
     const bytesMax = permit.isLateInTurn === true ? this.#window.promptBytes : undefined;
-    if (called === "full" && production.count === 0) this.#isDuplicateWindowFull = true;
+    if (called === "full" && builder.count === 0) this.#isDuplicateWindowFull = true;
     // End a block that is out of time even if it has only skipped transactions, so that rejected transactions cannot
     // keep it open.
-    let full = called === "full" || (isLate && (production.count > calls.count || this.#hasSkipped));
+    let full = called === "full" || (isLate && (builder.count > calls.count || this.#hasSkipped));
     const began = this.#core.stepTime.lastedMs;
-    const share = this.#computePipelinedBlockSize(production);
+    const share = this.#computePipelinedBlockSize(builder);
     for (let i = 0; i < EXECUTION_SLICE_TRANSACTIONS && !full && !this.#core.stepTime.isSliceOver(); i++) {
-      const count = production.count - calls.count;
-      if (production.bytes - calls.bytes >= blockBytes || count >= settings.blockTransactions) full = true;
-      if (count >= share && this.#shouldFinishEarly(production, began)) full = true;
+      const count = builder.count - calls.count;
+      if (builder.bytes - calls.bytes >= blockBytes || count >= settings.blockTransactions) full = true;
+      if (count >= share && this.#shouldFinishEarly(builder, began)) full = true;
       const before = this.#core.stepTime.lastedMs;
-      const pushed = full ? "full" : pushNextTransaction(this.#core, production, bytesMax);
+      const pushed = full ? "full" : pushNextTransaction(this.#core, builder, bytesMax);
       // The transaction might miss the deadline on these links, so the next leader gets it with a whole turn.
       if (pushed === "tooLarge") return this.#finishBlock({ ...permit, opening: true, closing: true });
       // An exception aborted the block. The next call starts the block again, without that transaction.
@@ -330,7 +334,7 @@ export class BlockProducer {
   #computePipelinedBlockSize({ count, parent }: BlockBuilder): number {
     const { ledger, mempool } = this.#core;
     if (parent.setsAfter.members.length === 1) return Number.POSITIVE_INFINITY;
-    let all = count + mempool.shares.countUnthrottled();
+    let all = count + mempool.scheduler.countUnthrottled();
     for (let at: BlockNode | undefined = parent; at && at.height > ledger.committed.height; at = at.parent)
       all += at.block.transactions.count;
     // Allow at least two transactions: a node that is catching up executes a single-transaction block on arrival, and
@@ -374,23 +378,23 @@ export class BlockProducer {
 
   /** @returns whether there is more to do at once */
   #finishBlock({ opening, closing }: NextBlock): boolean {
-    const { ledger, mempool, start, commonTime } = this.#core;
-    const production = ledger.blockBuilder as NonNullable<Ledger["blockBuilder"]>;
-    const emptyAt = this.#computeEmptyBlockTime(production.parent, this.#retryAt.calls);
-    const isAhead = commonTime.computeBlockTimeAheadMs(production.template.time) > 0;
-    const emptyEveryMs = Math.min(AHEAD_TIME_STEP_MAX_MS, start.settings.heartbeatMs);
+    const { ledger, mempool, options, commonTime } = this.#core;
+    const builder = ledger.blockBuilder as NonNullable<Ledger["blockBuilder"]>;
+    const emptyAt = this.#computeEmptyBlockTime(builder.parent, this.#retryAt.calls);
+    const isAhead = commonTime.computeBlockTimeAheadMs(builder.template.time) > 0;
+    const emptyEveryMs = Math.min(AHEAD_TIME_STEP_MAX_MS, options.settings.heartbeatMs);
     const makesRoom = this.#isDuplicateWindowFull && isAhead && this.#core.now() >= this.#lastProducedAt + emptyEveryMs;
-    if (production.count === 0 && !opening && this.#core.now() < emptyAt && !makesRoom) {
+    if (builder.count === 0 && !opening && this.#core.now() < emptyAt && !makesRoom) {
       this.#deadline =
         this.#isDuplicateWindowFull || mempool.pendingCount > 0
-          ? this.#core.now() + start.settings.batchDelayMs
+          ? this.#core.now() + options.settings.batchDelayMs
           : emptyAt;
       this.#abort();
       return false;
     }
-    if (production.count > 0) this.#batchThreshold = production.count / this.#computeRatioToMinBlockWork(production);
+    if (builder.count > 0) this.#batchThreshold = builder.count / this.#computeRatioToMinBlockWork(builder);
     const sign = (id: string): Uint8Array =>
-      start.sign(computeSigningDigest("block", start.genesis.chainId, fromTrustedHex(id)));
+      options.sign(computeSigningDigest("block", options.genesis.chainId, fromTrustedHex(id)));
     const node = ledger.tryBuilding(() => ledger.finishBlock(sign, closing));
     if (node === undefined) return this.#onException();
     this.#lastProducedAt = this.#core.now();

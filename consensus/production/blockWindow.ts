@@ -32,10 +32,10 @@ export class BlockWindow {
    * another is voted on.
    */
   get blockBytes(): number {
-    const { ledger, now, start } = this.#core;
+    const { ledger, now, options } = this.#core;
     if (!this.#window.hasRoom(now())) return 0;
     const isAlone = ledger.head.setsAfter.members.length === 1;
-    return Math.min(start.settings.blockBytes, isAlone ? Number.POSITIVE_INFINITY : this.#window.getSize(now()) / 2);
+    return Math.min(options.settings.blockBytes, isAlone ? Number.POSITIVE_INFINITY : this.#window.getSize(now()) / 2);
   }
 
   /**

@@ -16,7 +16,7 @@ export const SHUTDOWN_TIMEOUTS = 4;
 export class GracefulShutdown {
   readonly #core: MempoolContext;
   readonly #engine: () => Engine;
-  readonly #watch: ProducerMonitor;
+  readonly #producerMonitor: ProducerMonitor;
   readonly #certificates: CertificateBroadcast;
   /**
    * Time at which the node stops even if the leadership transfer is unfinished, ms; undefined unless a shutdown has
@@ -24,10 +24,15 @@ export class GracefulShutdown {
    */
   #forceStopAt: number | undefined;
 
-  constructor(core: MempoolContext, engine: () => Engine, watch: ProducerMonitor, certificates: CertificateBroadcast) {
+  constructor(
+    core: MempoolContext,
+    engine: () => Engine,
+    producerMonitor: ProducerMonitor,
+    certificates: CertificateBroadcast,
+  ) {
     this.#core = core;
     this.#engine = engine;
-    this.#watch = watch;
+    this.#producerMonitor = producerMonitor;
     this.#certificates = certificates;
   }
 
@@ -36,7 +41,7 @@ export class GracefulShutdown {
   }
 
   begin(): void {
-    this.#forceStopAt ??= this.#core.now() + SHUTDOWN_TIMEOUTS * this.#core.start.settings.electionTimeoutMs;
+    this.#forceStopAt ??= this.#core.now() + SHUTDOWN_TIMEOUTS * this.#core.options.settings.electionTimeoutMs;
     this.#engine().lead.transferLeadership();
   }
 
@@ -57,7 +62,7 @@ export class GracefulShutdown {
     this.#forceStopAt = undefined;
     // Send any delayed certificate before stopping, because other nodes may still lack it.
     this.#certificates.flush();
-    this.#watch.announceStop();
+    this.#producerMonitor.announceStop();
     effects.add({ kind: "handedOver", uncommitted: mempool.listLocalTransactions().length });
   }
 }

@@ -9,7 +9,7 @@ import type { Core } from "../protocol/context.ts";
  */
 export function computeIdleBlockDelayMs(core: Core): number {
   const { head, committed } = core.ledger;
-  const { idleBlockMs } = core.start.settings;
+  const { idleBlockMs } = core.options.settings;
   if (!(idleBlockMs > 0) || head.height > committed.height) return Number.POSITIVE_INFINITY;
   return head.block.header.time + idleBlockMs - core.getCommonTime();
 }

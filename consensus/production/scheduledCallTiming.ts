@@ -6,7 +6,7 @@ import type { Core } from "../protocol/context.ts";
  * while a block is uncommitted, because blocks would pile up without a quorum.
  * @param chainRestMs minimum pause after each call that the chain itself scheduled
  */
-export function computeMsUntilScheduledCall({ ledger, getCommonTime: time, start }: Core, chainRestMs = 0): number {
+export function computeMsUntilScheduledCall({ ledger, getCommonTime, options }: Core, chainRestMs = 0): number {
   const { head, committed } = ledger;
   if (head.height > committed.height) return Number.POSITIVE_INFINITY;
   const nextCallTime = ledger.findNextCallTime(chainRestMs);
@@ -14,7 +14,7 @@ export function computeMsUntilScheduledCall({ ledger, getCommonTime: time, start
   // If the head is empty although a call was due, the call did not fit. Wait one heartbeat, since the next block may
   // not fit it either.
   const hadNoRoom = transactions.count === 0 && header.time >= nextCallTime;
-  return (hadNoRoom ? header.time + start.settings.heartbeatMs : nextCallTime) - time();
+  return (hadNoRoom ? header.time + options.settings.heartbeatMs : nextCallTime) - getCommonTime();
 }
 
 /**

@@ -52,11 +52,11 @@ interface ProducerClock {
 }
 
 export class CommonTime {
-  readonly #start: CoreOptions;
+  readonly #options: CoreOptions;
   readonly #clocks: Clocks;
   readonly #effects: Pick<StepEffects<never>, "log">;
   readonly #ledger: Ledger;
-  readonly #kit: () => EngineAdapter;
+  readonly #getEngineAdapter: () => EngineAdapter;
   readonly #known = new Map<PeerKey, ProducerClock>();
   /** Common time minus `now`, ms; undefined until a quorum's clock readings have arrived. */
   #offsetMs: number | undefined;
@@ -68,17 +68,17 @@ export class CommonTime {
   #skewChangedAt: number | undefined;
 
   constructor(
-    start: CoreOptions,
+    options: CoreOptions,
     clocks: Clocks,
     effects: Pick<StepEffects<never>, "log">,
     ledger: Ledger,
-    kit: () => EngineAdapter,
+    getEngineAdapter: () => EngineAdapter,
   ) {
-    this.#start = start;
+    this.#options = options;
     this.#clocks = clocks;
     this.#effects = effects;
     this.#ledger = ledger;
-    this.#kit = kit;
+    this.#getEngineAdapter = getEngineAdapter;
   }
 
   /** Records a clock reading that arrived over its producer's own link. */
@@ -88,7 +88,7 @@ export class CommonTime {
   }
 
   #isOtherProducer(producer: PeerKey): boolean {
-    return producer !== this.#start.self && this.#ledger.head.setsAfter.members.includes(producer);
+    return producer !== this.#options.self && this.#ledger.head.setsAfter.members.includes(producer);
   }
 
   #recordReading(
@@ -210,7 +210,7 @@ export class CommonTime {
     const clocks = new Map<PeerKey, number>();
     let ahead = Math.max(this.#offsetMs ?? Number.NEGATIVE_INFINITY, this.#chainTime - now);
     for (const producer of sets.members) {
-      if (producer === this.#start.self) clocks.set(producer, this.#clocks.getWallTime() - now);
+      if (producer === this.#options.self) clocks.set(producer, this.#clocks.getWallTime() - now);
       const known = this.#getProducerClock(producer, now);
       if (known === undefined) continue;
       const { clock, time } = getMaxOffset(known.best, known.before);
@@ -220,7 +220,7 @@ export class CommonTime {
     // A quorum of one set is enough, because during a key rotation only one of a producer's two keys sends clock
     // readings.
     const heard = listConfigurations(sets).filter((set) =>
-      this.#kit().hasQuorum(makeSingleSet(set), (producer) => clocks.has(producer)),
+      this.#getEngineAdapter().hasQuorum(makeSingleSet(set), (producer) => clocks.has(producer)),
     );
     if (heard.length === 0) return;
     // Take the median of each producer set separately. Fewer than half of a set's clocks are wrong, which need not be

@@ -12,7 +12,7 @@ import type { Feature } from "../messages/declaration.ts";
 
 /** `Options` and `Own` are the startup options and the effects that a protocol adds to the shared ones. */
 export interface Core<Options = unknown, Own extends AnyEffect = never> {
-  readonly start: CoreOptions & Options;
+  readonly options: CoreOptions & Options;
   readonly effects: Omit<StepEffects<Own>, `finish${string}`>;
   /** Monotonic time in ms, which all timers use. */
   readonly now: () => number;

@@ -114,13 +114,13 @@ export function sendFeatureMessage<T>(
 
 /** Refuses a producer's message unless its signer is the envelope's source. Any neighbour may relay the message. */
 export function refuseIfNotSigner(
-  { start, ledger }: Core,
+  { options, ledger }: Core,
   source: PeerKey,
   signer: PeerKey,
   kind: string,
 ): RefusedFrame | undefined {
   // Accept this node's own messages too: it may have been a producer on a part of the chain that it does not have yet.
-  if (signer === source) return signer === start.self || ledger.isProducer(signer) ? undefined : "drop";
+  if (signer === source) return signer === options.self || ledger.isProducer(signer) ? undefined : "drop";
   return { fault: "refusedMessage", detail: `${kind} in another's name` };
 }
 

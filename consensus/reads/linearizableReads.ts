@@ -85,7 +85,7 @@ export class LinearizableReads {
     this.#transport = transport;
     this.#certificates = certificates;
     this.#engine = engine;
-    this.#generateRequestId = createRequestIdGenerator(core.start);
+    this.#generateRequestId = createRequestIdGenerator(core.options);
     this.#quorum = new QuorumReads(core, transport, engine, this.#generateRequestId);
   }
 
@@ -143,7 +143,7 @@ export class LinearizableReads {
    */
   onEngineReadIndex(questions: readonly number[], height: number | undefined): void {
     for (const question of questions) {
-      if (this.#asked?.number === question && this.#asked.leader === this.#core.start.self) {
+      if (this.#asked?.number === question && this.#asked.leader === this.#core.options.self) {
         if (height === undefined) this.#cancelAndRequeueRequest();
         else this.#onReadIndex(height);
       } else this.#completePeerRequest(question, height);
@@ -202,8 +202,8 @@ export class LinearizableReads {
    */
   get #believed(): "leader" | "quorum" | "nobody" {
     if (this.#catchUp.mayBeSuperseded) return "nobody";
-    const { ledger, start } = this.#core;
-    const isBft = ({ engine = start.genesis.engine }: Configuration): boolean => engine === "bft";
+    const { ledger, options } = this.#core;
+    const isBft = ({ engine = options.genesis.engine }: Configuration): boolean => engine === "bft";
     if (isBft(ledger.irreversible.setsAfter.current)) return "quorum";
     return listConfigurations(ledger.head.setsAfter).some(isBft) ? "nobody" : "leader";
   }
@@ -241,7 +241,7 @@ export class LinearizableReads {
   }
 
   #requestReadIndex(leader: PeerKey): void {
-    const isOwn = leader === this.#core.start.self;
+    const isOwn = leader === this.#core.options.self;
     const number = isOwn ? this.#nextLocalRequestId++ : this.#generateRequestId();
     const { view } = this.#engine().state;
     this.#asked = { number, leader, view, reads: this.#queuedReads, againAt: Number.POSITIVE_INFINITY };
@@ -316,7 +316,7 @@ export class LinearizableReads {
   }
 
   #sendReply(reader: PeerKey, number: number, height: number): void {
-    const { self, genesis, sign } = this.#core.start;
+    const { self, genesis, sign } = this.#core.options;
     this.#unicast(reader, encodeReadIndexReply(genesis.chainId, self, { reader, number, height }, sign));
     // Send any throttled certificate now, because the reader waits until it knows that this height is irreversible.
     this.#certificates.flush();

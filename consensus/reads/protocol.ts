@@ -12,12 +12,12 @@ export interface Parts extends Core {
 export const READS_PROTOCOL: Protocol<typeof READ_MESSAGES, Parts> = {
   messages: READ_MESSAGES,
   createHandlers(parts) {
-    const { reads, start } = parts;
+    const { reads, options } = parts;
     return {
       readIndex: ({ number }) => accept((source) => reads.onReadIndexRequest(source, number)),
       // The reply is signed and identifies its recipient, so it may arrive by any route.
       readIndexReply({ kind, answer: { reader, number, height }, claim }, { source }) {
-        const take = reader === start.self ? () => reads.onReadIndexReply(source, number, height) : undefined;
+        const take = reader === options.self ? () => reads.onReadIndexReply(source, number, height) : undefined;
         return refuseIfNotSigner(parts, source, claim.key, kind) ?? { claims: [claim], take };
       },
     };

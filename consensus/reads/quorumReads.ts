@@ -93,7 +93,7 @@ export class QuorumReads {
     const newest = this.#requests.at(-1);
     if (newest === undefined) return [];
     const own = this.#engine().bft?.readHeight;
-    if (own !== undefined) this.onReply(this.#core.start.self, newest.number, own);
+    if (own !== undefined) this.onReply(this.#core.options.self, newest.number, own);
     const confirmed = this.#requests.findLastIndex((question) => this.#isConfirmed(question));
     return this.#requests.splice(0, confirmed + 1).flatMap(({ reads }) => reads);
   }

@@ -16,7 +16,7 @@ const PROVEN_BY_LINK: ReadonlySet<SignedContentKind> = new Set(["ack", "heartbea
 export const ENGINE_PROTOCOL: Protocol<typeof ENGINE_MESSAGES, ReplicaParts> = {
   messages: ENGINE_MESSAGES,
   createHandlers(parts) {
-    const digests = new VoteDigestCache(parts.start.genesis.chainId);
+    const digests = new VoteDigestCache(parts.options.genesis.chainId);
     return {
       signed({ message, claim }, { from, source, isForOthers }) {
         const refused = refuseIfNotSigner(parts, source, message.signer, message.kind);
@@ -61,13 +61,13 @@ export const ENGINE_PROTOCOL: Protocol<typeof ENGINE_MESSAGES, ReplicaParts> = {
 
 /** Delivers a signed message to the engine, and records its signer's liveness and clock. */
 function deliverToEngine(parts: ReplicaParts, message: ConsensusMessage, from: PeerKey): void {
-  if (message.signer === parts.start.self) return parts.returned.onOwnVoteReturned(message);
+  if (message.signer === parts.options.self) return parts.staleRecordDetector.onOwnVoteReturned(message);
   if (parts.catchUp.mayBeSuperseded || !isSignerAllowed(message, parts)) return;
   if ("view" in message.content && shouldIgnoreView(parts, message.content.view)) return;
   // A relayed message may be a replay, so only a direct one shows liveness. Other producers show theirs by periodic
   // announcements.
   if (from === message.signer) {
-    parts.watch.onSignedMessage(from);
+    parts.producerMonitor.onSignedMessage(from);
     if ("clock" in message.content && message.content.clock !== undefined)
       parts.commonTime.onClockReading(from, message.content.clock);
   }

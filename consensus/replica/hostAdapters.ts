@@ -38,10 +38,10 @@ import type { ReplicaContext } from "./replicaComponents.ts";
 import { isLivenessNotice } from "../peers/messages.ts";
 
 export function makeTransport(
-  { start, now, getEngineAdapter: kit, ledger, effects }: ReplicaContext,
+  { options, now, getEngineAdapter, ledger, effects }: ReplicaContext,
   later: { readonly getEngine: () => Engine; readonly getSync: () => BlockSync },
 ): Transport {
-  const { self, genesis, sign, floods = false } = start;
+  const { self, genesis, sign, floods = false } = options;
   return new RoutedTransport(
     {
       self,
@@ -51,11 +51,11 @@ export function makeTransport(
       isVoter: (key) => ledger.isVoter(key),
       signSeqno: (seqno) => sign(computeSigningDigest("seqno", genesis.chainId, seqno)),
       // Under BFT the leader rotates constantly, so changes of the broadcast tree are not treated as urgent.
-      onLinkStateChanged: (peer) => later.getSync().onLinkChanged(peer, kit().trustsProducers),
+      onLinkStateChanged: (peer) => later.getSync().onLinkChanged(peer, getEngineAdapter().trustsProducers),
       // Only the leader's broadcasts may shape the broadcast tree. So exclude liveness announcements, which every
       // producer sends, and all broadcasts under BFT, where every producer also sends evidence.
-      isLeaderBroadcast: (payload) => kit().trustsProducers && !isLivenessNotice(payload),
-      needsRedundantRoutes: (source) => !kit().trustsProducers && ledger.isVoter(source),
+      isLeaderBroadcast: (payload) => getEngineAdapter().trustsProducers && !isLivenessNotice(payload),
+      needsRedundantRoutes: (source) => !getEngineAdapter().trustsProducers && ledger.isVoter(source),
       // Report a lost route to the engine like a broken connection, because both suggest that the producer has crashed.
       onRouteLost: (lostProducer) => later.getEngine().onLinkDown?.(lostProducer),
     },
@@ -67,7 +67,7 @@ export function makeTransport(
 interface EngineDependencies {
   readonly getSync: () => BlockSync;
   readonly getReads: () => LinearizableReads;
-  readonly getSubmissions: () => TransactionIntake;
+  readonly getIntake: () => TransactionIntake;
   readonly getEvidenceStore: () => EvidenceStore;
   readonly getRotationKey: () => SecondKey | undefined;
 }
@@ -81,10 +81,10 @@ export function makeEngine(
   later: EngineDependencies,
   record: Uint8Array | undefined,
 ): Engine {
-  const { start, commonTime, getEngineAdapter: kit, ledger, finality, effects } = core;
-  const { self, genesis, settings, sign, verify } = start;
+  const { options, commonTime, getEngineAdapter, ledger, finality, effects } = core;
+  const { self, genesis, settings, sign, verify } = options;
   const { chainId } = genesis;
-  const random = createSeededRandom(start.seed);
+  const random = createSeededRandom(options.seed);
   const signed = (content: SignedContent, attachment?: Uint8Array, by = { key: self, sign }): Uint8Array =>
     encodeSigned(
       chainId,
@@ -94,10 +94,10 @@ export function makeEngine(
       attachment,
     );
   /** Sends a message again, signed with the second key of a key rotation [K1]. */
-  const repeat = (to: readonly string[], content: SignedContent, options: SignedOptions): void => {
+  const repeat = (to: readonly string[], content: SignedContent, sending: SignedOptions): void => {
     const twin = later.getRotationKey();
     if (twin !== undefined && needsRotationKeySignature(content))
-      transport.multicastFromKey(twin.key, to, signed(content, options.attachment, twin), options);
+      transport.multicastFromKey(twin.key, to, signed(content, sending.attachment, twin), sending);
   };
   const voters = (): readonly string[] => listBlockAndChildVoters(ledger.head);
   const isSigned = (key: string, content: SignedContent, signature: Uint8Array): boolean =>
@@ -123,13 +123,13 @@ export function makeEngine(
       return twin && { key: twin.key, sign: (content) => twin.sign(hashSignedContent(chainId, content)) };
     },
     isSelf: (key) => key === self || key === later.getRotationKey()?.key,
-    unicast: (to, content, options) => {
-      repeat([to], content, options);
-      transport.unicast(to, "urgent", signed(content, options.attachment), options);
+    unicast: (to, content, sending) => {
+      repeat([to], content, sending);
+      transport.unicast(to, "urgent", signed(content, sending.attachment), sending);
     },
-    multicast: (content, options) => {
-      repeat(voters(), content, options);
-      transport.multicast(voters(), "urgent", signed(content, options.attachment), options);
+    multicast: (content, sending) => {
+      repeat(voters(), content, sending);
+      transport.multicast(voters(), "urgent", signed(content, sending.attachment), sending);
     },
     returnMessageToSigner: (message) => {
       // Skip an invalid signature without reporting a fault, because stored messages are sent back to their signer on
@@ -146,7 +146,7 @@ export function makeEngine(
     canReach: (to) => transport.canReach(to),
     abandonBlock: (node) => {
       ledger.abandonBlock(node);
-      later.getSubmissions().onResultDispute("refused", node);
+      later.getIntake().onResultDispute("refused", node);
     },
     onReadIndex: (answered, height) => later.getReads().onEngineReadIndex(answered, height),
     persistRecord: () => effects.persistRecord(),
@@ -176,12 +176,12 @@ export function makeEngine(
     },
     log: (level, message, fields) => effects.log(level, "consensus", message, fields),
   };
-  return kit().makeEngine(host, record, () => createBftServices(core, transport, later));
+  return getEngineAdapter().makeEngine(host, record, () => createBftServices(core, transport, later));
 }
 
 function createBftServices(core: ReplicaContext, transport: Transport, later: EngineDependencies): BftServices {
-  const { start, commonTime, ledger, finality, mempool, effects } = core;
-  const { self, genesis, sign } = start;
+  const { options, commonTime, ledger, finality, mempool, effects } = core;
+  const { self, genesis, sign } = options;
   const { chainId } = genesis;
   const twinVotes = (votes: readonly SignedVote[]): Votes | undefined => {
     const twin = later.getRotationKey();
@@ -201,19 +201,19 @@ function createBftServices(core: ReplicaContext, transport: Transport, later: En
     verifyVoteSignature: (key, { commit, vote, signature }) => {
       const claim = { key, digest: hashVote(chainId, commit, vote), signature };
       if (core.verified.has(claim)) return true;
-      const isValid = start.verify(claim);
+      const isValid = options.verify(claim);
       if (isValid) core.verified.add(claim);
       return isValid;
     },
-    sendVotes: (votes, options) => {
+    sendVotes: (votes, sending) => {
       const payload = encodeVotes({ signer: self, votes });
-      if (options.to === undefined)
-        transport.multicast(listBlockAndChildVoters(ledger.head), "urgent", payload, options);
-      else transport.unicast(options.to, "urgent", payload, options);
+      if (sending.to === undefined)
+        transport.multicast(listBlockAndChildVoters(ledger.head), "urgent", payload, sending);
+      else transport.unicast(sending.to, "urgent", payload, sending);
       const again = twinVotes(votes);
       if (again === undefined) return;
-      const to = options.to === undefined ? listBlockAndChildVoters(ledger.head) : [options.to];
-      transport.multicastFromKey(again.signer, to, encodeVotes(again), options);
+      const to = sending.to === undefined ? listBlockAndChildVoters(ledger.head) : [sending.to];
+      transport.multicastFromKey(again.signer, to, encodeVotes(again), sending);
     },
     sendCertificate: (to) => {
       const bytes = finality.newestHere?.bytes;
@@ -221,12 +221,12 @@ function createBftServices(core: ReplicaContext, transport: Transport, later: En
         transport.sendToNeighbour(to, "urgent", encodeCertificatePayload(bytes));
     },
     returnVotesToSigner: (votes) => transport.sendToNeighbour(votes.signer, "urgent", encodeVotes(votes)),
-    getIrreversibleId: (height) => start.blockLog.getIdAt(height),
+    getIrreversibleId: (height) => options.blockLog.getIdAt(height),
     computeBlockTimeAheadMs: ({ block }) => commonTime.computeBlockTimeAheadMs(block.header.time),
     computeBlockTimeBehindMs: ({ block }) =>
       Math.max(0, commonTime.now - block.header.time - core.ledger.nextLimits.clockToleranceMs),
     hasPendingTransactions: () => mempool.hasWork(ledger.head.block.header.time) || isCallOverdue(core),
-    isApplicationMetered: () => core.start.application.usedSteps !== undefined,
+    isApplicationMetered: () => core.options.application.usedSteps !== undefined,
     stepTime: core.stepTime,
     isIdleBlockDue: () => computeIdleBlockDelayMs(core) <= 0,
     hasEvidenceAgainst: (producer) => later.getEvidenceStore().hasEvidenceAgainst(producer),
@@ -245,7 +245,7 @@ export function makeSync(
   engine: () => Engine,
   wantsNoStream: () => boolean,
 ): BlockSync {
-  const { start, getEngineAdapter: kit, ledger, finality, chain, effects } = core;
+  const { options, getEngineAdapter, ledger, finality, chain, effects } = core;
   const { links } = transport;
   const sendBlock = createBlockSender(core);
   const sync: BlockSync = new BlockSync({
@@ -255,7 +255,9 @@ export function makeSync(
       // distort the broadcast tree.
       isActive: (peer) =>
         links.isActive(peer) ||
-        (ledger.head.block.header.producer === start.self && !kit().trustsProducers && ledger.isVoter(peer)),
+        (ledger.head.block.header.producer === options.self &&
+          !getEngineAdapter().trustsProducers &&
+          ledger.isVoter(peer)),
       onBlockArrived: (id, from) => links.onBlockArrived(id, from),
       preferLink: (id, from) => links.preferLink(id, from),
       graft: (peer) => links.graft(peer),
@@ -279,7 +281,8 @@ export function makeSync(
     },
     acceptBlock: (from, block) => admission.accept(from, block),
     isBlockKnown: (id) => admission.isKnown(id),
-    areBothBftProducers: (peer) => !kit().trustsProducers && ledger.isVoter(peer) && ledger.isVoter(start.self),
+    areBothBftProducers: (peer) =>
+      !getEngineAdapter().trustsProducers && ledger.isVoter(peer) && ledger.isVoter(options.self),
     votesServeAsAnnouncements: () =>
       ledger.nextVersions.rules >= QUIET_RULES && VOTING_STATUSES.has(engine().state.status),
     wouldDropStreamedBlocks: wantsNoStream,
@@ -297,8 +300,8 @@ export function makeSync(
  */
 type SendBlock = (to: PeerKey, block: RawBlock, requested: boolean) => number | undefined;
 
-function createBlockSender({ start, effects }: ReplicaContext): SendBlock {
-  const top = getHighestStoredHeight(start);
+function createBlockSender({ options, effects }: ReplicaContext): SendBlock {
+  const top = getHighestStoredHeight(options);
   // Cache of the last encoded block, because a new block is sent to all peers in turn.
   let encoded: { readonly id: string; readonly parts: readonly Uint8Array[] } | undefined;
   return (to, block, requested) => {
@@ -306,7 +309,7 @@ function createBlockSender({ start, effects }: ReplicaContext): SendBlock {
     if (encoded?.id !== block.id) {
       // Do not send a stored block whose wrong signature is not repaired yet, because the peer would penalize this
       // node.
-      if (block.height <= top && hasInvalidSignature(start.genesis.chainId, block, start.verify)) return undefined;
+      if (block.height <= top && hasInvalidSignature(options.genesis.chainId, block, options.verify)) return undefined;
       encoded = { id: block.id, parts: encodeBlockParts(block) };
     }
     const frame = [prefix, ...encoded.parts];

@@ -86,16 +86,10 @@ export class Pruning {
    * @param applied height of the durable state
    */
   updatePruneHeight(applied: number): void {
-    const {
-      expiryAheadMs,
-      getBlockTime,
-      getFirstHeight: firstHeight,
-      getLowestRequestedHeight: lowestAsked,
-      getLowestProvenHeight: lowestProven,
-    } = this.#host;
+    const { expiryAheadMs, getBlockTime, getFirstHeight, getLowestRequestedHeight, getLowestProvenHeight } = this.#host;
     const newest = getBlockTime(applied);
     if (newest === undefined) return;
-    this.#first = firstHeight();
+    this.#first = getFirstHeight();
     const sets = this.#host.readProducerSets();
     const expired = findLastBlockOutsideDedupWindow(
       getBlockTime,
@@ -112,8 +106,8 @@ export class Pruning {
       findLastMatchingHeight(this.#first - 1, applied, isOld) + (this.#host.keepDays === undefined ? 1 : 0);
     this.#target = computeRetainHeight(wanted, {
       expired,
-      asked: lowestAsked(),
-      proven: lowestProven(),
+      asked: getLowestRequestedHeight(),
+      proven: getLowestProvenHeight(),
     });
   }
 

@@ -23,7 +23,7 @@ import type { JoinConfirmer } from "../membership/joinConfirmer.ts";
 import type { TransactionRebroadcast } from "../mempool/transactionRebroadcast.ts";
 import type { TransactionIntake } from "../mempool/transactionIntake.ts";
 import type { Gossip } from "../gossip/gossip.ts";
-import type { DocumentProtocol } from "../documents/documentProtocol.ts";
+import type { DocumentCoordinator } from "../documents/documentCoordinator.ts";
 import type { MempoolContext } from "../mempool/context.ts";
 import type { StepEffects } from "../protocol/stepEffects.ts";
 import type { ReplicaOptions } from "./replicaOptions.ts";
@@ -33,19 +33,19 @@ import type { PeerKey } from "../../base/key.ts";
 import type { VerifiedTransactions } from "../mempool/verifiedTransactions.ts";
 import type { StreamValidator } from "../sync/streamValidator.ts";
 
-export interface ReplicaContext extends Omit<SyncContext & MempoolContext, "start" | "effects"> {
-  readonly start: ReplicaOptions;
+export interface ReplicaContext extends Omit<SyncContext & MempoolContext, "options" | "effects"> {
+  readonly options: ReplicaOptions;
   readonly effects: StepEffects<Effect>;
   /** The features that each neighbour has announced. */
   readonly peerFeatures: Map<PeerKey, readonly string[]>;
 }
 
 export interface ReplicaParts extends ReplicaContext {
-  readonly lateAttachments: DeferredCertificateChecks;
+  readonly deferredChecks: DeferredCertificateChecks;
   readonly peerScore: PeerScore;
-  readonly accounts: PeerWorkLimiter;
+  readonly workLimiter: PeerWorkLimiter;
   readonly transport: Transport;
-  readonly returned: StaleVoteRecordDetector;
+  readonly staleRecordDetector: StaleVoteRecordDetector;
   readonly admission: BlockAdmission;
   readonly certificates: CertificateBroadcast;
   /** The current consensus engine. */
@@ -59,19 +59,19 @@ export interface ReplicaParts extends ReplicaContext {
   readonly streamValidator: StreamValidator;
   readonly catchUp: CatchUp;
   readonly backfill: Backfill;
-  readonly submissions: TransactionIntake;
+  readonly intake: TransactionIntake;
   readonly verifiedTransactions: VerifiedTransactions<Flow>;
-  readonly reminders: TransactionRebroadcast;
-  readonly newcomer: JoinConfirmer;
+  readonly rebroadcast: TransactionRebroadcast;
+  readonly joinConfirmer: JoinConfirmer;
   readonly rotation: KeyRotation;
   readonly reads: LinearizableReads;
-  readonly watch: ProducerMonitor;
+  readonly producerMonitor: ProducerMonitor;
   readonly discovery: Discovery;
   readonly evidence: EvidenceStore;
   readonly snapshotRoots: SnapshotRootSignatures;
   readonly flusher: StateFlusher;
-  readonly handOver: GracefulShutdown;
+  readonly shutdown: GracefulShutdown;
   readonly blockProducer: BlockProducer;
   readonly gossip: Gossip;
-  readonly documents: DocumentProtocol;
+  readonly documents: DocumentCoordinator;
 }

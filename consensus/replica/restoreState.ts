@@ -130,7 +130,7 @@ export function* restoreStateInSteps(
     applicationHeight: continues?.applicationHeight,
     state,
     duplicates: source.duplicates,
-    preparations: new MigrationCache(),
+    migrationCache: new MigrationCache(),
     unprepared: source.unprepared,
   };
   state.openTree(source.readBlock(applied).header.stateHash, source.tree);

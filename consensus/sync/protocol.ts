@@ -31,7 +31,7 @@ export interface Parts extends SyncContext {
   readonly catchUp: CatchUp;
   readonly backfill: Backfill;
   readonly snapshotRoots: SnapshotRootSignatures;
-  readonly returned: StaleVoteRecordDetector;
+  readonly staleRecordDetector: StaleVoteRecordDetector;
 }
 
 const MESSAGES = { ...STREAM_MESSAGES, ...SYNC_MESSAGES };
@@ -40,7 +40,7 @@ export const SYNC_PROTOCOL: Protocol<typeof MESSAGES, Parts> = {
   messages: MESSAGES,
   createHandlers(parts) {
     const { ledger, catchUp, snapshotRoots, streamValidator } = parts;
-    const { chainId } = parts.start.genesis;
+    const { chainId } = parts.options.genesis;
     /**
      * Applies a chain proof's verified certificate as if it had arrived separately, and relays it to all neighbours. This
      * node waits for the blocks of a certified producer change [J3], and no peer would serve them if a Byzantine leader
@@ -73,7 +73,7 @@ export const SYNC_PROTOCOL: Protocol<typeof MESSAGES, Parts> = {
           // Check again that the proof is still awaited: several responses to one request may have been queued for
           // verification together.
           if (!catchUp.awaitsProof(source)) return;
-          for (const certificate of certificates) parts.returned.onCertificate(certificate);
+          for (const certificate of certificates) parts.staleRecordDetector.onCertificate(certificate);
           if (chain.ends.length > 0 && !parts.getEngineAdapter().trustsProducers) publish(source, chain.newest.bytes);
           catchUp.onChainProof(source, chain);
         };
@@ -118,24 +118,25 @@ export const SYNC_PROTOCOL: Protocol<typeof MESSAGES, Parts> = {
       },
       snapshotRequest: (request) => accept((source) => catchUp.onBulkRequest(source, request)),
       snapshotPiece({ piece }, { source }) {
-        const { joining } = catchUp;
-        const { difference } = snapshotRoots;
-        if (!joining.awaitsResponse(source, piece) && !difference.awaitsPartHashes(piece))
+        const { snapshotSync } = catchUp;
+        const { mismatchLocator } = snapshotRoots;
+        if (!snapshotSync.awaitsResponse(source, piece) && !mismatchLocator.awaitsPartHashes(piece))
           return { fault: "unrequested", detail: `piece ${piece.piece}` };
         const take = (): void =>
-          difference.awaitsPartHashes(piece)
-            ? difference.onPartHashes(piece)
-            : joining.onSnapshotResponse(source, piece);
+          mismatchLocator.awaitsPartHashes(piece)
+            ? mismatchLocator.onPartHashes(piece)
+            : snapshotSync.onSnapshotResponse(source, piece);
         if (piece.piece !== PIECE_INDEX.offer)
-          return { claims: [], take, isResponseAwaited: () => joining.awaitsResponse(source, piece) };
+          return { claims: [], take, isResponseAwaited: () => snapshotSync.awaitsResponse(source, piece) };
         const request = { height: piece.height, piece: piece.piece };
-        if (piece.content.length === 0) return { claims: [], take: () => joining.onOffer(source, request, undefined) };
+        if (piece.content.length === 0)
+          return { claims: [], take: () => snapshotSync.onOffer(source, request, undefined) };
         const rules = { ...parts.getEngineAdapter(), chainId, rootHeight: ledger.committed.height };
-        const opened = decodeOffer(piece.content, rules, joining.findOfferProofBase(source));
+        const opened = decodeOffer(piece.content, rules, snapshotSync.findOfferProofBase(source));
         if (!opened.ok) return toRefusal("a snapshot's offer", opened.error);
         return {
           claims: parts.verified.filterUnverified(opened.value.claims),
-          take: () => joining.onOffer(source, request, opened.value.offer),
+          take: () => snapshotSync.onOffer(source, request, opened.value.offer),
         };
       },
     };

@@ -45,7 +45,7 @@ type PooledTransactions = { readonly count: number; get(id: string): unknown };
 interface Parts extends SyncContext {
   readonly mempool: PooledTransactions;
   readonly peerScore: PeerScore;
-  readonly lateAttachments: DeferredCertificateChecks;
+  readonly deferredChecks: DeferredCertificateChecks;
   readonly admission: BlockAdmission;
   readonly certificates: CertificateBroadcast;
   readonly sync: BlockSync;
@@ -63,7 +63,7 @@ export class StreamValidator {
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    this.#chainId = parts.start.genesis.chainId;
+    this.#chainId = parts.options.genesis.chainId;
   }
 
   /** Number of certificates that are held back until this node knows the producer set that signed them. */
@@ -138,9 +138,9 @@ export class StreamValidator {
    * ledger.
    */
   #findRulesVersion({ header }: Block): number | undefined {
-    const { start, ledger } = this.#parts;
+    const { options, ledger } = this.#parts;
     const sets = ledger.findProducerSets(header.configuration, header.height);
-    return sets && getProducerSetVersions(sets, start.genesis.versions).rules;
+    return sets && getProducerSetVersions(sets, options.genesis.versions).rules;
   }
 
   /**
@@ -150,7 +150,7 @@ export class StreamValidator {
    */
   validateDeferredBlock(from: PeerKey, block: Block): Exclude<RefusedFrame, "drop"> | undefined {
     const { producer, parent } = block.header;
-    const { ledger, lateAttachments } = this.#parts;
+    const { ledger, deferredChecks } = this.#parts;
     if (!ledger.isProducer(producer)) {
       if (ledger.get(parent) !== undefined)
         return { fault: "invalidBlock", detail: `a block of ${producer}, no producer` };
@@ -159,7 +159,7 @@ export class StreamValidator {
       if (!this.#isMissingParentPlausible(from, block))
         return { fault: "unrequested", detail: `a block of ${producer}, whose parent is not here` };
     }
-    lateAttachments.markUnchecked(block);
+    deferredChecks.markUnchecked(block);
     return undefined;
   }
 

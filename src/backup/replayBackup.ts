@@ -194,16 +194,16 @@ async function replayBackup(
   dir: string | undefined,
 ): Promise<RestoreOutcome> {
   let contents: Pick<RestoreOutcome, "documents" | "damagedCode" | "lacks"> = {};
-  const onEnd = async ({ verifier, execution }: ChainReplay): Promise<void> => {
-    if (execution === undefined) return; // The plan has no state, and reports that as damage.
-    const state = readDocumentState(execution.state);
+  const onEnd = async ({ verifier, reexecutor }: ChainReplay): Promise<void> => {
+    if (reexecutor === undefined) return; // The plan has no state, and reports that as damage.
+    const state = readDocumentState(reexecutor.state);
     const code = listLackingCode(backup, verifier.producerSets, log.isApplicationGiven ? log.application : undefined);
     contents = {
       documents: await log.withProgress((show) => checkDocuments(backup, state, dir, (files) => show({ files }))),
       damagedCode: code.flatMap(({ path, isNeeded }) => (isNeeded ? path : [])),
       lacks: [
         ...code.flatMap(({ path, isNeeded }) => (isNeeded ? [] : `the application code ${path}`)),
-        ...describeAbsentDocuments(backup, execution.state, verifier.block.header.time),
+        ...describeAbsentDocuments(backup, reexecutor.state, verifier.block.header.time),
       ],
     };
   };
@@ -279,7 +279,7 @@ export async function replayUntilDamage(log: OpenLog, dir: string | undefined): 
   const shortened = {
     ...log,
     blocks,
-    onEnd: async (run: ChainReplay) => (damage === undefined ? log.onEnd?.(run) : undefined),
+    onEnd: async (replay: ChainReplay) => (damage === undefined ? log.onEnd?.(replay) : undefined),
     // After a read error, do not require the block that the snapshot proves irreversible: it may be beyond the last
     // readable block.
     get proven() {

@@ -141,7 +141,7 @@ async function replayBlocks(
       onProgress(verifier.counts);
     },
     async onEnd(replay) {
-      const { verifier, execution } = replay;
+      const { verifier, reexecutor } = replay;
       const irreversibleHeight = verifier.height;
       for (const read of uncommitted) await replay.add(read, false);
       const { id, header } = verifier.block;
@@ -151,12 +151,12 @@ async function replayBlocks(
             height: header.height,
           });
       const evidenceRows = () => log.evidence.map((piece) => ({ ...piece, isIntact: true }));
-      const evidence = checkStoredEvidence({ file: log.name, readEvidenceRows: evidenceRows }, verifier.kit);
+      const evidence = checkStoredEvidence({ file: log.name, readEvidenceRows: evidenceRows }, verifier.adapter);
       chain?.finish(
         uncommitted.map(({ block }) => block),
         log.evidence,
       );
-      const record = readProducerSetRecord(execution?.read(PRODUCER_SET_KEY));
+      const record = readProducerSetRecord(reexecutor?.read(PRODUCER_SET_KEY));
       const signers = [...verifier.signers].map((key) => ({
         key,
         name: findProducerEntry(key, record, log.genesis).name,

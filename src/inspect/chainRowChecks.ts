@@ -30,17 +30,15 @@ export interface BlockCheck {
  * Decodes and verifies a stored block. Checks the hashes before the row's checksum, so that the error identifies the
  * damaged field. Throws FaultFound.
  */
-export function verifyBlockRow(
-  row: UncheckedRow<StoredBlock>,
-  { file, chainId, getExpectedId: wanted }: BlockCheck,
-): Block {
+export function verifyBlockRow(row: UncheckedRow<StoredBlock>, { file, chainId, getExpectedId }: BlockCheck): Block {
   const { height, id } = row;
   const fail = (kind: FaultKind, detail: string, place: FaultLocation = {}): never => {
     throw new FaultFound(kind, detail, { file, height, id, ...place });
   };
   const hash = sha256Hex(row.header);
   if (hash !== id) {
-    if (wanted() === hash) fail("block id", "the row's id is not the header's SHA-256", { expected: hash, found: id });
+    if (getExpectedId() === hash)
+      fail("block id", "the row's id is not the header's SHA-256", { expected: hash, found: id });
     fail("header", "its SHA-256 is not the block's id", { expected: id, found: hash });
   }
   const header = headerMessage.decode(row.header);
@@ -69,14 +67,17 @@ export function verifyBlockRow(
  * Verifies each stored evidence record against a producer, and checks that it matches its row. Throws FaultFound.
  * @returns the number of records
  */
-export function checkStoredEvidence(chain: Pick<ChainReader, "file" | "readEvidenceRows">, kit: EngineAdapter): number {
+export function checkStoredEvidence(
+  chain: Pick<ChainReader, "file" | "readEvidenceRows">,
+  adapter: EngineAdapter,
+): number {
   const rows = chain.readEvidenceRows();
   for (const { producer, kind, bytes, isIntact } of rows) {
     const fail = (detail: string): never => {
       throw new FaultFound("evidence", `${kind} against ${producer}: ${detail}`, { file: chain.file });
     };
     // Accepts any key as a producer, because the accused may have left the producer set since the evidence was found.
-    const decoded = kit.decodeEvidence(bytes, () => true);
+    const decoded = adapter.decodeEvidence(bytes, () => true);
     if (!decoded.ok) return fail(decoded.error.detail);
     const { value } = decoded;
     if (value.producer !== producer || value.kind !== kind) fail(`it is ${value.kind} against ${value.producer}`);
@@ -105,7 +106,7 @@ type FaultThrower = (detail: string, place?: FaultLocation) => never;
  * The consensus rules and engine history of the verified chain. Uncommitted blocks above it may still change the
  * producers or the engine.
  */
-type VerifiedChain = Pick<ChainVerifier, "kit" | "engines">;
+type VerifiedChain = Pick<ChainVerifier, "adapter" | "engines">;
 
 /**
  * Checks the vote record's checksum and encoding, and its consistency with itself and the blocks. A consistent forgery
@@ -138,7 +139,7 @@ export function checkVoteRecord(
 function checkBftVoteRecord(
   chain: ChainReader,
   record: BftRecord,
-  { kit, engines }: VerifiedChain,
+  { adapter, engines }: VerifiedChain,
   fail: FaultThrower,
 ): void {
   const { view, viewChangeSent, lastPrepared, lastCommitted, highQc, highQcBytes, ackedHead } = record;
@@ -151,7 +152,7 @@ function checkBftVoteRecord(
   const isBeginning = engines.some(
     ({ engine: name, from }) => name === "bft" && Math.max(from - 1, 0) === highQc.height,
   );
-  if (highQcBytes.length > 0 || !isBeginning) checkHighQc(chain, record, kit, fail);
+  if (highQcBytes.length > 0 || !isBeginning) checkHighQc(chain, record, adapter, fail);
   // Compares only certified and committed blocks with the chain, since these are unique per view and height. The last
   // prepared block may differ, because a Byzantine leader can propose two.
   checkVotedBlockAgainstChain(chain, "knows to be certified", highQc, fail);
@@ -161,10 +162,10 @@ function checkBftVoteRecord(
 function checkHighQc(
   chain: ChainReader,
   { highQc, highQcBytes }: BftRecord,
-  kit: EngineAdapter,
+  adapter: EngineAdapter,
   fail: FaultThrower,
 ): void {
-  const certificate = kit.decodeCertificate(highQcBytes);
+  const certificate = adapter.decodeCertificate(highQcBytes);
   if (!certificate.ok) {
     // The signers may be a producer set introduced by an uncommitted block. In that case only the block id is checked.
     const { code, detail } = certificate.error;

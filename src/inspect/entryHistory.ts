@@ -72,12 +72,12 @@ export async function findEntryChanges(
   const changes: EntryChange[] = [];
   let [length, more] = [0, false];
   let last: Uint8Array | undefined;
-  const onTransaction = (run: ChainReplay, index?: number): void => {
-    const value = run.execution?.read(key);
+  const onTransaction = (replay: ChainReplay, index?: number): void => {
+    const value = replay.reexecutor?.read(key);
     if (value === undefined || last === undefined ? value === last : equalBytes(value, last)) return;
     last = value;
-    if (run.verifier.block.header.height < from) return;
-    const shown = toChangeJson(run, index, getTransactionJsonFormat(genesis.application.name), entry);
+    if (replay.verifier.block.header.height < from) return;
+    const shown = toChangeJson(replay, index, getTransactionJsonFormat(genesis.application.name), entry);
     changes.push(shown);
     length += JSON.stringify(shown).length;
     while (changes.length > limit || (length > LIST_LENGTH_MAX && changes[0]?.height !== shown.height)) {
@@ -96,9 +96,9 @@ export async function findEntryChanges(
 }
 
 /** @param index index of the transaction; undefined if the genesis or a migration made the change */
-function toChangeJson(run: ChainReplay, index: number | undefined, form: JsonForm, entry: CollectionEntry) {
-  const read = (key: string): Uint8Array | undefined => run.execution?.read(key);
-  const [{ block }, value] = [run.verifier, read(toBinaryString(entry.range.start))];
+function toChangeJson(replay: ChainReplay, index: number | undefined, form: JsonForm, entry: CollectionEntry) {
+  const read = (key: string): Uint8Array | undefined => replay.reexecutor?.read(key);
+  const [{ block }, value] = [replay.verifier, read(toBinaryString(entry.range.start))];
   const { height, time } = block.header;
   const made = index !== undefined && {
     id: getTransactionId(block, index),

@@ -77,18 +77,18 @@ export class LatestState {
   }
 
   #executeUpTo(height: number): void {
-    const { getBlock: blockAt, readProducerSets: producerSets } = this.#chain;
+    const { getBlock, readProducerSets } = this.#chain;
     if (this.#height >= height) return;
-    const history = producerSets();
+    const history = readProducerSets();
     this.#runUnlessFailed(() => {
       const setting = this.#restoreExecutionEnvironment();
       for (let at = this.#height + 1; setting !== undefined && at <= height; this.#height = at++) {
-        const block = blockAt(at);
+        const block = getBlock(at);
         this.#transactions += block.transactions.count;
         if (this.#transactions > TRANSACTIONS_MAX)
           return void (this.#fault = `state.db is far behind; ${START_NODE_HINT}`);
         const sets = { sets: getSetsAt(history, at), setsBefore: getSetsAt(history, at - 1) };
-        this.#receipts.set(at, replayBlock(setting, block, blockAt(at - 1), sets).receipts);
+        this.#receipts.set(at, replayBlock(setting, block, getBlock(at - 1), sets).receipts);
       }
     });
   }
@@ -98,11 +98,11 @@ export class LatestState {
     if (this.#setting !== undefined) return this.#setting;
     if (this.#state === undefined || this.#height < 0)
       return void (this.#fault = `there is no state; ${START_NODE_HINT}`);
-    const { dir, readProducerSets: producerSets, getBlock, ...chain } = this.#chain;
+    const { dir, readProducerSets, getBlock, ...chain } = this.#chain;
     const steps = restoreState({
       ...chain,
       readBlock: getBlock,
-      producerSets: producerSets(),
+      producerSets: readProducerSets(),
       reader: toCoreStateReader(this.#state),
       appliedHeight: this.#height,
       irreversibleHeight: this.#height,

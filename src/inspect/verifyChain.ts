@@ -85,7 +85,7 @@ function withComparison(own: Application, genesis: GenesisFile, { against, isUrl
 async function verifyIrreversibleBlocks(
   source: ChainSource,
   genesis: GenesisFile,
-  { application, fetchCodeForBlock: follow }: ChainCode,
+  { application, fetchCodeForBlock }: ChainCode,
   onProgress: OnProgress,
   { where, to, audit, genesis: genesisFile }: VerifyRequest,
 ): Promise<VerificationReport> {
@@ -97,7 +97,7 @@ async function verifyIrreversibleBlocks(
       if (!isIrreversible) break;
       reached++;
       const each = read();
-      await follow?.(each.block);
+      await fetchCodeForBlock?.(each.block);
       yield each;
     }
     if (reached < height) throw new Failure("refused", `${where} has irreversible blocks only up to ${reached}`);
@@ -111,7 +111,7 @@ async function verifyIrreversibleBlocks(
         .slice(1)
         .slice(-2)
         .flatMap(({ sets }) => listConfigurations(sets)))
-        await follow?.({ nextConfiguration });
+        await fetchCodeForBlock?.({ nextConfiguration });
     },
     onBlock: ({ verifier }) => onProgress({ ...verifier.counts, target: height }),
   };

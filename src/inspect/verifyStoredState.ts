@@ -61,15 +61,15 @@ export function checkStateRoot(
 ): Pick<VerificationReport, "stateHeight" | "stateRows" | "stateCheck"> {
   const { height } = block.header;
   checkLastAppliedBlock(state, block);
-  const check = new StateVerifier(genesis, () => producerSets, height);
+  const verifier = new StateVerifier(genesis, () => producerSets, height);
   let stateRows = 0;
   for (const encoded of state.readEncodedEntries()) {
     const entries = [...decodeEntries(encoded)];
-    check.add(entries);
+    verifier.add(entries);
     stateRows += entries.length;
   }
-  if (check.matchesHeader(block.header))
-    return { stateHeight: height, stateRows, stateCheck: check.hasRoot ? "root" : "none" };
+  if (verifier.matchesHeader(block.header))
+    return { stateHeight: height, stateRows, stateCheck: verifier.hasRoot ? "root" : "none" };
   throw new FaultFound("state", "its state is not the one that the header names", { file: state.file, height });
 }
 

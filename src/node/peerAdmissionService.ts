@@ -30,7 +30,7 @@ import { type AccessFacts, computePortExposure } from "./health/portExposure.ts"
 import type { StartOptions } from "./startTypes.ts";
 
 export class PeerAdmissionService implements PeerAdmission {
-  readonly #gate: MemberAdmission;
+  readonly #admission: MemberAdmission;
   readonly #options: StartOptions;
   readonly #history: () => readonly SetsFrom[];
   #inFile: readonly OwnDecision[] = [];
@@ -58,7 +58,7 @@ export class PeerAdmissionService implements PeerAdmission {
     this.#history = history;
     const kept = readAdmissions(dir);
     if (!kept.ok) log.write("warn", "net", `${kept.error}; the admissions are fetched from other nodes again`);
-    this.#gate = new MemberAdmission({
+    this.#admission = new MemberAdmission({
       genesis: toGenesis(genesis),
       self: key.publicKey,
       sign: (digest) => key.sign(digest),
@@ -75,11 +75,11 @@ export class PeerAdmissionService implements PeerAdmission {
   }
 
   get isPrivate(): boolean {
-    return this.#gate.isPrivate;
+    return this.#admission.isPrivate;
   }
 
   connect(link: AdmissionLink): AdmissionSession {
-    return this.#gate.connect(link);
+    return this.#admission.connect(link);
   }
 
   /**
@@ -88,20 +88,20 @@ export class PeerAdmissionService implements PeerAdmission {
    */
   refresh(): void {
     this.#applyFollowerDecisions();
-    this.#gate.refresh();
+    this.#admission.refresh();
   }
 
   /** Whether a node may connect as a peer while the chain is private. */
   isAdmitted(key: string): boolean {
-    return this.#gate.members.isAdmitted(key);
+    return this.#admission.members.isAdmitted(key);
   }
 
   findAdmittingProducers(follower: string): readonly string[] {
-    return this.#gate.members.findAdmittingProducers(follower);
+    return this.#admission.members.findAdmittingProducers(follower);
   }
 
   listAdmissions(): Admission[] {
-    return listAdmissions(this.#gate.members.lists);
+    return listAdmissions(this.#admission.members.lists);
   }
 
   getPortExposure(): AccessFacts {
@@ -116,7 +116,7 @@ export class PeerAdmissionService implements PeerAdmission {
     if (this.#unwrittenFrames !== undefined) this.#saveAdmissions(this.#unwrittenFrames);
     this.#readFollowersFile();
     this.#applyFollowerDecisions();
-    this.#gate.tick();
+    this.#admission.tick();
   }
 
   /**
@@ -125,7 +125,7 @@ export class PeerAdmissionService implements PeerAdmission {
    */
   #describeFollowersFileMismatch(): string | undefined {
     if (this.#fileFault !== undefined) return this.#fileFault;
-    const own = this.#gate.members.lists.find(({ producer }) => producer === this.#options.key.publicKey);
+    const own = this.#admission.members.lists.find(({ producer }) => producer === this.#options.key.publicKey);
     const isInFile = (key: string): boolean => this.#decisions.some((each) => each.key === key && each.admitted);
     const differing = (own?.decisions ?? []).filter(({ key, admitted }) => admitted !== isInFile(key));
     const [first] = differing;
@@ -140,7 +140,7 @@ export class PeerAdmissionService implements PeerAdmission {
     if (this.#decidedFor?.[0] === inFile && this.#decidedFor[1] === history) return;
     this.#decidedFor = [inFile, history];
     this.#decisions = computeEffectiveDecisions(inFile, history);
-    this.#gate.setFollowerDecisions(
+    this.#admission.setFollowerDecisions(
       computeEffectiveDecisions(mergeBackupDecisions(this.#options.dir, inFile), history),
     );
   }

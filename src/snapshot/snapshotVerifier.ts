@@ -112,8 +112,8 @@ export class SignedSnapshotVerifier extends RecordVerifier {
     // If the application is not available, uses a placeholder for the id of block 0. No certificate in the snapshot's
     // proof refers to that block.
     const genesisId = applicationOf ? makeGenesisBlock(chain, applicationOf(this.genesis)).block.id : chainId;
-    const kit = createEngineAdapter(chain, genesisId, createStaticProducerLookup(chain.configuration));
-    const opened = decodeOffer(offer, { ...kit, steps, chainId, rootHeight: 0 });
+    const adapter = createEngineAdapter(chain, genesisId, createStaticProducerLookup(chain.configuration));
+    const opened = decodeOffer(offer, { ...adapter, steps, chainId, rootHeight: 0 });
     if (!opened.ok) throw new SnapshotError(`its proof is wrong: ${opened.error.detail}`);
     if (opened.value.offer === undefined || !opened.value.claims.every(verifySignature))
       throw new SnapshotError("its proof is wrong: a signature does not hold");
@@ -272,7 +272,7 @@ export class UnsignedSnapshotVerifier extends RecordVerifier {
     if (this.#header !== undefined && !this.#state.matchesHeader(this.#header))
       throw new SnapshotError(WRONG_STATE_MESSAGE);
     const genesis = toGenesis(this.genesis);
-    const kit = createEngineAdapter(genesis, makeGenesisBlock(genesis, application).block.id, {
+    const adapter = createEngineAdapter(genesis, makeGenesisBlock(genesis, application).block.id, {
       findProducerSets: (hash, height) => {
         const sets = getSetsAt(this.#sets, height);
         return sets.hash === hash ? sets : undefined;
@@ -280,7 +280,7 @@ export class UnsignedSnapshotVerifier extends RecordVerifier {
       isProducer: (key) => this.#sets.some(({ sets }) => isMember(sets, key)),
       listSetsInForce: () => [],
     });
-    const certificate = kit.decodeCertificate(irreversible.certificate);
+    const certificate = adapter.decodeCertificate(irreversible.certificate);
     if (!certificate.ok)
       throw new SnapshotError(`the certificate of its newest block is wrong: ${certificate.error.detail}`);
     const { id, isFinal, claims } = certificate.value;

@@ -91,7 +91,7 @@ describe("An audit", () => {
   test("An audit that continues knows the transactions that must not come again", async () => {
     let first: number | undefined;
     await withReplayStartState({ genesis: chainOf(at("node")).genesis, application, audit: copy("audit") }, (base) =>
-      replay(base, () => blocks, { onStart: ({ execution }) => void (first = execution?.trimDuplicateWindow()) }),
+      replay(base, () => blocks, { onStart: ({ reexecutor }) => void (first = reexecutor?.trimDuplicateWindow()) }),
     );
     expect(first).toBe(9);
   });

@@ -68,7 +68,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tag: "inputs",
     name: "forwarded transactions are not screened",
     file: "consensus/mempool/transactionIntake.ts",
-    find: "start.application.screen !== undefined;",
+    find: "options.application.screen !== undefined;",
     replace: "false;",
     tests: SCREENING,
   },

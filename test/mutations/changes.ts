@@ -6,7 +6,7 @@ const NEWCOMERS = ["test/sim/scenarios/changes/newcomers.test.ts"];
 
 const ALWAYS_OPENS = {
   file: "consensus/production/blockProducer.ts",
-  find: "return !kit().hasQuorum(head.setsAfter, keepsUp);",
+  find: "return !getEngineAdapter().hasQuorum(head.setsAfter, keepsUp);",
   replace: "return false;",
 };
 const STACKS = { file: "consensus/leading/leaderTerm.ts", find: ", parent: findCommitTarget(head) }", replace: " }" };

@@ -22,20 +22,20 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   {
     ...EXCHANGE,
     name: "a request for a document needs no valid signature",
-    find: "!start.verify({ key: query.asker, digest, signature })",
+    find: "!options.verify({ key: query.asker, digest, signature })",
     replace: "false",
   },
   {
     ...HOLDER,
     name: "a node holds documents without its operator's consent",
-    find: 'this.start.organisations.includes("*")',
+    find: 'this.options.organisations.includes("*")',
     replace: "true",
   },
   { ...HOLDER, name: "a holder ignores an erasure", find: "erased.push(id);", replace: "void id;" },
   {
     ...HOLDER,
     name: "a node erases nothing after it has stopped holding",
-    find: ", ...this.start.index.readCursors().keys()",
+    find: ", ...this.options.index.readCursors().keys()",
     replace: "",
   },
   {
@@ -77,7 +77,7 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   {
     ...FETCHER,
     name: "no quota binds a sender of documents",
-    find: "this.#holder.holdsFor.includes(file.payer)",
+    find: "this.#storage.holdsFor.includes(file.payer)",
     replace: "true",
   },
   {
@@ -115,7 +115,7 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
   {
     ...HOLDER,
     name: "a node confirms an erasure before it has deleted",
-    find: " && !this.start.index.hasAnyFileOfDocument(id)",
+    find: " && !this.options.index.hasAnyFileOfDocument(id)",
     replace: "",
   },
   {

@@ -27,7 +27,7 @@ export const HISTORY: readonly MutationSpec[] = [
     tag,
     name: "a peer's page may have spoiled copies",
     file: "consensus/sync/catchUp/backfill.ts",
-    find: "!start.verify(toBlockSignatureClaim(start.genesis.chainId, step.value))",
+    find: "!options.verify(toBlockSignatureClaim(options.genesis.chainId, step.value))",
     replace: "false",
     tests: SCENARIOS,
   },

@@ -52,15 +52,15 @@ export const PROPOSALS: readonly MutationSpec[] = [
     name: "a restarted node has forgotten its proposals and their withdrawals",
     faults: "crashing",
     file: `${GOSSIP}/gossip.ts`,
-    find: "start.proposals ?? []",
+    find: "options.proposals ?? []",
     replace: "[]",
   },
   {
     ...SWEPT,
     name: "the transaction of a proposal outlives the proposal",
     file: `${GOSSIP}/producerChangeSubmitter.ts`,
-    find: "Math.min(latest, Math.floor(time() + lifetimeMs))",
-    replace: "Math.floor(time() + lifetimeMs)",
+    find: "Math.min(latest, Math.floor(getCommonTime() + lifetimeMs))",
+    replace: "Math.floor(getCommonTime() + lifetimeMs)",
   },
   {
     ...SWEPT,
@@ -111,7 +111,7 @@ export const PROPOSALS: readonly MutationSpec[] = [
     ...SCENARIOS,
     name: "a node submits a stored approval without checking it",
     file: `${GOSSIP}/producerChangeSubmitter.ts`,
-    find: "!listTransactionSignatures(chainId, bytes).every(start.verify)",
+    find: "!listTransactionSignatures(chainId, bytes).every(options.verify)",
     replace: "false",
   },
 ];

@@ -49,7 +49,7 @@ export function beginChainTermsChanges(simulation: Simulation): void {
 }
 
 function drawChainTerms(simulation: Simulation, producers: readonly string[], dice: SeededRandom): Terms {
-  const { keys, outsider, gates, drawn } = simulation;
+  const { keys, outsider, admission, drawn } = simulation;
   const others: (readonly [string, string])[] = [
     ...producers.map((key) => [CLAUSE.governanceKey + key, keys.makeKey(`governance ${dice.nextSeed()}`)] as const),
     [CLAUSE.barred + (outsider?.key ?? keys.makeKey("stranger")), ""],
@@ -59,10 +59,10 @@ function drawChainTerms(simulation: Simulation, producers: readonly string[], di
     .filter(([name, value]) => value !== simulation.genesis.limits[name as keyof ChainLimits])
     .map(([name, value]) => [CLAUSE.limit + name, `${value}`] as const);
   const named = others.filter(() => dice.chance(CLAUSE_SHARE));
-  const isPrivate = gates !== undefined && !dice.chance(OPENING_SHARE);
+  const isPrivate = admission !== undefined && !dice.chance(OPENING_SHARE);
   return {
     clauses: formatClauses([...limits, ...named, ...(isPrivate ? drawCaps(simulation, producers) : [])]),
-    ...(gates && { private: isPrivate }),
+    ...(admission && { private: isPrivate }),
     // Set a code hash only without gossip. With gossip, `ProposalWorkload` propose the code and give its file to the nodes.
     ...(!drawn.hasGossip && dice.chance(CLAUSE_SHARE) && { code: sha256Hex(utf8(`code ${dice.nextSeed()}`)) }),
   };

@@ -37,38 +37,38 @@ interface Queue {
  * payload.
  */
 export function classifyFrame(
-  { accounts, ledger, start, sync }: ReplicaParts,
+  { workLimiter, ledger, options, sync }: ReplicaParts,
   from: PeerKey,
   lane: Lane,
   frame: Uint8Array,
 ): Flow {
-  if (lane === "chain") return accounts.findFlow(from, lane);
+  if (lane === "chain") return workLimiter.findFlow(from, lane);
   const feature = findFrameFeature(lane, frame);
-  if (feature === "documents/1") return accounts.findFlow(from, "documents");
-  if (feature !== undefined) return accounts.findFlow(from, lane === "urgent" ? "gossip" : lane);
+  if (feature === "documents/1") return workLimiter.findFlow(from, "documents");
+  if (feature !== undefined) return workLimiter.findFlow(from, lane === "urgent" ? "gossip" : lane);
   const kind = lane === "urgent" ? "relayedUrgent" : "relayedBulk";
   // A read index reply counts as relayed traffic, because any peer can trigger one with a request that claims another
   // node as its source.
-  if (frame[findEnvelopeEnd(frame) ?? 0] === MESSAGES.readIndexReply.number) return accounts.findFlow(from, kind);
-  if (hasSource(frame, from)) return accounts.findFlow(from, lane);
+  if (frame[findEnvelopeEnd(frame) ?? 0] === MESSAGES.readIndexReply.number) return workLimiter.findFlow(from, kind);
+  if (hasSource(frame, from)) return workLimiter.findFlow(from, lane);
   const { source = from, ttl = 0 } = decodeEnvelope(frame)?.envelope ?? {};
-  if (ttl <= UNVERIFIED_PATH_TTL || source === start.self || sync.getConnections().has(source))
-    return accounts.findFlow(from, kind);
+  if (ttl <= UNVERIFIED_PATH_TTL || source === options.self || sync.getConnections().has(source))
+    return workLimiter.findFlow(from, kind);
   // A producer and its followers are rate-limited separately, so that a follower's traffic cannot delay the producer's
   // votes.
   const origin = ledger.isVoter(source)
     ? source
-    : `followers of ${start.findAdmittingProducers?.(source).join() ?? ""}`;
-  return accounts.findFlow(from, kind, origin);
+    : `followers of ${options.findAdmittingProducers?.(source).join() ?? ""}`;
+  return workLimiter.findFlow(from, kind, origin);
 }
 
 export class FrameBacklog {
-  readonly #parts: Pick<ReplicaParts, "accounts" | "effects">;
+  readonly #parts: Pick<ReplicaParts, "workLimiter" | "effects">;
   readonly #queues = new Map<Flow, Queue>();
   readonly #linkBytes = new Map<PeerKey, number>();
   readonly #paused = new Set<Flow>();
 
-  constructor(parts: Pick<ReplicaParts, "accounts" | "effects">) {
+  constructor(parts: Pick<ReplicaParts, "workLimiter" | "effects">) {
     this.#parts = parts;
   }
 
@@ -116,15 +116,17 @@ export class FrameBacklog {
     const { lane, isRelayed } = FLOWS[flow.kind];
     if (isRelayed || isFlowQueued(flow) === this.#paused.has(flow)) return;
     if (!this.#paused.delete(flow)) this.#paused.add(flow);
-    const { accounts, effects } = this.#parts;
+    const { workLimiter, effects } = this.#parts;
     const { peer } = flow;
-    const isPaused = accounts.listFlows(peer).some((each) => FLOWS[each.kind].lane === lane && this.#paused.has(each));
+    const isPaused = workLimiter
+      .listFlows(peer)
+      .some((each) => FLOWS[each.kind].lane === lane && this.#paused.has(each));
     effects.add({ kind: "pauseLane", peer, lane, isPaused });
   }
 
   onPeerDown(peer: PeerKey): void {
     this.#linkBytes.delete(peer);
-    for (const flow of this.#parts.accounts.listFlows(peer)) {
+    for (const flow of this.#parts.workLimiter.listFlows(peer)) {
       this.#queues.delete(flow);
       this.#paused.delete(flow);
     }

@@ -148,7 +148,7 @@ export class Backfill {
     this.#check = undefined;
     // Return first: the storage must receive the verified page before it can report the next missing block.
     if (wasChecking) return true;
-    const wanted = this.#core.start.history?.findNewestMissingBlock();
+    const wanted = this.#core.options.history?.findNewestMissingBlock();
     for (const [key, { subject }] of this.#requests.open) {
       if (subject.height === wanted?.height) return false;
       this.#requests.end(key);
@@ -173,7 +173,7 @@ export class Backfill {
   }
 
   *#checkPage(peer: PeerKey, wanted: TrustedRef, bytes: Uint8Array): Generator<void, void, undefined> {
-    const { start, effects } = this.#core;
+    const { options, effects } = this.#core;
     const refuse = (why: string): void => {
       // Report only a minor fault, since the neighbour may be honest: its stored blocks can have wrong signatures, and
       // state.db has no checksums.
@@ -191,7 +191,7 @@ export class Backfill {
     const steps = verifyHistoryPageInSteps(page.value);
     let step = steps.next();
     for (let checked = 1; step.done !== true; step = steps.next(), checked++) {
-      if (!start.verify(toBlockSignatureClaim(start.genesis.chainId, step.value)))
+      if (!options.verify(toBlockSignatureClaim(options.genesis.chainId, step.value)))
         return refuse(`block ${step.value.header.height} has a wrong signature`);
       if (checked % CHECK_BATCH_BLOCKS === 0 || this.#core.stepTime.isLong()) yield;
     }

@@ -55,10 +55,10 @@ export class CatchUp {
   readonly #repair: SignatureRepair;
   readonly #server: BulkServer<BulkRequest>;
   /** Snapshot sync, which is faster than replaying a long chain. */
-  readonly joining: SnapshotSync;
-  readonly #past: AncestorLookup;
+  readonly snapshotSync: SnapshotSync;
+  readonly #ancestors: AncestorLookup;
   readonly #trusted: TrustedBlock;
-  readonly #chains: SyncTargetSelector;
+  readonly #selector: SyncTargetSelector;
   /** Target of a range sync that fills a gap in the block stream; undefined if no gap is being filled. */
   #gapEnd: KnownCertificate | undefined;
   /**
@@ -70,7 +70,7 @@ export class CatchUp {
   constructor(
     core: SyncContext,
     peerScore: PeerScore,
-    accounts: PeerWorkLimiter,
+    workLimiter: PeerWorkLimiter,
     transport: Transport,
     admission: BlockAdmission,
     sync: BlockSync,
@@ -81,24 +81,24 @@ export class CatchUp {
     this.#transport = transport;
     this.#admission = admission;
     this.#sync = sync;
-    const { start, chain, syncLimits: limits } = core;
+    const { options, chain, syncLimits: limits } = core;
     const host = createRangePullHost(core, peerScore, transport, sync);
     this.#pull = new RangePull({ ...host, getNewestCertifiedBlock: () => this.#anchor });
     this.#repair = new SignatureRepair(core, host);
     const ranges = new RangeServer({
       limits,
       chain,
-      log: start.blockLog,
+      log: options.blockLog,
       send: (peer, blocks, proof) => {
         const payload = encodeRangeResponsePayload(blocks, proof);
         transport.sendToNeighbour(peer, "bulk", payload);
         return payload.length;
       },
     });
-    const snapshots = new SnapshotServer(start.snapshots, transport);
+    const snapshots = new SnapshotServer(options.snapshots, transport);
     const pages: PageSource = {
-      readBlock: (height) => start.blockLog.getBlockAt(height),
-      readReceipts: (height) => start.history?.readReceipts(height),
+      readBlock: (height) => options.blockLog.getBlockAt(height),
+      readReceipts: (height) => options.history?.readReceipts(height),
     };
     const serveHistory = (peer: PeerKey, request: HistoryRequest): ServeResult => {
       const piece = readHistoryChunk(pages, ranges.history, request, limits);
@@ -108,15 +108,15 @@ export class CatchUp {
       return payload.length;
     };
     this.#server = new BulkServer((peer, { kind, request }) =>
-      accounts.runAndCharge(accounts.findFlow(peer, "bulk"), () => {
+      workLimiter.runAndCharge(workLimiter.findFlow(peer, "bulk"), () => {
         if (kind === "historyRequest") return serveHistory(peer, request);
         return kind === "rangeRequest" ? ranges.serve(peer, request) : snapshots.serve(peer, request);
       }),
     );
-    this.#past = new AncestorLookup(core, transport, sync);
-    this.#trusted = new TrustedBlock(core, this.#past);
-    this.#chains = new SyncTargetSelector(core, transport, admission, this.#past, this.#trusted);
-    this.joining = new SnapshotSync(core, peerScore, transport, sync, this.#chains);
+    this.#ancestors = new AncestorLookup(core, transport, sync);
+    this.#trusted = new TrustedBlock(core, this.#ancestors);
+    this.#selector = new SyncTargetSelector(core, transport, admission, this.#ancestors, this.#trusted);
+    this.snapshotSync = new SnapshotSync(core, peerScore, transport, sync, this.#selector);
   }
 
   get isPulling(): boolean {
@@ -130,7 +130,7 @@ export class CatchUp {
   }
   /** Whether this node fetches old blocks or a snapshot, in order to reach the newest blocks. */
   get isFetching(): boolean {
-    return this.pullsOldBlocks || this.joining.isActive;
+    return this.pullsOldBlocks || this.snapshotSync.isActive;
   }
   /**
    * True while this node ignores streamed blocks, because it is still selecting which neighbour's chain to sync to, or
@@ -138,7 +138,7 @@ export class CatchUp {
    */
   get isChoosing(): boolean {
     if (this.#trusted.isAwaited || this.mayBeSuperseded) return true;
-    return (this.isFetching || this.#chains.isChoosing) && !this.#mustNotWait;
+    return (this.isFetching || this.#selector.isChoosing) && !this.#mustNotWait;
   }
 
   /**
@@ -146,7 +146,7 @@ export class CatchUp {
    * instead.
    */
   get wantsNoStream(): boolean {
-    return this.isChoosing || (this.#chains.mayBeginToChoose && !this.#mustNotWait);
+    return this.isChoosing || (this.#selector.mayBeginToChoose && !this.#mustNotWait);
   }
 
   /**
@@ -154,7 +154,7 @@ export class CatchUp {
    * blocks, certificates or votes from them, because Byzantine ones could form a quorum with this node [J3].
    */
   get mayBeSuperseded(): boolean {
-    return this.#chains.mayBeSuperseded;
+    return this.#selector.mayBeSuperseded;
   }
 
   /**
@@ -164,14 +164,14 @@ export class CatchUp {
    * @param configuration hash of the producer sets, for a block
    */
   isViewTooHigh(view: number, configuration?: string): boolean {
-    const { getEngineAdapter: kit, ledger, finality, getCertifiedHeight: certifiedHeight } = this.#core;
+    const { getEngineAdapter, ledger, finality, getCertifiedHeight } = this.#core;
     const { committed } = ledger;
     const certified = Math.max(committed.view, finality.newest?.view ?? 0);
     if (view <= certified + UNCERTIFIED_VIEWS_MAX || view <= this.#engine().state.view) return false;
     if (view > computeCounterCeiling(this.#core.now())) return true;
-    if (!kit().trustsProducers) return false;
+    if (!getEngineAdapter().trustsProducers) return false;
     const { successor } = committed.setsAfter;
-    if (successor === undefined || certifiedHeight() < committed.height) return this.#chains.isJustLinked;
+    if (successor === undefined || getCertifiedHeight() < committed.height) return this.#selector.isJustLinked;
     // Exempt the next engine's blocks, which cannot raise the view before that engine starts.
     return configuration !== successor.hash;
   }
@@ -180,7 +180,7 @@ export class CatchUp {
    * Handles a peer's hello message whose block, at this height, is certified by a producer set unknown to this node.
    */
   onUnknownProducers(height: number): void {
-    this.#chains.onUnknownProducers(height);
+    this.#selector.onUnknownProducers(height);
   }
 
   /** Whether a certified block is so far ahead that its chain is fetched in ranges instead of streamed. */
@@ -194,27 +194,27 @@ export class CatchUp {
     return this.#anchor?.height ?? 0;
   }
   get #anchor(): KnownCertificate | undefined {
-    return this.#gapEnd ?? this.#chains.anchor;
+    return this.#gapEnd ?? this.#selector.anchor;
   }
   /** Time until which a producer that has started far behind does not treat the leader as failed, ms. */
   get waitsUntil(): number {
-    return this.#chains.waitsUntil;
+    return this.#selector.waitsUntil;
   }
   get isDisputed(): boolean {
-    return this.#chains.dispute !== undefined;
+    return this.#selector.dispute !== undefined;
   }
   get isPaging(): boolean {
-    return this.#chains.isPaging;
+    return this.#selector.isPaging;
   }
   get chosen(): ProvenChain | undefined {
-    return this.#chains.chosen;
+    return this.#selector.chosen;
   }
   get deadline(): number {
     return Math.min(
-      this.joining.deadline,
+      this.snapshotSync.deadline,
       this.#pull.deadline,
-      this.#chains.deadline,
-      this.#past.requests.deadline,
+      this.#selector.deadline,
+      this.#ancestors.requests.deadline,
       this.#repair.deadline,
     );
   }
@@ -222,36 +222,36 @@ export class CatchUp {
     return {
       pullRanges: this.#pull.ranges,
       rangeRequests: this.#server.waiting,
-      snapshotParts: this.joining.parts,
+      snapshotParts: this.snapshotSync.parts,
       spoiledRuns: this.#repair.runs,
     };
   }
 
   tick(): void {
     this.#pull.tick();
-    this.#past.requests.tick();
+    this.#ancestors.requests.tick();
     this.#repair.pull.tick();
-    this.joining.tick();
+    this.snapshotSync.tick();
   }
 
   /** Handles newly irreversible blocks, oldest first. */
   onIrreversible(nodes: readonly BlockNode[]): void {
     const change = nodes.findLast(({ sets, setsAfter }) => sets !== setsAfter && setsAfter.next === undefined);
-    if (change !== undefined) this.#chains.onProducersChanged(change);
+    if (change !== undefined) this.#selector.onProducersChanged(change);
     this.#trusted.onIrreversible(nodes);
   }
 
   onPeerUp(peer: PeerKey): void {
-    this.#chains.onPeerUp(peer);
-    this.joining.onPeerUp(peer);
+    this.#selector.onPeerUp(peer);
+    this.snapshotSync.onPeerUp(peer);
   }
 
   onPeerDown(peer: PeerKey): void {
-    this.#chains.onPeerDown(peer);
+    this.#selector.onPeerDown(peer);
     this.#pull.onPeerDown(peer);
-    this.#past.requests.onPeerDown(peer);
+    this.#ancestors.requests.onPeerDown(peer);
     this.#repair.pull.onPeerDown(peer);
-    this.joining.onPeerDown(peer);
+    this.snapshotSync.onPeerDown(peer);
     this.#server.onPeerDown(peer);
   }
 
@@ -268,13 +268,13 @@ export class CatchUp {
    * certified block.
    */
   onProofRequest(from: PeerKey, above: number): void {
-    const { start, ledger, finality } = this.#core;
+    const { options, ledger, finality } = this.#core;
     const { newestHere } = finality;
     const producers = ledger.committed.sets.next?.configuration;
     const newest = newestHere && { height: newestHere.height, certificate: newestHere.bytes, producers };
     const steps = buildCatchUpProof(
       above,
-      (height) => start.blockLog.findChangeProof(height),
+      (height) => options.blockLog.findChangeProof(height),
       newest,
       this.#core.syncLimits.proofSteps,
     );
@@ -283,29 +283,29 @@ export class CatchUp {
 
   /** True if this neighbour was asked to prove its chain and has not answered. */
   awaitsProof(peer: PeerKey): boolean {
-    return this.#chains.awaitsProof(peer);
+    return this.#selector.awaitsProof(peer);
   }
 
   getPeerChain(peer: PeerKey): ProvenChain | undefined {
-    return this.#chains.getPeerChain(peer);
+    return this.#selector.getPeerChain(peer);
   }
 
   onChainProof(from: PeerKey, chain: ProvenChain): void {
-    this.#chains.onChainProof(from, chain);
+    this.#selector.onChainProof(from, chain);
   }
 
   /** True if this peer was asked for this range and has not answered. */
   awaitsRange(peer: PeerKey, range: Pick<RangeProof, "from" | "anchorHeight">): boolean {
     const { from, anchorHeight } = range;
     const isPulled = [this.#pull, this.#repair.pull].some((pull) => pull.awaitsRange(peer, from, anchorHeight));
-    return isPulled || this.joining.awaitsRange(peer, range) || this.#past.wasRequested(range);
+    return isPulled || this.snapshotSync.awaitsRange(peer, range) || this.#ancestors.wasRequested(range);
   }
 
   onRangeResponse(from: PeerKey, response: RangeResponse): void {
     const { proof } = response;
-    const isPast = this.#past.wasRequested(proof);
-    if (isPast) this.#past.onRangeResponse(response);
-    if (this.joining.awaitsRange(from, proof)) this.joining.onRangeResponse(from, response);
+    const isPast = this.#ancestors.wasRequested(proof);
+    if (isPast) this.#ancestors.onRangeResponse(response);
+    if (this.snapshotSync.awaitsRange(from, proof)) this.snapshotSync.onRangeResponse(from, response);
     else if (this.#repair.pull.awaitsRange(from, proof.from, proof.anchorHeight))
       this.#repair.pull.onResponse(from, response);
     else if (!isPast || this.#pull.awaitsRange(from, proof.from, proof.anchorHeight))
@@ -320,7 +320,7 @@ export class CatchUp {
     const { height } = this.#core.ledger.committed;
     this.#pull.skipUpTo(height);
     const ahead = this.#listFarAheadPeers();
-    this.#chains.refresh(ahead, Math.max(height, this.#pull.planned), this.#isCompared);
+    this.#selector.refresh(ahead, Math.max(height, this.#pull.planned), this.#isCompared);
     // No peer delivers the blocks of the chosen chain, so that chain is abandoned.
     if (this.#pull.isStuck) this.#abandonTarget();
     if (this.#pull.isPulling && this.target === 0) this.#pull.abort();
@@ -328,12 +328,12 @@ export class CatchUp {
     // If a neighbour is far ahead, consider a snapshot even before chain proofs arrive. Otherwise the block stream
     // suffices.
     const lacksRanges = ahead.size > 0 && (!isPulling || isStarved);
-    if (lacksRanges || isDenied) this.joining.startIfFasterThanReplay(this.#chains.highest, isDenied, isStarved);
-    else if (this.pullsOldBlocks) this.joining.onReplayProgress(this.target);
-    this.joining.step();
+    if (lacksRanges || isDenied) this.snapshotSync.startIfFasterThanReplay(this.#selector.highest, isDenied, isStarved);
+    else if (this.pullsOldBlocks) this.snapshotSync.onReplayProgress(this.target);
+    this.snapshotSync.step();
     // Keep requesting ranges during snapshot sync, and start them if it is stuck: a neighbour may offer a snapshot and
     // never send it.
-    if (isPulling || (this.joining.isActive && !this.joining.isStuck)) this.#pull.scheduleRequests();
+    if (isPulling || (this.snapshotSync.isActive && !this.snapshotSync.isStuck)) this.#pull.scheduleRequests();
     else if (ahead.size > 0 && this.target > height) this.#beginRangeSync(LOG_MESSAGES.rangePull);
     else this.#syncDroppedBlocks();
     const delivered = this.#deliverRange();
@@ -348,15 +348,15 @@ export class CatchUp {
 
   /** Returns why range sync or snapshot sync is stalled; undefined if it makes progress or is not running. */
   findStallReason(): StallReason | undefined {
-    if (this.isDisputed) return this.#chains.dispute;
-    if (this.#chains.lacksTrusted) return { code: "TRUSTED_BLOCK_UNSEEN" };
-    if (this.joining.isStuck) return { code: "SNAPSHOT_NOT_SERVED" };
+    if (this.isDisputed) return this.#selector.dispute;
+    if (this.#selector.lacksTrusted) return { code: "TRUSTED_BLOCK_UNSEEN" };
+    if (this.snapshotSync.isStuck) return { code: "SNAPSHOT_NOT_SERVED" };
     if (!this.#pull.isPulling) return undefined;
     const { ledger } = this.#core;
     if (ledger.isPaused) return { code: "STATE_WRITES_BEHIND" };
     if (this.#core.effects.outstanding > PULL_PERSISTS_MAX) return { code: "BLOCK_WRITES_BEHIND" };
     if (!ledger.isCommittedExecuted) return undefined;
-    if (this.#pull.isDenied && this.joining.mustReplay) return { code: "SNAPSHOT_NEEDED" };
+    if (this.#pull.isDenied && this.snapshotSync.mustReplay) return { code: "SNAPSHOT_NEEDED" };
     if (this.#pull.isStarved) return { code: "BLOCKS_NOT_SERVED" };
     return this.#pull.isWaiting ? { code: "PEERS_SILENT" } : undefined;
   }
@@ -368,7 +368,7 @@ export class CatchUp {
    */
   #listFarAheadPeers(): ReadonlyMap<PeerKey, number> {
     const { ledger } = this.#core;
-    const mayWait = (this.#chains.isFresh || this.joining.isActive) && !this.#mustNotWait;
+    const mayWait = (this.#selector.isFresh || this.snapshotSync.isActive) && !this.#mustNotWait;
     const needsProof = this.#trusted.isAwaited || this.mayBeSuperseded || mayWait;
     const peers = new Map<PeerKey, number>();
     for (const [peer, connection] of this.#sync.getConnections()) {
@@ -384,13 +384,13 @@ export class CatchUp {
    * anyway.
    */
   get #mustNotWait(): boolean {
-    const { start, ledger, effects } = this.#core;
-    return (effects.record ?? start.record) !== undefined && ledger.isProducer(start.self);
+    const { options, ledger, effects } = this.#core;
+    return (effects.record ?? options.record) !== undefined && ledger.isProducer(options.self);
   }
 
   /** Abandons a sync target whose blocks no peer delivers. */
   #abandonTarget(): void {
-    if (this.#gapEnd === undefined) return this.#chains.abandon();
+    if (this.#gapEnd === undefined) return this.#selector.abandon();
     this.#gapEnd = undefined;
     this.#pull.abort();
   }
@@ -427,7 +427,7 @@ export class CatchUp {
     // Measure the lag by the certified target: a neighbour can claim to be far ahead and then prove only a nearby
     // block.
     const isFar = this.target > ledger.committed.height + syncLimits.farBehindBlocks;
-    this.#replacesStreams = this.#gapEnd === undefined && (isFar || this.#chains.isArriving);
+    this.#replacesStreams = this.#gapEnd === undefined && (isFar || this.#selector.isArriving);
     this.#pull.begin(ledger.committed.height);
   }
 
@@ -444,7 +444,7 @@ export class CatchUp {
   #deliverRange(): boolean {
     const { ledger, finality } = this.#core;
     if (
-      this.joining.isInstalling ||
+      this.snapshotSync.isInstalling ||
       !ledger.isCommittedExecuted ||
       ledger.isEngineOver ||
       ledger.isPaused ||

@@ -47,8 +47,8 @@ export class SignatureRepair {
   constructor(core: SyncContext, host: Omit<RangePullHost, "getNewestCertifiedBlock">) {
     this.#core = core;
     this.pull = new RangePull({ ...host, getNewestCertifiedBlock: () => this.#runs[0]?.anchor });
-    this.#checkUpToHeight = getHighestStoredHeight(core.start);
-    this.#checked = this.#recorded = core.start.signedUpTo ?? Number.POSITIVE_INFINITY;
+    this.#checkUpToHeight = getHighestStoredHeight(core.options);
+    this.#checked = this.#recorded = core.options.signedUpTo ?? Number.POSITIVE_INFINITY;
   }
 
   /** Number of known ranges of wrongly signed blocks that are not replaced yet. */
@@ -83,15 +83,17 @@ export class SignatureRepair {
   }
 
   #checkNextBatch(): void {
-    const { start, syncLimits, now, effects } = this.#core;
+    const { options, syncLimits, now, effects } = this.#core;
     const last = Math.min(this.#last, this.#checked + CHECK_BATCH_BLOCKS);
     const found: BadBlockRange[] = [];
     for (let bytes = 0; this.#checked < last && bytes < syncLimits.rangeBytes;) {
       // Skip a missing block: it was pruned, or is damaged and already reported.
-      const block = start.blockLog.getBlockAt(++this.#checked);
+      const block = options.blockLog.getBlockAt(++this.#checked);
       if (block === undefined) continue;
       bytes += estimateBlockBytes(block);
-      const anchor = hasInvalidSignature(start.genesis.chainId, block, start.verify) ? toRangeAnchor(block) : undefined;
+      const anchor = hasInvalidSignature(options.genesis.chainId, block, options.verify)
+        ? toRangeAnchor(block)
+        : undefined;
       if (anchor === undefined) continue;
       const before = found.at(-1);
       if (before?.anchor.height === anchor.height - 1) before.anchor = anchor;
@@ -106,10 +108,10 @@ export class SignatureRepair {
   }
 
   #replaceRange(run: BadBlockRange): void {
-    const { start, now, effects } = this.#core;
+    const { options, now, effects } = this.#core;
     const { pull } = this;
     const to = run.anchor.height;
-    const isKept = (height: number): boolean => start.blockLog.getIdAt(height) !== undefined;
+    const isKept = (height: number): boolean => options.blockLog.getIdAt(height) !== undefined;
     if (!pull.isPulling) {
       if (now() < this.#pullsAt) return;
       while (run.from <= to && !isKept(run.from)) run.from++;

@@ -40,7 +40,7 @@ export class SnapshotRootSignatures {
   readonly #transport: Transport;
   readonly #sync: BlockSync;
   /** Finds out where this node's state differs from that of a quorum. */
-  readonly difference: StateMismatchLocator;
+  readonly mismatchLocator: StateMismatchLocator;
   /**
    * Maps the id of each block whose snapshot is due to the producer sets in force after that block, which sign the
    * snapshot.
@@ -62,9 +62,12 @@ export class SnapshotRootSignatures {
     this.#core = core;
     this.#transport = transport;
     this.#sync = sync;
-    this.difference = new StateMismatchLocator(core, transport, sync);
-    const { block, producerSets } = core.start.oldest;
-    this.schedule = new SnapshotSchedule(core.start.snapshots?.everyMs ?? Number.POSITIVE_INFINITY, block.header.time);
+    this.mismatchLocator = new StateMismatchLocator(core, transport, sync);
+    const { block, producerSets } = core.options.oldest;
+    this.schedule = new SnapshotSchedule(
+      core.options.snapshots?.everyMs ?? Number.POSITIVE_INFINITY,
+      block.header.time,
+    );
     // If the node stopped just before a new producer set's first block, the snapshot for that set is still due.
     const { from, sets } = producerSets.at(-1) as SetsFrom;
     this.#isSnapshotDeferred = from > 0 && from === block.header.height + 1 && sets.next === undefined;
@@ -72,7 +75,7 @@ export class SnapshotRootSignatures {
 
   /** Signs again the snapshots that were made before the node stopped: others may still need the signatures. */
   start(): void {
-    const { snapshots, oldest } = this.#core.start;
+    const { snapshots, oldest } = this.#core.options;
     if (snapshots === undefined) return;
     const proven = snapshots.readProof();
     const signed = proven && signedRootMessage.decode(proven);
@@ -88,11 +91,11 @@ export class SnapshotRootSignatures {
     return this.#rootsByProducer.size;
   }
   get deadline(): number {
-    return Math.min(this.#repeatAt, this.difference.deadline);
+    return Math.min(this.#repeatAt, this.mismatchLocator.deadline);
   }
 
   tick(): void {
-    this.difference.tick();
+    this.mismatchLocator.tick();
     if (this.#core.now() < this.#repeatAt) return;
     this.#repeatAt = this.#core.now() + ROOT_RESEND_MS;
     for (const signed of this.#listSignedRoots(1))
@@ -105,7 +108,7 @@ export class SnapshotRootSignatures {
 
   /** Decides which newly irreversible blocks get a snapshot. They are given oldest first. */
   onIrreversible(nodes: readonly BlockNode[]): void {
-    const { snapshots } = this.#core.start;
+    const { snapshots } = this.#core.options;
     if (snapshots === undefined) return;
     const countParts = (): number =>
       Math.ceil((snapshots.listSnapshots().at(-1)?.parts ?? 0) * (snapshots.partMebibytes ?? 1));
@@ -171,7 +174,7 @@ export class SnapshotRootSignatures {
   }
 
   #beginCollectingSignatures(root: SnapshotRoot, sets: ProducerSets): void {
-    const { self, genesis, sign } = this.#core.start;
+    const { self, genesis, sign } = this.#core.options;
     this.#unproven = [...this.#unproven, { root, sets }].slice(-ROOTS_PER_PRODUCER_MAX);
     if (isMember(sets, self)) {
       const signature = sign(hashSnapshotRoot(genesis.chainId, root));
@@ -195,7 +198,7 @@ export class SnapshotRootSignatures {
         if (root.id !== mine.id || root.root !== mine.root || root.parts !== mine.parts) {
           // Ignore a mismatch signed by former producers, who can sign anything at their old heights [P2].
           if (this.#core.ledger.isFormerProducerSet(sets.hash)) continue;
-          return this.difference.onMismatch(mine, root);
+          return this.mismatchLocator.onMismatch(mine, root);
         }
         this.#unproven = this.#unproven.filter((each) => each.root.height > mine.height);
         return this.#onQuorumSigned(signed);

@@ -46,9 +46,9 @@ const FUTILE_FETCHES_MAX = 2;
 
 export class SnapshotSync {
   readonly #core: SyncContext;
-  readonly #chains: SyncTargetSelector;
+  readonly #selector: SyncTargetSelector;
   readonly #snapshot: SnapshotPull;
-  readonly #blocks: RangePull;
+  readonly #rangePull: RangePull;
   /** The phase `snapshot` occurs twice: to choose an offer, and, after `blocks`, to download its parts. */
   #phase: "idle" | "snapshot" | "blocks" | "installing" = "idle";
   #triedAt = Number.NEGATIVE_INFINITY;
@@ -63,7 +63,7 @@ export class SnapshotSync {
   #cannotReplay = false;
   /** Minimum time that an offered snapshot must save compared with replay, ms. */
   #minGainMs = 0;
-  readonly #pace = new ReplaySpeedMeter();
+  readonly #replaySpeed = new ReplaySpeedMeter();
   /** Time of the snapshot sync's last progress, ms. */
   #lastProgressAt = 0;
   /** The most snapshot parts that any attempt has stored, and the number of attempts since. */
@@ -83,17 +83,17 @@ export class SnapshotSync {
     peerScore: PeerScore,
     transport: Transport,
     sync: BlockSync,
-    chains: SyncTargetSelector,
+    selector: SyncTargetSelector,
   ) {
     this.#core = core;
-    this.#chains = chains;
+    this.#selector = selector;
     const { now, effects } = core;
     this.#snapshot = new SnapshotPull({
       now,
       listNeighbours: () => sync.getConnections().keys(),
-      expectOffer: (peer) => chains.expectSnapshotOffer(peer),
+      expectOffer: (peer) => selector.expectSnapshotOffer(peer),
       isWorthFetching: (offer) => this.#isWorthFetching(offer),
-      isCanonicalChainKnown: () => chains.anchor !== undefined,
+      isCanonicalChainKnown: () => selector.anchor !== undefined,
       request: (peer, request) =>
         transport.sendToNeighbour(peer, "bulk", SYNC_MESSAGES.snapshotRequest.encode(request)),
       reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
@@ -104,7 +104,7 @@ export class SnapshotSync {
       },
       storePart: (index, part) => effects.add({ kind: "keepPart", index, part }),
     });
-    this.#blocks = new RangePull({
+    this.#rangePull = new RangePull({
       ...createRangePullHost(core, peerScore, transport, sync),
       getNewestCertifiedBlock: () => this.#anchor,
     });
@@ -125,8 +125,8 @@ export class SnapshotSync {
    * resort because the chain may need its votes.
    */
   get mustReplay(): boolean {
-    const { start, ledger } = this.#core;
-    return start.snapshots?.everyMs === Number.POSITIVE_INFINITY && !ledger.isProducer(start.self);
+    const { options, ledger } = this.#core;
+    return options.snapshots?.everyMs === Number.POSITIVE_INFINITY && !ledger.isProducer(options.self);
   }
   /**
    * True if neighbours have sent nothing for longer than a slow link needs, or keep forcing the download to restart.
@@ -140,7 +140,7 @@ export class SnapshotSync {
   get deadline(): number {
     return Math.min(
       this.#snapshot.deadline,
-      this.#blocks.deadline,
+      this.#rangePull.deadline,
       this.#isWaiting ? this.#lastProgressAt + this.#stallTimeoutMs : Number.POSITIVE_INFINITY,
     );
   }
@@ -158,8 +158,8 @@ export class SnapshotSync {
    * @param isStarved no neighbour is left to request them from
    */
   startIfFasterThanReplay(height: number, isDenied: boolean, isStarved = false): void {
-    const { snapshots } = this.#core.start;
-    if (this.isActive || snapshots === undefined || this.mustReplay || this.#chains.isProving) return;
+    const { snapshots } = this.#core.options;
+    if (this.isActive || snapshots === undefined || this.mustReplay || this.#selector.isProving) return;
     const [now, own] = [this.#core.now(), this.#core.ledger.committed.height];
     if (isDenied && this.#blocksUnavailable.height !== own) this.#blocksUnavailable = { height: own, since: now };
     this.#acceptsAnySnapshot = isDenied && now >= this.#blocksUnavailable.since + BLOCKS_UNAVAILABLE_MS;
@@ -180,27 +180,27 @@ export class SnapshotSync {
   /** Measures a replay towards this height, and asks for offers if it turns out slow. */
   onReplayProgress(height: number): void {
     const { ledger, now } = this.#core;
-    this.#pace.sample(now(), ledger.head.height, !ledger.isCommittedExecuted);
+    this.#replaySpeed.sample(now(), ledger.head.height, !ledger.isCommittedExecuted);
     if (this.isActive || !this.#canSnapshotSaveTime(height)) return;
     this.#acceptsAnySnapshot = this.#cannotReplay = false;
     this.#requestOffers(SNAPSHOT_SYNC_MIN_GAIN_MS);
   }
 
   #canSnapshotSaveTime(height: number): boolean {
-    const { start, getCommonTime: time } = this.#core;
+    const { options, getCommonTime } = this.#core;
     return (
-      start.snapshots?.kept !== undefined &&
-      this.#estimateTimeSavedMs({ height, time: time() }, 0) >= SNAPSHOT_SYNC_MIN_GAIN_MS
+      options.snapshots?.kept !== undefined &&
+      this.#estimateTimeSavedMs({ height, time: getCommonTime() }, 0) >= SNAPSHOT_SYNC_MIN_GAIN_MS
     );
   }
 
   /** Estimates the time that a snapshot saves against replay. */
   #estimateTimeSavedMs(snapshot: HeightAndTime, parts: number): number {
-    const { start, ledger } = this.#core;
-    const kept = start.snapshots?.kept;
+    const { options, ledger } = this.#core;
+    const kept = options.snapshots?.kept;
     if (kept === undefined) return 0;
-    const replayMs = (snapshot.height - ledger.committed.height) * this.#pace.blockMs;
-    return replayMs - parts * PART_COST_MS - estimateBackfillMs(kept, snapshot, start.genesis.time);
+    const replayMs = (snapshot.height - ledger.committed.height) * this.#replaySpeed.blockMs;
+    return replayMs - parts * PART_COST_MS - estimateBackfillMs(kept, snapshot, options.genesis.time);
   }
 
   #requestOffers(leastGainMs: number): void {
@@ -216,10 +216,10 @@ export class SnapshotSync {
 
   tick(): void {
     if (this.#phase === "snapshot") this.#snapshot.tick();
-    if (this.#phase === "blocks") this.#blocks.tick();
+    if (this.#phase === "blocks") this.#rangePull.tick();
     if (!this.#isWaiting || this.#core.now() < this.#lastProgressAt + this.#stallTimeoutMs) return;
     // No peer has proven the snapshot's block against the chosen chain, so that chain is abandoned.
-    if (this.#isSought) this.#chains.abandon();
+    if (this.#isSought) this.#selector.abandon();
     this.#tryAnotherSnapshot(() => this.#snapshot.abandonSources());
   }
 
@@ -229,18 +229,18 @@ export class SnapshotSync {
 
   onPeerDown(peer: PeerKey): void {
     this.#snapshot.onPeerDown(peer);
-    this.#blocks.onPeerDown(peer);
+    this.#rangePull.onPeerDown(peer);
   }
 
   awaitsResponse(peer: PeerKey, request: Pick<SnapshotPiece, "height" | "piece">): boolean {
     return this.#snapshot.awaitsResponse(peer, request);
   }
   awaitsRange(peer: PeerKey, { from, anchorHeight }: Pick<RangeProof, "from" | "anchorHeight">): boolean {
-    return this.#blocks.awaitsRange(peer, from, anchorHeight);
+    return this.#rangePull.awaitsRange(peer, from, anchorHeight);
   }
 
   findOfferProofBase(peer: PeerKey): OfferBase | undefined {
-    return this.#chains.findOfferProofBase(peer);
+    return this.#selector.findOfferProofBase(peer);
   }
 
   /** @param offer undefined: the neighbour has none */
@@ -251,7 +251,7 @@ export class SnapshotSync {
     this.#snapshot.onSnapshotResponse(from, piece);
   }
   onRangeResponse(from: PeerKey, range: RangeResponse): void {
-    this.#blocks.onResponse(from, range);
+    this.#rangePull.onResponse(from, range);
   }
 
   /** @param held one byte per part: 1 if an earlier attempt has stored the part on disk */
@@ -293,7 +293,7 @@ export class SnapshotSync {
     if (this.#phase !== "snapshot") return;
     // Snapshot offers cannot be evaluated while a long chain proof is still downloading, so abort and allow an
     // immediate retry.
-    if (this.progress === undefined && this.#chains.isProving) {
+    if (this.progress === undefined && this.#selector.isProving) {
       this.#triedAt = Number.NEGATIVE_INFINITY;
       return this.#abort();
     }
@@ -323,9 +323,9 @@ export class SnapshotSync {
     // back.
     const isFormer =
       ledger.isFormerProducerSet(header.configuration) && (chain.ends.at(-1)?.height ?? 0) <= committed.height;
-    if (height <= committed.height || isFormer || !this.#chains.isCompatibleWithTarget(chain)) return false;
+    if (height <= committed.height || isFormer || !this.#selector.isCompatibleWithTarget(chain)) return false;
     if (this.#acceptsAnySnapshot) return true;
-    if (this.#chains.hasReplacedProducers(chain)) return false;
+    if (this.#selector.hasReplacedProducers(chain)) return false;
     if (this.#cannotReplay) return true;
     if (this.#estimateTimeSavedMs(header, parts) < this.#minGainMs) return false;
     return header.time - committed.block.header.time >= parts * SKIP_PER_PART_MIN_MS;
@@ -339,7 +339,7 @@ export class SnapshotSync {
 
   /** Whether the proof is still missing that the snapshot's block is on the chosen chain. */
   get #isSought(): boolean {
-    return this.#phase === "blocks" && !this.#blocks.isPulling;
+    return this.#phase === "blocks" && !this.#rangePull.isPulling;
   }
   get #stallTimeoutMs(): number {
     return this.#isSought ? ANCHOR_TIMEOUT_MS : SNAPSHOT_SYNC_STALL_MS;
@@ -349,18 +349,18 @@ export class SnapshotSync {
     // Abort if this node has meanwhile committed blocks up to the snapshot's height.
     if (this.#core.ledger.committed.height >= anchor.height) return this.#abort();
     const { firstHeight, chain } = this.#snapshot.chosen as SnapshotOffer;
-    if (!this.#blocks.isPulling) {
-      const isThere = this.#chains.containsBlock(anchor);
+    if (!this.#rangePull.isPulling) {
+      const isThere = this.#selector.containsBlock(anchor);
       if (isThere === undefined) return;
       // Recheck the offer: the chosen chain may since have shown that its signers were replaced.
-      if (!this.#acceptsAnySnapshot && this.#chains.hasReplacedProducers(chain)) return this.#abort();
+      if (!this.#acceptsAnySnapshot && this.#selector.hasReplacedProducers(chain)) return this.#abort();
       if (!isThere) return this.#tryAnotherSnapshot(() => this.#snapshot.rejectOffer("it is of another chain"));
       this.#lastProgressAt = this.#core.now();
-      this.#blocks.begin(firstHeight - 1);
+      this.#rangePull.begin(firstHeight - 1);
     }
-    this.#blocks.scheduleRequests();
+    this.#rangePull.scheduleRequests();
     while (!this.#isWritingBlocks) {
-      const blocks = this.#blocks.pollBlocks();
+      const blocks = this.#rangePull.pollBlocks();
       if (blocks === undefined) break;
       const wrong = blocks.find(({ header }) => !this.#fitsOfferFirstHeight(header));
       if (wrong !== undefined) {
@@ -369,8 +369,8 @@ export class SnapshotSync {
       }
       this.#storeBlocks(blocks);
     }
-    if (this.#isWritingBlocks || !this.#blocks.isDone) return;
-    this.#blocks.end();
+    if (this.#isWritingBlocks || !this.#rangePull.isDone) return;
+    this.#rangePull.end();
     this.#phase = "snapshot";
     this.#snapshot.onStoreReady(this.#storedParts);
   }
@@ -381,18 +381,18 @@ export class SnapshotSync {
    */
   #fitsOfferFirstHeight(block: Header): boolean {
     const { firstHeight, header, chain } = this.#snapshot.chosen as SnapshotOffer;
-    const { ledger, start } = this.#core;
+    const { ledger, options } = this.#core;
     // Try the local chain first: the offer proves only later producer changes, and the needed blocks may begin before
     // them.
     const longerMs =
       ledger.findDedupExtensionMs(block) ?? findPeerDedupExtensionMs(chain, ledger.irreversible.setsAfter, block);
     const time = block.time + longerMs;
-    const isOld = time < header.time - start.genesis.limits.expiryAheadMs;
+    const isOld = time < header.time - options.genesis.limits.expiryAheadMs;
     return block.height === firstHeight ? isOld || block.height === 1 : !isOld;
   }
 
   #tryAnotherSnapshot(begin: () => void): void {
-    this.#blocks.abort();
+    this.#rangePull.abort();
     this.#phase = "snapshot";
     this.#lastProgressAt = this.#core.now();
     begin();
@@ -401,19 +401,19 @@ export class SnapshotSync {
   #abort(): void {
     this.#phase = "idle";
     this.#snapshot.abort();
-    this.#blocks.abort();
+    this.#rangePull.abort();
   }
 
   #install(header: Header): void {
     const { height } = header;
     const { ledger, finality, effects } = this.#core;
-    if (this.#chains.dispute !== undefined) return this.#abort();
+    if (this.#selector.dispute !== undefined) return this.#abort();
     // Abort if the replay that ran in parallel with the download has already reached the snapshot's height.
     if (ledger.committed.height >= height) return this.#abort();
     // Installing discards local blocks that this node may have acknowledged. That is safe only if a committed block
     // ranks above them all: each is then an ancestor of that block, or can never be committed [T4].
     const greatest = [...ledger.listNodes()].reduce((a, b) => (isRankGreater(b, a) ? b : a));
-    const committed = this.#chains.anchor ?? finality.newest ?? header;
+    const committed = this.#selector.anchor ?? finality.newest ?? header;
     if (!isRankGreater(header, greatest) && !isRankGreater(committed, greatest)) return this.#abort();
     this.#phase = "installing";
     effects.log("info", "sync", "has all of the snapshot, and begins with it", { height });
@@ -429,7 +429,7 @@ export class SnapshotSync {
 
 /** Creates the host functions that all range downloads share. */
 export function createRangePullHost(
-  { start, syncLimits, now, effects, ledger }: SyncContext,
+  { options, syncLimits, now, effects, ledger }: SyncContext,
   peerScore: PeerScore,
   transport: Transport,
   sync: BlockSync,
@@ -441,7 +441,7 @@ export function createRangePullHost(
     request: (peer, request) => transport.sendToNeighbour(peer, "bulk", SYNC_MESSAGES.rangeRequest.encode(request)),
     reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
     hasBadSignature: (peer, block) => {
-      if (!hasInvalidSignature(start.genesis.chainId, block, start.verify)) return false;
+      if (!hasInvalidSignature(options.genesis.chainId, block, options.verify)) return false;
       const fields = { peer, height: block.header.height };
       effects.log("warn", "sync", "a peer's copy of a block has a wrong signature: asks other peers", fields);
       return true;

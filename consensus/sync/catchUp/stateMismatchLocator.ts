@@ -66,7 +66,7 @@ export class StateMismatchLocator {
 
   onPartHashes({ content }: SnapshotPiece): void {
     if (this.#found === undefined || !matchesSnapshotRoot(this.#found.theirs, content)) return;
-    const mine = this.#core.start.snapshots?.readHashes(this.#found.mine.height) ?? new Uint8Array(0);
+    const mine = this.#core.options.snapshots?.readHashes(this.#found.mine.height) ?? new Uint8Array(0);
     let part = 0;
     const hashAt = (hashes: Uint8Array): Uint8Array => hashes.subarray(part * HASH_BYTES, (part + 1) * HASH_BYTES);
     while (part < this.#found.theirs.parts && equalBytes(hashAt(mine), hashAt(content))) part++;

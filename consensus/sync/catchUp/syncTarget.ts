@@ -61,31 +61,31 @@ const UNFETCHABLE_MAX = 256;
  */
 export class TrustedBlock {
   readonly #core: SyncContext;
-  readonly #past: AncestorLookup;
+  readonly #ancestors: AncestorLookup;
 
-  constructor(core: SyncContext, past: AncestorLookup) {
+  constructor(core: SyncContext, ancestors: AncestorLookup) {
     this.#core = core;
-    this.#past = past;
+    this.#ancestors = ancestors;
   }
 
   /** Whether the trusted block is above this node's committed block. */
   get isAwaited(): boolean {
-    const { start, ledger } = this.#core;
-    return start.trusted !== undefined && start.trusted.height > ledger.committed.height;
+    const { options, ledger } = this.#core;
+    return options.trusted !== undefined && options.trusted.height > ledger.committed.height;
   }
 
   /** Whether a chain contains the trusted block; undefined if that is not proven yet, or the chain is too short. */
   isInChain(newest: Anchor): boolean | undefined {
-    const { trusted } = this.#core.start;
+    const { trusted } = this.#core.options;
     if (trusted === undefined || !this.isAwaited) return true;
-    const id = trusted.height > newest.height ? undefined : this.#past.findAncestorId(trusted.height, newest);
+    const id = trusted.height > newest.height ? undefined : this.#ancestors.findAncestorId(trusted.height, newest);
     return id === undefined ? undefined : id === trusted.id;
   }
 
   /** Halts the node if another block becomes irreversible at the height of the trusted one. */
   onIrreversible(nodes: readonly BlockNode[]): void {
-    const { start, effects } = this.#core;
-    const { trusted } = start;
+    const { options, effects } = this.#core;
+    const { trusted } = options;
     const node = trusted && nodes.find(({ height }) => height === trusted.height);
     if (trusted !== undefined && node !== undefined && node.id !== trusted.id)
       effects.halt({ code: "TRUSTED_BLOCK_DIFFERS", height: trusted.height, own: node.id, other: trusted.id });
@@ -112,7 +112,7 @@ export class SyncTargetSelector {
   readonly #core: SyncContext;
   readonly #transport: Transport;
   readonly #admission: BlockAdmission;
-  readonly #past: AncestorLookup;
+  readonly #ancestors: AncestorLookup;
   readonly #trusted: TrustedBlock;
   /** State of each connected neighbour: its verified chain proof and its open proof requests. */
   readonly #neighbours = new Map<PeerKey, Neighbour>();
@@ -153,15 +153,15 @@ export class SyncTargetSelector {
     core: SyncContext,
     transport: Transport,
     admission: BlockAdmission,
-    past: AncestorLookup,
+    ancestors: AncestorLookup,
     trusted: TrustedBlock,
   ) {
     this.#core = core;
     this.#transport = transport;
     this.#admission = admission;
-    this.#past = past;
+    this.#ancestors = ancestors;
     this.#trusted = trusted;
-    const { shown, oldest } = core.start;
+    const { shown, oldest } = core.options;
     const sets = oldest.producerSets.findLast((each) => each.sets.next === undefined);
     this.#producersSince = Math.max(0, (sets?.from ?? 0) - 1);
     this.#chosen = shown && this.#trimAppliedProducerChanges(shown);
@@ -359,7 +359,8 @@ export class SyncTargetSelector {
     if (hasNextProofPage(neighbour)) return shown;
     const isUsedUp = shown <= planned && claimed > planned + this.#core.syncLimits.farBehindBlocks;
     // A longer proof may reach the trusted block, or settle a dispute.
-    const isShort = claimed > shown && (shown < (this.#core.start.trusted?.height ?? 0) || this.#dispute !== undefined);
+    const isShort =
+      claimed > shown && (shown < (this.#core.options.trusted?.height ?? 0) || this.#dispute !== undefined);
     return isUsedUp || isShort ? this.#producersSince : undefined;
   }
 
@@ -483,7 +484,7 @@ export class SyncTargetSelector {
     const newest = this.#chosen?.newest;
     if (newest === undefined) return undefined;
     const [lower, higher] = block.height <= newest.height ? [block, newest] : [newest, block];
-    const id = this.#past.findAncestorId(lower.height, higher);
+    const id = this.#ancestors.findAncestorId(lower.height, higher);
     return id === undefined ? undefined : id === lower.id;
   }
 
@@ -511,8 +512,8 @@ export class SyncTargetSelector {
    * known producers alone are not enough, because they may all have been replaced [J4].
    */
   #hasAllResponses(isCompared: (peer: PeerKey) => boolean): boolean {
-    const { start, ledger } = this.#core;
-    const configured = start.listConfiguredPeers?.();
+    const { options, ledger } = this.#core;
+    const configured = options.listConfiguredPeers?.();
     if (configured === undefined || this.#hasUnknownProducers) return false;
     const hasShown = (peer: PeerKey): boolean => {
       const chain = this.#neighbours.get(peer)?.chain;
@@ -520,7 +521,7 @@ export class SyncTargetSelector {
       return isCompared(peer) && !this.#ahead.includes(peer);
     };
     const awaited = [...ledger.committed.setsAfter.members, ...configured, ...this.#neighbours.keys()];
-    return awaited.every((peer) => peer === start.self || hasShown(peer));
+    return awaited.every((peer) => peer === options.self || hasShown(peer));
   }
 
   /**
@@ -543,7 +544,7 @@ export class SyncTargetSelector {
    * node has reached that block.
    */
   get #credibleChains(): ProvenChain[] {
-    const skipped = this.#core.start.trusted !== undefined && this.#trusted.isAwaited ? this.#paging : [];
+    const skipped = this.#core.options.trusted !== undefined && this.#trusted.isAwaited ? this.#paging : [];
     return [...this.#neighbours.values()]
       .filter((neighbour) => !skipped.includes(neighbour))
       .flatMap(({ chain }) => (chain !== undefined && this.#trusted.isInChain(chain.newest) === true ? [chain] : []));

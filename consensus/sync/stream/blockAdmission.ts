@@ -39,7 +39,7 @@ const DEFERRED_OUTCOMES: ReadonlySet<AddOutcome["kind"]> = new Set(["surplus", "
 
 export class BlockAdmission {
   readonly #core: SyncContext;
-  readonly #returned: Pick<StaleVoteRecordDetector, "onCertificate">;
+  readonly #staleRecordDetector: Pick<StaleVoteRecordDetector, "onCertificate">;
   readonly #later: AdmissionDependencies;
   readonly #senders = new BlockSenders();
   /** Certified blocks of the next consensus engine, which are added to the ledger once that engine starts. */
@@ -49,11 +49,11 @@ export class BlockAdmission {
 
   constructor(
     core: SyncContext,
-    returned: Pick<StaleVoteRecordDetector, "onCertificate">,
+    staleRecordDetector: Pick<StaleVoteRecordDetector, "onCertificate">,
     later: AdmissionDependencies,
   ) {
     this.#core = core;
-    this.#returned = returned;
+    this.#staleRecordDetector = staleRecordDetector;
     this.#later = later;
   }
 
@@ -64,8 +64,8 @@ export class BlockAdmission {
 
   /** Loads the stored blocks into the ledger. They were verified before they were written. */
   restore(): void {
-    const { ledger, effects, finality, start, getEngineAdapter: kit, stepTime } = this.#core;
-    for (const block of start.blocks) {
+    const { ledger, effects, finality, options, getEngineAdapter, stepTime } = this.#core;
+    for (const block of options.blocks) {
       // Exclude blocks dated far in the future, which releases up to 0.4.0 may have stored.
       const outcome = ledger.add(block, isTimestampFarAhead);
       if (outcome.kind === "rejected")
@@ -73,7 +73,7 @@ export class BlockAdmission {
     }
     // Under BFT, limit the execution time at startup, since a Byzantine leader's blocks can take hours. The remaining
     // blocks are executed after startup, so that a later view can replace them.
-    const isLong = (): boolean => !kit().trustsProducers && stepTime.lastedMs >= HEAD_OVERDUE_MS;
+    const isLong = (): boolean => !getEngineAdapter().trustsProducers && stepTime.lastedMs >= HEAD_OVERDUE_MS;
     for (let more = true; more && !isLong();) more = ledger.executeBlocks(Number.POSITIVE_INFINITY, isLong).more;
     // Apply the newest commit certificate in the stored blocks, since the irreversible height on disk may lag.
     // Otherwise former producers could certify another chain [P1].
@@ -148,10 +148,10 @@ export class BlockAdmission {
    * [E2].
    */
   #finalizeLastBlockOfEngine(first: Block): void {
-    const { getEngineAdapter: kit, start } = this.#core;
-    const proof = kit().readBlockProof(first);
+    const { getEngineAdapter, options } = this.#core;
+    const proof = getEngineAdapter().readBlockProof(first);
     // The signatures are verified here, because their producer set may have been unknown when the block arrived.
-    if (proof?.id === first.header.parent && proof.claims.every(start.verify)) this.applyCertificate(proof);
+    if (proof?.id === first.header.parent && proof.claims.every(options.verify)) this.applyCertificate(proof);
   }
 
   /** Adds the blocks of the new engine that arrived before it started. */
@@ -180,7 +180,7 @@ export class BlockAdmission {
     const { finality, effects } = this.#core;
     if (!isFinal)
       return this.#later.getEngine().bft?.onPrepareCertificate({ ...certificate, bytes: bytes.slice() }) === true;
-    this.#returned.onCertificate(certificate);
+    this.#staleRecordDetector.onCertificate(certificate);
     if (this.contradictsChain(certificate)) {
       const own = this.getIrreversibleId(height) as string;
       effects.halt({ code: "FINALITY_CONFLICT", own, other: id }, [...finality.certificates, bytes.slice()]);
@@ -229,9 +229,9 @@ export class BlockAdmission {
    * Returns the id of this chain's block at a height up to the committed height; undefined if it is not stored locally.
    */
   getIrreversibleId(height: number): string | undefined {
-    const { ledger, start } = this.#core;
+    const { ledger, options } = this.#core;
     return height < ledger.oldest.height
-      ? start.blockLog.getIdAt(height)
+      ? options.blockLog.getIdAt(height)
       : findAncestorAt(ledger.committed, height)?.id;
   }
 

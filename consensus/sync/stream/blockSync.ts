@@ -97,7 +97,7 @@ export class BlockSync {
   readonly #requests: RequestTable<WantedBlock>;
   /** The block that each peer was last asked for because its connection had stalled, and when, ms. */
   readonly #stallRequests = new Map<PeerKey, { readonly id: string; readonly at: number }>();
-  readonly #hidden: WithheldBlocks;
+  readonly #withheld: WithheldBlocks;
   readonly #announcements: Throttle<PeerKey, BlockRef>;
   #linksChangedAt = Number.NEGATIVE_INFINITY;
   /** Id of the last block that was announced before its execution had ended. */
@@ -116,14 +116,14 @@ export class BlockSync {
       send: (peer, { id }) => host.sendBlockRequest(peer, id),
       timeoutMs: REQUEST_RETRY_MS,
     });
-    this.#hidden = new WithheldBlocks(
+    this.#withheld = new WithheldBlocks(
       (block) => block.height > host.chain.irreversibleHeight && !host.chain.isReversible(block),
     );
     this.#announcements = new Throttle(ANNOUNCE_INTERVAL_MS, (peer, block) => host.sendBlockAnnouncement(peer, block));
   }
 
   get deadline(): number {
-    let earliest = Math.min(this.#announcements.deadline, this.#hidden.deadline, this.#requests.deadline);
+    let earliest = Math.min(this.#announcements.deadline, this.#withheld.deadline, this.#requests.deadline);
     for (const connection of this.#connections.values()) earliest = Math.min(earliest, connection.deadline);
     for (const gate of this.#gates.values()) earliest = Math.min(earliest, gate.deadline);
     return earliest;
@@ -169,7 +169,7 @@ export class BlockSync {
     this.#gates.delete(peer);
     this.#requests.onPeerDown(peer);
     this.#stallRequests.delete(peer);
-    this.#hidden.removePeer(peer);
+    this.#withheld.removePeer(peer);
     this.#announcements.removeReceiver(peer);
     // Requests that the peer caused continue, because others may have the blocks. A reconnected peer gets a new quota.
     for (const { causes } of this.#listRequestsByRequester(peer))
@@ -194,7 +194,7 @@ export class BlockSync {
         return this.#accept(from, message.block);
       case "blockAnnouncement":
         if (this.#host.areBothBftProducers(from) && !connection.isFarAhead)
-          this.#hidden.onAnnouncement(from, message.announced, this.#host.now());
+          this.#withheld.onAnnouncement(from, message.announced, this.#host.now());
         return connection.onAnnouncement(message.announced, this.#host.now());
       case "blockRequest":
         return connection.onBlockRequest(message.id);
@@ -263,7 +263,7 @@ export class BlockSync {
     }
     this.#graft(now);
     this.#requests.tick();
-    if (now >= this.#hidden.deadline) this.#requestWithheldBlocks();
+    if (now >= this.#withheld.deadline) this.#requestWithheldBlocks();
   }
 
   /**
@@ -280,7 +280,7 @@ export class BlockSync {
   }
 
   #requestWithheldBlocks(): void {
-    for (const [peer, id] of this.#hidden.drainDue(this.#host.now()))
+    for (const [peer, id] of this.#withheld.drainDue(this.#host.now()))
       this.#requests.requestOnce(id, { id, causes: new Set() }, peer);
   }
 
@@ -402,7 +402,7 @@ export class BlockSync {
 
   /** Whether a block was requested, so that an answer may come. */
   wasRequested(id: string): boolean {
-    return this.#requests.open.has(id) || this.#hidden.countAnnouncers(id) > 0 || this.#requests.wasRequested(id);
+    return this.#requests.open.has(id) || this.#withheld.countAnnouncers(id) > 0 || this.#requests.wasRequested(id);
   }
 
   /** Requests a missing ancestor of a block, or reports an invalid block. */

@@ -61,8 +61,8 @@ export class CertificateBroadcast {
    * blocks do.
    */
   onProduced({ block }: BlockNode): void {
-    const { getEngineAdapter: kit, ledger } = this.#core;
-    if (!kit().trustsProducers)
+    const { getEngineAdapter, ledger } = this.#core;
+    if (!getEngineAdapter().trustsProducers)
       this.#spaced.cancelPending("all", () => block.header.irreversibleHeight >= ledger.committed.height);
   }
 

@@ -13,11 +13,11 @@ export class DeferredCertificateChecks {
   readonly #unchecked = new WeakSet<Block>();
   readonly headerRule: HeaderRule;
 
-  constructor(kit: () => EngineAdapter, verify: (claim: SignatureClaim) => boolean) {
+  constructor(getEngineAdapter: () => EngineAdapter, verify: (claim: SignatureClaim) => boolean) {
     this.headerRule = (block, parent, chain) => {
-      const reason = kit().headerRule(block, parent, chain);
+      const reason = getEngineAdapter().headerRule(block, parent, chain);
       if (reason !== undefined || !this.#unchecked.has(block)) return reason;
-      const attached = kit().listAttachmentSignatures(block);
+      const attached = getEngineAdapter().listAttachmentSignatures(block);
       if (attached.ok && attached.value.every(verify)) return undefined;
       const detail = attached.ok ? "a signature is not valid" : attached.error.detail;
       return { code: "ATTACHMENT_INVALID", detail: `block ${block.header.height} ${block.id}: ${detail}` };

@@ -103,7 +103,7 @@ export class SyncConnection {
   #lastAnnounced: string | undefined;
   /** The block for which the peer has last voted. */
   #peerVotedBlock: BlockRef | undefined;
-  readonly #awaited: AnnouncedBlocks;
+  readonly #announced: AnnouncedBlocks;
   readonly #known: PeerKnownBlocks;
   /** Ids of blocks that the peer has requested, queued until the send budget allows. */
   readonly #pendingRequests = new Set<string>();
@@ -127,7 +127,7 @@ export class SyncConnection {
     this.#known = new PeerKnownBlocks(chain);
     this.#out = out;
     this.#progressAt = now;
-    this.#awaited = new AnnouncedBlocks((block) => this.#lacksBlock(block));
+    this.#announced = new AnnouncedBlocks((block) => this.#lacksBlock(block));
   }
 
   get phase(): SyncPhase {
@@ -141,8 +141,8 @@ export class SyncConnection {
       lastSent: this.#lastSent,
       lastReceived: this.#lastReceived,
       announced: this.#lastAnnounced,
-      theirAnnounced: this.#awaited.newest,
-      missing: this.#awaited.missing,
+      theirAnnounced: this.#announced.newest,
+      missing: this.#announced.missing,
       sharedHeight: this.#known.sharedHeight,
       tips: this.#known.tips,
       budgetBytes: this.#budgetBytes,
@@ -186,7 +186,7 @@ export class SyncConnection {
   }
   get deadline(): number {
     // While the peer is far ahead, its blocks come by range sync, so no timeout applies to announced blocks.
-    return this.isFarAhead ? this.#getStallDeadline() : Math.min(this.#getStallDeadline(), this.#awaited.deadline);
+    return this.isFarAhead ? this.#getStallDeadline() : Math.min(this.#getStallDeadline(), this.#announced.deadline);
   }
 
   #getStallDeadline(): number {
@@ -277,7 +277,7 @@ export class SyncConnection {
    */
   onAnnouncement(block: BlockRef, now: number): void {
     this.#refreshPeerKnownBlocks();
-    this.#awaited.onAnnouncement(toBlockRef(block), now);
+    this.#announced.onAnnouncement(toBlockRef(block), now);
     if (this.#isIdleOrSyncing()) this.#progressAt = now;
   }
 
@@ -290,21 +290,21 @@ export class SyncConnection {
 
   /** Returns the announced block that has not arrived in time and must be requested, if any. */
   findOverdueBlock(now: number): BlockRef | undefined {
-    return this.isFarAhead ? undefined : this.#awaited.findOverdue(now);
+    return this.isFarAhead ? undefined : this.#announced.findOverdue(now);
   }
 
   /** Reports that the overdue block was requested: from this peer if `here` is true, otherwise from another peer. */
   onOverdueBlockRequested(now: number, here: boolean): void {
-    this.#awaited.onRequested(now, here);
+    this.#announced.onRequested(now, here);
   }
   /** Number of requests to this peer for the overdue block. */
   get requestCount(): number {
-    return this.#awaited.requestCount;
+    return this.#announced.requestCount;
   }
 
   /** Reports that this node's head has moved. */
   onHeadMoved(now: number): void {
-    this.#awaited.updateMissing(now);
+    this.#announced.updateMissing(now);
     // While the connection is not idle or streaming, a head change caused by other peers must not reset its stall
     // timer.
     if (this.#isIdleOrSyncing()) this.#progressAt = now;
@@ -416,7 +416,7 @@ export class SyncConnection {
    * Updates the blocks that the peer is known to have. Blocks that the peer referenced earlier may have arrived since.
    */
   #refreshPeerKnownBlocks(): void {
-    const toldOf = [this.#lastReceived, this.#theirs?.head, this.#awaited.newest, this.#peerVotedBlock];
+    const toldOf = [this.#lastReceived, this.#theirs?.head, this.#announced.newest, this.#peerVotedBlock];
     for (const block of toldOf) if (block !== undefined) this.#known.addBlock(block);
   }
 
@@ -539,7 +539,7 @@ export class SyncConnection {
    * chain.
    */
   #getPeerHead(): BlockRef | undefined {
-    return [this.#lastReceived, this.#awaited.newest].reduce(getGreaterRef, this.#theirs?.head);
+    return [this.#lastReceived, this.#announced.newest].reduce(getGreaterRef, this.#theirs?.head);
   }
 
   #locateAncestor(theirs: Hello): Interval | undefined {

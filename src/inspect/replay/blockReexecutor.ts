@@ -91,13 +91,13 @@ export class BlockReexecutor {
     start: ReexecutionOptions,
     { block, changes }: ReturnType<typeof makeGenesisBlock>,
   ): Promise<BlockReexecutor> {
-    const execution = new BlockReexecutor(start, block);
-    await execution.#open(start);
-    if (start.anchor !== undefined || getGenesisStateFile(start.genesis) !== undefined) return execution;
-    execution.#store.apply({ height: 0, id: block.id, changes, blocks: [] });
-    execution.#writing = { height: 0, undos: [] };
-    await execution.#awaitBatchWritten();
-    return execution;
+    const reexecutor = new BlockReexecutor(start, block);
+    await reexecutor.#open(start);
+    if (start.anchor !== undefined || getGenesisStateFile(start.genesis) !== undefined) return reexecutor;
+    reexecutor.#store.apply({ height: 0, id: block.id, changes, blocks: [] });
+    reexecutor.#writing = { height: 0, undos: [] };
+    await reexecutor.#awaitBatchWritten();
+    return reexecutor;
   }
 
   async #open({ genesis, application, dir, anchor }: ReexecutionOptions): Promise<void> {

@@ -88,7 +88,7 @@ export class ChainVerifier {
   /** Frontier of the Merkle tree over all block ids, excluding the last block that was added. */
   frontierBelow: Frontier;
   /** Rules of the engine that commits the next block. */
-  kit: EngineAdapter;
+  adapter: EngineAdapter;
   readonly #signatures = new SignatureQueue();
   /** Ids of the last blocks, by height. */
   readonly #recentIds = new Map<number, string>();
@@ -142,7 +142,7 @@ export class ChainVerifier {
     const era = findEngineAboveHeight(height, getGenesisEngineEra(genesis, genesisBlock.id), this.#setsFrom, (at) =>
       refs.get(at),
     );
-    this.kit = createEngineAdapter(genesis, genesisBlock.id, this.#lookup, era);
+    this.adapter = createEngineAdapter(genesis, genesisBlock.id, this.#lookup, era);
     if (anchor !== undefined) this.adoptStartingCheckpoint(anchor);
   }
 
@@ -226,7 +226,7 @@ export class ChainVerifier {
     if (isParentOfNewEngine({ sets, setsAfter: following })) {
       const { engine = this.genesis.engine } = following.current;
       const root = toBlockRef({ ...block.header, id });
-      this.kit = createEngineAdapter(this.genesis, this.#genesisId, this.#lookup, { engine, root });
+      this.adapter = createEngineAdapter(this.genesis, this.#genesisId, this.#lookup, { engine, root });
     }
     this.#recentIds.set(height, id);
     this.#recentIds.delete(height - RECENT_BLOCKS);
@@ -241,9 +241,9 @@ export class ChainVerifier {
       throw new FaultFound("link", "its parent is not the block below it", { height, id: block.id, ...values });
     }
     const place = { block: this.#block, frontier: this.#frontier, sets: this.#votingSets, setsAfter: sets };
-    const broken = findRuleViolation(block, place, this.genesis, this.kit.headerRule, this.#chain);
+    const broken = findRuleViolation(block, place, this.genesis, this.adapter.headerRule, this.#chain);
     return broken?.code === "HISTORY_ROOT" && !this.hasFrontier
-      ? this.kit.headerRule(block, place, this.#chain)
+      ? this.adapter.headerRule(block, place, this.#chain)
       : broken;
   }
 
@@ -267,7 +267,7 @@ export class ChainVerifier {
     const { id } = block;
     const { height } = block.header;
     const { chainId } = this.genesis;
-    const attached = this.kit.listAttachmentSignatures(block);
+    const attached = this.adapter.listAttachmentSignatures(block);
     if (!attached.ok && !(isReversible && attached.error.code === "PRODUCERS_UNKNOWN"))
       throw new FaultFound("header rule", attached.error.detail, { height, id });
     for (const claim of attached.ok ? attached.value : []) {
@@ -299,7 +299,7 @@ export class ChainVerifier {
     const { height } = this.#block.header;
     const fault = (detail: string, place: FaultLocation = {}): FaultFound =>
       new FaultFound(kind, detail, { height, id, ...where, ...place });
-    const certificate = this.kit.decodeCertificate(encoded);
+    const certificate = this.adapter.decodeCertificate(encoded);
     if (!certificate.ok) throw fault(certificate.error.detail);
     if (!certificate.value.isFinal) throw fault("it does not prove its block irreversible");
     if (certificate.value.id !== id)

@@ -53,11 +53,11 @@ export async function replay(
     sink.ignoresSignatures,
   );
   const { dir } = base;
-  const execution = dir === undefined ? undefined : await BlockReexecutor.start({ ...base, dir }, genesisBlock);
-  const run = new ChainReplay(base, verifier, execution, sink);
+  const reexecutor = dir === undefined ? undefined : await BlockReexecutor.start({ ...base, dir }, genesisBlock);
+  const run = new ChainReplay(base, verifier, reexecutor, sink);
   try {
-    if (base.audit?.anchor === undefined) execution?.loadStateTree();
-    if (execution !== undefined) base.audit?.checkStateRoot(execution);
+    if (base.audit?.anchor === undefined) reexecutor?.loadStateTree();
+    if (reexecutor !== undefined) base.audit?.checkStateRoot(reexecutor);
     await sink.onStart?.(run);
     await run.replayAllBlocks(blocks);
     await sink.onEnd?.(run);
@@ -68,13 +68,13 @@ export async function replay(
     const first = (await verifier.findSignatureFault()) ?? error;
     throw first instanceof FaultFound ? run.annotateFault(first) : first;
   } finally {
-    await execution?.close();
+    await reexecutor?.close();
   }
 }
 
 export class ChainReplay {
   readonly verifier: ChainVerifier;
-  readonly execution: BlockReexecutor | undefined;
+  readonly reexecutor: BlockReexecutor | undefined;
   readonly #base: ReplayBase;
   readonly #sink: ReplaySink;
   /** Heights of the first block that is checked, and of the first that is executed. */
@@ -83,13 +83,13 @@ export class ChainReplay {
   #current: Block | undefined;
   #newestSpoiled = Number.NEGATIVE_INFINITY;
 
-  constructor(base: ReplayBase, verifier: ChainVerifier, execution: BlockReexecutor | undefined, sink: ReplaySink) {
+  constructor(base: ReplayBase, verifier: ChainVerifier, reexecutor: BlockReexecutor | undefined, sink: ReplaySink) {
     this.#base = base;
     this.verifier = verifier;
-    this.execution = execution;
+    this.reexecutor = reexecutor;
     this.#sink = sink;
     this.#checkedFrom = verifier.height + 1;
-    this.#executedFrom = execution ? (base.anchor?.block.header.height ?? 0) + 1 : Number.POSITIVE_INFINITY;
+    this.#executedFrom = reexecutor ? (base.anchor?.block.header.height ?? 0) + 1 : Number.POSITIVE_INFINITY;
   }
 
   async replayAllBlocks(blocks: BlockStreamReader): Promise<void> {
@@ -110,7 +110,7 @@ export class ChainReplay {
       await this.#sink.onBlock?.(this, { ...read, receipts });
       if (verifier.isBusy) await verifier.awaitSignatureQueueCapacity();
       const isDue = audit !== undefined && performance.now() > flushedAt + CHECKPOINT_INTERVAL_MS;
-      if (!isDue && (this.execution?.batchBytes ?? 0) < REPLAY_BATCH_BYTES) continue;
+      if (!isDue && (this.reexecutor?.batchBytes ?? 0) < REPLAY_BATCH_BYTES) continue;
       await this.#flush();
       flushedAt = performance.now();
     }
@@ -123,7 +123,7 @@ export class ChainReplay {
   /** Resolves when the state after the last block is in its database. */
   async awaitFlushed(): Promise<void> {
     await this.#flush();
-    await this.execution?.awaitFlushed();
+    await this.reexecutor?.awaitFlushed();
   }
 
   /**
@@ -146,8 +146,8 @@ export class ChainReplay {
       throw new FaultFound("receipts", "they do not have the root in the block's header", { height, id });
     if (height === anchor?.block.header.height) verifier.adoptStartingCheckpoint(anchor);
     if (height < this.#executedFrom) return receipts;
-    if (!isIrreversible && (this.execution?.batchBytes ?? 0) > UNCOMMITTED_MAX_BYTES) return receipts;
-    const outcome = this.execution?.execute(block, (index) => this.#sink.onTransaction?.(this, index));
+    if (!isIrreversible && (this.reexecutor?.batchBytes ?? 0) > UNCOMMITTED_MAX_BYTES) return receipts;
+    const outcome = this.reexecutor?.execute(block, (index) => this.#sink.onTransaction?.(this, index));
     // Before running application code that this block introduces, waits until its approval signatures are verified.
     if (block.nextConfiguration?.code !== undefined) await verifier.awaitSignatureChecks();
     return outcome?.receipts.buffer;
@@ -155,7 +155,7 @@ export class ChainReplay {
 
   /** Reports what has been checked so far. */
   buildReport(height = this.verifier.height): VerificationReport {
-    const executedTo = Math.min(height, this.execution?.height ?? height);
+    const executedTo = Math.min(height, this.reexecutor?.height ?? height);
     const checks = [
       ...listCheckIfRangeNonEmpty("signatures", this.#checkedFrom, Math.min(height, this.#executedFrom - 1)),
       ...(this.#base.anchor?.checks ?? []),
@@ -185,9 +185,9 @@ export class ChainReplay {
 
   async #flush(): Promise<void> {
     const { audit } = this.#base;
-    if (audit === undefined || this.execution === undefined) return this.execution?.flushBatch();
+    if (audit === undefined || this.reexecutor === undefined) return this.reexecutor?.flushBatch();
     await this.verifier.awaitSignatureChecks();
-    await audit.saveCheckpoint(this.verifier, this.execution);
+    await audit.saveCheckpoint(this.verifier, this.reexecutor);
   }
 
   /** Checks that the first block read is the audit checkpoint's block, or its child. */

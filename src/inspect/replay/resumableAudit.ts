@@ -98,16 +98,16 @@ export class ResumableAudit {
   }
 
   /** Begins a new audit with the snapshot that was installed in {@link stateDir}. */
-  beginAfterSnapshot({ block, readRecentBlocks: recent }: Anchor): void {
+  beginAfterSnapshot({ block, readRecentBlocks }: Anchor): void {
     this.#baseHeight = block.header.height;
-    this.#writeInTransaction(() => this.#putBlocks(recent()));
+    this.#writeInTransaction(() => this.#putBlocks(readRecentBlocks()));
     rmSync(getSnapshotDir(this.stateDir), { recursive: true, force: true });
   }
 
   /** Reads the whole state, and compares its root with that of the checkpoint. */
-  checkStateRoot(execution: BlockReexecutor): void {
+  checkStateRoot(reexecutor: BlockReexecutor): void {
     try {
-      const root = execution.hashState();
+      const root = reexecutor.hashState();
       if (root !== (this.#checkpoint?.root ?? root))
         throw this.#createDamageError("its state is not that of its block");
     } catch (error) {
@@ -120,11 +120,11 @@ export class ResumableAudit {
   }
 
   /** Saves a checkpoint at the last block. The caller must have executed it and verified all signatures up to it. */
-  async saveCheckpoint(verifier: ChainVerifier, execution: BlockReexecutor): Promise<void> {
+  async saveCheckpoint(verifier: ChainVerifier, reexecutor: BlockReexecutor): Promise<void> {
     const { blocks: height, certifiedHeight } = verifier.counts;
-    if (height < execution.height || height === (this.#checkpoint?.height ?? 0)) return;
-    const firstHeight = execution.trimDuplicateWindow();
-    const [frontier, root] = [encodeFrontier(verifier.frontierBelow), execution.hashState()];
+    if (height < reexecutor.height || height === (this.#checkpoint?.height ?? 0)) return;
+    const firstHeight = reexecutor.trimDuplicateWindow();
+    const [frontier, root] = [encodeFrontier(verifier.frontierBelow), reexecutor.hashState()];
     const checkpoint = { height, baseHeight: this.#baseHeight, firstHeight, certifiedHeight, frontier, root };
     const savedSets = (this.#checkpoint?.height ?? 0) + 1;
     this.#writeInTransaction(() => {
@@ -139,7 +139,7 @@ export class ResumableAudit {
         .run(checkpoint);
     });
     this.#blocks = [];
-    await execution.makeDurable().catch((error: unknown) => Promise.reject(this.#toAuditError(error)));
+    await reexecutor.makeDurable().catch((error: unknown) => Promise.reject(this.#toAuditError(error)));
     this.#pruneToCheckpoint(checkpoint);
   }
 

@@ -33,10 +33,10 @@ export class SignatureQueue {
 
   /**
    * Queues a signature for verification.
-   * @param faultOf creates the fault if the signature is invalid, or returns undefined to tolerate it
+   * @param createFault creates the fault if the signature is invalid, or returns undefined to tolerate it
    */
-  add(claim: SignatureClaim, faultOf: () => FaultFound | undefined): void {
-    this.#waiting.push({ claim, order: this.#added++, createFault: faultOf });
+  add(claim: SignatureClaim, createFault: () => FaultFound | undefined): void {
+    this.#waiting.push({ claim, order: this.#added++, createFault });
     if (this.#waiting.length >= BATCH_SIZE) this.#dispatchBatch();
   }
 
@@ -67,9 +67,9 @@ export class SignatureQueue {
 
   async #verifyBatch(batch: readonly PendingSignature[]): Promise<void> {
     const valid = await verifySignatures(batch.map(({ claim }) => claim));
-    for (const [index, { order, createFault: faultOf }] of batch.entries()) {
+    for (const [index, { order, createFault }] of batch.entries()) {
       if (valid[index] === true || order > (this.#firstWrong?.order ?? Number.POSITIVE_INFINITY)) continue;
-      const fault = faultOf();
+      const fault = createFault();
       if (fault !== undefined) this.#firstWrong = { order, fault };
     }
   }

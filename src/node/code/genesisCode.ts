@@ -72,7 +72,7 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
     listReferencedCodeHashes: () => [code],
     storeCode: (_, file) => arrived.resolve(new Uint8Array(file)),
   });
-  const gate = createGenesisPeerAdmission(options);
+  const admission = createGenesisPeerAdmission(options);
   const init = buildInitMessage(options);
   const layer: LinkLayer = await LinkLayer.start(
     {
@@ -81,7 +81,7 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
       proxy: config.p2p.proxy,
       getInit: () => init,
       maxPeers: config.p2p.maxPeers,
-      gate,
+      gate: admission,
       off: OperatorBlocklist.open(BANNED_PEERS, dir).ids,
       log: log.layer("net"),
     },
@@ -109,7 +109,7 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
         `fetches the application code ${code.slice(0, 12)} from its peers${describeLinks(layer, options)}`,
         true,
       );
-      gate.tick();
+      admission.tick();
       exchange.tick();
       // Redial and accept any key, because all producers may have rotated their keys since the genesis.
       for (const { reason, address } of layer.listConnectFailures())

@@ -33,9 +33,9 @@ export interface BackfillHost {
 }
 
 export class BackfillService implements HistoryStore {
-  readonly #disk: NodeDatabases;
+  readonly #databases: NodeDatabases;
   readonly #host: BackfillHost;
-  readonly #history: BackfillWriter;
+  readonly #writer: BackfillWriter;
   readonly #local: LocalBackfill;
   /** The next block that the retention settings require; undefined if the history is complete. */
   #missing: MissingBlock | undefined;
@@ -55,12 +55,17 @@ export class BackfillService implements HistoryStore {
   #pause = new AbortController();
   #running: Promise<void> | undefined;
 
-  constructor(disk: NodeDatabases, host: BackfillHost) {
-    this.#disk = disk;
+  constructor(databases: NodeDatabases, host: BackfillHost) {
+    this.#databases = databases;
     this.#host = host;
-    this.#history = new BackfillWriter(disk);
+    this.#writer = new BackfillWriter(databases);
     const onFault = (message: string): void => this.#onFault(message);
-    this.#local = new LocalBackfill(this.#history, { ...host, archive: disk.archive, takesSpoiled: false, onFault });
+    this.#local = new LocalBackfill(this.#writer, {
+      ...host,
+      archive: databases.archive,
+      takesSpoiled: false,
+      onFault,
+    });
   }
 
   /** The progress of the backfill; undefined if the history is complete. */
@@ -69,8 +74,8 @@ export class BackfillService implements HistoryStore {
     const isStalled = performance.now() >= this.#movedAt + STALLED_AFTER_MS;
     return {
       height: this.#missing.height,
-      firstHeight: this.#history.firstBlock,
-      archived: this.#disk.archive.ranges,
+      firstHeight: this.#writer.firstBlock,
+      archived: this.#databases.archive.ranges,
       isStalled,
       fault: this.#hasRoom ? this.#fault : "the disk is nearly full",
     };
@@ -82,10 +87,10 @@ export class BackfillService implements HistoryStore {
 
   readReceipts(height: number): Uint8Array | undefined {
     try {
-      return this.#disk.derived.readReceipts(height);
+      return this.#databases.derived.readReceipts(height);
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
-      this.#disk.logDamagedBlock(error);
+      this.#databases.logDamagedBlock(error);
       return undefined;
     }
   }
@@ -121,7 +126,7 @@ export class BackfillService implements HistoryStore {
     if (performance.now() >= this.#looksAt) await this.#refresh();
     const fetched = this.#fetched;
     this.#fetched = undefined;
-    if (fetched !== undefined) await this.#history.add(fetched);
+    if (fetched !== undefined) await this.#writer.add(fetched);
     const mayCopy = this.#missing !== undefined && this.#hasRoom;
     if (fetched !== undefined || (mayCopy && (await this.#local.copyPage(this.#wants)))) {
       [this.#wanted, this.#fault, this.#movedAt] = [undefined, undefined, performance.now()];
@@ -137,38 +142,38 @@ export class BackfillService implements HistoryStore {
     shouldRetainBlock(this.#host.retention, block, this.#host.getNewestBlock());
 
   #updateNextMissingBlock(): void {
-    const { firstWithReceipts: firstWhole } = this.#history;
-    const next = this.#history.findMissingBlockBelow(firstWhole);
+    const { firstWithReceipts } = this.#writer;
+    const next = this.#writer.findMissingBlockBelow(firstWithReceipts);
     const before = this.#missing;
     this.#missing = next !== undefined && this.#wants(next) ? next : undefined;
     if ((before === undefined) === (this.#missing === undefined)) return;
     this.#looksAt = 0;
     const { log } = this.#host;
     if (before === undefined)
-      log.write("info", "storage", "copies its history in the background", { below: firstWhole });
-    else log.write("info", "storage", "has copied its history", { from: firstWhole });
+      log.write("info", "storage", "copies its history in the background", { below: firstWithReceipts });
+    else log.write("info", "storage", "has copied its history", { from: firstWithReceipts });
   }
 
   async #refresh(): Promise<void> {
-    const { getNewestBlock: newest, isCatchingUp } = this.#host;
+    const { getNewestBlock, isCatchingUp } = this.#host;
     this.#looksAt = performance.now() + POLL_INTERVAL_MS;
     await this.#local.pages.refresh();
-    await this.#local.removeCopiedSources(newest().height);
-    if (this.#missing === undefined) return this.#local.pages.removeFiles(newest().height);
+    await this.#local.removeCopiedSources(getNewestBlock().height);
+    if (this.#missing === undefined) return this.#local.pages.removeFiles(getNewestBlock().height);
     if (isCatchingUp()) this.#movedAt = performance.now();
     // Pause the backfill when the disk is nearly full, because a node with a full disk cannot vote.
-    const { bavail, blocks, bsize } = await statfs(this.#disk.chain.reader.file);
+    const { bavail, blocks, bsize } = await statfs(this.#databases.chain.reader.file);
     this.#hasRoom = !isDiskNearlyFull({ freeBytes: bavail * bsize, totalBytes: blocks * bsize });
   }
 
   async #fillTransactionIndex(): Promise<boolean> {
     try {
-      if (!this.#indexes || !(await this.#history.fillTransactionIndex())) return false;
+      if (!this.#indexes || !(await this.#writer.fillTransactionIndex())) return false;
     } catch (error) {
       this.#indexes = false;
       this.#host.log.write("error", "storage", `the transaction index is incomplete: ${String(error)}`);
     }
-    await sleep(this.#disk.derived.hasCapacity ? 0 : 100);
+    await sleep(this.#databases.derived.hasCapacity ? 0 : 100);
     return true;
   }
 

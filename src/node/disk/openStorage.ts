@@ -31,7 +31,7 @@ export interface NodeStorage {
   readonly off: OperatorBlocklist;
   readonly knownPeers: KnownPeers;
   /** The open databases. The caller closes them. */
-  readonly disk: NodeDatabases;
+  readonly databases: NodeDatabases;
   readonly restored: RestoredState;
 }
 
@@ -53,23 +53,23 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
   // Packed code without collections can get some by an upgrade.
   const collections = application.describe?.().collections ?? (installed && []);
   onProgress("opens its databases: replays the journal, converts older formats and checks them");
-  const disk = await NodeDatabases.open({ dir, chainId, index: config.index.enabled, collections }, events, log);
+  const databases = await NodeDatabases.open({ dir, chainId, index: config.index.enabled, collections }, events, log);
   try {
-    installed?.onLoad((each) => disk.derived.addCollections(each.describe?.().collections ?? []));
-    await dropVoteRecordIfKeyChanged(disk, options);
-    const restored = await restoreFromDisk(genesis, application, disk, log, {
+    installed?.onLoad((each) => databases.derived.addCollections(each.describe?.().collections ?? []));
+    await dropVoteRecordIfKeyChanged(databases, options);
+    const restored = await restoreFromDisk(genesis, application, databases, log, {
       onProgress: (doing) => onProgress(doing, true),
       canStartWithoutCode: (next) => wasRunning || canFetchCode(dir, genesis, next, installed),
     });
-    const { reader } = disk.chain;
+    const { reader } = databases.chain;
     assertTrustedBlock(reader, options);
     const { record, oldest } = restored;
     const { engine = genesis.engine } = getSetsAt(oldest.producerSets, oldest.block.header.height + 1).current;
     const warning = findVoteRecordWarning(engine, reader.file, record ?? reader.readMeta().record.verdict);
     if (warning !== undefined) log.write(warning.level, "consensus", warning.message);
-    return { genesis, application, installed, rejected, off, knownPeers, disk, restored };
+    return { genesis, application, installed, rejected, off, knownPeers, databases, restored };
   } catch (error) {
-    await disk.close();
+    await databases.close();
     throw error;
   }
 }

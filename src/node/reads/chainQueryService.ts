@@ -33,7 +33,7 @@ export class ChainQueryService extends ChainReads {
   protected readonly genesisBlock: Block;
   /** Longest time between a block and the expiry of its transactions, ms. */
   readonly #expiryAheadMs: number;
-  readonly #earlier: PredecessorChains | undefined;
+  readonly #predecessors: PredecessorChains | undefined;
   readonly #engines: () => readonly EngineHistoryEntry[];
   protected readonly proofs: ProofBuilder;
 
@@ -44,7 +44,7 @@ export class ChainQueryService extends ChainReads {
     { derived, archive }: { readonly derived: DerivedStore; readonly archive: Archive },
     genesis: Block,
     { expiryAheadMs }: Pick<ChainLimits, "expiryAheadMs">,
-    earlier: PredecessorChains | undefined,
+    predecessors: PredecessorChains | undefined,
     engines: () => readonly EngineHistoryEntry[],
   ) {
     super(chainStore, archive, derived);
@@ -52,7 +52,7 @@ export class ChainQueryService extends ChainReads {
     this.#derived = derived;
     this.genesisBlock = genesis;
     this.#expiryAheadMs = expiryAheadMs;
-    this.#earlier = earlier;
+    this.#predecessors = predecessors;
     this.#engines = engines;
     this.proofs = new ProofBuilder(genesis.header.parent, {
       ...createStoredProofSource(chainStore, genesis),
@@ -181,7 +181,7 @@ export class ChainQueryService extends ChainReads {
     const recent = ledger.findTransaction(idBytes) ?? ledger.unflushed.findTransaction(idBytes, ledger.duplicatesFrom);
     const found = recent && this.#findTransactionAt(recent, idBytes);
     if (found !== undefined) return found;
-    const earlier = this.#earlier?.find(idBytes);
+    const earlier = this.#predecessors?.find(idBytes);
     if (earlier !== undefined) return { status: "earlier", ...earlier };
     const pooled = mempool.get(id);
     if (pooled !== undefined) return { status: "pending", transaction: pooled.bytes };
@@ -204,7 +204,7 @@ export class ChainQueryService extends ChainReads {
     if (places.some((place) => place.height < first)) return { status: "unknown", keptFrom: first };
     const isHeld = places.every((place) => this.blockAt(place.height) !== undefined);
     if (!isSearched || !isHeld) return unknown;
-    const absentIfExpired = { from: Math.max(absentFrom, this.#earlier?.absentFrom ?? 0), to: time };
+    const absentIfExpired = { from: Math.max(absentFrom, this.#predecessors?.absentFrom ?? 0), to: time };
     if (absentIfExpired.from === 0) return { status: "unknown", absentThrough: { height, time }, absentIfExpired };
     return absentIfExpired.from < time ? { ...unknown, absentIfExpired } : unknown;
   }

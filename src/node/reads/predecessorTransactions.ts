@@ -85,14 +85,14 @@ export class PredecessorOutcomeCollector {
   }
 
   /** Adds the outcomes that the ending chain inherited from its own predecessors. @returns whether they fit */
-  addInheritedOutcomes(earlier: PredecessorTransactions): boolean {
-    const { chains, count } = earlier;
-    if (!this.#hasCapacity(count, earlier.receiptBytes) || this.#chains.length + chains.length > CHAINS_MAX)
+  addInheritedOutcomes(predecessors: PredecessorTransactions): boolean {
+    const { chains, count } = predecessors;
+    if (!this.#hasCapacity(count, predecessors.receiptBytes) || this.#chains.length + chains.length > CHAINS_MAX)
       return false;
     const first = this.#chains.length;
     this.#chains.push(...chains);
     const records: Buffer[] = [];
-    for (const { id, transaction } of earlier.listAll()) {
+    for (const { id, transaction } of predecessors.listAll()) {
       const record = Buffer.alloc(RECORD_BYTES);
       record.set(id);
       const chain = first + chains.indexOf(transaction.chainId);

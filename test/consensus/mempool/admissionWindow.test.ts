@@ -7,7 +7,7 @@ const STEPS = 60_000;
 function open() {
   const world = { now: 0 };
   const now = () => world.now;
-  const workload = new AdmissionWindow({ start: { application: { usedSteps: () => 0 } }, now, getCommonTime: now });
+  const workload = new AdmissionWindow({ options: { application: { usedSteps: () => 0 } }, now, getCommonTime: now });
   const waiting = [];
   /** @returns the time to retry */
   const submit = (author = "loop", bytes = 40, lifeMs = 30_000): number => {

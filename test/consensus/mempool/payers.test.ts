@@ -7,7 +7,7 @@ import { TransactionRebroadcast } from "../../../consensus/mempool/transactionRe
 /** Producers have capital letters. A follower's name spells the producers that have admitted it. */
 const core = {
   ledger: { isVoter: (key) => /^[A-D]$/.test(key) },
-  start: { self: "A", findAdmittingProducers: (key) => key.toUpperCase().match(/[A-D]/g) ?? [] },
+  options: { self: "A", findAdmittingProducers: (key) => key.toUpperCase().match(/[A-D]/g) ?? [] },
   getEngineAdapter: () => ({ trustsProducers: false }),
 };
 

@@ -23,7 +23,7 @@ function open(maxCount = 40) {
   const take = (count: number): string[] =>
     Array.from({ length: count }, () => {
       const entry = pool.reserveForBlock();
-      pool.shares.charge(entry, { steps: entry.ms * STEPS_PER_MS, kind: "quick" }, 1);
+      pool.scheduler.charge(entry, { steps: entry.ms * STEPS_PER_MS, kind: "quick" }, 1);
       return entry.id;
     });
   return { pool, add, take };
@@ -79,19 +79,19 @@ describe("A leader's time", () => {
    */
   function lead(floods: Record<string, number>, trickles: readonly string[] = [], forMs = 60_000, prepare?) {
     const { pool, add } = open();
-    const { shares } = pool;
+    const { scheduler } = pool;
     const used = Object.fromEntries(Object.keys(floods).map((sender) => [sender, 0]));
-    for (const payer of trickles) shares.charge({ payer, flow: "" }, { steps: 0, kind: "quick" }, 1);
+    for (const payer of trickles) scheduler.charge({ payer, flow: "" }, { steps: 0, kind: "quick" }, 1);
     for (const [sender, ms] of Object.entries(floods)) add(sender, 0, { ms });
-    prepare?.(shares);
+    prepare?.(scheduler);
     for (let now = 0; now < forMs;) {
-      shares.refillTimeBudgets(now, true);
+      scheduler.refillTimeBudgets(now, true);
       const { entry, mayBeSlow } = pool.selectNext() ?? {};
       const kind = entry?.ms < SLOW_MS ? "quick" : mayBeSlow ? "slow" : "stopped";
       const ms = entry === undefined ? 1 : kind === "stopped" ? SLOW_MS : entry.ms;
       now += ms;
       if (entry === undefined) continue;
-      shares.charge(entry, { steps: ms * STEPS_PER_MS, kind }, 1);
+      scheduler.charge(entry, { steps: ms * STEPS_PER_MS, kind }, 1);
       if (kind !== "stopped") used[entry.sender] += ms;
     }
     return Object.values(used).map((ms) => Math.round((100 * ms) / forMs));
@@ -124,9 +124,9 @@ describe("A leader's time", () => {
     const used = { a: 0, b: 0, c: 0, d: 0 };
     for (const sender of Object.keys(used)) add(sender, 0, { ms: sender === "a" ? 100 : 2 });
     for (let now = 0; now < 100_000; now += 30) {
-      pool.shares.refillTimeBudgets(now, true);
+      pool.scheduler.refillTimeBudgets(now, true);
       const { entry } = pool.selectNext();
-      pool.shares.charge(entry, { steps: entry.ms * STEPS_PER_MS, kind: "quick" }, 1);
+      pool.scheduler.charge(entry, { steps: entry.ms * STEPS_PER_MS, kind: "quick" }, 1);
       used[entry.sender] += entry.ms;
       now += entry.ms;
     }
@@ -227,7 +227,7 @@ describe("A transaction that comes again", () => {
     add("thief", 0, { ms: 10_000 });
     pool.onDuplicate(pool.get("honest1"), readOrigin("thief"));
     expect(take(4)).toEqual(["honest0", "thief0", "honest1", "honest2"]);
-    expect(pool.shares.findQueue("thief").count).toBe(0);
+    expect(pool.scheduler.findQueue("thief").count).toBe(0);
   });
 
   it.each([

@@ -53,7 +53,7 @@ function makeNode(
   const world = { now: START_TIME, reachable: true };
   const engine = { state: { view: 1, leader: LEADER }, bft: isBft ? { nextProducer: LEADER } : undefined };
   const core = {
-    start: { self: SELF, genesis, application, settings: CONSENSUS_DEFAULTS },
+    options: { self: SELF, genesis, application, settings: CONSENSUS_DEFAULTS },
     stepTime: new StepTimer(() => world.now),
     getEngineAdapter: () => ({ trustsProducers: !isBft }),
     ledger,
@@ -572,14 +572,14 @@ describe("The block producer and the mempool", () => {
   }
   function makeProducer({ core }: ReturnType<typeof makeNode>): Made {
     const settings = { ...CONSENSUS_DEFAULTS, blockTransactions: 5_000 };
-    const start = { ...core.start, settings, sign: fakeSignature };
+    const options = { ...core.options, settings, sign: fakeSignature };
     const nothing = (): void => undefined;
     const made: Made = {
       permit: { view: 1, opening: false },
       producer: new BlockProducer(
         {
           ...core,
-          start,
+          options,
           commonTime: { agreed: START_TIME, computeBlockTimeAheadMs: () => 0 },
           stepTime: new StepTimer(core.now),
         },
@@ -756,7 +756,7 @@ describe("Transactions of an isolated application", () => {
     expect(answers.at(-1)).toMatchObject({ status: "full", retryAfterMs });
     expect(submissions.estimateRetryAfterMs(transactions[0])).toBe(0);
     // The refused ones were not even checked.
-    expect(core.start.application.usedSteps()).toBe(accepted(answers));
+    expect(core.options.application.usedSteps()).toBe(accepted(answers));
     commit(apply(transactions.slice(0, 5)));
     expect(accepted(submissions.submit(transactions.slice(-5)))).toBe(5);
   });
@@ -765,7 +765,7 @@ describe("Transactions of an isolated application", () => {
     const { submissions, core, world } = meteredNode();
     submissions.submit(costing(1, 200));
     submissions.forward();
-    const { application } = core.start;
+    const { application } = core.options;
     const { screen } = application;
     application.screen = () => ({ ok: false, error: { code: "SOLD", message: "" } });
     world.now += 100;
@@ -780,7 +780,7 @@ describe("Transactions of an isolated application", () => {
     core.stepTime = new StepTimer(core.now, () => world.now + usedMs);
     submissions.submit(costing(1, 200));
     submissions.forward();
-    core.start.application.screen = () => (usedMs++, { ok: false, error: { code: "SOLD", message: "" } });
+    core.options.application.screen = () => (usedMs++, { ok: false, error: { code: "SOLD", message: "" } });
     world.now += 100;
     submissions.forward();
     expect(200 - mempool.pendingCount).toBe(STEP_BUDGET_MS);
@@ -803,14 +803,14 @@ describe("Transactions of an isolated application", () => {
 
   it("Forwarded transactions are checked in their turn, expired ones never, and refused ones cost their payer", () => {
     const { submissions, core, mempool, ledger } = meteredNode();
-    const charge = vi.spyOn(mempool.shares, "charge");
+    const charge = vi.spyOn(mempool.scheduler, "charge");
     const expired = makeTransaction("put k 100", 7, START_TIME);
     submissions.onForwardedTransactions(OTHER, encodeList([expired, ...costing(1, 1)]));
     submissions.onForwardedTransactions(LEADER, encodeList(costing(10, 1, 0, "refuse")));
-    expect([mempool.count, core.start.application.usedSteps()]).toEqual([3, 0]);
+    expect([mempool.count, core.options.application.usedSteps()]).toEqual([3, 0]);
     ledger.startBlock({ view: 1, time: START_TIME + 1, producer: SELF, irreversibleHeight: 0, closing: false });
     while (pushNextTransaction(core, ledger.blockBuilder) !== "full");
-    expect([ledger.blockBuilder.count, core.start.application.usedSteps()]).toEqual([1, 11]);
+    expect([ledger.blockBuilder.count, core.options.application.usedSteps()]).toEqual([1, 11]);
     expect(charge.mock.calls.find(([{ payer }]) => payer === LEADER)?.[1].steps).toBeGreaterThan(0);
   });
 
@@ -827,7 +827,7 @@ describe("Transactions of an isolated application", () => {
     const checksAfter = (ms) => {
       world.now += ms;
       submissions.forward();
-      return core.start.application.usedSteps() / 20_000_000;
+      return core.options.application.usedSteps() / 20_000_000;
     };
     expect([0, 100, 500, 10_500, 600].map(checksAfter)).toEqual([1, 2, 2, 2, 3]);
   });

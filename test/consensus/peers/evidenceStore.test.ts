@@ -32,7 +32,7 @@ function open() {
   const now = { at: 0 };
   const { isProducer: isKnown } = createStaticProducerLookup(configuration);
   const core = {
-    start: {
+    options: {
       verify: (claim) => keys.verify(claim),
       oldest: { producerSets: makeInitialSetsHistory(makeConfiguration([gone])) },
     },

@@ -6,7 +6,7 @@ import { PeerWorkLimiter } from "../../../consensus/peers/peerWorkLimiter.ts";
 function countChecks(peers: readonly string[], checkMs = 0.1): number[] {
   let now = 0;
   const ledger = { isVoter: () => false, head: { setsAfter: { members: ["self"] } } };
-  const accounts = new PeerWorkLimiter({ ledger, start: {}, now: () => now }, (peer) => peer === "slowed");
+  const accounts = new PeerWorkLimiter({ ledger, options: {}, now: () => now }, (peer) => peer === "slowed");
   for (let i = 0; i < 5_000; i++) accounts.onSignatureChecksTimed(1, checkMs);
   const checks = peers.map(() => 0);
   const check = (flow): void => {

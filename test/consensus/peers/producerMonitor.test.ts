@@ -40,7 +40,7 @@ class Node {
   constructor(self = SELF) {
     this.watch = new ProducerMonitor(
       {
-        start: { self, genesis: { chainId: CHAIN_ID }, sign: fakeSignature },
+        options: { self, genesis: { chainId: CHAIN_ID }, sign: fakeSignature },
         now: () => this.time.passed,
         commonTime: this.time,
         ledger: { head: { setsAfter: this.sets } },

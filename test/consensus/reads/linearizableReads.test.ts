@@ -24,7 +24,7 @@ class Node {
   #signed = 0;
   readonly reads = new LinearizableReads(
     {
-      start: {
+      options: {
         self: SELF,
         genesis: { chainId: CHAIN_ID, engine: "raft" },
         seed: 1,

@@ -202,13 +202,13 @@ export const sendLongEmptyBranches: BehaviourFactory = (toolkit) => {
  * block in the view-change reports, without a valid leader handoff, or with a false irreversible height.
  */
 export const openViewsIllegally: BehaviourFactory = (toolkit) => {
-  const forge = new IllegalViewOpener(toolkit);
+  const opener = new IllegalViewOpener(toolkit);
   return {
     onStep(input, effects) {
-      forge.collectCertificates(input, effects);
-      for (const node of listProducedBlocks(toolkit, effects)) forge.sendInvalidSiblings(node);
+      opener.collectCertificates(input, effects);
+      for (const node of listProducedBlocks(toolkit, effects)) opener.sendInvalidSiblings(node);
     },
-    tick: () => forge.sendBlocksOutOfTurn(),
+    tick: () => opener.sendBlocksOutOfTurn(),
   } satisfies ByzantineBehaviour;
 };
 

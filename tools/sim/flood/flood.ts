@@ -88,12 +88,12 @@ function* runPhases(
   inclusion: InclusionOracle,
   figures: FloodMetrics,
 ): Coroutine<void> {
-  const { nodes, dice, gates } = simulation;
+  const { nodes, dice, admission } = simulation;
   const flooding = simulation.node(dice.below(PRODUCERS));
   const honest = nodes.filter((node) => node.isProducer && node !== flooding);
   const indices = honest.map(({ index }) => index);
   const followers = nodes.slice(PRODUCERS).map(({ index }) => index);
-  gates?.setAdmission(flooding.index, followers, true);
+  admission?.setAdmission(flooding.index, followers, true);
   simulation.startAll();
   yield* simulation.sleep(START_MS);
   simulation.listeners.push({

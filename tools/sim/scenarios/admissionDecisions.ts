@@ -36,7 +36,7 @@ export function runRandomAdmissionDecisions(seed: number, engine: EngineName): s
     changes: "proposed",
     private: true,
   });
-  const admission = cluster.simulation.gates as SimulatedAdmission;
+  const admission = cluster.simulation.admission as SimulatedAdmission;
   const spares = [...SPARES];
   for (const index of [...FOLLOWERS, ...spares]) cluster.crash(index);
   let member = 3;

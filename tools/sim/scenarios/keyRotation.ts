@@ -29,13 +29,13 @@ export function prepareKeyRotation(
   old.otherKey = { role: "next", key: next.key };
   // Tell the admission oracle that the old key is admitted, because the new key's admission also covers the old key
   // until the switch.
-  simulation.gates?.everAdmitted.add(old.key);
+  simulation.admission?.everAdmitted.add(old.key);
   oracles.shareVoteRecord(old, next);
   const switchKeys = (): void => {
     simulation.crash(producer);
     Object.assign(next, { disk: old.disk, stateDisk: old.stateDisk, snapshotDisk: old.snapshotDisk });
     next.otherKey = { role: "former", key: old.key };
-    simulation.gates?.copyAdmissionsToNextKey(producer, spare);
+    simulation.admission?.copyAdmissionsToNextKey(producer, spare);
     oracles.onKeyRotation(old, next);
     Object.assign(rotation, { holder: spare, isSwitching: true });
     queue.schedule(queue.now + 1_000 * restartMs, () => {

@@ -88,7 +88,7 @@ class SlowRun {
         assertNoHonestLinkClosed(simulation, node, effects);
       },
     });
-    simulation.gates?.setAdmission(dice.below(producers), [producers, producers + 1], true);
+    simulation.admission?.setAdmission(dice.below(producers), [producers, producers + 1], true);
     for (const { index } of early) simulation.start(index);
     const isReady = ({ replica }: SimulatedNode): boolean => replica.isTimeKnown && replica.ledger.committed.height > 0;
     simulation.runUntil("a slow chain begins", () => early.every(isReady), lifetimeMs);

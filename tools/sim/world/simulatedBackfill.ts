@@ -32,10 +32,10 @@ export class SimulatedBackfill implements HistoryStore {
   }
 
   get isComplete(): boolean {
-    const { firstCompleteHeight: firstWhole } = this;
-    if (firstWhole <= 1) return true;
+    const { firstCompleteHeight } = this;
+    if (firstCompleteHeight <= 1) return true;
     const newest = { height: this.#host.disk.irreversibleHeight, time: 0 };
-    return !shouldRetainBlock(this.#host, { height: firstWhole - 1, time: 0 }, newest);
+    return !shouldRetainBlock(this.#host, { height: firstCompleteHeight - 1, time: 0 }, newest);
   }
 
   findNewestMissingBlock(): TrustedRef | undefined {
@@ -53,11 +53,11 @@ export class SimulatedBackfill implements HistoryStore {
   }
 
   storePage(page: VerifiedHistoryPage): void {
-    const { disk, stateDisk, scheduleWrite: write, onStored } = this.#host;
+    const { disk, stateDisk, scheduleWrite, onStored } = this.#host;
     this.#isWriting = true;
-    write(() => {
+    scheduleWrite(() => {
       stateDisk.addHistoryPage(page);
-      write(() => {
+      scheduleWrite(() => {
         disk.addHistoryPage(page);
         this.#isWriting = false;
         onStored();

@@ -92,7 +92,7 @@ class Node {
     readonly payload: Uint8Array;
   }[] = [];
 
-  readonly kit = { ...createEngineAdapter(genesis, "00".repeat(32)) };
+  readonly adapter = { ...createEngineAdapter(genesis, "00".repeat(32)) };
   readonly ledger = {
     oldest: { height: 0 },
     committed: { height: 0 },
@@ -137,11 +137,11 @@ class Node {
   });
   #now = 0;
   /** A minute passes at each look at the clock, so no account is ever empty. */
-  readonly accounts = new PeerWorkLimiter(
+  readonly workLimiter = new PeerWorkLimiter(
     {
       ledger: this.ledger,
       effects: this.effects,
-      start: {},
+      options: {},
       stepTime: { lastedMs: 0 },
       now: () => (this.#now += 60_000),
     },
@@ -152,17 +152,17 @@ class Node {
     verifiedTransactions: new VerifiedTransactions(),
     getEngine: () => this.engine,
     isInboxIdle: () => this.inbox.waiting === 0,
-    accounts: this.accounts,
+    workLimiter: this.workLimiter,
     verified: new VerifiedSignatures(),
-    start: { self: SELF, genesis },
-    getEngineAdapter: () => this.kit,
+    options: { self: SELF, genesis },
+    getEngineAdapter: () => this.adapter,
     ledger: this.ledger,
     effects: this.effects,
     mempool: { count: 1, get: (id) => (this.knownTransactions.has(id) ? {} : undefined) },
     commonTime: { hasNewerClockReading: () => false },
     engine: this.engine,
     transport: this.transport,
-    lateAttachments: { markUnchecked: ({ id }) => void this.unchecked.push(id) },
+    deferredChecks: { markUnchecked: ({ id }) => void this.unchecked.push(id) },
     peerScore: {
       reportFault: (peer, what) => void this.faults.push([peer, what]),
       onNewMessage: () => undefined,
@@ -192,7 +192,7 @@ class Node {
         void this.lastReceived.set(peer, { id, height: header.height }),
       onUnverifiableMessage: (_, { block }) => void this.requested.add(block.id),
     },
-    returned: { onCertificate: () => undefined },
+    staleRecordDetector: { onCertificate: () => undefined },
     catchUp: {
       isChoosing: false,
       producersSince: 0,
@@ -204,7 +204,7 @@ class Node {
       onProofRequest: (from, above) => this.#got(from, "proofRequest", { above }),
       onChainProof: (from, chain) => this.#got(from, "proofResponse", { chain }),
       onRangeResponse: (from, response) => this.#got(from, "rangeResponse", { response }),
-      joining: {
+      snapshotSync: {
         awaitsResponse: (peer, { piece }) => this.rangesOwed.has(peer) && piece === PIECE_INDEX.offer,
         onOffer: (from) => this.#got(from, "snapshotOffer"),
       },
@@ -214,10 +214,10 @@ class Node {
       selectRecordsToVerify: (_, records) => records.filter(({ sequence }) => sequence > this.addressesAt),
       onAddressRecords: (from, records) => this.#got(from, "addresses", { records }),
     },
-    snapshotRoots: { difference: { awaitsPartHashes: () => false } },
-    watch: { onSignedMessage: () => undefined },
+    snapshotRoots: { mismatchLocator: { awaitsPartHashes: () => false } },
+    producerMonitor: { onSignedMessage: () => undefined },
     certificates: { sendToPeers: (_, from) => this.#got(from, "certificate", { certificate: this.#adopted }) },
-    submissions: { onForwardedTransactions: (from, transactions) => this.#got(from, "transactions", { transactions }) },
+    intake: { onForwardedTransactions: (from, transactions) => this.#got(from, "transactions", { transactions }) },
     reads: { onReadIndexReply: (from) => this.#got(from, "readIndexReply") },
   };
   readonly streamValidator = new StreamValidator(this.#parts);
@@ -557,7 +557,7 @@ describe("Consensus messages in the inbox", () => {
 
   it("Where producers may be Byzantine, the signature of every message is checked [S14]", () => {
     const node = new Node();
-    Object.assign(node.kit, { trustsProducers: false });
+    Object.assign(node.adapter, { trustsProducers: false });
     const content = { view: 1, round: 1 };
     const reply = encodeSigned(genesis.chainId, A, { kind: "heartbeatReply", content }, () => fakeSignature(A));
     node.unicast(A, reply);
@@ -595,17 +595,17 @@ describe("Certificates in the inbox", () => {
 
   it("The last certificate of a neighbour waits until its producers are known", () => {
     const node = new Node();
-    const { decodeCertificate } = node.kit;
+    const { decodeCertificate } = node.adapter;
     const send = (from: PeerKey, block: NaiveBlock): void =>
       node.unicast(from, encodeCertificatePayload(certificateOf(block)), "urgent");
-    node.kit.decodeCertificate = () => err({ code: "PRODUCERS_UNKNOWN", detail: "" });
+    node.adapter.decodeCertificate = () => err({ code: "PRODUCERS_UNKNOWN", detail: "" });
     for (const block of [first, second]) send(A, block);
     send(B, first);
     node.inbox.onProducersChanged();
     expect(node.streamValidator.earlyCertificates).toBe(2);
     node.expectNothing();
     node.inbox.onPeerDown(B);
-    node.kit.decodeCertificate = decodeCertificate;
+    node.adapter.decodeCertificate = decodeCertificate;
     node.inbox.onProducersChanged();
     expect(node.check()).toEqual([A, B]);
     expect(node.delivered).toMatchObject([
@@ -687,7 +687,7 @@ describe("Proofs of chains in the inbox", () => {
     const node = new Node();
     node.unicast(STRANGER, SYNC_MESSAGES.proofRequest.encode({ above: 7 }));
     expect(node.delivered).toMatchObject([{ from: STRANGER, content: { kind: "proofRequest", above: 7 } }]);
-    expect(node.accounts.usage[0].ms).toBeCloseTo((PROOF_STEPS_MAX * WORK_FEES.request) / STEPS_PER_MS, 1);
+    expect(node.workLimiter.usage[0].ms).toBeCloseTo((PROOF_STEPS_MAX * WORK_FEES.request) / STEPS_PER_MS, 1);
   });
 
   const proof = (...certificates: Uint8Array[]): Uint8Array =>

@@ -36,7 +36,7 @@ function make({ self = KEYS[0], made, newest = 0, since = 0 } = {}) {
   const done = { told: [], spread: [], proven: [], halted: [], asked: [] };
   const clock = { now: 0 };
   const core = {
-    start: {
+    options: {
       self,
       genesis: { chainId: CHAIN_ID },
       sign: () => new Uint8Array(64),
@@ -180,10 +180,10 @@ describe("Signed roots of snapshots", () => {
     const root = computeSnapshotRoot(3, idOf(3), theirs);
     roots.onSignedRoot({ root, signatures: KEYS.slice(1).map(signatureOf) }, KEYS[1]);
     const piece = { height: 3, piece: PIECE_INDEX.hashes };
-    expect(roots.difference.awaitsPartHashes(piece)).toBe(true);
-    roots.difference.onPartHashes({ ...piece, content: theirs.with(0, 9) });
+    expect(roots.mismatchLocator.awaitsPartHashes(piece)).toBe(true);
+    roots.mismatchLocator.onPartHashes({ ...piece, content: theirs.with(0, 9) });
     expect(done.halted).toEqual([]);
-    roots.difference.onPartHashes({ ...piece, content: theirs });
+    roots.mismatchLocator.onPartHashes({ ...piece, content: theirs });
     expect(done.halted).toEqual([expect.stringContaining("from part 2 on")]);
   });
 

@@ -54,7 +54,7 @@ function begin({
   const sent = [];
   const clock = { now: 0 };
   const core = {
-    start: {
+    options: {
       genesis: { time: -5 * 365 * 86_400_000, limits: { expiryAheadMs: EXPIRY_AHEAD_MS } },
       snapshots: { joinBlocks, everyMs, kept },
     },

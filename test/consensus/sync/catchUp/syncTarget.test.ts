@@ -37,7 +37,7 @@ class Bench {
   trusted = new Map();
   chains = new SyncTargetSelector(
     {
-      start: { oldest: { producerSets: [] }, self: "self", listConfiguredPeers: () => this.configured },
+      options: { oldest: { producerSets: [] }, self: "self", listConfiguredPeers: () => this.configured },
       syncLimits: { farBehindBlocks: 10 },
       getEngineAdapter: () => ({ trustsProducers: false }),
       ledger: { committed: this.committed, irreversible: { setsAfter: FIRST } },

@@ -20,7 +20,7 @@ function make(prepared: readonly string[] = [], state = { takesNoBlocks: false }
   };
   const sync = { onBlockAcceptedLate: (peers, { id }) => sentBefore.push([id, peers]) };
   const core = {
-    start: { oldest: root, blocks: [] },
+    options: { oldest: root, blocks: [] },
     ledger,
     commonTime: { agreed: START_TIME },
     finality: new FinalityTracker(ledger, undefined),

@@ -97,12 +97,12 @@ it.each([
 
 it("A barred follower loses its links although a producer admits it, and returns when it is unbarred", () => {
   const { cluster, decide } = open({ private: true, followers: 1 });
-  const { gates, network } = cluster.simulation;
+  const { admission, network } = cluster.simulation;
   const links = () => cluster.listOtherNodes(4).filter((index) => network.isLinked(index, 4)).length;
-  gates.setAdmission(0, [4], true);
+  admission.setAdmission(0, [4], true);
   cluster.runUntil("it links", () => links() > 0, 10_000);
   decide({ [`barred/${cluster.node(4).key}`]: "" });
-  gates.setAdmission(1, [4], true);
+  admission.setAdmission(1, [4], true);
   cluster.advance(15_000);
   expect(links()).toBe(0);
   decide({});

@@ -30,11 +30,11 @@ function decide(cluster: Cluster, at: number, caps: Record<number, string>): voi
 /** Four producers, of which the first leader is going to have a cap. Node 4 is its follower, and node 5 another member's. */
 function open(engine, options = {}) {
   const cluster = Cluster.open(4, { ...PRIVATE, engine, followers: 2, ...options });
-  const { gates, workload, listeners } = cluster.simulation;
+  const { admission, workload, listeners } = cluster.simulation;
   const capped = cluster.leader;
   const [other] = cluster.listOtherNodes(capped);
-  gates.setAdmission(capped, [4], true);
-  gates.setAdmission(other, [5], true);
+  admission.setAdmission(capped, [4], true);
+  admission.setAdmission(other, [5], true);
   cluster.awaitConvergence();
   const answers = [];
   listeners.push({

@@ -83,7 +83,7 @@ describe("inclusion under BFT", () => {
       const [near, far] = [1, 2];
       const terms = kind === "a private" ? { private: true, changes: "proposed" } : {};
       const cluster = openBftCluster(1, { ...terms, followers: 2, wired: (a, b) => Math.abs(a - b) === 1 });
-      cluster.simulation.gates?.setAdmission(0, [near, far], true);
+      cluster.simulation.admission?.setAdmission(0, [near, far], true);
       cluster.runUntil("the followers link", () => cluster.simulation.network.isLinked(near, far), 20_000);
       cluster.commit(far);
       cluster.block(near, 0);

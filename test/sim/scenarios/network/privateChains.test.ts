@@ -23,7 +23,7 @@ function open(producers: number, followers: number, options: ClusterOptions = {}
   const isLinked = (a: number, b: number): boolean => network.isLinked(a, b);
   const awaitLink = (a: number, b: number): number =>
     cluster.runUntil("two nodes link", () => isLinked(a, b), 2 * REDIAL_MS);
-  return { cluster, network, gates: cluster.simulation.gates as SimulatedAdmission, isLinked, awaitLink };
+  return { cluster, network, gates: cluster.simulation.admission as SimulatedAdmission, isLinked, awaitLink };
 }
 
 /** Connects a stranger with the gate of a node, and lets it send frames. */

@@ -86,7 +86,7 @@ describe("A flood", () => {
   it("Followers share their producer's account, and delay neither its votes nor its transactions", () => {
     const followers = [4, 5, 6, 7];
     const cluster = openBftCluster(4, { followers: followers.length, private: true, changes: "proposed" });
-    cluster.simulation.gates?.setAdmission(3, followers, true);
+    cluster.simulation.admission?.setAdmission(3, followers, true);
     const peers = followers.map((index) => cluster.replaceWithScriptedPeer(index));
     for (const peer of peers) peer.connect(0);
     const flood = (): void => {
@@ -209,7 +209,7 @@ describe("A flood", () => {
   ])("Three followers of a member bring %s, signed by node %i, and %i are checked", (_, producer, checked) => {
     const followers = [4, 5, 6];
     const cluster = openBftCluster(4, { followers: followers.length, private: true, changes: "proposed" });
-    cluster.simulation.gates?.setAdmission(3, followers, true);
+    cluster.simulation.admission?.setAdmission(3, followers, true);
     cluster.awaitConvergence();
     cluster.commit(0);
     const toolkit = createByzantineToolkit(cluster, producer);

@@ -34,7 +34,7 @@ function join(producers: number, answer?, options = {}) {
   cluster.runUntil("it has joined", () => oracles.snapshots.joined === 1, 30_000);
   const node = cluster.node(producers);
   const complete = (boundMs) =>
-    cluster.runUntil("it has its history", () => node.isUp && node.history.isComplete, boundMs);
+    cluster.runUntil("it has its history", () => node.isUp && node.backfill.isComplete, boundMs);
   return { cluster, node, complete, asked };
 }
 
@@ -46,9 +46,9 @@ function changePage(piece, change) {
 test("A node gets all blocks and receipts, although it crashes after every page", () => {
   const { cluster, node } = join(3);
   let crashes = 0;
-  for (; !node.history.isComplete; crashes++) {
-    const { firstCompleteHeight: firstWhole } = node.history;
-    cluster.runUntil("a page is stored", () => node.history.firstCompleteHeight < firstWhole, 10_000);
+  for (; !node.backfill.isComplete; crashes++) {
+    const { firstCompleteHeight: firstWhole } = node.backfill;
+    cluster.runUntil("a page is stored", () => node.backfill.firstCompleteHeight < firstWhole, 10_000);
     cluster.crash(3);
     cluster.start(3);
   }
@@ -94,6 +94,6 @@ test("A block that is larger than a piece comes in several", () => {
 test("A pruning node fetches only the page that its settings need", () => {
   const { cluster, node, complete } = join(1, undefined, { prunes: (index) => (index === 1 ? 30 : undefined) });
   complete(10_000);
-  const kept = cluster.height(1) + 1 - node.history.firstCompleteHeight;
+  const kept = cluster.height(1) + 1 - node.backfill.firstCompleteHeight;
   expect(kept >= 30 && kept < 38).toBe(true);
 });

@@ -18,13 +18,13 @@ import { DOCUMENTS_FEATURE } from "./messages.ts";
  */
 const TICK_MS = { idle: 250, afterBlock: 50 } as const;
 
-export class DocumentProtocol {
+export class DocumentCoordinator {
   readonly exchange: DocumentExchange;
   deadline = Number.POSITIVE_INFINITY;
   readonly #core: DocumentContext;
-  readonly #holder: DocumentStorageManager | undefined;
+  readonly #storage: DocumentStorageManager | undefined;
   readonly #fetcher: DocumentFetcher | undefined;
-  readonly #copies: DocumentCopyFinder | undefined;
+  readonly #copyFinder: DocumentCopyFinder | undefined;
   /**
    * Earliest time at which a new irreversible block triggers a tick, ms; Infinity while this node tracks no
    * organisation's documents.
@@ -33,24 +33,24 @@ export class DocumentProtocol {
 
   constructor(core: DocumentContext, parts: ExchangeDependencies & HolderDependencies) {
     this.#core = core;
-    const { documents, self } = core.start;
-    const holder = documents && new DocumentStorageManager(core, documents, parts, () => (this.deadline = core.now()));
+    const { documents, self } = core.options;
+    const storage = documents && new DocumentStorageManager(core, documents, parts, () => (this.deadline = core.now()));
     this.exchange = new DocumentExchange(core, parts, (query, request, reply) =>
-      holder === undefined ? reply(EMPTY_BYTES) : holder.serve(query, request, reply),
+      storage === undefined ? reply(EMPTY_BYTES) : storage.serve(query, request, reply),
     );
-    this.#holder = holder;
-    this.#fetcher = holder && new DocumentFetcher(self, core.now, holder, this.exchange);
-    this.#copies = holder && new DocumentCopyFinder(core, holder, this.exchange);
+    this.#storage = storage;
+    this.#fetcher = storage && new DocumentFetcher(self, core.now, storage, this.exchange);
+    this.#copyFinder = storage && new DocumentCopyFinder(core, storage, this.exchange);
     if (documents && documents.organisations.length + documents.index.readCursors().size > 0)
       this.deadline = core.now();
   }
 
   get view(): DocumentsView | undefined {
-    return this.#holder;
+    return this.#storage;
   }
 
   get openTasks(): number {
-    return this.#holder?.openTasks ?? 0;
+    return this.#storage?.openTasks ?? 0;
   }
 
   get transfers(): number {
@@ -66,8 +66,8 @@ export class DocumentProtocol {
   }
 
   onInput(input: DocumentInput): void {
-    if (input.kind === "documentTaskDone") this.#holder?.onTaskDone(input.request, input.ok, input.data);
-    else if (this.#copies !== undefined) this.#copies.find(input.request, input.id);
+    if (input.kind === "documentTaskDone") this.#storage?.onTaskDone(input.request, input.ok, input.data);
+    else if (this.#copyFinder !== undefined) this.#copyFinder.find(input.request, input.id);
     else this.#core.effects.add({ kind: "documentCopies", request: input.request, ...EMPTY_HOLDER_REPORT });
   }
 
@@ -77,11 +77,11 @@ export class DocumentProtocol {
 
   tick(): void {
     const now = this.#core.now();
-    if (now < this.deadline || this.#holder === undefined) return;
+    if (now < this.deadline || this.#storage === undefined) return;
     this.deadline = now + TICK_MS.idle;
-    this.#holder.tick();
-    this.#copies?.tick();
-    if (this.#holder.listFollowedOrganisations().length === 0) return;
+    this.#storage.tick();
+    this.#copyFinder?.tick();
+    if (this.#storage.listFollowedOrganisations().length === 0) return;
     this.#blockTickAt = now + TICK_MS.afterBlock;
     this.#fetcher?.tick();
   }
