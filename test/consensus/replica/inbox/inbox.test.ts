@@ -604,7 +604,7 @@ describe("Certificates in the inbox", () => {
     node.inbox.onProducersChanged();
     expect(node.streamValidator.earlyCertificates).toBe(2);
     node.expectNothing();
-    node.inbox.onPeerDown(B);
+    for (const part of [node.streamValidator, node.inbox]) part.onPeerDown(B);
     node.adapter.decodeCertificate = decodeCertificate;
     node.inbox.onProducersChanged();
     expect(node.check()).toEqual([A, B]);
