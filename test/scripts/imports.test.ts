@@ -53,6 +53,8 @@ const FORBIDDEN_IMPORTS: readonly (readonly [file: string, source: string, why: 
   ["src/node/x.ts", `import "../cli/main.ts";`, "src/node must not import src/cli"],
   ["src/client/x.ts", `import { statusRoute } from "../api/node.ts";`, "only types of src/api"],
   ["src/client/x.ts", `import type {} from "../http/server.ts";`, "src/client must not import src/http"],
+  ["src/api/x.ts", `import type {} from "../directory/config.ts";`, "src/api must not import src/directory"],
+  ["src/api/x.ts", `import type {} from "libp2p";`, "src/api must not import libp2p"],
   ["src/storage/x.ts", `import "../directory/config.ts";`, "src/storage must not import src/directory"],
   ["src/node/x.ts", `import type {} from "../http/server.ts";`, "src/node must not import src/http"],
   ["src/runtime/isolation/x.ts", `import "../trusted/steps.ts";`, "must not import src/runtime/trusted"],
@@ -137,6 +139,15 @@ describe("the import rule", () => {
     const [[file, source, why]] = FORBIDDEN_IMPORTS as [(typeof FORBIDDEN_IMPORTS)[number]];
     const { status, output } = check(plant("one", { [file]: source }));
     expect([status, faultsOf(file, output)]).toEqual([1, expect.stringContaining(why)]);
+  });
+
+  test("fails if a route reaches a type of an engine through another file", () => {
+    const tree = plant("reach", {
+      "src/api/node.ts": `import type {} from "../../consensus/proofs/proofs.ts";`,
+      "consensus/proofs/proofs.ts": `import type {} from "../raft/election.ts";`,
+    });
+    const why = "the routes or the clients reach this file, so it must not import consensus/raft/election.ts";
+    expect(check(tree)).toEqual({ status: 1, output: expect.stringContaining(why) });
   });
 
   test("fails for a file that imports itself by way of others, by a type alone", () => {
