@@ -136,7 +136,7 @@ function drawPayloads(name: string, dice: SeededRandom): Uint8Array[] {
 /** Draws a change of the producers that nobody has approved, and that may be cut short. */
 function drawChange(dice: SeededRandom): Uint8Array {
   const source: PlausibleFieldSource = {
-    dice,
+    random: dice,
     maxBytes: PAYLOAD_BYTES,
     distances: [],
     hashes: [AUTHOR!.publicKey],

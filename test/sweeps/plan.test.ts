@@ -118,7 +118,7 @@ it.each(TURN_BEHAVIOURS)("The behaviour %s forges or withholds something in ever
   const [node] = simulation.byzantineNodes;
   const toolkit = simulation.createByzantineToolkit(node);
   // Whatever a behaviour does by chance or by its timer does not count.
-  toolkit.dice.chance = () => false;
+  toolkit.random.chance = () => false;
   const byzantine = new ByzantineProducer(toolkit, { now: 0, schedule: () => undefined });
   node.hostile = byzantine;
   const [turns, attacked] = [new Set<number>(), new Set<number>()];

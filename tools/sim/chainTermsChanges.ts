@@ -29,7 +29,7 @@ const CAPPED_SHARE = 0.3;
 
 export function beginChainTermsChanges(simulation: Simulation): void {
   const { queue, faults, seed } = simulation;
-  const dice = SeededRandom.createNamedStream(seed, "next terms");
+  const random = SeededRandom.createNamedStream(seed, "next terms");
   const proposeAfter = (ms: number): void =>
     queue.schedule(queue.now + 1_000 * ms, () => {
       if (faults.isOver) return;
@@ -37,34 +37,34 @@ export function beginChainTermsChanges(simulation: Simulation): void {
         (node) => node.isUp && node.pausedUntil <= queue.now && node !== simulation.outsider,
       );
       if (awake.length > 0) {
-        const { index, replica } = dice.pick(awake);
+        const { index, replica } = random.pick(awake);
         simulation.proposeTerms(
           index,
-          drawChainTerms(simulation, replica.ledger.head.setsAfter.current.producers, dice),
+          drawChainTerms(simulation, replica.ledger.head.setsAfter.current.producers, random),
         );
       }
-      proposeAfter(dice.drawInterval(PROPOSE_EVERY_MS));
+      proposeAfter(random.drawInterval(PROPOSE_EVERY_MS));
     });
-  proposeAfter(dice.drawInterval(PROPOSE_EVERY_MS / 4));
+  proposeAfter(random.drawInterval(PROPOSE_EVERY_MS / 4));
 }
 
-function drawChainTerms(simulation: Simulation, producers: readonly string[], dice: SeededRandom): Terms {
+function drawChainTerms(simulation: Simulation, producers: readonly string[], random: SeededRandom): Terms {
   const { keys, outsider, admission, drawn } = simulation;
   const others: (readonly [string, string])[] = [
-    ...producers.map((key) => [CLAUSE.governanceKey + key, keys.makeKey(`governance ${dice.nextSeed()}`)] as const),
+    ...producers.map((key) => [CLAUSE.governanceKey + key, keys.makeKey(`governance ${random.nextSeed()}`)] as const),
     [CLAUSE.barred + (outsider?.key ?? keys.makeKey("stranger")), ""],
-    [CLAUSE.revision, `${dice.nextSeed()}`],
+    [CLAUSE.revision, `${random.nextSeed()}`],
   ];
-  const limits = Object.entries(drawChainLimits(simulation, dice))
+  const limits = Object.entries(drawChainLimits(simulation, random))
     .filter(([name, value]) => value !== simulation.genesis.limits[name as keyof ChainLimits])
     .map(([name, value]) => [CLAUSE.limit + name, `${value}`] as const);
-  const named = others.filter(() => dice.chance(CLAUSE_SHARE));
-  const isPrivate = admission !== undefined && !dice.chance(OPENING_SHARE);
+  const named = others.filter(() => random.chance(CLAUSE_SHARE));
+  const isPrivate = admission !== undefined && !random.chance(OPENING_SHARE);
   return {
     clauses: formatClauses([...limits, ...named, ...(isPrivate ? drawCaps(simulation, producers) : [])]),
     ...(admission && { private: isPrivate }),
     // Set a code hash only without gossip. With gossip, `ProposalWorkload` propose the code and give its file to the nodes.
-    ...(!drawn.hasGossip && dice.chance(CLAUSE_SHARE) && { code: sha256Hex(utf8(`code ${dice.nextSeed()}`)) }),
+    ...(!drawn.hasGossip && random.chance(CLAUSE_SHARE) && { code: sha256Hex(utf8(`code ${random.nextSeed()}`)) }),
   };
 }
 
@@ -74,21 +74,25 @@ function drawChainTerms(simulation: Simulation, producers: readonly string[], di
  */
 function drawCaps({ genesis, changes, seed, queue }: Simulation, producers: readonly string[]): [string, string][] {
   if (changes || genesis.versions.rules < CAP_RULES) return [];
-  const dice = SeededRandom.createNamedStream(seed, `caps ${queue.now}`);
+  const random = SeededRandom.createNamedStream(seed, `caps ${queue.now}`);
   return producers.flatMap((key, account): [string, string][] => {
-    const cap = { account, stepsPerSecond: dice.pick([2_000_000, CAP_MAX]), bytesPerDay: dice.pick([null, CAP_MAX]) };
-    return dice.chance(CAPPED_SHARE) ? [[CLAUSE.cap + key, encodeCap(cap)]] : [];
+    const cap = {
+      account,
+      stepsPerSecond: random.pick([2_000_000, CAP_MAX]),
+      bytesPerDay: random.pick([null, CAP_MAX]),
+    };
+    return random.chance(CAPPED_SHARE) ? [[CLAUSE.cap + key, encodeCap(cap)]] : [];
   });
 }
 
 /** Draws chain limits: the minimum or maximum that a proposal may set, or a value near that of the genesis. */
-function drawChainLimits({ genesis, hasByzantine }: Simulation, dice: SeededRandom): ChainLimits {
+function drawChainLimits({ genesis, hasByzantine }: Simulation, random: SeededRandom): ChainLimits {
   const first = genesis.limits;
   const limits = { ...first };
   for (const name of Object.keys(LIMIT_RANGES) as (keyof typeof LIMIT_RANGES)[]) {
     const [min, max] = getProposableLimitRange(name, first[name]);
-    if (dice.chance(CLAUSE_SHARE))
-      limits[name] = dice.pick([min, max, dice.integer(min, Math.min(max, 2 * first[name]))]);
+    if (random.chance(CLAUSE_SHARE))
+      limits[name] = random.pick([min, max, random.integer(min, Math.min(max, 2 * first[name]))]);
   }
   return {
     ...limits,
@@ -98,9 +102,9 @@ function drawChainLimits({ genesis, hasByzantine }: Simulation, dice: SeededRand
       limits.duplicateWindowCount,
       getProposableLimitRange("duplicateWindowCount", GENESIS_DEFAULTS.duplicateWindowCount)[0],
     ),
-    signaturesRequired: dice.chance(CLAUSE_SHARE),
+    signaturesRequired: random.chance(CLAUSE_SHARE),
     // Keep the approval rule in Byzantine runs: a Byzantine producer that could approve changes alone would control the
     // chain.
-    producerApproval: hasByzantine ? first.producerApproval : dice.pick(PRODUCER_APPROVALS),
+    producerApproval: hasByzantine ? first.producerApproval : random.pick(PRODUCER_APPROVALS),
   };
 }

@@ -72,16 +72,16 @@ export class FaultInjector {
    * Schedules a crash of a node within the next few message delays, to hit moments that random faults rarely hit. Does
    * nothing in a replay or in a run without crashes.
    */
-  scheduleImminentCrash({ index }: SimulatedNode, dice: SeededRandom): void {
+  scheduleImminentCrash({ index }: SimulatedNode, random: SeededRandom): void {
     const { crash, latency, disk } = this.#profile;
     if (this.#isReplaying || crash.everyMs === Infinity) return;
-    this.#scheduleAction(dice.between(0, SOON_ROUNDS * (latency.highMs + disk.typicalMs)), () =>
+    this.#scheduleAction(random.between(0, SOON_ROUNDS * (latency.highMs + disk.typicalMs)), () =>
       this.#inject({
         kind: "crash",
         node: index,
-        downMs: dice.drawInterval(crash.downMs),
-        silent: dice.chance(crash.silent),
-        midStep: dice.chance(crash.midStep),
+        downMs: random.drawInterval(crash.downMs),
+        silent: random.chance(crash.silent),
+        midStep: random.chance(crash.midStep),
         aloneMs: 0,
         damage: "none",
       }),
@@ -112,28 +112,28 @@ export class FaultInjector {
    * ones repeatedly.
    */
   #scheduleByzantineBehaviours(node: number): void {
-    const dice = SeededRandom.createNamedStream(this.#seed, `behaviours of ${node}`);
-    const isSettled = dice.chance(1 / 3);
-    const everyMs = dice.between(300, 3_000);
-    let constant = dice.chance(1 / 4) ? [...CONSTANT_BEHAVIOURS, ...OCCASIONAL_BEHAVIOURS] : CONSTANT_BEHAVIOURS;
-    let firstMs = dice.between(0, 2_000);
+    const random = SeededRandom.createNamedStream(this.#seed, `behaviours of ${node}`);
+    const isSettled = random.chance(1 / 3);
+    const everyMs = random.between(300, 3_000);
+    let constant = random.chance(1 / 4) ? [...CONSTANT_BEHAVIOURS, ...OCCASIONAL_BEHAVIOURS] : CONSTANT_BEHAVIOURS;
+    let firstMs = random.between(0, 2_000);
     if (node === this.#host.relentless?.index) {
-      const how = drawLeaderBehaviour(dice);
+      const how = drawLeaderBehaviour(random);
       this.#scheduleAction(0, () => this.#inject({ kind: "lie", node, how, durationMs: Infinity }));
       // Usually add no other behaviours, because many leave equivocation evidence, after which the producer cannot
       // lead.
-      if (dice.chance(2 / 3)) return;
+      if (random.chance(2 / 3)) return;
       firstMs += TURNS_ONLY_MS;
     }
     const misbehaveOnce = (): void => {
       if (this.#isMisbehaviourOver) return;
       for (const how of constant) this.#inject({ kind: "lie", node, how, durationMs: Infinity });
       constant = [];
-      const durationMs = isSettled ? Infinity : dice.drawInterval(4_000);
-      for (const how of dice.shuffled(DRAWN_BEHAVIOURS).slice(0, dice.integer(1, 3)))
+      const durationMs = isSettled ? Infinity : random.drawInterval(4_000);
+      for (const how of random.shuffled(DRAWN_BEHAVIOURS).slice(0, random.integer(1, 3)))
         this.#inject({ kind: "lie", node, how, durationMs });
       if (!isSettled)
-        this.#host.queue.schedule(this.#host.queue.now + 1000 * dice.drawInterval(everyMs), misbehaveOnce);
+        this.#host.queue.schedule(this.#host.queue.now + 1000 * random.drawInterval(everyMs), misbehaveOnce);
     };
     this.#host.queue.schedule(this.#host.queue.now + 1000 * firstMs, misbehaveOnce);
   }
@@ -177,12 +177,12 @@ export class FaultInjector {
     if (!node.isUp) this.#host.start(node);
   }
 
-  #scheduleRandomFaults(kind: string, source: FaultSource<object>, dice: SeededRandom): void {
+  #scheduleRandomFaults(kind: string, source: FaultSource<object>, random: SeededRandom): void {
     const meanMs = source.getMeanIntervalMs(this.#profile);
     if (meanMs === Infinity) return;
-    this.#scheduleAction(dice.drawInterval(meanMs), () => {
-      for (const fields of source.draw(this.#host, dice)) this.#inject({ kind, ...fields } as Fault);
-      this.#scheduleRandomFaults(kind, source, dice);
+    this.#scheduleAction(random.drawInterval(meanMs), () => {
+      for (const fields of source.draw(this.#host, random)) this.#inject({ kind, ...fields } as Fault);
+      this.#scheduleRandomFaults(kind, source, random);
     });
   }
 

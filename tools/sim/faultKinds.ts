@@ -58,7 +58,7 @@ export interface FaultSource<Fields> {
   /** Returns the mean interval between draws. Infinity means never. */
   readonly getMeanIntervalMs: (profile: FaultProfile) => number;
   /** Draws the faults to inject. Returns an empty list if no node is eligible. */
-  readonly draw: (run: FaultTarget, dice: SeededRandom) => readonly Fields[];
+  readonly draw: (run: FaultTarget, random: SeededRandom) => readonly Fields[];
 }
 
 export interface FaultKind<Fields> {
@@ -92,10 +92,10 @@ function defineTimedFault(
       sources: {
         [rate]: {
           getMeanIntervalMs: (profile) => profile[rate].everyMs,
-          draw: (run, dice) =>
-            pick(run, dice).map(({ index }) => ({
+          draw: (run, random) =>
+            pick(run, random).map(({ index }) => ({
               node: index,
-              durationMs: dice.drawInterval(run.profile[rate].durationMs),
+              durationMs: random.drawInterval(run.profile[rate].durationMs),
             })),
         },
       },
@@ -185,7 +185,7 @@ export const FAULT_KINDS = {
       run.network.clog(index);
       run.schedule(ms, () => run.network.unclog(index));
     },
-    ({ nodes }, dice) => [dice.pick(nodes)],
+    ({ nodes }, random) => [random.pick(nodes)],
   ),
   /** Suspends the process while its links stay open, as in a long garbage collection. */
   pause: defineTimedFault(
@@ -218,11 +218,11 @@ export const FAULT_KINDS = {
       sources: {
         slow: {
           getMeanIntervalMs: ({ slow }) => slow.everyMs,
-          draw: (run, dice) =>
-            pickVictim(run, dice).map(({ index }) => ({
+          draw: (run, random) =>
+            pickVictim(run, random).map(({ index }) => ({
               node: index,
-              durationMs: dice.drawInterval(run.profile.slow.durationMs),
-              stepMs: dice.drawInterval(run.profile.slow.stepMs),
+              durationMs: random.drawInterval(run.profile.slow.durationMs),
+              stepMs: random.drawInterval(run.profile.slow.stepMs),
             })),
         },
       },
@@ -256,11 +256,11 @@ export const FAULT_KINDS = {
       sources: {
         operators: {
           getMeanIntervalMs: ({ operators }) => operators?.everyMs ?? Infinity,
-          draw: (run, dice) =>
-            pickVictim(run, dice).map(({ index }) => ({
+          draw: (run, random) =>
+            pickVictim(run, random).map(({ index }) => ({
               node: index,
-              how: dice.pick(OPERATOR_ACTION_NAMES),
-              durationMs: dice.drawInterval(run.profile.operators?.durationMs ?? 0),
+              how: random.pick(OPERATOR_ACTION_NAMES),
+              durationMs: random.drawInterval(run.profile.operators?.durationMs ?? 0),
             })),
         },
       },
@@ -289,27 +289,27 @@ function formatMs(ms: number): string {
 }
 
 /** Picks one running node, if there is any. Half of the time it is a leader, whose faults have the most consequences. */
-function pickVictim({ nodes }: FaultTarget, dice: SeededRandom): SimulatedNode[] {
+function pickVictim({ nodes }: FaultTarget, random: SeededRandom): SimulatedNode[] {
   const up = nodes.filter(({ isUp }) => isUp);
   const leaders = up.filter(({ replica }) => replica.engineStatus.status === "leader");
-  return up.length === 0 ? [] : [dice.pick(leaders.length > 0 && dice.chance(0.5) ? leaders : up)];
+  return up.length === 0 ? [] : [random.pick(leaders.length > 0 && random.chance(0.5) ? leaders : up)];
 }
 
 // Faults of processes
 
 const PLAIN_CRASH = { midStep: false, aloneMs: 0, damage: "none" } as const;
 
-function drawCrash(run: FaultTarget, dice: SeededRandom) {
+function drawCrash(run: FaultTarget, random: SeededRandom) {
   const { crash } = run.profile;
-  return pickVictim(run, dice).map((node) => ({
+  return pickVictim(run, random).map((node) => ({
     node: node.index,
-    downMs: dice.drawInterval(crash.downMs),
-    silent: dice.chance(crash.silent),
-    midStep: dice.chance(crash.midStep),
-    aloneMs: dice.chance(crash.afterIsolation) ? dice.between(1, 1_500) : 0,
+    downMs: random.drawInterval(crash.downMs),
+    silent: random.chance(crash.silent),
+    midStep: random.chance(crash.midStep),
+    aloneMs: random.chance(crash.afterIsolation) ? random.between(1, 1_500) : 0,
     // Never damage the disk of the producer that attacks in every view it leads: without its vote record it could not
     // lead.
-    damage: node === run.relentless ? "none" : drawDiskDamage(node, run.profile, dice),
+    damage: node === run.relentless ? "none" : drawDiskDamage(node, run.profile, random),
   }));
 }
 
@@ -317,23 +317,23 @@ function drawCrash(run: FaultTarget, dice: SeededRandom) {
  * Draws the disk damage of a crash. Only a minority of the producers may lose their votes, because no engine tolerates
  * more. Followers may lose everything.
  */
-function drawDiskDamage(node: SimulatedNode, profile: FaultProfile, dice: SeededRandom): Damage {
+function drawDiskDamage(node: SimulatedNode, profile: FaultProfile, random: SeededRandom): Damage {
   if (!node.mayFail) return "none";
   const { block, record, disk, journal = 0 } = profile.damage;
-  if (dice.chance(block)) return "block";
+  if (random.chance(block)) return "block";
   const isProducer = node.isProducer || node.replica.ledger.isVoter(node.key);
-  if (isProducer && dice.chance(record)) return "record";
-  if (dice.chance(disk)) return "disk";
-  return dice.chance(journal) ? "journal" : "none";
+  if (isProducer && random.chance(record)) return "record";
+  if (random.chance(disk)) return "disk";
+  return random.chance(journal) ? "journal" : "none";
 }
 
-function drawCrashOfAllNodes({ nodes, profile }: FaultTarget, dice: SeededRandom) {
+function drawCrashOfAllNodes({ nodes, profile }: FaultTarget, random: SeededRandom) {
   return nodes
     .filter(({ isUp }) => isUp)
     .map(({ index }) => ({
       ...PLAIN_CRASH,
       node: index,
-      downMs: dice.drawInterval(profile.blackout.downMs),
+      downMs: random.drawInterval(profile.blackout.downMs),
       silent: true,
     }));
 }
@@ -342,15 +342,15 @@ function drawCrashOfAllNodes({ nodes, profile }: FaultTarget, dice: SeededRandom
  * Draws a crash after which a node restarts from a backup or another old state. Picks any follower, but only ever one
  * particular honest producer, because a restored producer stops voting.
  */
-function drawRestoreFromBackup(run: FaultTarget, dice: SeededRandom) {
+function drawRestoreFromBackup(run: FaultTarget, random: SeededRandom) {
   const { amidFaults = false, damages = ["backup"] } = run.profile.restore;
   const failing = run.nodes.filter((node) => node.mayFail && (!amidFaults || run.mayContradictEarlierVotes(node)));
   const producer = failing.find((node) => node.isProducer && node.hostile === undefined);
   const candidates = failing.filter((node) => node === producer || !node.isProducer);
   if (candidates.length === 0) return [];
-  const { index } = dice.pick(candidates);
-  const downMs = dice.between(3_000, 5_000);
-  return [{ ...PLAIN_CRASH, node: index, downMs, silent: dice.chance(0.3), damage: dice.pick<Damage>(damages) }];
+  const { index } = random.pick(candidates);
+  const downMs = random.between(3_000, 5_000);
+  return [{ ...PLAIN_CRASH, node: index, downMs, silent: random.chance(0.3), damage: random.pick<Damage>(damages) }];
 }
 
 function crashNode(run: FaultTarget, fault: ReturnType<typeof drawCrash>[number]): void {
@@ -404,40 +404,40 @@ export function clearBlockRejections(run: FaultHost, node: SimulatedNode): void 
 }
 
 /** Draws a clock jump: by seconds on any node, or by a year on one producer that is allowed to fail. */
-function drawClockJump({ nodes, profile }: FaultTarget, dice: SeededRandom) {
+function drawClockJump({ nodes, profile }: FaultTarget, random: SeededRandom) {
   const { jumpMs, yearAhead } = profile.clock;
   const failing = nodes.find((node) => node.mayFail && node.isProducer);
-  if (failing !== undefined && dice.chance(yearAhead)) return [{ node: failing.index, jumpMs: YEAR_MS }];
-  return [{ node: dice.pick(nodes).index, jumpMs: Math.floor(dice.between(-jumpMs, jumpMs)) }];
+  if (failing !== undefined && random.chance(yearAhead)) return [{ node: failing.index, jumpMs: YEAR_MS }];
+  return [{ node: random.pick(nodes).index, jumpMs: Math.floor(random.between(-jumpMs, jumpMs)) }];
 }
 
 // Faults of links
 
 type Pair = readonly [number, number];
 
-function drawPartition(run: FaultTarget, dice: SeededRandom) {
+function drawPartition(run: FaultTarget, random: SeededRandom) {
   if (run.nodes.length < 2) return [];
-  const order = dice.shuffled(run.nodes.map(({ index }) => index)) as [number, ...number[]];
-  const half = dice.integer(1, order.length - 1);
-  const victim = pickVictim(run, dice)[0]?.index ?? 0;
-  const end = dice.below(2);
+  const order = random.shuffled(run.nodes.map(({ index }) => index)) as [number, ...number[]];
+  const half = random.integer(1, order.length - 1);
+  const victim = pickVictim(run, random)[0]?.index ?? 0;
+  const end = random.below(2);
   const shapes = [
     listLinksBetweenGroups(order.slice(0, half), order.slice(half)),
     listDirectedLinks(run, victim),
     // One-way partition: the node can either only receive or only send.
     listDirectedLinks(run, victim).filter((pair) => pair[end] === victim),
     // Cuts the link between two neighbours only, so that both can still reach the other nodes.
-    listLinksBetweenGroups([order[0]], dice.shuffled(listNeighbours(run, order[0])).slice(0, 1)),
+    listLinksBetweenGroups([order[0]], random.shuffled(listNeighbours(run, order[0])).slice(0, 1)),
   ];
-  const pairs = dice.pick(shapes).filter(([from, to]) => run.network.isLinkAllowed(from, to));
-  return [{ pairs, durationMs: dice.drawInterval(run.profile.partition.durationMs) }];
+  const pairs = random.pick(shapes).filter(([from, to]) => run.network.isLinkAllowed(from, to));
+  return [{ pairs, durationMs: random.drawInterval(run.profile.partition.durationMs) }];
 }
 
-function drawBrokenLinks(run: FaultTarget, dice: SeededRandom) {
-  const node = pickVictim(run, dice)[0]?.index ?? 0;
+function drawBrokenLinks(run: FaultTarget, random: SeededRandom) {
+  const node = pickVictim(run, random)[0]?.index ?? 0;
   const neighbours = listNeighbours(run, node);
   if (neighbours.length === 0) return [];
-  return [{ node, peers: dice.chance(run.profile.linkBreak.wholeNode) ? neighbours : [dice.pick(neighbours)] }];
+  return [{ node, peers: random.chance(run.profile.linkBreak.wholeNode) ? neighbours : [random.pick(neighbours)] }];
 }
 
 function cutLinks(run: FaultTarget, pairs: readonly Pair[], durationMs: number): void {

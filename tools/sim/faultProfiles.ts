@@ -200,101 +200,109 @@ export const DEFAULT_WORKLOAD: WorkloadProfile = {
 
 export const NO_WORKLOAD: WorkloadProfile = { ...DEFAULT_WORKLOAD, transactionsPerSecond: 0 };
 
-type DrawProfile = (dice: SeededRandom) => Partial<FaultProfile>;
+type DrawProfile = (random: SeededRandom) => Partial<FaultProfile>;
 
 /** The fault profiles from which `--faults default` draws. `wild` combines most kinds of faults. */
 const KINDS: Record<string, DrawProfile> = {
-  lossy: (dice) => ({ urgent: drawUrgentLaneFaults(dice, 0.5) }),
-  crashing: (dice) => ({ crash: drawCrashProfile(dice), disk: drawDiskLatency(dice) }),
-  blackouts: (dice) => ({
-    blackout: { everyMs: dice.between(2_000, 8_000), downMs: dice.between(100, 2_000) },
-    disk: drawDiskLatency(dice),
+  lossy: (random) => ({ urgent: drawUrgentLaneFaults(random, 0.5) }),
+  crashing: (random) => ({ crash: drawCrashProfile(random), disk: drawDiskLatency(random) }),
+  blackouts: (random) => ({
+    blackout: { everyMs: random.between(2_000, 8_000), downMs: random.between(100, 2_000) },
+    disk: drawDiskLatency(random),
   }),
-  partitions: (dice) => ({ partition: drawPartitionProfile(dice), pingTimeoutMs: dice.between(300, 4_000) }),
-  flapping: (dice) => ({
-    linkBreak: { everyMs: dice.between(100, 1_500), wholeNode: 0.3 },
-    redialMs: dice.between(20, 400),
+  partitions: (random) => ({ partition: drawPartitionProfile(random), pingTimeoutMs: random.between(300, 4_000) }),
+  flapping: (random) => ({
+    linkBreak: { everyMs: random.between(100, 1_500), wholeNode: 0.3 },
+    redialMs: random.between(20, 400),
   }),
-  pausing: (dice) => ({ pause: drawPauseProfile(dice), clock: drawClockSkewProfile(dice) }),
+  pausing: (random) => ({ pause: drawPauseProfile(random), clock: drawClockSkewProfile(random) }),
   /** Causes constant leader changes, diverging heads and late messages from old views, to expose election bugs. */
-  churning: (dice) => ({
-    crash: { ...drawCrashProfile(dice), everyMs: dice.between(300, 1_200), downMs: dice.between(20, 600) },
-    partition: { everyMs: dice.between(400, 1_500), durationMs: dice.between(300, 1_500) },
-    linkBreak: { everyMs: dice.between(300, 1_500), wholeNode: 0.7 },
-    clog: { everyMs: dice.between(300, 1_000), durationMs: dice.between(300, 1_500) },
-    urgent: { ...drawUrgentLaneFaults(dice, 0.2), lateMs: dice.between(20, 500) },
-    disk: drawDiskLatency(dice),
+  churning: (random) => ({
+    crash: { ...drawCrashProfile(random), everyMs: random.between(300, 1_200), downMs: random.between(20, 600) },
+    partition: { everyMs: random.between(400, 1_500), durationMs: random.between(300, 1_500) },
+    linkBreak: { everyMs: random.between(300, 1_500), wholeNode: 0.7 },
+    clog: { everyMs: random.between(300, 1_000), durationMs: random.between(300, 1_500) },
+    urgent: { ...drawUrgentLaneFaults(random, 0.2), lateMs: random.between(20, 500) },
+    disk: drawDiskLatency(random),
     latency: { lowMs: 1, highMs: 40, jitter: 1, tailChance: 0.05, tailMs: 600, asymmetry: 1 },
-    pingTimeoutMs: dice.between(200, 1_000),
-    redialMs: dice.between(20, 200),
+    pingTimeoutMs: random.between(200, 1_000),
+    redialMs: random.between(20, 200),
   }),
-  wild: (dice) => ({
-    urgent: drawUrgentLaneFaults(dice, 0.2),
-    crash: drawCrashProfile(dice),
-    disk: drawDiskLatency(dice),
-    partition: drawPartitionProfile(dice),
-    linkBreak: { everyMs: dice.between(500, 5_000), wholeNode: 0.3 },
-    clog: { everyMs: dice.between(2_000, 8_000), durationMs: dice.between(200, 3_000) },
-    pause: drawPauseProfile(dice),
-    clock: drawClockSkewProfile(dice),
-    damage: { block: dice.chance(0.5) ? 0.3 : 0, record: dice.chance(0.2) ? 0.1 : 0, disk: dice.chance(0.2) ? 0.1 : 0 },
-    slow: { everyMs: dice.between(2_000, 10_000), durationMs: 1_000, stepMs: dice.between(0.5, 10) },
-    corruption: dice.chance(0.5) ? dice.between(0, 0.002) : 0,
-    bytesPerMs: dice.chance(0.3) ? dice.between(20, 2_000) : Infinity,
+  wild: (random) => ({
+    urgent: drawUrgentLaneFaults(random, 0.2),
+    crash: drawCrashProfile(random),
+    disk: drawDiskLatency(random),
+    partition: drawPartitionProfile(random),
+    linkBreak: { everyMs: random.between(500, 5_000), wholeNode: 0.3 },
+    clog: { everyMs: random.between(2_000, 8_000), durationMs: random.between(200, 3_000) },
+    pause: drawPauseProfile(random),
+    clock: drawClockSkewProfile(random),
+    damage: {
+      block: random.chance(0.5) ? 0.3 : 0,
+      record: random.chance(0.2) ? 0.1 : 0,
+      disk: random.chance(0.2) ? 0.1 : 0,
+    },
+    slow: { everyMs: random.between(2_000, 10_000), durationMs: 1_000, stepMs: random.between(0.5, 10) },
+    corruption: random.chance(0.5) ? random.between(0, 0.002) : 0,
+    bytesPerMs: random.chance(0.3) ? random.between(20, 2_000) : Infinity,
     latency: {
       lowMs: 0.2,
-      highMs: dice.between(1, 60),
+      highMs: random.between(1, 60),
       jitter: 1,
       tailChance: 0.02,
-      tailMs: dice.between(50, 800),
-      asymmetry: dice.between(1, 10),
+      tailMs: random.between(50, 800),
+      asymmetry: random.between(1, 10),
     },
-    pingTimeoutMs: dice.between(300, 4_000),
-    redialMs: dice.between(50, 1_000),
+    pingTimeoutMs: random.between(300, 4_000),
+    redialMs: random.between(50, 1_000),
   }),
-  rotting: (dice) => ({
-    crash: { ...drawCrashProfile(dice), everyMs: dice.between(300, 1_500), downMs: dice.between(20, 1_500) },
-    clog: { everyMs: dice.between(300, 1_000), durationMs: dice.between(300, 1_500) },
+  rotting: (random) => ({
+    crash: { ...drawCrashProfile(random), everyMs: random.between(300, 1_500), downMs: random.between(20, 1_500) },
+    clog: { everyMs: random.between(300, 1_000), durationMs: random.between(300, 1_500) },
     latency: { lowMs: 1, highMs: 30, jitter: 1, tailChance: 0.02, tailMs: 200, asymmetry: 1 },
-    disk: drawDiskLatency(dice),
+    disk: drawDiskLatency(random),
     damage: { block: 0.9, record: 0, disk: 0 },
-    readErrors: drawReadErrors(dice),
+    readErrors: drawReadErrors(random),
   }),
   /** Processes are overloaded, disks are slow and full, and links have low bandwidth and corrupt messages. */
-  overloaded: (dice) => ({
-    slow: { everyMs: dice.between(500, 4_000), durationMs: dice.between(200, 3_000), stepMs: dice.between(0.5, 20) },
-    diskFull: { everyMs: dice.between(2_000, 10_000), durationMs: dice.between(100, 6_000) },
-    disk: drawDiskLatency(dice),
-    bytesPerMs: dice.between(20, 2_000),
-    corruption: dice.between(0, 0.005),
-    redialMs: dice.between(20, 400),
-    readErrors: drawReadErrors(dice),
+  overloaded: (random) => ({
+    slow: {
+      everyMs: random.between(500, 4_000),
+      durationMs: random.between(200, 3_000),
+      stepMs: random.between(0.5, 20),
+    },
+    diskFull: { everyMs: random.between(2_000, 10_000), durationMs: random.between(100, 6_000) },
+    disk: drawDiskLatency(random),
+    bytesPerMs: random.between(20, 2_000),
+    corruption: random.between(0, 0.005),
+    redialMs: random.between(20, 400),
+    readErrors: drawReadErrors(random),
   }),
   /** Disks of followers and of a minority of the producers lose data. */
-  forgetful: (dice) => ({
-    crash: { ...drawCrashProfile(dice), everyMs: dice.between(500, 3_000) },
-    damage: { block: dice.between(0, 0.5), record: dice.between(0, 0.5), disk: dice.between(0, 0.7) },
-    disk: drawDiskLatency(dice),
+  forgetful: (random) => ({
+    crash: { ...drawCrashProfile(random), everyMs: random.between(500, 3_000) },
+    damage: { block: random.between(0, 0.5), record: random.between(0, 0.5), disk: random.between(0, 0.7) },
+    disk: drawDiskLatency(random),
   }),
   /** Clocks jump, and one of them is a year ahead. */
-  jumping: (dice) => ({
+  jumping: (random) => ({
     clock: {
-      ...drawClockSkewProfile(dice),
-      jumpEveryMs: dice.between(500, 5_000),
+      ...drawClockSkewProfile(random),
+      jumpEveryMs: random.between(500, 5_000),
       jumpMs: 3_000,
-      yearAhead: dice.between(0, 0.5),
+      yearAhead: random.between(0, 0.5),
     },
-    pause: drawPauseProfile(dice),
+    pause: drawPauseProfile(random),
   }),
   /** Nodes often fall behind, and one of the peers that they sync from serves forged blocks. */
-  lying: (dice) => ({
+  lying: (random) => ({
     lies: true,
-    crash: { ...drawCrashProfile(dice), everyMs: dice.between(800, 3_000), downMs: dice.between(500, 4_000) },
-    clog: { everyMs: dice.between(1_000, 4_000), durationMs: dice.between(300, 2_000) },
-    linkBreak: { everyMs: dice.between(1_000, 5_000), wholeNode: 0.5 },
-    disk: drawDiskLatency(dice),
-    pingTimeoutMs: dice.between(300, 2_000),
-    redialMs: dice.between(20, 400),
+    crash: { ...drawCrashProfile(random), everyMs: random.between(800, 3_000), downMs: random.between(500, 4_000) },
+    clog: { everyMs: random.between(1_000, 4_000), durationMs: random.between(300, 2_000) },
+    linkBreak: { everyMs: random.between(1_000, 5_000), wholeNode: 0.5 },
+    disk: drawDiskLatency(random),
+    pingTimeoutMs: random.between(300, 2_000),
+    redialMs: random.between(20, 400),
   }),
 };
 
@@ -316,18 +324,18 @@ const DEFAULT_WEIGHT = 4;
 const EXTRA_KINDS: Record<string, { readonly getWeight: (setup: Setup) => number; readonly draw: DrawProfile }> = {
   restored: {
     getWeight: () => 5,
-    draw: (dice) => ({
-      restore: { everyMs: dice.between(5_000, 10_000) },
-      pingTimeoutMs: dice.between(300, 1_000),
-      redialMs: dice.between(20, 400),
+    draw: (random) => ({
+      restore: { everyMs: random.between(5_000, 10_000) },
+      pingTimeoutMs: random.between(300, 1_000),
+      redialMs: random.between(20, 400),
     }),
   },
   confirmed: {
     getWeight: ({ engine }) => (engine === "bft" ? 5 : 0),
-    draw: (dice) => ({
-      restore: { everyMs: dice.between(5_000, 10_000), damages: ["confirmed"] },
-      pingTimeoutMs: dice.between(300, 1_000),
-      redialMs: dice.between(20, 400),
+    draw: (random) => ({
+      restore: { everyMs: random.between(5_000, 10_000), damages: ["confirmed"] },
+      pingTimeoutMs: random.between(300, 1_000),
+      redialMs: random.between(20, 400),
     }),
   },
   /**
@@ -336,34 +344,34 @@ const EXTRA_KINDS: Record<string, { readonly getWeight: (setup: Setup) => number
    */
   confirming: {
     getWeight: ({ engine }) => (engine === "raft" ? 3 : 0),
-    draw: (dice) => ({
-      restore: { everyMs: dice.between(1_500, 5_000), damages: ["confirmed"] },
-      crash: { ...drawCrashProfile(dice), everyMs: dice.between(500, 3_000), downMs: dice.between(100, 2_000) },
-      partition: { everyMs: dice.between(400, 2_000), durationMs: dice.between(500, 4_000) },
-      urgent: drawUrgentLaneFaults(dice, 0.6),
-      pingTimeoutMs: dice.between(200, 1_000),
-      redialMs: dice.between(20, 400),
+    draw: (random) => ({
+      restore: { everyMs: random.between(1_500, 5_000), damages: ["confirmed"] },
+      crash: { ...drawCrashProfile(random), everyMs: random.between(500, 3_000), downMs: random.between(100, 2_000) },
+      partition: { everyMs: random.between(400, 2_000), durationMs: random.between(500, 4_000) },
+      urgent: drawUrgentLaneFaults(random, 0.6),
+      pingTimeoutMs: random.between(200, 1_000),
+      redialMs: random.between(20, 400),
     }),
   },
   /** Like `confirming`, but whole disks are lost too, and the new data directory contains only the genesis. */
   replacing: {
     getWeight: () => 6,
-    draw: (dice) => ({
-      restore: { everyMs: dice.between(1_500, 5_000), damages: ["replaced", "replaced", "confirmed"] },
-      crash: { ...drawCrashProfile(dice), everyMs: dice.between(1_000, 4_000), downMs: dice.between(100, 2_000) },
-      partition: { everyMs: dice.between(1_000, 4_000), durationMs: dice.between(500, 4_000) },
-      pingTimeoutMs: dice.between(200, 1_000),
-      redialMs: dice.between(20, 400),
+    draw: (random) => ({
+      restore: { everyMs: random.between(1_500, 5_000), damages: ["replaced", "replaced", "confirmed"] },
+      crash: { ...drawCrashProfile(random), everyMs: random.between(1_000, 4_000), downMs: random.between(100, 2_000) },
+      partition: { everyMs: random.between(1_000, 4_000), durationMs: random.between(500, 4_000) },
+      pingTimeoutMs: random.between(200, 1_000),
+      redialMs: random.between(20, 400),
     }),
   },
   /** The disk of one producer or follower returns an old vote record. */
   outdated: {
     getWeight: () => 2,
-    draw: (dice) => ({
-      restore: { everyMs: dice.between(5_000, 10_000), damages: ["oldRecord"] },
-      urgent: drawUrgentLaneFaults(dice, 0.2),
-      pingTimeoutMs: dice.between(300, 1_000),
-      redialMs: dice.between(20, 400),
+    draw: (random) => ({
+      restore: { everyMs: random.between(5_000, 10_000), damages: ["oldRecord"] },
+      urgent: drawUrgentLaneFaults(random, 0.2),
+      pingTimeoutMs: random.between(300, 1_000),
+      redialMs: random.between(20, 400),
     }),
   },
   /** Nodes restart from backups and old vote records while others crash and are cut off. */
@@ -371,95 +379,95 @@ const EXTRA_KINDS: Record<string, { readonly getWeight: (setup: Setup) => number
     // Under BFT, require a full mesh: the restored producer counts as Byzantine and is stopped in the end, so no other
     // node may depend on its links.
     getWeight: ({ engine, isMesh }) => (engine !== "bft" || isMesh ? 2 : 0),
-    draw: (dice) => ({
-      restore: { everyMs: dice.between(1_500, 5_000), damages: ["backup", "oldRecord"], amidFaults: true },
-      crash: { ...drawCrashProfile(dice), everyMs: dice.between(500, 3_000), downMs: dice.between(100, 2_000) },
-      partition: { everyMs: dice.between(400, 2_000), durationMs: dice.between(500, 4_000) },
-      pingTimeoutMs: dice.between(200, 1_000),
-      redialMs: dice.between(20, 400),
+    draw: (random) => ({
+      restore: { everyMs: random.between(1_500, 5_000), damages: ["backup", "oldRecord"], amidFaults: true },
+      crash: { ...drawCrashProfile(random), everyMs: random.between(500, 3_000), downMs: random.between(100, 2_000) },
+      partition: { everyMs: random.between(400, 2_000), durationMs: random.between(500, 4_000) },
+      pingTimeoutMs: random.between(200, 1_000),
+      redialMs: random.between(20, 400),
     }),
   },
   /** Nodes restart with chain.db and without its journal. */
   separated: {
     getWeight: () => 2,
-    draw: (dice) => ({
-      crash: { ...drawCrashProfile(dice), everyMs: dice.between(500, 3_000), downMs: dice.between(20, 2_000) },
-      damage: { block: 0, record: 0, disk: 0, journal: dice.between(0.2, 0.8) },
-      partition: drawPartitionProfile(dice),
-      disk: drawDiskLatency(dice),
-      pingTimeoutMs: dice.between(300, 2_000),
-      redialMs: dice.between(20, 400),
+    draw: (random) => ({
+      crash: { ...drawCrashProfile(random), everyMs: random.between(500, 3_000), downMs: random.between(20, 2_000) },
+      damage: { block: 0, record: 0, disk: 0, journal: random.between(0.2, 0.8) },
+      partition: drawPartitionProfile(random),
+      disk: drawDiskLatency(random),
+      pingTimeoutMs: random.between(300, 2_000),
+      redialMs: random.between(20, 400),
     }),
   },
   /** A second process is started from a copy of a producer's directory, again and again (BFT). */
   doubled: {
     getWeight: ({ engine, isMesh }) => (engine === "bft" && isMesh ? 2 : 0),
-    draw: (dice) => ({
-      secondProcess: { everyMs: dice.between(500, 5_000), durationMs: dice.between(500, 5_000) },
-      crash: { ...drawCrashProfile(dice), everyMs: dice.between(2_000, 10_000) },
-      urgent: drawUrgentLaneFaults(dice, 0.2),
-      pingTimeoutMs: dice.between(200, 1_000),
-      redialMs: dice.between(20, 200),
+    draw: (random) => ({
+      secondProcess: { everyMs: random.between(500, 5_000), durationMs: random.between(500, 5_000) },
+      crash: { ...drawCrashProfile(random), everyMs: random.between(2_000, 10_000) },
+      urgent: drawUrgentLaneFaults(random, 0.2),
+      pingTimeoutMs: random.between(200, 1_000),
+      redialMs: random.between(20, 200),
     }),
   },
   /** Virtual machines move to other hosts, leaders first, and the other nodes elect new leaders meanwhile. */
   migrating: {
     getWeight: ({ engine }) => (engine === "raft" ? 3 : 0),
-    draw: (dice) => ({
-      migration: { everyMs: dice.between(1_000, 4_000), durationMs: dice.between(300, 3_000) },
-      partition: drawPartitionProfile(dice),
-      pingTimeoutMs: dice.between(300, 4_000),
+    draw: (random) => ({
+      migration: { everyMs: random.between(1_000, 4_000), durationMs: random.between(300, 3_000) },
+      partition: drawPartitionProfile(random),
+      pingTimeoutMs: random.between(300, 4_000),
     }),
   },
   /** Operators stop and upgrade nodes, transfer leadership and reject blocks, amid crashes and partitions. */
   operated: {
     // Prefer this profile for chains that start with an older rules version, because only those can be upgraded.
     getWeight: ({ isNewest }) => (isNewest ? 5 : 30),
-    draw: (dice) => ({
-      operators: { everyMs: dice.between(200, 2_000), durationMs: dice.between(100, 3_000) },
-      crash: drawCrashProfile(dice),
-      partition: drawPartitionProfile(dice),
-      disk: drawDiskLatency(dice),
-      pingTimeoutMs: dice.between(200, 2_000),
-      redialMs: dice.between(20, 400),
+    draw: (random) => ({
+      operators: { everyMs: random.between(200, 2_000), durationMs: random.between(100, 3_000) },
+      crash: drawCrashProfile(random),
+      partition: drawPartitionProfile(random),
+      disk: drawDiskLatency(random),
+      pingTimeoutMs: random.between(200, 2_000),
+      redialMs: random.between(20, 400),
     }),
   },
   /** Links break and reconnect often, and both sides dial at once. */
   dialing: {
     getWeight: () => 5,
-    draw: (dice) => ({
-      mutualConnects: dice.between(0.3, 1),
-      linkBreak: { everyMs: dice.between(100, 1_000), wholeNode: 0.5 },
-      crash: { ...drawCrashProfile(dice), everyMs: dice.between(1_500, 6_000) },
-      redialMs: dice.between(20, 200),
+    draw: (random) => ({
+      mutualConnects: random.between(0.3, 1),
+      linkBreak: { everyMs: random.between(100, 1_000), wholeNode: 0.5 },
+      crash: { ...drawCrashProfile(random), everyMs: random.between(1_500, 6_000) },
+      redialMs: random.between(20, 200),
     }),
   },
   /** Disk writes take longer than an election timeout, and leaders crash meanwhile. */
   sluggish: {
     getWeight: () => 0,
-    draw: (dice) => ({
-      disk: { typicalMs: dice.between(200, 2_000), capMs: 2_500 },
-      crash: { ...drawCrashProfile(dice), everyMs: dice.between(5_000, 15_000) },
+    draw: (random) => ({
+      disk: { typicalMs: random.between(200, 2_000), capMs: 2_500 },
+      crash: { ...drawCrashProfile(random), everyMs: random.between(5_000, 15_000) },
     }),
   },
   /** A follower sends a garbled frame now and then. */
   garbling: {
     getWeight: ({ engine }) => (engine === "bft" ? 0 : 5),
-    draw: (dice) => ({
-      garbled: dice.between(0.01, 0.2),
-      linkBreak: { everyMs: dice.between(1_000, 5_000), wholeNode: 0.5 },
-      clog: { everyMs: dice.between(1_000, 4_000), durationMs: dice.between(300, 2_000) },
-      redialMs: dice.between(20, 200),
+    draw: (random) => ({
+      garbled: random.between(0.01, 0.2),
+      linkBreak: { everyMs: random.between(1_000, 5_000), wholeNode: 0.5 },
+      clog: { everyMs: random.between(1_000, 4_000), durationMs: random.between(300, 2_000) },
+      redialMs: random.between(20, 200),
     }),
   },
   /** A producer signs some of its acks wrongly, while others crash and are cut off (Raft and VSR). */
   missigned: {
     getWeight: ({ engine }) => (engine === "bft" ? 0 : 5),
-    draw: (dice) => ({
-      missigned: dice.between(0.1, 1),
-      crash: drawCrashProfile(dice),
-      partition: drawPartitionProfile(dice),
-      redialMs: dice.between(20, 400),
+    draw: (random) => ({
+      missigned: random.between(0.1, 1),
+      crash: drawCrashProfile(random),
+      partition: drawPartitionProfile(random),
+      redialMs: random.between(20, 400),
     }),
   },
 };
@@ -479,43 +487,43 @@ export function drawProfileName(seed: number, setup: Setup): string {
  * Generates a fault profile with random rates.
  * @param kind one of {@link PROFILE_NAMES}; undefined picks one of `KINDS` at random
  */
-export function drawFaultProfile(dice: SeededRandom, kind?: string): FaultProfile {
-  const name = kind ?? dice.pick(DEFAULT_NAMES);
+export function drawFaultProfile(random: SeededRandom, kind?: string): FaultProfile {
+  const name = kind ?? random.pick(DEFAULT_NAMES);
   const draw = KINDS[name] ?? EXTRA_KINDS[name]?.draw;
   if (draw === undefined) throw new RangeError(`no fault profile ${name}; there are ${PROFILE_NAMES.join(", ")}`);
-  const highMs = dice.between(0.5, 20);
+  const highMs = random.between(0.5, 20);
   const latency = {
     lowMs: 0.1,
     highMs,
-    jitter: dice.between(0, 1),
+    jitter: random.between(0, 1),
     tailChance: 0.005,
-    tailMs: dice.between(10, 200),
-    asymmetry: dice.chance(0.3) ? dice.between(1, 8) : 1,
+    tailMs: random.between(10, 200),
+    asymmetry: random.chance(0.3) ? random.between(1, 8) : 1,
   };
-  const disk = { typicalMs: dice.between(0.2, 3), capMs: 50 };
+  const disk = { typicalMs: random.between(0.2, 3), capMs: 50 };
   return {
     ...NO_FAULTS,
     latency,
     disk,
-    checkedOnTheSpot: dice.chance(0.5) ? 4 : 0,
+    checkedOnTheSpot: random.chance(0.5) ? 4 : 0,
     brokenForGood: 0.4,
-    ...draw(dice),
+    ...draw(random),
     name,
   };
 }
 
-export function drawWorkload(dice: SeededRandom): WorkloadProfile {
+export function drawWorkload(random: SeededRandom): WorkloadProfile {
   return {
-    transactionsPerSecond: dice.chance(0.2) ? dice.between(20, 60) : dice.between(2, 20),
-    burst: dice.chance(0.1) ? 900 : 0,
-    keys: dice.integer(1, 60),
-    valueBytes: dice.integer(0, 40),
-    shortestExpiryMs: dice.chance(0.4) ? 1 : 5_000,
+    transactionsPerSecond: random.chance(0.2) ? random.between(20, 60) : random.between(2, 20),
+    burst: random.chance(0.1) ? 900 : 0,
+    keys: random.integer(1, 60),
+    valueBytes: random.integer(0, 40),
+    shortestExpiryMs: random.chance(0.4) ? 1 : 5_000,
     // Some expiries exceed the limit in the genesis, so a node's clock decides whether it rejects the transaction.
-    longestExpiryMs: dice.chance(0.2) ? 61_500 : dice.chance(0.1) ? 5_050 : dice.between(6_000, 60_000),
-    retry: dice.chance(0.5) ? 0.2 : 0,
-    quietMs: dice.chance(0.5) ? dice.between(0, 1_500) : 0,
-    afterHealMs: dice.chance(0.5) ? 2_000 : 0,
+    longestExpiryMs: random.chance(0.2) ? 61_500 : random.chance(0.1) ? 5_050 : random.between(6_000, 60_000),
+    retry: random.chance(0.5) ? 0.2 : 0,
+    quietMs: random.chance(0.5) ? random.between(0, 1_500) : 0,
+    afterHealMs: random.chance(0.5) ? 2_000 : 0,
   };
 }
 
@@ -526,13 +534,13 @@ const LARGE_TRANSFER_MAX_MS = 200;
 
 /** Draws the sizes of a run's large transactions, up to `mostBytes`. */
 export function drawLargeTransactionSizes(
-  dice: SeededRandom,
+  random: SeededRandom,
   { bytesPerMs }: FaultProfile,
   mostBytes: number,
 ): number[] {
   const most = Math.min(mostBytes, Math.floor(LARGE_TRANSFER_MAX_MS * bytesPerMs));
-  const count = dice.chance(LARGE_SHARE) ? dice.integer(1, 3) : 0;
-  return Array.from({ length: count }, () => (dice.chance(0.25) ? most : dice.integer(0, most)));
+  const count = random.chance(LARGE_SHARE) ? random.integer(1, 3) : 0;
+  return Array.from({ length: count }, () => (random.chance(0.25) ? most : random.integer(0, most)));
 }
 
 /**
@@ -541,14 +549,14 @@ export function drawLargeTransactionSizes(
  * @param areSmall forces small limits, for runs with pruning: a pruning node retains at least twice `farBehindBlocks`
  * blocks
  */
-export function drawSyncLimits(dice: SeededRandom, areSmall: boolean): SyncLimits {
-  if (dice.chance(0.5) && !areSmall) return SYNC_LIMITS;
+export function drawSyncLimits(random: SeededRandom, areSmall: boolean): SyncLimits {
+  if (random.chance(0.5) && !areSmall) return SYNC_LIMITS;
   return {
-    farBehindBlocks: dice.integer(2, 24),
-    rangeBlocks: dice.integer(1, 8),
-    rangeBytes: dice.integer(100, 4_000),
-    pullRanges: dice.integer(2, 6),
-    proofSteps: dice.integer(1, 3),
+    farBehindBlocks: random.integer(2, 24),
+    rangeBlocks: random.integer(1, 8),
+    rangeBytes: random.integer(100, 4_000),
+    pullRanges: random.integer(2, 6),
+    proofSteps: random.integer(1, 3),
   };
 }
 
@@ -563,51 +571,51 @@ export function drawConsensusSettings({
   seed: number;
   engine?: EngineName;
 }): Partial<ConsensusSettings> {
-  const dice = SeededRandom.createNamedStream(seed, "settings");
+  const random = SeededRandom.createNamedStream(seed, "settings");
   if (engine !== "bft") return {};
-  const blocks = dice.chance(0.5) ? { tenureBlocks: dice.integer(2, 40) } : {};
-  return { ...blocks, ...(dice.chance(0.2) && { tenureMs: dice.integer(200, 4_000) }) };
+  const blocks = random.chance(0.5) ? { tenureBlocks: random.integer(2, 40) } : {};
+  return { ...blocks, ...(random.chance(0.2) && { tenureMs: random.integer(200, 4_000) }) };
 }
 
-function drawUrgentLaneFaults(dice: SeededRandom, most: number): FaultProfile["urgent"] {
+function drawUrgentLaneFaults(random: SeededRandom, most: number): FaultProfile["urgent"] {
   return {
-    loss: dice.between(0, most),
-    duplicate: dice.between(0, most),
-    reorder: dice.between(0, most),
-    lateMs: dice.between(5, 50),
+    loss: random.between(0, most),
+    duplicate: random.between(0, most),
+    reorder: random.between(0, most),
+    lateMs: random.between(5, 50),
   };
 }
 
-function drawDiskLatency(dice: SeededRandom): FaultProfile["disk"] {
-  return dice.chance(0.3)
-    ? { typicalMs: dice.between(10, 80), capMs: 800 }
-    : { typicalMs: dice.between(0.2, 10), capMs: 200 };
+function drawDiskLatency(random: SeededRandom): FaultProfile["disk"] {
+  return random.chance(0.3)
+    ? { typicalMs: random.between(10, 80), capMs: 800 }
+    : { typicalMs: random.between(0.2, 10), capMs: 200 };
 }
 
-function drawCrashProfile(dice: SeededRandom): FaultProfile["crash"] {
+function drawCrashProfile(random: SeededRandom): FaultProfile["crash"] {
   return {
-    everyMs: dice.between(800, 6_000),
-    downMs: dice.between(50, 4_000),
+    everyMs: random.between(800, 6_000),
+    downMs: random.between(50, 4_000),
     midStep: 0.5,
-    silent: dice.between(0, 0.5),
-    afterIsolation: dice.between(0, 0.5),
+    silent: random.between(0, 0.5),
+    afterIsolation: random.between(0, 0.5),
   };
 }
 
-function drawReadErrors(dice: SeededRandom): FaultProfile["readErrors"] {
-  return { everyMs: dice.between(500, 5_000), durationMs: dice.between(50, 3_000) };
+function drawReadErrors(random: SeededRandom): FaultProfile["readErrors"] {
+  return { everyMs: random.between(500, 5_000), durationMs: random.between(50, 3_000) };
 }
 
-function drawPartitionProfile(dice: SeededRandom): FaultProfile["partition"] {
-  return { everyMs: dice.between(1_000, 6_000), durationMs: dice.between(300, 5_000) };
+function drawPartitionProfile(random: SeededRandom): FaultProfile["partition"] {
+  return { everyMs: random.between(1_000, 6_000), durationMs: random.between(300, 5_000) };
 }
 
-function drawPauseProfile(dice: SeededRandom): FaultProfile["pause"] {
-  return { everyMs: dice.between(800, 4_000), durationMs: dice.between(50, 2_500) };
+function drawPauseProfile(random: SeededRandom): FaultProfile["pause"] {
+  return { everyMs: random.between(800, 4_000), durationMs: random.between(50, 2_500) };
 }
 
-function drawClockSkewProfile(dice: SeededRandom): FaultProfile["clock"] {
-  return { ...NO_FAULTS.clock, offsetMs: dice.between(0, 400), driftPpm: dice.between(0, 300) };
+function drawClockSkewProfile(random: SeededRandom): FaultProfile["clock"] {
+  return { ...NO_FAULTS.clock, offsetMs: random.between(0, 400), driftPpm: random.between(0, 300) };
 }
 
 // Scarce storage: runs in which every node may prune blocks. Nodes differ in what they prune, how often they take
@@ -653,14 +661,14 @@ const AHEAD_MS = 120_000;
 const SNAPSHOT_WRITE_MAX_MS = 15_000;
 
 export function drawScarceStorage(
-  dice: SeededRandom,
+  random: SeededRandom,
   nodes: number,
   hasByzantine: boolean,
   workload: WorkloadProfile,
 ): ScarceStorage {
-  const expiryAheadMs = hasByzantine ? EXPIRY_WITH_BYZANTINE_MS : dice.integer(2_000, 8_000);
+  const expiryAheadMs = hasByzantine ? EXPIRY_WITH_BYZANTINE_MS : random.integer(2_000, 8_000);
   // Choose the snapshot interval relative to the transaction lifetime, up to a real node's default ratio of ten.
-  const snapshotsEveryMs = Math.ceil(expiryAheadMs * dice.pick([0.1, 0.3, 1, 10]));
+  const snapshotsEveryMs = Math.ceil(expiryAheadMs * random.pick([0.1, 0.3, 1, 10]));
   const perSecond = workload.transactionsPerSecond + EXTRA_TRANSACTIONS_PER_S;
   return {
     expiryAheadMs,
@@ -668,18 +676,18 @@ export function drawScarceStorage(
     // lifetime.
     duplicateWindowCount: 60 + Math.ceil((2 * perSecond * expiryAheadMs) / 1_000) + 2 * workload.burst,
     snapshotsEveryMs,
-    keepBlocks: Array.from({ length: nodes }, () => (dice.chance(0.9) ? dice.integer(1, 40) : undefined)),
-    storing: Array.from({ length: nodes }, () => drawSnapshotTiming(dice, SNAPSHOT_WRITE_MAX_MS / snapshotsEveryMs)),
-    clocksAheadMs: dice.chance(0.2) ? AHEAD_MS : 0,
-    isOneAway: dice.chance(0.7),
+    keepBlocks: Array.from({ length: nodes }, () => (random.chance(0.9) ? random.integer(1, 40) : undefined)),
+    storing: Array.from({ length: nodes }, () => drawSnapshotTiming(random, SNAPSHOT_WRITE_MAX_MS / snapshotsEveryMs)),
+    clocksAheadMs: random.chance(0.2) ? AHEAD_MS : 0,
+    isOneAway: random.chance(0.7),
   };
 }
 
-function drawSnapshotTiming(dice: SeededRandom, takesMost: number): SnapshotTiming {
+function drawSnapshotTiming(random: SeededRandom, takesMost: number): SnapshotTiming {
   return {
-    everyPeriods: dice.chance(0.7) ? 1 : dice.pick([2, 3, Number.POSITIVE_INFINITY]),
-    takesPeriods: dice.chance(0.6) ? 0 : Math.min(takesMost, dice.between(0.2, 2.5)),
-    dies: dice.chance(0.2) ? 0.3 : 0,
-    hangs: dice.chance(0.1) ? 0.2 : 0,
+    everyPeriods: random.chance(0.7) ? 1 : random.pick([2, 3, Number.POSITIVE_INFINITY]),
+    takesPeriods: random.chance(0.6) ? 0 : Math.min(takesMost, random.between(0.2, 2.5)),
+    dies: random.chance(0.2) ? 0.3 : 0,
+    hangs: random.chance(0.1) ? 0.2 : 0,
   };
 }

@@ -67,11 +67,11 @@ function cutLinks({ network, nodes }: Simulation, victims: readonly SimulatedNod
  * accumulate during the fault.
  */
 export function* runLongFault(simulation: Simulation, core: readonly SimulatedNode[]): Coroutine<void> {
-  const dice = SeededRandom.createNamedStream(simulation.seed, "long fault");
-  const durationMs = Math.round(SHORTEST_MS * (LONGEST_MS / SHORTEST_MS) ** dice.between(0, 1));
-  const kind = dice.pick(KINDS);
-  const victims = dice.shuffled(core).slice(0, dice.integer(1, Math.max(1, core.length - 1)));
-  if (simulation.changes && dice.chance(CHANGING_SHARE)) yield* beginProducerChange(simulation, core, dice);
+  const random = SeededRandom.createNamedStream(simulation.seed, "long fault");
+  const durationMs = Math.round(SHORTEST_MS * (LONGEST_MS / SHORTEST_MS) ** random.between(0, 1));
+  const kind = random.pick(KINDS);
+  const victims = random.shuffled(core).slice(0, random.integer(1, Math.max(1, core.length - 1)));
+  if (simulation.changes && random.chance(CHANGING_SHARE)) yield* beginProducerChange(simulation, core, random);
   simulation.logEvent(`nodes ${victims.map(({ index }) => index).join(",")} ${kind} for ${durationMs} ms`);
   const end = (FAULT_INJECTORS[kind] as FaultInjector)(simulation, victims, durationMs);
   const began = simulation.nowMs;
@@ -90,7 +90,7 @@ export function* runLongFault(simulation: Simulation, core: readonly SimulatedNo
       continue;
     }
     const taking = core.filter((node) => node.isUp && node.replica.isTimeKnown);
-    if (taking.length > 0) simulation.workload.submitLongLivedTransaction(dice.pick(taking));
+    if (taking.length > 0) simulation.workload.submitLongLivedTransaction(random.pick(taking));
     yield* simulation.sleep(Math.min(leftMs, WRITE_EVERY_MS));
     if (isMesh && lastedMs >= SETTLED_MS) assertNoBacklogGrowth(core, (settled ??= core.map(countUncommittedBlocks)));
   }
@@ -102,11 +102,11 @@ export function* runLongFault(simulation: Simulation, core: readonly SimulatedNo
 function* beginProducerChange(
   simulation: Simulation,
   core: readonly SimulatedNode[],
-  dice: SeededRandom,
+  random: SeededRandom,
 ): Coroutine<void> {
   const hasBegun = (): boolean => core.some(({ replica }) => replica.ledger.head.setsAfter.next !== undefined);
   for (let tries = 0; tries < PROPOSAL_ATTEMPTS && !hasBegun(); tries++) {
-    simulation.proposeRandomProducerChange(dice.pick(core));
+    simulation.proposeRandomProducerChange(random.pick(core));
     const until = simulation.queue.now + 1000 * PROPOSAL_TIMEOUT_MS;
     while (!hasBegun() && (yield until));
   }

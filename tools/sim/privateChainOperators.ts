@@ -39,26 +39,26 @@ export class PrivateChainOperators {
     this.#simulation = simulation;
     this.#admission = admission;
     const { nodes, network, queue, seed } = simulation;
-    const dice = SeededRandom.createNamedStream(seed, "admissions");
+    const random = SeededRandom.createNamedStream(seed, "admissions");
     // Exclude nodes only in a full mesh, because in a sparse topology a node without links would isolate other nodes.
     const isMesh = nodes.every((a) => nodes.every((b) => a === b || network.isLinkAllowed(a.index, b.index)));
     const outsider = isMesh ? nodes.find(({ isProducer }) => !isProducer) : undefined;
     simulation.outsider = outsider;
     const failing = nodes.filter((node) => node.mayFail && node !== outsider);
-    this.#unlisted = isMesh ? failing.filter(() => dice.chance(UNLISTED_SHARE)) : [];
+    this.#unlisted = isMesh ? failing.filter(() => random.chance(UNLISTED_SHARE)) : [];
     this.#admitFollowers(nodes.filter((node) => node !== outsider && !this.#unlisted.includes(node)));
-    const sometime = (run: () => void): void => queue.schedule(1_000 * dice.between(0, durationMs / 2), run);
+    const sometime = (run: () => void): void => queue.schedule(1_000 * random.between(0, durationMs / 2), run);
     const sound = nodes.find((node) => node.isProducer && !node.mayFail);
-    if (outsider !== undefined && sound !== undefined && dice.chance(REVOKED_SHARE)) {
+    if (outsider !== undefined && sound !== undefined && random.chance(REVOKED_SHARE)) {
       admission.setAdmission(sound.index, [outsider.index], true);
       sometime(() => admission.setAdmission(sound.index, [outsider.index], false));
     }
     const absent = failing.filter((node) => node !== simulation.relentless);
-    if (absent.length > 0 && dice.chance(OFFLINE_SHARE)) {
-      const { index } = dice.pick(absent);
-      queue.schedule(1_000 * dice.between(0, durationMs / 8), () => simulation.crash(index));
+    if (absent.length > 0 && random.chance(OFFLINE_SHARE)) {
+      const { index } = random.pick(absent);
+      queue.schedule(1_000 * random.between(0, durationMs / 8), () => simulation.crash(index));
     }
-    if (simulation.genesis.terms?.private !== true) sometime(() => this.#proposePrivacyChange(dice));
+    if (simulation.genesis.terms?.private !== true) sometime(() => this.#proposePrivacyChange(random));
   }
 
   /**
@@ -102,12 +102,12 @@ export class PrivateChainOperators {
     return getTermsInForce(replica.ledger.irreversible.setsAfter.current, this.#simulation.genesis.terms).private;
   }
 
-  #proposePrivacyChange(dice: SeededRandom): void {
+  #proposePrivacyChange(random: SeededRandom): void {
     const simulation = this.#simulation;
     const { queue, honest, faults } = simulation;
     const awake = honest.filter((node) => node.isUp && node.pausedUntil <= queue.now);
     if (faults.isOver || awake.some((node) => this.#isPrivate(node))) return;
-    if (awake.length > 0) simulation.proposePrivacyChange(dice.pick(awake).index, true);
-    queue.schedule(queue.now + 1_000 * CLOSE_EVERY_MS, () => this.#proposePrivacyChange(dice));
+    if (awake.length > 0) simulation.proposePrivacyChange(random.pick(awake).index, true);
+    queue.schedule(queue.now + 1_000 * CLOSE_EVERY_MS, () => this.#proposePrivacyChange(random));
   }
 }

@@ -83,7 +83,7 @@ interface PendingProposal {
 
 export class ProposalWorkload {
   readonly #simulation: Simulation;
-  readonly #dice: SeededRandom;
+  readonly #random: SeededRandom;
   readonly #oracle: GossipOracle;
   readonly #flood: ProposalFlood | undefined;
   readonly #pending = new Set<PendingProposal>();
@@ -94,12 +94,12 @@ export class ProposalWorkload {
   /** Starts the operators' actions, which end when the faults end. */
   constructor(simulation: Simulation) {
     this.#simulation = simulation;
-    const dice = (this.#dice = SeededRandom.createNamedStream(simulation.seed, "proposers"));
+    const random = (this.#random = SeededRandom.createNamedStream(simulation.seed, "proposers"));
     this.#oracle = new GossipOracle(simulation.oracles.transactions);
     simulation.listeners.push(this.#oracle);
     const failing = simulation.byzantineNodes[0] ?? simulation.nodes.find((node) => node.isProducer && node.mayFail);
     this.#flood =
-      failing && dice.chance(FLOOD_SHARE) ? new ProposalFlood(simulation, failing, dice.split()) : undefined;
+      failing && random.chance(FLOOD_SHARE) ? new ProposalFlood(simulation, failing, random.split()) : undefined;
     this.#scheduleAction();
   }
 
@@ -111,7 +111,7 @@ export class ProposalWorkload {
   *awaitProposalApplied(core: readonly SimulatedNode[], convergenceMs: number): Coroutine<void> {
     const simulation = this.#simulation;
     const nodes = core.filter(({ hostile }) => hostile === undefined);
-    if (this.#flood !== undefined && this.#dice.chance(LARGE_SHARE)) {
+    if (this.#flood !== undefined && this.#random.chance(LARGE_SHARE)) {
       this.#flood.isLarge = true;
       yield* simulation.sleep(FILL_MS);
     }
@@ -154,7 +154,7 @@ export class ProposalWorkload {
 
   #scheduleAction(): void {
     const { queue, faults, honest } = this.#simulation;
-    queue.schedule(queue.now + 1_000 * this.#dice.drawInterval(ACT_EVERY_MS), () => {
+    queue.schedule(queue.now + 1_000 * this.#random.drawInterval(ACT_EVERY_MS), () => {
       if (faults.isOver) return;
       this.#performRandomAction(this.#listRunningNodes(honest));
       this.#scheduleAction();
@@ -163,14 +163,14 @@ export class ProposalWorkload {
 
   #performRandomAction(awake: readonly SimulatedNode[]): void {
     if (awake.length === 0) return;
-    const dice = this.#dice;
+    const random = this.#random;
     for (const each of this.#pending)
       if (each.left.length === 0 || !awake.some((node) => getProducerSetTag(node) === each.position))
         this.#pending.delete(each);
-    if (this.#pending.size > 0 && !dice.chance(OPENING_SHARE))
-      return this.#publishNextSignature(dice.pick([...this.#pending]), awake);
-    const fate = dice.chance(WITHDRAWN_SHARE) ? "withdrawn" : dice.chance(SHORT_LIVED_SHARE) ? "brief" : "lasting";
-    const node = dice.pick(awake);
+    if (this.#pending.size > 0 && !random.chance(OPENING_SHARE))
+      return this.#publishNextSignature(random.pick([...this.#pending]), awake);
+    const fate = random.chance(WITHDRAWN_SHARE) ? "withdrawn" : random.chance(SHORT_LIVED_SHARE) ? "brief" : "lasting";
+    const node = random.pick(awake);
     const pending = this.#openProposal(node, fate);
     if (pending === undefined) return;
     if (fate === "brief") this.#approveAtExpiry(pending, node);
@@ -182,7 +182,7 @@ export class ProposalWorkload {
     const { queue, faults } = this.#simulation;
     for (let left = pending.left.length; left > 1; left--)
       this.#publishNextSignature(pending, this.#listRunningNodes([node]));
-    const afterMs = SHORT_LIFETIME_MS + this.#dice.between(...AROUND_EXPIRY_MS);
+    const afterMs = SHORT_LIFETIME_MS + this.#random.between(...AROUND_EXPIRY_MS);
     queue.schedule(
       queue.now + 1_000 * afterMs,
       () => faults.isOver || this.#publishNextSignature(pending, this.#listRunningNodes([node])),
@@ -193,7 +193,7 @@ export class ProposalWorkload {
   #openProposal(node: SimulatedNode, fate: "withdrawn" | "brief" | "lasting" | "last"): PendingProposal | undefined {
     const { genesis, keys } = this.#simulation;
     const { chainId } = genesis;
-    const dice = this.#dice;
+    const random = this.#random;
     const { ledger } = node.replica;
     const { current, next } = ledger.irreversible.setsAfter;
     const position = getProducerSetTag(node);
@@ -201,7 +201,7 @@ export class ProposalWorkload {
     const taken = (key: string): number => this.#usedSlots.get(`${position} ${key}`) ?? 0;
     const able = this.#listProposers(node).filter((key) => taken(key) < places);
     if (next !== undefined || able.length === 0) return undefined;
-    const proposer = dice.pick(able);
+    const proposer = random.pick(able);
     this.#usedSlots.set(`${position} ${proposer}`, taken(proposer) + 1);
 
     const tag = `proposal ${++this.#count}`;
@@ -217,14 +217,14 @@ export class ProposalWorkload {
       ...(rules >= TERMS_RULES ? { code: sha256Hex(file) } : order.length === 1 && { rulesVersion: rules + 1 }),
       // Include `expiresAt` in only half of the proposals. Without it, gossip enforces the expiry, but block validation
       // does not.
-      ...(rules >= EXPIRY_RULES && dice.chance(0.5) && { expiresAt }),
+      ...(rules >= EXPIRY_RULES && random.chance(0.5) && { expiresAt }),
     };
     const getSigner = (producer: string): Signer => {
       const publicKey = this.#simulation.findGovernanceKey(current, producer);
       return { publicKey, sign: (digest) => keys.sign(publicKey, digest) };
     };
     const signed = createSignedProposal(chainId, proposal, { openedAt, expiresAt }, getSigner(proposer));
-    const approvers = dice
+    const approvers = random
       .shuffled(current.producers)
       .slice(0, countRequiredApprovals({ ...genesis, configuration: current }));
     const digest = computeApprovalDigest(chainId, proposal);
@@ -235,7 +235,7 @@ export class ProposalWorkload {
       left.splice(
         -1,
         0,
-        withWithdrawal(chainId, signed, getSigner(dice.chance(0.5) ? proposer : dice.pick(approvers))),
+        withWithdrawal(chainId, signed, getSigner(random.chance(0.5) ? proposer : random.pick(approvers))),
       );
     this.#oracle.onProposalOpened({
       id: computeProposalId(chainId, signed),
@@ -252,7 +252,7 @@ export class ProposalWorkload {
     const { left, witness, tag, file, position } = pending;
     const [signed] = left;
     if (signed === undefined || awake.length === 0) return;
-    const node = witness?.node ?? this.#dice.pick(awake);
+    const node = witness?.node ?? this.#random.pick(awake);
     if (!awake.includes(node) || getProducerSetTag(node) !== position) return;
     // Withhold the last approval if the node has lost its gossip store, and with it the withdrawal.
     if (witness !== undefined && witness.files !== node.gossipFiles) return;

@@ -48,7 +48,7 @@ export interface IsolationOptions {
    */
   readonly isFounding?: boolean;
   /** Memoizes repeated calls, in tests and in `cairn dev`. */
-  readonly memo?: RuntimeCallCache | undefined;
+  readonly callCache?: RuntimeCallCache | undefined;
 }
 
 /** Output of a call: a line of `console`, or the error with which the runtime aborted the call. */
@@ -251,12 +251,12 @@ class IsolatedApplication implements IsolatedCallHandle {
     // `tryWithin`.
     const allowed = kind === "describe" ? steps : Math.max(0, Math.min(steps, this.#trialStepLimit - this.#usedSteps));
     const texts = [kind, input, JSON.stringify(facts)] as const;
-    const { memo } = this.#options;
+    const { callCache } = this.#options;
     try {
       return this.#runInMachine(machine, () =>
-        memo === undefined
+        callCache === undefined
           ? machine.call(texts, allowed, this.#createHostFunctions(machine, reach))
-          : memo.call(machine, texts, allowed, (meter) => this.#createHostFunctions(meter, reach)),
+          : callCache.call(machine, texts, allowed, (meter) => this.#createHostFunctions(meter, reach)),
       );
     } finally {
       machine.reset();

@@ -23,7 +23,7 @@ export interface SourceListeners {
 
 const ERROR_CLASSES = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
 
-interface SourceOptions extends Pick<IsolationOptions, "isFounding" | "memo"> {
+interface SourceOptions extends Pick<IsolationOptions, "isFounding" | "callCache"> {
   /** The packed application, if the caller has packed it already. */
   readonly made?: PackResult | undefined;
 }

@@ -86,7 +86,7 @@ function loadIsolatedFile(file: string): Result<Application, string> {
   const known = isolatedSources.get(file);
   if (known !== undefined) return ok(known);
   const made = packedSource?.file === file ? packedSource.result : undefined;
-  const loaded = loadIsolatedSource({ file }, sourceListeners, { made, memo: made && new RuntimeCallCache() });
+  const loaded = loadIsolatedSource({ file }, sourceListeners, { made, callCache: made && new RuntimeCallCache() });
   if (!loaded.ok) {
     const why = explainPackFailure(loaded.error, "--trusted of cairn dev or cairn pack");
     const remedy = "If the chain began with trusted code, bring that packed file here with cairn code fetch";

@@ -16,9 +16,9 @@ const BODIES = [
 const packed = await packSource(sourceOfBodies(BODIES));
 
 /** Lists all that the host sees of many calls. The state throws at times, as it does beyond a budget. */
-function traceCalls(memo: RuntimeCallCache | undefined): unknown[] {
+function traceCalls(callCache: RuntimeCallCache | undefined): unknown[] {
   const [trace, state] = [[] as unknown[], newState()];
-  const application = loadIsolatedApplication(packed, { memo, print: (line) => trace.push(line) });
+  const application = loadIsolatedApplication(packed, { callCache, print: (line) => trace.push(line) });
   const [get, put] = [state.get.bind(state), state.put.bind(state)];
   let reads = 0;
   state.put = (key, value) => (trace.push(key, String(value)), put(key, value));
@@ -47,7 +47,7 @@ test("Cached calls have the same results, steps, reads, writes and output as unc
 });
 
 test("A call that is repeated on an equal state does not enter the runtime", () => {
-  const application: Application = loadIsolatedApplication(packed, { memo: new RuntimeCallCache() });
+  const application: Application = loadIsolatedApplication(packed, { callCache: new RuntimeCallCache() });
   const call = vi.spyOn(Machine.prototype, "call");
   expect(outcomeOf(application, { run: 0 })).toBe(outcomeOf(application, { run: 0 }));
   expect(call).toHaveBeenCalledOnce();

@@ -108,7 +108,7 @@ function* runPhases(
   monitor: GuaranteeMonitor,
   measured: { rateLost: number; recoveryMs: number },
 ): Coroutine<void> {
-  const dice = SeededRandom.createNamedStream(seed, "attack");
+  const random = SeededRandom.createNamedStream(seed, "attack");
   simulation.startAll();
   yield* simulation.sleep(START_MS);
   simulation.listeners.push(monitor);
@@ -116,7 +116,7 @@ function* runPhases(
   const producer = program.role === "follower" ? [] : [simulation.node(simulation.findLeader() ?? 0)];
   const byzantineNodes = [...producer, ...simulation.nodes.slice(PRODUCERS + 1)];
   const honest = simulation.nodes.filter((node) => !byzantineNodes.includes(node));
-  const clients = new HonestClients(simulation, honest, monitor.inclusion, dice);
+  const clients = new HonestClients(simulation, honest, monitor.inclusion, random);
   monitor.forbidsViewChanges = true;
   const calmRate = yield* clients.writeContinuously(BASELINE_RATE_MS);
   yield* clients.awaitAllWrites();
@@ -126,7 +126,7 @@ function* runPhases(
   const attackers = byzantineNodes.map((node) => new Attacker(simulation, node));
   for (const attacker of attackers) runAttackProgram(attacker, program.steps);
   const restMs = Math.max(0, durationMs - ATTACK_RATE_MS);
-  const beforeMs = dice.pick([0, dice.between(0, restMs)]);
+  const beforeMs = random.pick([0, random.between(0, restMs)]);
   yield* clients.writeOccasionally(beforeMs);
   const rate = yield* clients.writeContinuously(ATTACK_RATE_MS);
   measured.rateLost = Math.max(0, Math.round(1000 * (1 - rate / calmRate)) / 1000);

@@ -27,42 +27,42 @@ export interface Program {
 const STEPS_MAX = 10;
 const MOVE_NAMES = Object.keys(MOVES) as MoveName[];
 
-export function drawAttackProgram(dice: SeededRandom): Program {
-  const role = dice.pick(["producer", "producer", "producer", "producer", "follower", "both"] as const);
-  return { role, steps: Array.from({ length: dice.integer(2, 6) }, () => drawStep(dice, role)) };
+export function drawAttackProgram(random: SeededRandom): Program {
+  const role = random.pick(["producer", "producer", "producer", "producer", "follower", "both"] as const);
+  return { role, steps: Array.from({ length: random.integer(2, 6) }, () => drawStep(random, role)) };
 }
 
-function drawStep(dice: SeededRandom, role: Role): Step {
+function drawStep(random: SeededRandom, role: Role): Step {
   const possible = MOVE_NAMES.filter((name) => role !== "follower" || MOVES[name].needs === "nothing");
   // Waits are drawn often, because most strategies depend on timing.
-  if (dice.chance(0.25)) return drawStepParameters(dice, "wait");
+  if (random.chance(0.25)) return drawStepParameters(random, "wait");
   const leading = possible.filter((name) => MOVES[name].needs === "turn");
-  return drawStepParameters(dice, dice.pick(leading.length > 0 && dice.chance(0.2) ? leading : possible));
+  return drawStepParameters(random, random.pick(leading.length > 0 && random.chance(0.2) ? leading : possible));
 }
 
-function drawStepParameters(dice: SeededRandom, move: MoveName): Step {
-  const audience = move === "wait" || dice.chance(0.5) ? FULL_AUDIENCE : dice.integer(1, FULL_AUDIENCE);
-  return { move, amount: dice.pick(MOVES[move].amounts), audience };
+function drawStepParameters(random: SeededRandom, move: MoveName): Step {
+  const audience = move === "wait" || random.chance(0.5) ? FULL_AUDIENCE : random.integer(1, FULL_AUDIENCE);
+  return { move, amount: random.pick(MOVES[move].amounts), audience };
 }
 
 /** Returns the program with one step added, removed, moved, replaced, or given a new amount or audience. */
-export function mutateProgram({ role, steps: before }: Program, dice: SeededRandom): Program {
+export function mutateProgram({ role, steps: before }: Program, random: SeededRandom): Program {
   const steps = [...before];
-  const [step] = steps.splice(dice.below(steps.length), 1) as [Step];
+  const [step] = steps.splice(random.below(steps.length), 1) as [Step];
   const at = before.indexOf(step);
-  const kind = dice.below(6);
+  const kind = random.below(6);
   if (kind === 0 && steps.length > 0) return { role, steps };
-  if (kind === 1) steps.splice(dice.below(steps.length + 1), 0, step);
-  else if (kind === 2) steps.splice(at, 0, drawStepParameters(dice, step.move));
-  else if (kind === 3) steps.splice(at, 0, { ...step, amount: perturbAmount(step, dice) });
-  else if (before.length < STEPS_MAX) steps.splice(at, 0, ...dice.shuffled([step, drawStep(dice, role)]));
-  else steps.splice(at, 0, drawStep(dice, role));
+  if (kind === 1) steps.splice(random.below(steps.length + 1), 0, step);
+  else if (kind === 2) steps.splice(at, 0, drawStepParameters(random, step.move));
+  else if (kind === 3) steps.splice(at, 0, { ...step, amount: perturbAmount(step, random) });
+  else if (before.length < STEPS_MAX) steps.splice(at, 0, ...random.shuffled([step, drawStep(random, role)]));
+  else steps.splice(at, 0, drawStep(random, role));
   return { role, steps };
 }
 
-function perturbAmount({ move, amount }: Step, dice: SeededRandom): number {
+function perturbAmount({ move, amount }: Step, random: SeededRandom): number {
   const { amounts } = MOVES[move];
-  const changed = Math.round(amount * dice.between(0.7, 1.3));
+  const changed = Math.round(amount * random.between(0.7, 1.3));
   return Math.max(Math.min(...amounts), Math.min(Math.max(...amounts), changed));
 }
 

@@ -22,29 +22,34 @@ export class HonestClients {
    */
   readonly #loadedNodes: readonly SimulatedNode[];
   readonly #inclusion: InclusionOracle;
-  readonly #dice: SeededRandom;
+  readonly #random: SeededRandom;
 
   /** @param nodes the nodes that stay honest */
-  constructor(simulation: Simulation, nodes: readonly SimulatedNode[], inclusion: InclusionOracle, dice: SeededRandom) {
+  constructor(
+    simulation: Simulation,
+    nodes: readonly SimulatedNode[],
+    inclusion: InclusionOracle,
+    random: SeededRandom,
+  ) {
     this.#simulation = simulation;
     this.#nodes = nodes;
     this.#loadedNodes = [true, false].map((produces) =>
-      dice.pick(nodes.filter(({ isProducer }) => isProducer === produces)),
+      random.pick(nodes.filter(({ isProducer }) => isProducer === produces)),
     );
     this.#inclusion = inclusion;
-    this.#dice = dice;
+    this.#random = random;
   }
 
   /** Submits single writes of any size to any node, with pauses. */
   *writeOccasionally(durationMs: number): Coroutine<void> {
-    const dice = this.#dice;
+    const random = this.#random;
     const { transactionBytes } = this.#simulation.genesis.limits;
     for (let leftMs = durationMs; leftMs > 0;) {
-      const pauseMs = Math.min(leftMs, dice.drawInterval(dice.pick(PAUSES_MS)));
+      const pauseMs = Math.min(leftMs, random.drawInterval(random.pick(PAUSES_MS)));
       yield* this.#simulation.sleep(pauseMs);
       leftMs -= pauseMs;
-      const largeBytes = dice.pick([transactionBytes, dice.below(transactionBytes)]);
-      this.#write(dice.pick(this.#nodes), dice.chance(LARGE_SHARE) ? largeBytes : 0);
+      const largeBytes = random.pick([transactionBytes, random.below(transactionBytes)]);
+      this.#write(random.pick(this.#nodes), random.chance(LARGE_SHARE) ? largeBytes : 0);
     }
   }
 

@@ -37,11 +37,11 @@ export class AttackSearch {
    * @param given the program to run instead of a random or mutated one
    */
   runNextAttack(seed: number, run: (attack: Attack) => AttackResult, given?: Program): AttackTrial {
-    const dice = SeededRandom.createNamedStream(seed, "search");
-    const mutates = this.#runs++ >= INITIAL_RANDOM_RUNS && this.worst.size > 0 && dice.chance(MUTATED_SHARE);
+    const random = SeededRandom.createNamedStream(seed, "search");
+    const mutates = this.#runs++ >= INITIAL_RANDOM_RUNS && this.worst.size > 0 && random.chance(MUTATED_SHARE);
     const program = mutates
-      ? mutateProgram(dice.pick([...this.worst.values()]).attack.program, dice)
-      : drawAttackProgram(dice);
+      ? mutateProgram(random.pick([...this.worst.values()]).attack.program, random)
+      : drawAttackProgram(random);
     const attack = { seed, program: given ?? program, durationMs: this.#durationMs };
     const tried = { attack, result: run(attack) };
     for (const [figure, value] of Object.entries(tried.result.figures) as [keyof AttackMetrics, number][])

@@ -24,7 +24,7 @@ export const getExecutionUs: ExecutionUs = (payload) =>
 function makeTransactions(attacker: Attacker, count: number, payload: Uint8Array, lifeMs = LIFETIME_MS): Uint8Array[] {
   if (!attacker.trySpendBudget("transactions", count, payload.length)) return [];
   return Array.from({ length: count }, () => {
-    const nonce = Uint8Array.from({ length: 16 }, () => attacker.toolkit.dice.below(256));
+    const nonce = Uint8Array.from({ length: 16 }, () => attacker.toolkit.random.below(256));
     const bytes = encodeTransaction({ payload, nonce, expiresAt: attacker.timeMs + lifeMs });
     attacker.simulation.oracles.transactions.onSubmit(toHex(computeTransactionId(bytes)));
     return bytes;

@@ -60,8 +60,8 @@ function sendObsoleteBftMessages(
   { last, prepares, commits }: LastBftBlock,
   round: number,
 ): void {
-  const { dice } = toolkit;
-  const view = last.view + dice.integer(1, EXTRA_VIEWS);
+  const { random } = toolkit;
+  const view = last.view + random.integer(1, EXTRA_VIEWS);
   const prepared = encodeQuorumCertificate(false, last.block.headerBytes, [...prepares.values()]);
   const committed = encodeQuorumCertificate(true, last.block.headerBytes, [...commits.values()]);
   const nextConfiguration = last.setsAfter.successor?.current;
@@ -91,6 +91,6 @@ function sendObsoleteBftMessages(
     toolkit.node.sendFrame(to, "chain", toolkit.encodeBlockFrame(above));
     toolkit.sendPayload(to, "urgent", toolkit.encodeVotes(votes));
     toolkit.sendPayload(to, "urgent", request);
-    toolkit.sendPayload(to, "urgent", encodeCertificatePayload(dice.chance(0.5) ? prepared : committed));
+    toolkit.sendPayload(to, "urgent", encodeCertificatePayload(random.chance(0.5) ? prepared : committed));
   }
 }

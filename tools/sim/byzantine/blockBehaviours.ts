@@ -38,9 +38,9 @@ export function decodeBlockFrame(
 
 /** Picks a random subset of the other nodes that includes at least one producer. */
 function drawTargetNodes(toolkit: ByzantineToolkit): Set<number> {
-  const { dice, others, otherProducers } = toolkit;
-  const order = new Set([...dice.shuffled(otherProducers).slice(0, 1), ...dice.shuffled(others)]);
-  return new Set([...order].slice(0, dice.integer(1, Math.max(1, others.length - 1))));
+  const { random, others, otherProducers } = toolkit;
+  const order = new Set([...random.shuffled(otherProducers).slice(0, 1), ...random.shuffled(others)]);
+  return new Set([...order].slice(0, random.integer(1, Math.max(1, others.length - 1))));
 }
 
 /** Yields the blocks that the Byzantine producer's own replica has made in this step. */
@@ -121,7 +121,7 @@ export const equivocateToAllPeers: BehaviourFactory = (toolkit) => ({
 
 /** Withholds the producer's blocks from some nodes, or from all. */
 export const withholdBlocks: BehaviourFactory = (toolkit) => {
-  const deprived = toolkit.dice.chance(0.3) ? new Set(toolkit.others) : drawTargetNodes(toolkit);
+  const deprived = toolkit.random.chance(0.3) ? new Set(toolkit.others) : drawTargetNodes(toolkit);
   return {
     rewriteFrame(lane, parts, to) {
       const sent = lane === "chain" && deprived.has(to) ? decodeBlockFrame(parts) : undefined;
@@ -140,10 +140,10 @@ export const sendInvalidBlocks: BehaviourFactory = (toolkit) => {
     rewriteFrame(lane, parts) {
       const sent = lane === "chain" ? decodeBlockFrame(parts) : undefined;
       if (sent?.block.header.producer !== toolkit.key) return [parts];
-      if (sent.block.header.view <= spoiledView && !toolkit.dice.chance(0.3)) return [parts];
+      if (sent.block.header.view <= spoiledView && !toolkit.random.chance(0.3)) return [parts];
       spoiledView = Math.max(spoiledView, sent.block.header.view);
       const wrong = "5".repeat(64);
-      const fields = toolkit.dice.pick([
+      const fields = toolkit.random.pick([
         { stateHash: wrong },
         { receiptRoot: wrong },
         { historyRoot: wrong },
@@ -277,7 +277,7 @@ class IllegalViewOpener {
 
   /** Sends blocks while the Byzantine producer has no right to lead. */
   sendBlocksOutOfTurn(): void {
-    const { ledger, dice } = this.#toolkit;
+    const { ledger, random } = this.#toolkit;
     const { head } = ledger;
     // Send a block in a view that its closing block has already ended, which is forbidden [B1].
     if (head.block.header.closing && this.#toolkit.isLeaderOfView(head.view))
@@ -286,13 +286,13 @@ class IllegalViewOpener {
     // head with another block's certificate.
     for (const [id, certificate] of this.#prepared) {
       const node = ledger.get(id);
-      if (node === undefined || !this.#toolkit.isLeaderOfView(node.view + 1) || !dice.chance(0.3)) continue;
+      if (node === undefined || !this.#toolkit.isLeaderOfView(node.view + 1) || !random.chance(0.3)) continue;
       this.#sendBlockWithVotes(
         this.#toolkit.makeEmptyChild(node, node.view + 1, {}, { entry: encodeHandoffJustification(certificate) }),
       );
     }
     const [other] = this.#prepared.values();
-    if (other !== undefined && this.#toolkit.isLeaderOfView(head.view + 1) && dice.chance(0.3))
+    if (other !== undefined && this.#toolkit.isLeaderOfView(head.view + 1) && random.chance(0.3))
       this.#sendBlockWithVotes(
         this.#toolkit.makeEmptyChild(head, head.view + 1, {}, { entry: encodeHandoffJustification(other) }),
       );
@@ -303,11 +303,11 @@ class IllegalViewOpener {
    * [S9].
    */
   #forgeUnprovenFinalityBlock({ block, parent }: BlockNode): Block | undefined {
-    const { dice } = this.#toolkit;
+    const { random } = this.#toolkit;
     if (parent === undefined || parent.height <= parent.block.header.irreversibleHeight) return undefined;
     const { entry, header } = block;
     const asCommits = this.#prepared.get(parent.id);
-    const proof = dice.pick([
+    const proof = random.pick([
       undefined,
       [...this.#committed.values()].at(-1),
       asCommits && relabelAsCommitCertificate(asCommits),
@@ -363,8 +363,8 @@ export const forgeWithFormerProducerSet: BehaviourFactory = (toolkit) => ({
     const { view } = toolkit.node.replica.engineStatus;
     const { bytes } = forgeOldCertificate(
       toolkit,
-      toolkit.dice.chance(0.5),
-      toolkit.dice.pick([1, view, VIEW_FAR_AHEAD]),
+      toolkit.random.chance(0.5),
+      toolkit.random.pick([1, view, VIEW_FAR_AHEAD]),
     );
     for (const to of toolkit.others) toolkit.sendPayload(to, "urgent", encodeCertificatePayload(bytes));
   },

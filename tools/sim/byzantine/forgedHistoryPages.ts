@@ -54,14 +54,14 @@ export const PAGE_FORGERIES: Readonly<Record<string, Forgery>> = {
  * Returns a random response to a history request. Some are valid, so that peers keep asking.
  * @returns undefined to send no response
  */
-export function forgeHistoryResponse(piece: HistoryPiece, dice: SeededRandom): Uint8Array | undefined {
-  const kind = dice.below(10);
+export function forgeHistoryResponse(piece: HistoryPiece, random: SeededRandom): Uint8Array | undefined {
+  const kind = random.below(10);
   if (kind === 0) return undefined;
   if (kind === 1)
-    return SYNC_MESSAGES.historyPiece.encode({ ...piece, pageBytes: dice.pick([0, 2 ** 28]), content: EMPTY_BYTES });
+    return SYNC_MESSAGES.historyPiece.encode({ ...piece, pageBytes: random.pick([0, 2 ** 28]), content: EMPTY_BYTES });
   const page = historyPageMessage.decode(piece.content);
   if (kind < 4 || !page.ok || page.value.entries.length === 0) return SYNC_MESSAGES.historyPiece.encode(piece);
-  const forge = dice.pick(Object.values(PAGE_FORGERIES));
-  const content = historyPageMessage.encode(forge(page.value, dice.below(page.value.entries.length)));
+  const forge = random.pick(Object.values(PAGE_FORGERIES));
+  const content = historyPageMessage.encode(forge(page.value, random.below(page.value.entries.length)));
   return SYNC_MESSAGES.historyPiece.encode({ ...piece, pageBytes: content.length, content });
 }

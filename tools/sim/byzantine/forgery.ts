@@ -130,7 +130,7 @@ export const proposeFakeProducers: BehaviourFactory = (toolkit) => {
       const { block, parent, view } = toolkit.ledger.head;
       if (block.header.producer !== toolkit.key || parent?.view !== view || view <= lastView) return;
       lastView = view;
-      const invented = forgeFakeProducerSet(toolkit, parent, toolkit.dice.integer(1, 4), { time: block.header.time });
+      const invented = forgeFakeProducerSet(toolkit, parent, toolkit.random.integer(1, 4), { time: block.header.time });
       for (const to of toolkit.others) {
         toolkit.node.sendFrame(to, "chain", toolkit.encodeBlockFrame(invented.block));
         for (const payload of invented.evidence) toolkit.sendPayload(to, "urgent", payload);

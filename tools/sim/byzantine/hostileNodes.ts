@@ -54,14 +54,14 @@ export class ByzantineFollower implements HostileNode {
   readonly index: number;
   readonly garbles = false;
   readonly #chainId: string;
-  readonly #dice: SeededRandom;
+  readonly #random: SeededRandom;
   readonly #attractsAs: string | undefined;
 
   /** @param attractsAs the node's key, if it advertises false routes to attract messages */
-  constructor(index: number, chainId: string, dice: SeededRandom, attractsAs: string | undefined) {
+  constructor(index: number, chainId: string, random: SeededRandom, attractsAs: string | undefined) {
     this.index = index;
     this.#chainId = chainId;
-    this.#dice = dice;
+    this.#random = random;
     this.#attractsAs = attractsAs;
   }
 
@@ -74,18 +74,18 @@ export class ByzantineFollower implements HostileNode {
     if (opened === undefined || decoded?.ok !== true) return [parts];
     const payload = decoded.value;
     if (payload.kind === "rangeResponse") {
-      const forgery = forgeRangeResponse(payload.response, this.#dice);
+      const forgery = forgeRangeResponse(payload.response, this.#random);
       return forgery === undefined ? [] : [encodeEnvelope(opened.envelope, forgery)];
     }
     if (payload.kind === "snapshotPiece") {
-      const forgery = forgeSnapshotPartResponse(payload.piece, this.#dice);
+      const forgery = forgeSnapshotPartResponse(payload.piece, this.#random);
       return forgery === undefined ? [] : [encodeEnvelope(opened.envelope, forgery)];
     }
     if (payload.kind === "historyPiece") {
-      const forgery = forgeHistoryResponse(payload.piece, this.#dice);
+      const forgery = forgeHistoryResponse(payload.piece, this.#random);
       return forgery === undefined ? [] : [encodeEnvelope(opened.envelope, forgery)];
     }
-    if (payload.kind === "certificate" && this.#dice.chance(FORGED_CERTIFICATE_SHARE))
+    if (payload.kind === "certificate" && this.#random.chance(FORGED_CERTIFICATE_SHARE))
       return [encodeEnvelope(opened.envelope, forgeCertificate(payload.bytes))];
     return [parts];
   }
@@ -113,7 +113,7 @@ export function advertiseFalseRoutes(self: string, parts: FrameParts): readonly 
  * Returns a randomly forged response to a block range request.
  * @returns undefined to send no response
  */
-export function forgeRangeResponse({ blocks, proof }: RangeResponse, dice: SeededRandom): Uint8Array | undefined {
+export function forgeRangeResponse({ blocks, proof }: RangeResponse, random: SeededRandom): Uint8Array | undefined {
   const list: Block[] = [];
   for (let i = 0; i < blocks.count; i++) {
     const block = decodeBlock(getElement(blocks, i));
@@ -122,8 +122,8 @@ export function forgeRangeResponse({ blocks, proof }: RangeResponse, dice: Seede
     if (!block.ok) return encodeRangeResponsePayload([], { ...proof, path: [] });
     list.push(block.value);
   }
-  const at = dice.below(Math.max(1, list.length));
-  const kind = list.length === 0 ? 0 : dice.below(7);
+  const at = random.below(Math.max(1, list.length));
+  const kind = list.length === 0 ? 0 : random.below(7);
   if (kind === 1) return undefined;
   if (kind === 2) return encodeRangeResponsePayload([], { ...proof, path: [] });
   // Modify a middle block, which the parent hashes reveal, or the last block, which only the range's proof reveals.
@@ -138,22 +138,22 @@ export function forgeRangeResponse({ blocks, proof }: RangeResponse, dice: Seede
  * Returns a randomly forged response to a snapshot chunk request. Some responses are valid, so that peers keep asking.
  * @returns undefined to send no response
  */
-export function forgeSnapshotPartResponse(piece: SnapshotPiece, dice: SeededRandom): Uint8Array | undefined {
-  const kind = piece.content.length === 0 ? 0 : dice.below(5);
+export function forgeSnapshotPartResponse(piece: SnapshotPiece, random: SeededRandom): Uint8Array | undefined {
+  const kind = piece.content.length === 0 ? 0 : random.below(5);
   if (kind === 1) return undefined;
   if (kind === 4 && piece.piece === PIECE_INDEX.offer)
-    return SYNC_MESSAGES.snapshotPiece.encode({ ...piece, content: forgeSnapshotOffer(piece.content, dice) });
+    return SYNC_MESSAGES.snapshotPiece.encode({ ...piece, content: forgeSnapshotOffer(piece.content, random) });
   const content = kind === 2 ? new Uint8Array(0) : Uint8Array.from(piece.content);
-  if (kind === 3) content[dice.below(content.length)]! ^= 1;
+  if (kind === 3) content[random.below(content.length)]! ^= 1;
   return SYNC_MESSAGES.snapshotPiece.encode({ ...piece, content });
 }
 
 /** Returns the snapshot offer with a random `firstHeight`, a field that no signature covers. */
-export function forgeSnapshotOffer(offer: Uint8Array, dice: SeededRandom): Uint8Array {
+export function forgeSnapshotOffer(offer: Uint8Array, random: SeededRandom): Uint8Array {
   const decoded = snapshotOfferMessage.decode(offer);
   if (!decoded.ok) return offer;
   const { height } = decoded.value.signed.root;
-  return snapshotOfferMessage.encode({ ...decoded.value, firstHeight: dice.integer(1, height) });
+  return snapshotOfferMessage.encode({ ...decoded.value, firstHeight: random.integer(1, height) });
 }
 
 /** Returns the block with a header that is one millisecond later, and therefore with another id. */
@@ -198,17 +198,17 @@ export class BadSignatureProducer implements HostileNode {
   readonly garbles = false;
   #rate: number;
   readonly #chainId: string;
-  readonly #dice: SeededRandom;
+  readonly #random: SeededRandom;
 
-  constructor(index: number, rate: number, chainId: string, dice: SeededRandom) {
+  constructor(index: number, rate: number, chainId: string, random: SeededRandom) {
     this.index = index;
     this.#rate = rate;
     this.#chainId = chainId;
-    this.#dice = dice;
+    this.#random = random;
   }
 
   rewriteFrame(lane: Lane, parts: FrameParts): readonly FrameParts[] {
-    if (lane !== "urgent" || !this.#dice.chance(this.#rate)) return [parts];
+    if (lane !== "urgent" || !this.#random.chance(this.#rate)) return [parts];
     const opened = decodeEnvelope(concatBytes(...parts));
     const decoded = opened && decodePayload(this.#chainId, opened.payload);
     if (opened === undefined || decoded?.ok !== true || decoded.value.kind !== "signed") return [parts];
@@ -240,35 +240,35 @@ export class FrameCorruptingFollower implements HostileNode {
   readonly index: number;
   readonly garbles = true;
   #rate: number;
-  readonly #dice: SeededRandom;
+  readonly #random: SeededRandom;
 
-  constructor(index: number, rate: number, dice: SeededRandom) {
+  constructor(index: number, rate: number, random: SeededRandom) {
     this.index = index;
     this.#rate = rate;
-    this.#dice = dice;
+    this.#random = random;
   }
 
   rewriteFrame(lane: Lane, parts: FrameParts): readonly FrameParts[] {
     // Do not garble forwarded transactions: one with a flipped bit is just another transaction, which any client may
     // submit.
-    if (lane === "bulk" || !this.#dice.chance(this.#rate)) return [parts];
+    if (lane === "bulk" || !this.#random.chance(this.#rate)) return [parts];
     const frame = concatBytes(...parts);
     const hasEnvelope = lane === "urgent" && findFrameFeature(lane, frame) === undefined;
-    switch (this.#dice.below(hasEnvelope ? 4 : 3)) {
+    switch (this.#random.below(hasEnvelope ? 4 : 3)) {
       case 0:
-        return [[frame.subarray(0, this.#dice.below(frame.length))]];
+        return [[frame.subarray(0, this.#random.below(frame.length))]];
       case 1: {
-        const at = this.#dice.below(frame.length);
-        frame[at] = (frame[at] as number) ^ (1 << this.#dice.below(8));
+        const at = this.#random.below(frame.length);
+        frame[at] = (frame[at] as number) ^ (1 << this.#random.below(8));
         return [[frame]];
       }
       case 2:
         // Usually keep the first byte, the message kind, so that the random bytes reach that kind's decoder.
-        return [[concatBytes(frame.subarray(0, this.#dice.chance(0.7) ? 1 : 0), this.#drawBytes())]];
+        return [[concatBytes(frame.subarray(0, this.#random.chance(0.7) ? 1 : 0), this.#drawBytes())]];
       default: {
         const opened = decodeEnvelope(frame);
         if (opened === undefined) throw new Error("a correct node's envelope does not decode");
-        const kind = opened.payload.subarray(0, this.#dice.chance(0.7) ? 1 : 0);
+        const kind = opened.payload.subarray(0, this.#random.chance(0.7) ? 1 : 0);
         return [encodeEnvelope(opened.envelope, concatBytes(kind, this.#drawBytes()))];
       }
     }
@@ -280,6 +280,6 @@ export class FrameCorruptingFollower implements HostileNode {
   }
 
   #drawBytes(): Uint8Array {
-    return Uint8Array.from({ length: this.#dice.integer(1, RANDOM_BYTES_MAX) }, () => this.#dice.below(256));
+    return Uint8Array.from({ length: this.#random.integer(1, RANDOM_BYTES_MAX) }, () => this.#random.below(256));
   }
 }

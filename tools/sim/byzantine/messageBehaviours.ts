@@ -20,37 +20,37 @@ import { forgeHistoryResponse } from "./forgedHistoryPages.ts";
 import { forgeRangeResponse } from "./hostileNodes.ts";
 import type { BehaviourFactory, FrameParts, ByzantineToolkit } from "./toolkit.ts";
 
-function drawId(dice: SeededRandom): string {
-  return Array.from({ length: 8 }, () => dice.nextSeed().toString(16).padStart(8, "0")).join("");
+function drawId(random: SeededRandom): string {
+  return Array.from({ length: 8 }, () => random.nextSeed().toString(16).padStart(8, "0")).join("");
 }
 
 /**
  * Forges `hello` (chain status) messages that claim a better chain than the true one, a worse chain, or a nonexistent
  * chain.
  */
-export const sendForgedHellos: BehaviourFactory = ({ dice }) => ({
+export const sendForgedHellos: BehaviourFactory = ({ random }) => ({
   rewriteFrame(lane, parts) {
     const decoded = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
-    if (decoded?.ok !== true || decoded.value.kind !== "hello" || !dice.chance(0.7)) return [parts];
-    return [[STREAM_MESSAGES.hello.encode(forgeHello(decoded.value.hello, dice))]];
+    if (decoded?.ok !== true || decoded.value.kind !== "hello" || !random.chance(0.7)) return [parts];
+    return [[STREAM_MESSAGES.hello.encode(forgeHello(decoded.value.hello, random))]];
   },
 });
 
-function forgeHello(hello: Hello, dice: SeededRandom): Hello {
+function forgeHello(hello: Hello, random: SeededRandom): Hello {
   const { head, certified, locator } = hello;
   const { certificate: _, ...uncertified } = hello;
-  const far = { view: head.view + dice.below(3), height: head.height + dice.integer(1, 40), id: drawId(dice) };
-  switch (dice.below(6)) {
+  const far = { view: head.view + random.below(3), height: head.height + random.integer(1, 40), id: drawId(random) };
+  switch (random.below(6)) {
     case 0:
       return { ...hello, head: far };
     case 1:
-      return { ...uncertified, head: far, certified: { ...far, height: far.height - 1, id: drawId(dice) } };
+      return { ...uncertified, head: far, certified: { ...far, height: far.height - 1, id: drawId(random) } };
     case 2:
       return { ...uncertified, certified: { ...certified, view: certified.view + 5 } };
     case 3:
-      return { ...hello, locator: locator.map(({ height }) => ({ height, id: drawId(dice) })) };
+      return { ...hello, locator: locator.map(({ height }) => ({ height, id: drawId(random) })) };
     case 4:
-      return { ...hello, echo: Math.min(Number.MAX_SAFE_INTEGER, hello.echo + dice.integer(1, 3)) };
+      return { ...hello, echo: Math.min(Number.MAX_SAFE_INTEGER, hello.echo + random.integer(1, 3)) };
     default:
       return { ...hello, head: { ...head, ...locator.at(-1) } };
   }
@@ -59,9 +59,9 @@ function forgeHello(hello: Hello, dice: SeededRandom): Hello {
 /**
  * Randomly forges responses to requests for block ranges and old blocks, and drops responses to single-block requests.
  */
-export const sendForgedBlockResponses: BehaviourFactory = ({ dice, chainId }) => ({
+export const sendForgedBlockResponses: BehaviourFactory = ({ random, chainId }) => ({
   rewriteFrame(lane, parts) {
-    if (!dice.chance(0.6)) return [parts];
+    if (!random.chance(0.6)) return [parts];
     if (lane === "chain") {
       const decoded = decodeSyncMessage(concatBytes(...parts));
       return decoded.ok && decoded.value.kind === "blockResponse" ? [] : [parts];
@@ -71,7 +71,7 @@ export const sendForgedBlockResponses: BehaviourFactory = ({ dice, chainId }) =>
     const answer = decoded?.ok === true ? decoded.value : undefined;
     if (answer?.kind !== "rangeResponse" && answer?.kind !== "historyPiece") return [parts];
     const forgery =
-      "piece" in answer ? forgeHistoryResponse(answer.piece, dice) : forgeRangeResponse(answer.response, dice);
+      "piece" in answer ? forgeHistoryResponse(answer.piece, random) : forgeRangeResponse(answer.response, random);
     return forgery === undefined ? [] : [encodeEnvelope((opened as NonNullable<typeof opened>).envelope, forgery)];
   },
 });
@@ -125,11 +125,11 @@ export const advertiseBlackHoleRoutes: BehaviourFactory = (toolkit) => ({
 const REPLAYS_MAX = 200;
 
 /** Replays sent and received frames at random times, to random nodes. */
-export const replayOldFrames: BehaviourFactory = ({ node, dice, others }) => {
+export const replayOldFrames: BehaviourFactory = ({ node, random, others }) => {
   const kept: { readonly lane: Lane; readonly parts: FrameParts }[] = [];
   const keep = (lane: Lane, parts: FrameParts): void => {
     if (kept.length < REPLAYS_MAX) kept.push({ lane, parts });
-    else kept[dice.below(kept.length)] = { lane, parts };
+    else kept[random.below(kept.length)] = { lane, parts };
   };
   return {
     rewriteFrame(lane, parts) {
@@ -141,8 +141,8 @@ export const replayOldFrames: BehaviourFactory = ({ node, dice, others }) => {
     },
     tick() {
       for (let i = 0; i < 5 && kept.length > 0; i++) {
-        const { lane, parts } = dice.pick(kept);
-        node.sendFrame(dice.pick(others), lane, parts);
+        const { lane, parts } = random.pick(kept);
+        node.sendFrame(random.pick(others), lane, parts);
       }
     },
   };
@@ -151,9 +151,9 @@ export const replayOldFrames: BehaviourFactory = ({ node, dice, others }) => {
 /**
  * Drops a fraction of the Byzantine producer's outgoing frames. The fraction is chosen at random for each recipient.
  */
-export const dropFramesSelectively: BehaviourFactory = ({ dice, others }) => {
-  const shares = new Map(others.map((index) => [index, dice.pick([0, 0, 0.3, 1])]));
-  return { rewriteFrame: (_, parts, to) => (dice.chance(shares.get(to) ?? 0) ? [] : [parts]) };
+export const dropFramesSelectively: BehaviourFactory = ({ random, others }) => {
+  const shares = new Map(others.map((index) => [index, random.pick([0, 0, 0.3, 1])]));
+  return { rewriteFrame: (_, parts, to) => (random.chance(shares.get(to) ?? 0) ? [] : [parts]) };
 };
 
 /**
@@ -164,18 +164,18 @@ const FLOOD_MESSAGES_PER_TICK = 20;
 
 export const floodProducers: BehaviourFactory = (toolkit) => ({
   tick() {
-    const { dice, node, ledger } = toolkit;
+    const { random, node, ledger } = toolkit;
     for (const to of toolkit.otherProducers) {
       for (let i = 0; i < FLOOD_MESSAGES_PER_TICK; i++) {
         const ref = {
-          view: ledger.head.view + dice.below(4),
-          height: ledger.head.height + dice.below(200),
-          id: drawId(dice),
+          view: ledger.head.view + random.below(4),
+          height: ledger.head.height + random.below(200),
+          id: drawId(random),
         };
-        const view = dice.below(2 ** 40);
-        switch (dice.below(5)) {
+        const view = random.below(2 ** 40);
+        switch (random.below(5)) {
           case 0:
-            toolkit.sendPayload(to, "urgent", toolkit.encodeVotes([toolkit.signVote(dice.chance(0.5), ref)]));
+            toolkit.sendPayload(to, "urgent", toolkit.encodeVotes([toolkit.signVote(random.chance(0.5), ref)]));
             break;
           case 1:
             toolkit.sendPayload(
@@ -185,16 +185,16 @@ export const floodProducers: BehaviourFactory = (toolkit) => ({
             );
             break;
           case 2: {
-            const content = { view, round: dice.below(2 ** 40), irreversibleHeight: ref.height };
+            const content = { view, round: random.below(2 ** 40), irreversibleHeight: ref.height };
             toolkit.sendPayload(to, "urgent", toolkit.signMessage({ kind: "summary", content }));
             break;
           }
           case 3:
-            node.sendFrame(to, "chain", [STREAM_MESSAGES.blockRequest.encode({ id: drawId(dice) })]);
+            node.sendFrame(to, "chain", [STREAM_MESSAGES.blockRequest.encode({ id: drawId(random) })]);
             break;
           default: {
             const hello = {
-              seq: dice.below(2 ** 30),
+              seq: random.below(2 ** 30),
               echo: 0,
               head: ref,
               certified: toolkit.genesis,
@@ -267,8 +267,10 @@ export const voteForEveryBlock: BehaviourFactory = (toolkit) => ({
 
 /** Withholds the producer's votes and consensus messages from some nodes, or from all. */
 export const withholdVotes: BehaviourFactory = (toolkit) => {
-  const { dice, others } = toolkit;
-  const deprived = new Set(dice.chance(0.4) ? others : dice.shuffled(others).slice(0, dice.integer(1, others.length)));
+  const { random, others } = toolkit;
+  const deprived = new Set(
+    random.chance(0.4) ? others : random.shuffled(others).slice(0, random.integer(1, others.length)),
+  );
   return {
     rewriteFrame(lane, parts, to) {
       if (lane !== "urgent" || !deprived.has(to)) return [parts];
@@ -299,7 +301,7 @@ export const sendStaleViewChanges: BehaviourFactory = (toolkit) => {
       const { view } = message.content;
       // Exclude the block that the replica really reported, unless it is block 0.
       const less = old.filter((each) => each.ref.view < view && each.ref.id !== ref?.id);
-      const told = toolkit.dice.pick(less);
+      const told = toolkit.random.pick(less);
       return [
         toolkit.wrapInEnvelope(
           to,
@@ -321,7 +323,7 @@ function decodeCertifiedBlockRef(certificate: Uint8Array): BlockRef | undefined 
 export const spamViewChanges: BehaviourFactory = (toolkit) => ({
   tick() {
     const { view } = toolkit.node.replica.engineStatus;
-    const content = { view: view + toolkit.dice.integer(1, 5), highQc: toolkit.genesis };
+    const content = { view: view + toolkit.random.integer(1, 5), highQc: toolkit.genesis };
     for (const to of toolkit.otherProducers)
       toolkit.sendPayload(to, "urgent", toolkit.signMessage({ kind: "viewChange", content }));
   },

@@ -27,16 +27,16 @@ export class ProposalFlood {
   /** If true, each proposal is large enough to use up one second of a link's byte rate limit. */
   isLarge = false;
   readonly #simulation: Simulation;
-  readonly #dice: SeededRandom;
+  readonly #random: SeededRandom;
   /** Timestamp of the next proposal. It starts either far before or far after those of all genuine proposals. */
   #openedAt: number;
   #isOver = false;
 
-  constructor(simulation: Simulation, node: SimulatedNode, dice: SeededRandom) {
+  constructor(simulation: Simulation, node: SimulatedNode, random: SeededRandom) {
     this.#simulation = simulation;
     this.node = node;
-    this.#dice = dice;
-    this.#openedAt = dice.chance(0.5) ? 0 : 2 ** 50;
+    this.#random = random;
+    this.#openedAt = random.chance(0.5) ? 0 : 2 ** 50;
     this.#scheduleFlood();
   }
 
@@ -62,7 +62,7 @@ export class ProposalFlood {
     const signed = this.#makeProposal();
     const valid = encodeGossip({ kind: "proposal", signed });
     for (const { index } of nodes) {
-      const isForged = isByzantine && this.#dice.chance(FORGED_SHARE);
+      const isForged = isByzantine && this.#random.chance(FORGED_SHARE);
       const { lane, frame } = isForged ? encodeGossip(this.#forgeMessage(signed)) : valid;
       node.sendFrame(index, lane, [frame]);
     }
@@ -91,10 +91,10 @@ export class ProposalFlood {
 
   /** Returns a random gossip message that impersonates a node, with an invalid signature. */
   #forgeMessage(signed: SignedProposal): GossipMessage {
-    const { key } = this.#dice.pick(this.#simulation.nodes);
+    const { key } = this.#random.pick(this.#simulation.nodes);
     const forged = [{ producer: key, signature: signed.signature }];
     const report = { at: this.node.timeMs + 2_000, name: "", version: "", height: 2 ** 40, problems: [] };
-    return this.#dice.pick<GossipMessage>([
+    return this.#random.pick<GossipMessage>([
       { kind: "proposal", signed: { ...signed, proposer: key } },
       { kind: "proposal", signed: { ...signed, approvals: forged } },
       { kind: "proposal", signed: { ...signed, withdrawals: forged } },

@@ -38,7 +38,7 @@ const LIFETIME_MS = { upload: 1_000, request: 10_000 } as const;
 export class DocumentWorkload {
   readonly oracle: DocumentOracle;
   readonly #simulation: Simulation;
-  readonly #dice: SeededRandom;
+  readonly #random: SeededRandom;
   #searches = 0;
   #lastRequest: DocumentMessage | undefined;
 
@@ -48,23 +48,23 @@ export class DocumentWorkload {
    */
   constructor(simulation: Simulation) {
     this.#simulation = simulation;
-    this.#dice = SeededRandom.createNamedStream(simulation.seed, "documents");
+    this.#random = SeededRandom.createNamedStream(simulation.seed, "documents");
     this.oracle = new DocumentOracle(simulation);
     simulation.listeners.push(this.oracle);
     for (const node of simulation.nodes)
-      node.documentFiles = new DocumentFiles(this.#dice.split(), [
+      node.documentFiles = new DocumentFiles(this.#random.split(), [
         ORGANISATIONS[node.index % ORGANISATIONS.length] as string,
       ]);
   }
 
   /** Randomizes each node's organisations, storage quota, disk size and failure rate. Must run before any node starts. */
   drawSettings(): void {
-    const dice = this.#dice;
+    const random = this.#random;
     for (const files of this.#listDocumentStores()) {
-      if (dice.chance(0.4)) files.organisations = [...new Set([...files.organisations, dice.pick(ORGANISATIONS)])];
-      if (dice.chance(0.3)) files.quotaBytes = dice.integer(10_000, 100_000);
-      if (dice.chance(0.3)) files.failingShare = 0.1;
-      if (dice.chance(0.3)) files.diskBytes = dice.integer(10_000, 100_000);
+      if (random.chance(0.4)) files.organisations = [...new Set([...files.organisations, random.pick(ORGANISATIONS)])];
+      if (random.chance(0.3)) files.quotaBytes = random.integer(10_000, 100_000);
+      if (random.chance(0.3)) files.failingShare = 0.1;
+      if (random.chance(0.3)) files.diskBytes = random.integer(10_000, 100_000);
     }
   }
 
@@ -143,7 +143,7 @@ export class DocumentWorkload {
     const { keys, genesis } = this.#simulation;
     const { key: holder } = this.#simulation.node(to);
     const route = { asker: node.key, holder, via: holder, path: 0, time: Math.floor(node.timeMs) };
-    const query = { ...route, file: 0, piece: 1, isProbe: false, nonce: this.#dice.nextSeed(), ...given };
+    const query = { ...route, file: 0, piece: 1, isProbe: false, nonce: this.#random.nextSeed(), ...given };
     const signature = keys.sign(node.key, hashDocumentRequest(genesis.chainId, query));
     send(node, to, { kind: "documentRequest", query, signature, ttl: DOCUMENT_HOPS_MAX });
   }
@@ -171,7 +171,7 @@ export class DocumentWorkload {
   #upload(at: SimulatedNode | undefined, id: string, by: string, bytes = 40): DocumentRecord["files"][number] {
     const content = new Uint8Array(bytes);
     for (let offset = 0; offset < bytes; offset += PART_BYTES)
-      content.set(sha256(utf8(`${this.#dice.nextSeed()}`)).subarray(0, bytes - offset), offset);
+      content.set(sha256(utf8(`${this.#random.nextSeed()}`)).subarray(0, bytes - offset), offset);
     const root = sha256Hex(getFilePartOrHashList(content, 0));
     this.oracle.contents.set(toFileKey({ id, root }), content);
     at?.documentFiles?.uploads.set(toFileKey({ id, root }), {
@@ -186,7 +186,7 @@ export class DocumentWorkload {
 
   #scheduleAction(): void {
     const { queue, faults, nodes, byzantineNodes } = this.#simulation;
-    queue.schedule(queue.now + 1_000 * this.#dice.drawInterval(EDIT_EVERY_MS), () => {
+    queue.schedule(queue.now + 1_000 * this.#random.drawInterval(EDIT_EVERY_MS), () => {
       if (faults.isOver) {
         for (const files of this.#listDocumentStores()) files.failingShare = 0;
         return;
@@ -196,7 +196,7 @@ export class DocumentWorkload {
         (node) => isAwake(node) && node.replica.isTimeKnown && !byzantineNodes.includes(node),
       );
       for (const node of taking) this.expireUploads(node);
-      if (taking.length > 0) this.#submitRandomDocumentEdit(this.#dice.pick(taking));
+      if (taking.length > 0) this.#submitRandomDocumentEdit(this.#random.pick(taking));
       for (const node of nodes) if (isAwake(node) && this.oracle.ids.length > 0) this.#sendRandomRequest(node);
       this.#scheduleAction();
     });
@@ -204,58 +204,58 @@ export class DocumentWorkload {
 
   #submitRandomDocumentEdit(node: SimulatedNode): void {
     const { nodes, workload, profile } = this.#simulation;
-    const dice = this.#dice;
+    const random = this.#random;
     const edit = new DocumentEdit(node.replica.ledger);
     const present = edit.state.listOrganisations();
-    const named = dice.shuffled(nodes.map(({ key }) => key)).slice(0, dice.integer(1, 4));
+    const named = random.shuffled(nodes.map(({ key }) => key)).slice(0, random.integer(1, 4));
     if (present.length === 0) this.assignDocumentNodes(edit);
-    else if (dice.chance(0.1)) edit.setDocumentNodes(dice.pick(present), named);
-    else if (present.length > 2 && dice.chance(0.04)) edit.removeOrganisation(dice.pick(present));
-    const by = dice.pick(node.documentFiles?.organisations ?? ORGANISATIONS);
-    const at = dice.chance(0.9) ? node : undefined;
+    else if (random.chance(0.1)) edit.setDocumentNodes(random.pick(present), named);
+    else if (present.length > 2 && random.chance(0.04)) edit.removeOrganisation(random.pick(present));
+    const by = random.pick(node.documentFiles?.organisations ?? ORGANISATIONS);
+    const at = random.chance(0.9) ? node : undefined;
     const live = this.oracle.ids.filter((id) => (edit.state.findRecord(id)?.files.length ?? 0) > 0);
-    const [erased, shared] = dice.shuffled(dice.chance(0.5) ? live : live.slice(-2));
-    if (erased !== undefined && dice.chance(0.35)) edit.erase(erased);
-    if (shared !== undefined) this.share(edit, at, shared, by, dice.pick(ORGANISATIONS));
+    const [erased, shared] = random.shuffled(random.chance(0.5) ? live : live.slice(-2));
+    if (erased !== undefined && random.chance(0.35)) edit.erase(erased);
+    if (shared !== undefined) this.share(edit, at, shared, by, random.pick(ORGANISATIONS));
     // Use large files only with unlimited bandwidth, because the time limits for commits do not allow for them on a
     // slow link.
-    const isLarge = profile.bytesPerMs === Number.POSITIVE_INFINITY && dice.chance(0.06);
-    const size = isLarge ? PART_BYTES * dice.integer(1, 2) + dice.integer(0, 1) : dice.integer(32, 200);
-    this.attach(edit, at, by, dice.shuffled(ORGANISATIONS).slice(0, dice.integer(1, 2)), size);
+    const isLarge = profile.bytesPerMs === Number.POSITIVE_INFINITY && random.chance(0.06);
+    const size = isLarge ? PART_BYTES * random.integer(1, 2) + random.integer(0, 1) : random.integer(32, 200);
+    this.attach(edit, at, by, random.shuffled(ORGANISATIONS).slice(0, random.integer(1, 2)), size);
     this.#endRandomRequests(node, edit);
-    if (dice.chance(0.5))
+    if (random.chance(0.5))
       this.attach(
         edit,
         at,
         by,
-        [dice.pick(ORGANISATIONS)],
+        [random.pick(ORGANISATIONS)],
         100,
-        Math.floor(node.timeMs) + dice.integer(0, LIFETIME_MS.request),
+        Math.floor(node.timeMs) + random.integer(0, LIFETIME_MS.request),
       );
     workload.submitProposal(node, edit.encode());
   }
 
   /** Approves or declines some open requests. */
   #endRandomRequests(node: SimulatedNode, edit: DocumentEdit): void {
-    for (const id of this.#dice.shuffled(this.oracle.ids).slice(0, 2)) {
+    for (const id of this.#random.shuffled(this.oracle.ids).slice(0, 2)) {
       const request = findOpenRequest(node.replica.ledger, id);
       if (request === undefined) continue;
       edit.endRequest(id);
-      if (this.#dice.chance(0.7)) edit.setRecord(id, request.input);
+      if (this.#random.chance(0.7)) edit.setRecord(id, request.input);
     }
   }
 
   #sendRandomRequest(node: SimulatedNode): void {
     const { nodes, byzantineNodes } = this.#simulation;
-    const dice = this.#dice;
-    const to = dice.pick(nodes).index;
-    const subject = { id: dice.pick(this.oracle.ids), organisation: dice.pick(ORGANISATIONS) };
-    this.request(node, to, { ...subject, isProbe: dice.chance(0.3) });
+    const random = this.#random;
+    const to = random.pick(nodes).index;
+    const subject = { id: random.pick(this.oracle.ids), organisation: random.pick(ORGANISATIONS) };
+    this.request(node, to, { ...subject, isProbe: random.chance(0.3) });
     if (byzantineNodes.includes(node) && node.documentFiles !== undefined) {
-      node.documentFiles.misconduct = dice.pick(["wrongPieces", "wrongPieces", "silence", undefined] as const);
-      if (dice.chance(0.2)) this.request(node, to, { ...subject, asker: dice.pick(nodes).key });
+      node.documentFiles.misconduct = random.pick(["wrongPieces", "wrongPieces", "silence", undefined] as const);
+      if (random.chance(0.2)) this.request(node, to, { ...subject, asker: random.pick(nodes).key });
       if (this.#lastRequest !== undefined) send(node, to, this.#lastRequest);
-    } else if (dice.chance(0.3)) node.step({ kind: "findDocumentCopies", request: ++this.#searches, id: subject.id });
+    } else if (random.chance(0.3)) node.step({ kind: "findDocumentCopies", request: ++this.#searches, id: subject.id });
   }
 }
 

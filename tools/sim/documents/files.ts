@@ -50,7 +50,7 @@ export class DocumentFiles implements DocumentIndex {
    * Response of a Byzantine node to requests for file chunks: wrong data or no reply. Undefined for a correct response.
    */
   misconduct: "wrongPieces" | "silence" | undefined;
-  readonly #dice: SeededRandom;
+  readonly #random: SeededRandom;
   readonly #partial = new Map<string, Uint8Array>();
   #rows = new Map<string, Row>();
   #cursors = new Map<string, number>();
@@ -58,8 +58,8 @@ export class DocumentFiles implements DocumentIndex {
   #backup = { held: new Map<string, Uint8Array>(), followed: [] as string[] };
   #tasks: { readonly request: number; readonly task: DocumentTask }[] = [];
 
-  constructor(dice: SeededRandom, organisations: readonly string[]) {
-    this.#dice = dice;
+  constructor(random: SeededRandom, organisations: readonly string[]) {
+    this.#random = random;
     this.organisations = organisations;
   }
 
@@ -135,7 +135,7 @@ export class DocumentFiles implements DocumentIndex {
    */
   enqueue(request: number, task: DocumentTask): number {
     this.#tasks.push({ request, task });
-    return this.#dice.drawHeavyTailed(5_000, 500_000);
+    return this.#random.drawHeavyTailed(5_000, 500_000);
   }
 
   /**
@@ -145,8 +145,9 @@ export class DocumentFiles implements DocumentIndex {
   runNextTask(): DocumentInput | undefined {
     const { request, task } = this.#tasks.shift() as { request: number; task: DocumentTask };
     if (task.kind === "read" && this.misconduct === "silence") return undefined;
-    const data = this.#dice.chance(this.failingShare) ? undefined : this.#runTask(task);
-    if (this.#dice.chance(SYNCED_SHARE)) this.#synced = { rows: new Map(this.#rows), cursors: new Map(this.#cursors) };
+    const data = this.#random.chance(this.failingShare) ? undefined : this.#runTask(task);
+    if (this.#random.chance(SYNCED_SHARE))
+      this.#synced = { rows: new Map(this.#rows), cursors: new Map(this.#cursors) };
     return { kind: "documentTaskDone", request, ok: data !== undefined, ...(data && { data }) };
   }
 

@@ -56,16 +56,16 @@ class BoundaryValueProducer implements ByzantineBehaviour {
   readonly #hiddenBlockIds = new Set<string>();
 
   constructor(toolkit: ByzantineToolkit) {
-    const { dice } = (this.#toolkit = toolkit);
-    const kinds = dice.shuffled(Object.keys(EXTREME_MESSAGES) as ExtremeKind[]);
-    this.#kinds = kinds.slice(0, dice.pick([10, 20, kinds.length]));
-    this.#carefulTurns = dice.pick([3, Infinity, Infinity]);
+    const { random } = (this.#toolkit = toolkit);
+    const kinds = random.shuffled(Object.keys(EXTREME_MESSAGES) as ExtremeKind[]);
+    this.#kinds = kinds.slice(0, random.pick([10, 20, kinds.length]));
+    this.#carefulTurns = random.pick([3, Infinity, Infinity]);
   }
 
   rewriteFrame(lane: Lane, parts: FrameParts, to: number): readonly FrameParts[] {
     const toolkit = this.#toolkit;
     if (lane === "chain" && this.#isReplacedBlockFrame(parts)) return [];
-    const answer = toolkit.dice.chance(0.1) ? decodeResponseAsTemplate(toolkit, { lane, parts }) : undefined;
+    const answer = toolkit.random.chance(0.1) ? decodeResponseAsTemplate(toolkit, { lane, parts }) : undefined;
     if (answer !== undefined) this.#sendExtremeMessage(answer.kind, to, answer.content);
     return [parts];
   }
@@ -84,29 +84,29 @@ class BoundaryValueProducer implements ByzantineBehaviour {
   }
 
   onStep(_: Input, effects: readonly Effect[]): void {
-    const { dice } = this.#toolkit;
+    const { random } = this.#toolkit;
     for (const node of listProducedBlocks(this.#toolkit, effects)) {
       if (node.view < this.#lastLedView || this.#replacedFrom.has(node.view)) continue;
       const isOpening = node.view > this.#lastLedView;
       this.#lastLedView = node.view;
       if (isOpening) this.#carefulTurns--;
-      if (dice.chance(isOpening ? 0.3 : node.block.header.closing ? 0.6 : 0.02)) this.#replaceBlock(node);
+      if (random.chance(isOpening ? 0.3 : node.block.header.closing ? 0.6 : 0.02)) this.#replaceBlock(node);
       else if (isOpening) this.#fillMempool();
     }
   }
 
   tick(): void {
     const toolkit = this.#toolkit;
-    const { dice, others } = toolkit;
+    const { random, others } = toolkit;
     if (others.length === 0) return;
-    for (let i = 0; i < 3; i++) this.#sendExtremeMessage(dice.pick(this.#kinds), dice.pick(others));
-    if (!dice.chance(0.05)) return;
+    for (let i = 0; i < 3; i++) this.#sendExtremeMessage(random.pick(this.#kinds), random.pick(others));
+    if (!random.chance(0.05)) return;
     const frame = gateFrameMessage.encode(drawExtremeMessage(this.#makeFieldSource(), gateFrameMessage));
-    if (frame.length <= GATE_FRAME_BYTES) toolkit.sendAdmissionFrame(dice.pick(others), frame);
+    if (frame.length <= GATE_FRAME_BYTES) toolkit.sendAdmissionFrame(random.pick(others), frame);
   }
 
   #makeFieldSource(): MemberSource {
-    return makeChainFieldSource(this.#toolkit, this.#toolkit.dice.chance(LARGE_SHARE) ? 1024 * 1024 : USUAL_BYTES);
+    return makeChainFieldSource(this.#toolkit, this.#toolkit.random.chance(LARGE_SHARE) ? 1024 * 1024 : USUAL_BYTES);
   }
 
   #sendExtremeMessage(kind: ExtremeKind, to: number, content?: unknown): void {
@@ -120,7 +120,7 @@ class BoundaryValueProducer implements ByzantineBehaviour {
     const blocks = drawExtremeBranch(this.#makeFieldSource(), node, this.#carefulTurns <= 0);
     for (const { id } of blocks) this.#hiddenBlockIds.add(id);
     // Sometimes send children before their parent, so that the receiver adds and persists the whole branch at once.
-    if (toolkit.dice.chance(0.5)) blocks.reverse();
+    if (toolkit.random.chance(0.5)) blocks.reverse();
     for (const to of toolkit.others)
       for (const block of blocks) toolkit.node.sendFrame(to, "chain", toolkit.encodeBlockFrame(block));
   }

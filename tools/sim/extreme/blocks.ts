@@ -20,15 +20,15 @@ const UNTIMELY_MS = 120_000;
  * commit
  */
 export function drawExtremeBranch(source: MemberSource, replaced: BlockNode, mayCommit = true): ParentBlock["block"][] {
-  const { dice, toolkit } = source;
+  const { random, toolkit } = source;
   const { view, time, irreversibleHeight, configuration } = replaced.block.header;
   const { entry, proof } = replaced.block;
   const parent = replaced.parent ?? replaced;
   const plausible = { view, time, irreversibleHeight, configuration };
   const attached = { ...(entry && { entry }), ...(proof && { proof }) };
-  const isBodyExtreme = dice.chance(0.4);
+  const isBodyExtreme = random.chance(0.4);
   const { header } = forgeBlock(toolkit, parent, plausible, attached).block;
-  const drawn = isBodyExtreme && dice.chance(0.7) ? plausible : drawExtremeHeaderFields(source, header);
+  const drawn = isBodyExtreme && random.chance(0.7) ? plausible : drawExtremeHeaderFields(source, header);
   const isSpoiled = !mayCommit && Math.abs(drawn.time - time) < UNTIMELY_MS;
   const fields = { ...drawn, ...(isSpoiled && { stateHash: toolkit.chainId }) };
   let top = forgeBlock(toolkit, parent, fields, {
@@ -38,7 +38,7 @@ export function drawExtremeBranch(source: MemberSource, replaced: BlockNode, may
   const blocks = [top.block];
   const { nextConfiguration } = top.block;
   const sets = nextConfiguration && makeJointSets(replaced.sets.current, nextConfiguration, header.height);
-  for (let left = dice.pick([0, 4, 4]); left > 0 && canHaveChild(top.block.header); left--) {
+  for (let left = random.pick([0, 4, 4]); left > 0 && canHaveChild(top.block.header); left--) {
     top = forgeBlock(toolkit, top, sets && { configuration: sets.hash });
     blocks.push(top.block);
   }
@@ -50,7 +50,7 @@ export function drawExtremeBranch(source: MemberSource, replaced: BlockNode, may
  * other fields.
  */
 function drawExtremeHeaderFields(source: MemberSource, header: Header): Omit<Header, "transactionRoot"> {
-  const drawn = source.dice.chance(0.5)
+  const drawn = source.random.chance(0.5)
     ? { ...header, time: drawBoundaryInteger(source, header.time) }
     : drawExtremeMessage(source, headerMessage, header);
   // Omit the header's hashes of the body, because a block whose hashes do not match its body fails to decode.
@@ -66,9 +66,9 @@ function drawExtremeHeaderFields(source: MemberSource, header: Header): Omit<Hea
 }
 
 function drawExtremeBlockContent(source: MemberSource, time: number): BlockContent {
-  const { dice } = source;
-  const draw = dice.pick<() => BlockContent>([
-    () => ({ transactions: Array.from({ length: dice.pick([1, 3]) }, () => drawTransaction(source, time)) }),
+  const { random } = source;
+  const draw = random.pick<() => BlockContent>([
+    () => ({ transactions: Array.from({ length: random.pick([1, 3]) }, () => drawTransaction(source, time)) }),
     () => ({ entry: entryMessage.encode(drawExtremeMessage(source, entryMessage)) }),
     () => ({ bill: billMessage.encode(drawExtremeMessage(source, billMessage)) }),
     () => ({ proof: drawCertificate(source) }),

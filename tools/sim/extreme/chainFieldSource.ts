@@ -35,7 +35,7 @@ export function makeChainFieldSource(toolkit: ByzantineToolkit, maxBytes: number
   const limits = Object.values(nextLimits).filter((limit) => typeof limit === "number");
   const source: MemberSource = {
     toolkit,
-    dice: toolkit.dice,
+    random: toolkit.random,
     maxBytes,
     distances: [...limits, getDedupExtensionMs(head.setsAfter.current)],
     hashes: [head.id, committed.id, toolkit.genesis.id, toolkit.chainId, head.sets.hash, ...head.setsAfter.members],
@@ -57,8 +57,8 @@ const getCommittedHeight: FieldSuggester = ({ toolkit }) => toolkit.ledger.commi
  * message may get one with boundary values.
  */
 const SUGGESTIONS: Readonly<Record<string, FieldSuggester>> = {
-  view: ({ toolkit, dice }) => toolkit.ledger.head.view + dice.below(2),
-  height: ({ toolkit, dice }) => toolkit.ledger.head.height + dice.below(2),
+  view: ({ toolkit, random }) => toolkit.ledger.head.view + random.below(2),
+  height: ({ toolkit, random }) => toolkit.ledger.head.height + random.below(2),
   id: ({ toolkit }) => toolkit.ledger.head.id,
   highQc: ({ toolkit }) => toBlockRef(toolkit.ledger.committed),
   irreversibleHeight: getCommittedHeight,
@@ -103,7 +103,7 @@ function drawHeader(source: MemberSource): Uint8Array {
  */
 export function drawCertificate(source: MemberSource): Uint8Array {
   const bytes = source.toolkit.node.replica.newestCertificate?.bytes;
-  if (bytes !== undefined && source.dice.chance(0.5)) return bytes;
+  if (bytes !== undefined && source.random.chance(0.5)) return bytes;
   const decoded = bytes && quorumCertificateMessage.decode(bytes);
   // Keep the fields short, because the certificate must fit message fields that are limited to 32 KiB.
   const short = { ...source, maxBytes: Math.min(source.maxBytes, 256) };
@@ -112,15 +112,15 @@ export function drawCertificate(source: MemberSource): Uint8Array {
 }
 
 function drawClauses(source: MemberSource): string {
-  const { dice, hashes } = source;
-  const [limit, range] = dice.pick(Object.entries(LIMIT_RANGES));
-  const word = drawExtremeText(dice, 64).toWellFormed();
-  const kind = dice.pick([...Object.values(CLAUSE), CLAUSE.limit, CLAUSE.limit]);
-  const subject = dice.chance(0.2) ? word : kind === CLAUSE.limit ? limit : dice.pick(hashes);
-  const value = dice.pick([
-    dice.pick(range),
-    drawBoundaryInteger(source, dice.pick(range)),
-    dice.pick(hashes),
+  const { random, hashes } = source;
+  const [limit, range] = random.pick(Object.entries(LIMIT_RANGES));
+  const word = drawExtremeText(random, 64).toWellFormed();
+  const kind = random.pick([...Object.values(CLAUSE), CLAUSE.limit, CLAUSE.limit]);
+  const subject = random.chance(0.2) ? word : kind === CLAUSE.limit ? limit : random.pick(hashes);
+  const value = random.pick([
+    random.pick(range),
+    drawBoundaryInteger(source, random.pick(range)),
+    random.pick(hashes),
     word,
     "",
   ]);

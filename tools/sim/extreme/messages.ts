@@ -69,12 +69,12 @@ function makePrefixedBytesGenerator<T>(firstByte: number, codec: Message<T>): Dr
  */
 function makeEnvelopeFrameGenerator(lane: Lane, draw: DrawBytes, broadcast = false): DrawFrame {
   return (source, to, content) => {
-    const { dice, toolkit } = source;
-    const destinations = broadcast ? [] : [toolkit.getNodeKey(dice.chance(0.1) ? dice.pick(toolkit.others) : to)];
+    const { random, toolkit } = source;
+    const destinations = broadcast ? [] : [toolkit.getNodeKey(random.chance(0.1) ? random.pick(toolkit.others) : to)];
     const plausible = { source: toolkit.key, destinations, ttl: 8, broadcast };
-    const envelope = dice.chance(0.1) ? drawExtremeMessage(source, envelopeMessage, plausible) : plausible;
+    const envelope = random.chance(0.1) ? drawExtremeMessage(source, envelopeMessage, plausible) : plausible;
     const parts = encodeEnvelope(envelope, draw(source, content));
-    return { lane: dice.chance(0.1) ? dice.pick(["urgent", "bulk"]) : lane, parts };
+    return { lane: random.chance(0.1) ? random.pick(["urgent", "bulk"]) : lane, parts };
   };
 }
 
@@ -97,17 +97,17 @@ function makeGossipFrameGenerator(draw: (source: MemberSource) => GossipMessage)
 
 function makeBlockFrameGenerator(isRequested: boolean): DrawFrame {
   return (source) => {
-    const { toolkit, dice } = source;
+    const { toolkit, random } = source;
     return {
       lane: "chain",
-      parts: toolkit.encodeBlockFrame(dice.pick(drawExtremeBranch(source, toolkit.ledger.head)), isRequested),
+      parts: toolkit.encodeBlockFrame(random.pick(drawExtremeBranch(source, toolkit.ledger.head)), isRequested),
     };
   };
 }
 
 function makeSignedFrameGenerator(kind: SignedContentKind): DrawFrame {
   const sign = (content: unknown, source: MemberSource): Uint8Array => {
-    const attachment = kind === "viewChange" || source.dice.chance(0.2) ? drawCertificate(source) : undefined;
+    const attachment = kind === "viewChange" || source.random.chance(0.2) ? drawCertificate(source) : undefined;
     return source.toolkit.signMessage({ kind, content } as SignedContent, attachment);
   };
   return makeEnvelopeFrameGenerator("urgent", makeBytesGenerator<unknown>(SIGNED_CONTENT_KINDS[kind].codec, sign));
@@ -133,18 +133,18 @@ function drawHealthReport(source: MemberSource): GossipMessage {
 }
 
 function drawProposal(source: MemberSource): GossipMessage {
-  const { toolkit, dice } = source;
+  const { toolkit, random } = source;
   const { chainId, timeMs } = toolkit;
   const { proposal, approvals } = drawExtremeMessage(source, producerChangeMessage);
-  const openedAt = dice.chance(0.5) ? timeMs : drawBoundaryInteger(source, timeMs);
+  const openedAt = random.chance(0.5) ? timeMs : drawBoundaryInteger(source, timeMs);
   const latest = Math.min(openedAt + proposals.LIFETIME_MAX_MS, Number.MAX_SAFE_INTEGER);
-  const expiresAt = dice.chance(0.7) ? latest : drawBoundaryInteger(source, openedAt);
+  const expiresAt = random.chance(0.7) ? latest : drawBoundaryInteger(source, openedAt);
   const signer = { publicKey: toolkit.key, sign: (digest: Uint8Array) => toolkit.sign(digest) };
-  const expiring = dice.chance(0.7) ? { ...proposal, expiresAt } : proposal;
+  const expiring = random.chance(0.7) ? { ...proposal, expiresAt } : proposal;
   const change = source.sign(producerChangeMessage.name, { proposal: expiring, approvals });
   const opened = proposals.createSignedProposal(chainId, expiring, { openedAt, expiresAt }, signer);
   const signed = proposals.withApprovals(opened, change.approvals);
-  return { kind: "proposal", signed: dice.chance(0.2) ? proposals.withWithdrawal(chainId, signed, signer) : signed };
+  return { kind: "proposal", signed: random.chance(0.2) ? proposals.withWithdrawal(chainId, signed, signer) : signed };
 }
 
 const drawEvidence = makeBytesGenerator(evidenceMessage, (value) =>
@@ -157,7 +157,7 @@ const drawRange = makeBytesGenerator(rangeProofMessage, (proof, source) =>
   encodeRangeResponsePayload(drawExtremeBranch(source, source.toolkit.ledger.committed), proof),
 );
 const drawTransactionForward: DrawBytes = (source) =>
-  encodeTransactionForward(encodeList(Array.from({ length: source.dice.below(4) }, () => drawTransaction(source))));
+  encodeTransactionForward(encodeList(Array.from({ length: source.random.below(4) }, () => drawTransaction(source))));
 
 /** The order of these kinds is part of what a seed draws. */
 const GENERATORS: Partial<Record<ExtremeKind, DrawFrame>> = {
@@ -205,22 +205,22 @@ const GENERATORS: Partial<Record<ExtremeKind, DrawFrame>> = {
   prune: makeEnvelopeFrameGenerator("urgent", makePrefixedBytesGenerator(tree.KIND.prune, tree.pruneMessage)),
   report: makeGossipFrameGenerator(drawHealthReport),
   proposal: makeGossipFrameGenerator(drawProposal),
-  position: makeGossipFrameGenerator(({ dice }) => ({ kind: "position", position: drawExtremeText(dice, 100) })),
-  codeRequest: makeGossipFrameGenerator(({ dice, hashes }) => ({ kind: "codeRequest", code: dice.pick(hashes) })),
+  position: makeGossipFrameGenerator(({ random }) => ({ kind: "position", position: drawExtremeText(random, 100) })),
+  codeRequest: makeGossipFrameGenerator(({ random, hashes }) => ({ kind: "codeRequest", code: random.pick(hashes) })),
   documentRequest: (source) => {
-    const { toolkit, dice } = source;
-    const holder = toolkit.getNodeKey(dice.pick(toolkit.others));
+    const { toolkit, random } = source;
+    const holder = toolkit.getNodeKey(random.pick(toolkit.others));
     const drawn = { ...drawExtremeMessage(source, documentQueryMessage, undefined), asker: toolkit.key };
-    const query = dice.chance(0.2) ? drawn : { ...drawn, holder, time: Math.floor(toolkit.node.timeMs) };
+    const query = random.chance(0.2) ? drawn : { ...drawn, holder, time: Math.floor(toolkit.node.timeMs) };
     const signature = toolkit.sign(hashDocumentRequest(toolkit.chainId, query));
-    const ttl = dice.integer(0, DOCUMENT_HOPS_MAX);
+    const ttl = random.integer(0, DOCUMENT_HOPS_MAX);
     return { lane: "bulk", parts: [encodeDocumentMessage({ kind: "documentRequest", query, signature, ttl })] };
   },
   documentAnswer: makeDeclaredFrameGenerator(MESSAGES.documentAnswer),
-  codeResponse: makeGossipFrameGenerator(({ dice, hashes, maxBytes }) => ({
+  codeResponse: makeGossipFrameGenerator(({ random, hashes, maxBytes }) => ({
     kind: "codeResponse",
-    code: dice.pick(hashes),
-    file: drawExtremeBytes(dice, maxBytes),
+    code: random.pick(hashes),
+    file: drawExtremeBytes(random, maxBytes),
   })),
 };
 
@@ -262,7 +262,7 @@ export function decodeResponseAsTemplate(
       return { kind: payload.kind, content: payload.signed };
     case "historyPiece":
     case "snapshotPiece":
-      return { kind: payload.kind, content: toolkit.dice.chance(0.5) ? payload.piece : undefined };
+      return { kind: payload.kind, content: toolkit.random.chance(0.5) ? payload.piece : undefined };
     default:
       return undefined;
   }

@@ -53,26 +53,26 @@ const NOT_UTF8 = [[0xff], [0xc0, 0x80], [0xed, 0xa0, 0x80], [0xf0, 0x9f]] as con
  * Generates an unusual transaction payload of at most `maxBytes`.
  * @param names operation names of the application, which most payloads then use
  */
-export function drawExtremePayload(dice: SeededRandom, maxBytes: number, names: readonly string[] = []): Uint8Array {
+export function drawExtremePayload(random: SeededRandom, maxBytes: number, names: readonly string[] = []): Uint8Array {
   const drawOperation = (room: number): string => {
     const name = JSON.stringify(
-      names.length > 0 && dice.chance(0.7) ? dice.pick(names) : drawExtremeText(dice, room / 2),
+      names.length > 0 && random.chance(0.7) ? random.pick(names) : drawExtremeText(random, room / 2),
     );
-    return `{${name}:${drawExtremeJson(dice, room - utf8(name).length - 3)}}`;
+    return `{${name}:${drawExtremeJson(random, room - utf8(name).length - 3)}}`;
   };
   const drawOperations = (): string => {
-    const count = Math.min(dice.pick([0, 1, 2, OPERATIONS_MAX, OPERATIONS_MAX + 1]), maxBytes >> 4);
+    const count = Math.min(random.pick([0, 1, 2, OPERATIONS_MAX, OPERATIONS_MAX + 1]), maxBytes >> 4);
     return `[${Array.from({ length: count }, () => drawOperation((maxBytes - 2) / count - 1)).join()}]`;
   };
-  if (dice.chance(0.5)) return utf8(drawOperation(maxBytes)).slice(0, maxBytes);
-  const draw = dice.pick([
+  if (random.chance(0.5)) return utf8(drawOperation(maxBytes)).slice(0, maxBytes);
+  const draw = random.pick([
     () => utf8(drawOperations()),
-    () => utf8(drawKvLookalikeJson(dice)),
-    () => utf8(drawExtremeJson(dice, maxBytes)),
+    () => utf8(drawKvLookalikeJson(random)),
+    () => utf8(drawExtremeJson(random, maxBytes)),
     () => utf8(`\ufeff\r\n${drawOperation(maxBytes - 7)}\n\n`),
-    () => concatBytes(utf8('{"a":"'), Uint8Array.from(dice.pick(NOT_UTF8)), utf8('"}')),
-    () => drawExtremeBytes(dice, maxBytes),
-    () => drawExtremeKvPayload(dice, maxBytes),
+    () => concatBytes(utf8('{"a":"'), Uint8Array.from(random.pick(NOT_UTF8)), utf8('"}')),
+    () => drawExtremeBytes(random, maxBytes),
+    () => drawExtremeKvPayload(random, maxBytes),
   ]);
   return draw().slice(0, maxBytes);
 }
@@ -81,18 +81,18 @@ export function drawExtremePayload(dice: SeededRandom, maxBytes: number, names: 
  * Draws JSON that has the field names of a key-value operation but arbitrary values, so that readers may mistake it for
  * one.
  */
-export function drawKvLookalikeJson(dice: SeededRandom): string {
+export function drawKvLookalikeJson(random: SeededRandom): string {
   const drawField = (): string => {
-    const json = dice.pick([drawExtremeJson(dice, 40), drawJsonString(dice, 40), '"\\ud800"', '{"toString":0}']);
-    return dice.chance(0.3) ? `{"base64url":${json}}` : json;
+    const json = random.pick([drawExtremeJson(random, 40), drawJsonString(random, 40), '"\\ud800"', '{"toString":0}']);
+    return random.chance(0.3) ? `{"base64url":${json}}` : json;
   };
   const fields = ["key", "value", "expectedVersion"].map((name) => `"${name}":${drawField()}`);
-  return `{"${dice.pick(["put", "delete", "compareAndSet"])}":{${fields.join()}}}`;
+  return `{"${random.pick(["put", "delete", "compareAndSet"])}":{${fields.join()}}}`;
 }
 
 /** Draws valid JSON text of at most `maxBytes`, or "0" if nothing else fits. */
-export function drawExtremeJson(dice: SeededRandom, maxBytes: number): string {
-  const draw = dice.pick([
+export function drawExtremeJson(random: SeededRandom, maxBytes: number): string {
+  const draw = random.pick([
     drawJsonLiteral,
     drawJsonString,
     drawDeeplyNestedJson,
@@ -101,64 +101,64 @@ export function drawExtremeJson(dice: SeededRandom, maxBytes: number): string {
     drawJsonObject,
     drawJsonObject,
   ]);
-  const text = maxBytes < 2 ? "0" : draw(dice, Math.floor(maxBytes));
+  const text = maxBytes < 2 ? "0" : draw(random, Math.floor(maxBytes));
   return utf8(text).length <= maxBytes ? text : "0";
 }
 
-function drawJsonLiteral(dice: SeededRandom): string {
-  return dice.pick(LITERALS);
+function drawJsonLiteral(random: SeededRandom): string {
+  return random.pick(LITERALS);
 }
 
-function drawJsonString(dice: SeededRandom, maxBytes: number): string {
-  return JSON.stringify(drawExtremeText(dice, maxBytes - 2));
+function drawJsonString(random: SeededRandom, maxBytes: number): string {
+  return JSON.stringify(drawExtremeText(random, maxBytes - 2));
 }
 
-function drawDeeplyNestedJson(dice: SeededRandom, maxBytes: number): string {
-  const [open, close] = dice.chance(0.6) ? ["[", "]"] : [`{${JSON.stringify(dice.pick(SPECIAL_STRINGS))}:`, "}"];
+function drawDeeplyNestedJson(random: SeededRandom, maxBytes: number): string {
+  const [open, close] = random.chance(0.6) ? ["[", "]"] : [`{${JSON.stringify(random.pick(SPECIAL_STRINGS))}:`, "}"];
   const levelBytes = utf8(open).length + 1;
-  const depth = Math.min(dice.pick(DEPTHS), Math.floor((maxBytes - 1) / levelBytes));
-  const inner = dice.chance(0.5) ? "0" : drawExtremeJson(dice, maxBytes - depth * levelBytes);
+  const depth = Math.min(random.pick(DEPTHS), Math.floor((maxBytes - 1) / levelBytes));
+  const inner = random.chance(0.5) ? "0" : drawExtremeJson(random, maxBytes - depth * levelBytes);
   return open.repeat(depth) + inner + close.repeat(depth);
 }
 
-function drawJsonArray(dice: SeededRandom, maxBytes: number): string {
-  const item = dice.pick(["[]", "{}", "1e20", drawExtremeJson(dice, Math.min(40, maxBytes - 2))]);
-  const count = Math.floor(drawSize(dice, maxBytes - 2) / (utf8(item).length + 1));
+function drawJsonArray(random: SeededRandom, maxBytes: number): string {
+  const item = random.pick(["[]", "{}", "1e20", drawExtremeJson(random, Math.min(40, maxBytes - 2))]);
+  const count = Math.floor(drawSize(random, maxBytes - 2) / (utf8(item).length + 1));
   return `[${`,${item}`.repeat(count).slice(1)}]`;
 }
 
 /** Draws a JSON object with either a few extreme members, whose names may repeat, or very many ordinary ones. */
-function drawJsonObject(dice: SeededRandom, maxBytes: number): string {
-  if (dice.chance(0.2))
-    return `{${Array.from({ length: drawSize(dice, maxBytes) / 12 }, (_, at) => `"f${at}":0`).join()}}`;
-  const count = dice.integer(1, 4);
+function drawJsonObject(random: SeededRandom, maxBytes: number): string {
+  if (random.chance(0.2))
+    return `{${Array.from({ length: drawSize(random, maxBytes) / 12 }, (_, at) => `"f${at}":0`).join()}}`;
+  const count = random.integer(1, 4);
   const room = (maxBytes - 2) / count / 2 - 1;
-  return `{${Array.from({ length: count }, () => `${drawJsonString(dice, room)}:${drawExtremeJson(dice, room)}`).join()}}`;
+  return `{${Array.from({ length: count }, () => `${drawJsonString(random, room)}:${drawExtremeJson(random, room)}`).join()}}`;
 }
 
 /**
  * Draws a string, which may be ill-formed Unicode. Its JSON-escaped form has at most `maxBytes`, without the quotes.
  */
-export function drawExtremeText(dice: SeededRandom, maxBytes: number): string {
+export function drawExtremeText(random: SeededRandom, maxBytes: number): string {
   const measure = (text: string): number => utf8(JSON.stringify(text)).length - 2;
-  const word = dice.pick(SPECIAL_STRINGS);
-  if (dice.chance(0.65) && measure(word) <= maxBytes) return word;
-  const size = drawSize(dice, maxBytes);
+  const word = random.pick(SPECIAL_STRINGS);
+  if (random.chance(0.65) && measure(word) <= maxBytes) return word;
+  const size = drawSize(random, maxBytes);
   // Also generate incompressible random text: databases compress indexed values, so only such text reaches their size
   // limits.
-  if (dice.chance(0.4)) return Array.from({ length: size }, () => dice.below(36).toString(36)).join("");
-  const filler = dice.pick(FILLER_CHARACTERS);
+  if (random.chance(0.4)) return Array.from({ length: size }, () => random.below(36).toString(36)).join("");
+  const filler = random.pick(FILLER_CHARACTERS);
   return filler.repeat(size / measure(filler));
 }
 
 /** Draws at most `maxBytes` bytes, which may be text. */
-export function drawExtremeBytes(dice: SeededRandom, maxBytes: number): Uint8Array {
-  const length = drawSize(dice, maxBytes);
-  const draw = dice.pick([
-    () => utf8(drawExtremeText(dice, maxBytes)),
-    () => new Uint8Array(length).fill(dice.pick([0, 1, 0x5b, 0x80, 0xff])),
-    () => Uint8Array.from({ length }, () => dice.below(0x20)),
-    () => Uint8Array.from({ length }, () => dice.below(0x100)),
+export function drawExtremeBytes(random: SeededRandom, maxBytes: number): Uint8Array {
+  const length = drawSize(random, maxBytes);
+  const draw = random.pick([
+    () => utf8(drawExtremeText(random, maxBytes)),
+    () => new Uint8Array(length).fill(random.pick([0, 1, 0x5b, 0x80, 0xff])),
+    () => Uint8Array.from({ length }, () => random.below(0x20)),
+    () => Uint8Array.from({ length }, () => random.below(0x100)),
   ]);
   return draw();
 }
@@ -167,20 +167,20 @@ export function drawExtremeBytes(dice: SeededRandom, maxBytes: number): Uint8Arr
 const KV_OPERATION_BYTES = 32;
 
 /** Draws a valid payload of the key-value application. It has at most `maxBytes`, if one operation fits. */
-export function drawExtremeKvPayload(dice: SeededRandom, maxBytes: number): Uint8Array {
-  const count = Math.max(1, Math.min(dice.pick([1, 1, 1, 3, KV_LIMITS.operations]), maxBytes >> 6));
+export function drawExtremeKvPayload(random: SeededRandom, maxBytes: number): Uint8Array {
+  const count = Math.max(1, Math.min(random.pick([1, 1, 1, 3, KV_LIMITS.operations]), maxBytes >> 6));
   const room = maxBytes / count - KV_OPERATION_BYTES;
   const drawOperation = (): Operation => {
-    const drawn = drawExtremeBytes(dice, Math.min(room, KV_LIMITS.keyBytes));
+    const drawn = drawExtremeBytes(random, Math.min(room, KV_LIMITS.keyBytes));
     const key = drawn.length > 0 ? drawn : Uint8Array.of(0);
-    if (dice.chance(0.1)) return { kind: "delete", key };
-    const value = drawExtremeBytes(dice, Math.min(room - key.length, KV_LIMITS.valueBytes));
-    if (!dice.chance(0.2 / count)) return { kind: "put", key, value };
-    return { kind: "compareAndSet", key, value, expectedVersion: dice.pick([0, Number.MAX_SAFE_INTEGER]) };
+    if (random.chance(0.1)) return { kind: "delete", key };
+    const value = drawExtremeBytes(random, Math.min(room - key.length, KV_LIMITS.valueBytes));
+    if (!random.chance(0.2 / count)) return { kind: "put", key, value };
+    return { kind: "compareAndSet", key, value, expectedVersion: random.pick([0, Number.MAX_SAFE_INTEGER]) };
   };
   return encodeKvPayload(Array.from({ length: count }, drawOperation));
 }
 
-function drawSize(dice: SeededRandom, max: number): number {
-  return Math.max(0, Math.floor(Math.min(max, dice.pick([0, 1, 64, 1_000, 3_000, 10_000, max, max]))));
+function drawSize(random: SeededRandom, max: number): number {
+  return Math.max(0, Math.floor(Math.min(max, random.pick([0, 1, 64, 1_000, 3_000, 10_000, max, max]))));
 }

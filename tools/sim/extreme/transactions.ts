@@ -14,33 +14,35 @@ const OVERHEAD_BYTES = 131;
  * @param time timestamp of the block for which the transaction is meant, ms
  */
 export function drawTransaction(source: MemberSource, time = source.toolkit.timeMs): Uint8Array {
-  const { dice, toolkit } = source;
+  const { random, toolkit } = source;
   const { expiryAheadMs, transactionBytes } = toolkit.ledger.nextLimits;
   const payload = drawPayload(source, Math.min(source.maxBytes, transactionBytes - OVERHEAD_BYTES));
-  const expiresAt = dice.chance(0.7) ? time + dice.pick([0, 2_000, expiryAheadMs]) : drawBoundaryInteger(source, time);
-  const filler = dice.pick([0, 0xff, undefined]);
+  const expiresAt = random.chance(0.7)
+    ? time + random.pick([0, 2_000, expiryAheadMs])
+    : drawBoundaryInteger(source, time);
+  const filler = random.pick([0, 0xff, undefined]);
   const unsigned = {
     payload: payload.length > 0 ? payload : Uint8Array.of(0),
-    nonce: Uint8Array.from({ length: NONCE_BYTES }, () => filler ?? dice.below(256)),
+    nonce: Uint8Array.from({ length: NONCE_BYTES }, () => filler ?? random.below(256)),
     expiresAt: Math.max(1, Math.min(expiresAt, Number.MAX_SAFE_INTEGER)),
   };
-  const bytes = dice.chance(0.2) ? encodeTransaction(unsigned) : signTransaction(source, unsigned);
+  const bytes = random.chance(0.2) ? encodeTransaction(unsigned) : signTransaction(source, unsigned);
   toolkit.recordTransaction(bytes);
   return bytes;
 }
 
 function drawPayload(source: MemberSource, maxBytes: number): Uint8Array {
-  const { dice } = source;
-  if (dice.chance(0.3)) return encodeProducerChange(drawExtremeMessage(source, producerChangeMessage));
-  return dice.pick([drawExtremePayload, drawExtremeKvPayload])(dice, maxBytes);
+  const { random } = source;
+  if (random.chance(0.3)) return encodeProducerChange(drawExtremeMessage(source, producerChangeMessage));
+  return random.pick([drawExtremePayload, drawExtremeKvPayload])(random, maxBytes);
 }
 
-function signTransaction({ dice, toolkit }: MemberSource, unsigned: Transaction): Uint8Array {
+function signTransaction({ random, toolkit }: MemberSource, unsigned: Transaction): Uint8Array {
   const blank: Transaction = {
     ...unsigned,
     author: toolkit.key,
     signature: new Uint8Array(SIGNATURE_BYTES),
-    ...(dice.chance(0.3) && { isTextSigned: true }),
+    ...(random.chance(0.3) && { isTextSigned: true }),
   };
   const claim = toAuthorSignatureClaim(toolkit.chainId, encodeTransaction(blank), blank);
   return encodeTransaction({ ...blank, ...(claim && { signature: toolkit.sign(claim.digest) }) });

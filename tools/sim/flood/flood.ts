@@ -88,8 +88,8 @@ function* runPhases(
   inclusion: InclusionOracle,
   figures: FloodMetrics,
 ): Coroutine<void> {
-  const { nodes, dice, admission } = simulation;
-  const flooding = simulation.node(dice.below(PRODUCERS));
+  const { nodes, random, admission } = simulation;
+  const flooding = simulation.node(random.below(PRODUCERS));
   const honest = nodes.filter((node) => node.isProducer && node !== flooding);
   const indices = honest.map(({ index }) => index);
   const followers = nodes.slice(PRODUCERS).map(({ index }) => index);
@@ -116,7 +116,7 @@ function* runPhases(
   if ((plan.ways.length > 0 && counts.offered === 0) || (plan.turns !== "honest" && counts.wastedTurns === 0))
     throw new RuleBroken("conduct", "the planned flood takes place", JSON.stringify(counts), [flooding.index]);
 
-  publishRemovalProposal(simulation, dice.pick(honest), flooding);
+  publishRemovalProposal(simulation, random.pick(honest), flooding);
   const isRemoved = (): boolean =>
     honest.every(({ replica }) => !replica.ledger.irreversible.setsAfter.members.includes(flooding.key));
   figures.removalMs = yield* simulation.waitUntil("the others remove a member that floods", isRemoved, REMOVAL_MS);

@@ -37,7 +37,7 @@ export class Flooder {
   readonly #node: SimulatedNode;
   readonly #victims: readonly SimulatedNode[];
   readonly #followers: readonly SimulatedNode[];
-  readonly #dice: SeededRandom;
+  readonly #random: SeededRandom;
   readonly #payload: Uint8Array;
 
   /** Starts the flood. A flooder that only submits transactions runs an unmodified node, which all oracles check. */
@@ -47,7 +47,7 @@ export class Flooder {
     this.#node = node;
     this.#victims = simulation.nodes.filter((each) => each.isProducer && each !== node);
     this.#followers = simulation.nodes.filter((each) => !each.isProducer);
-    this.#dice = SeededRandom.createNamedStream(plan.seed, "flooder");
+    this.#random = SeededRandom.createNamedStream(plan.seed, "flooder");
     this.#payload = this.#makePayload();
     this.#flood();
     if (plan.turns === "honest" && !plan.withholdsVotes && plan.ways.every((way) => way === "submitted")) return;
@@ -60,7 +60,7 @@ export class Flooder {
       for (const habit of [PERSISTENT_MOVES.holdVotes, PERSISTENT_MOVES.holdViewChanges])
         habit.perform(attacker, 0, attacker.toolkit.others);
     if (plan.turns !== "honest") wasteLeaderTurns(attacker, plan.turns, () => this.counts.wastedTurns++);
-    if (plan.kind === "proposals") new ProposalFlood(simulation, node, this.#dice).isLarge = true;
+    if (plan.kind === "proposals") new ProposalFlood(simulation, node, this.#random).isLarge = true;
   }
 
   #flood(): void {
@@ -76,11 +76,11 @@ export class Flooder {
     const { workload, network, keys } = this.#simulation;
     if (way === "submitted") return void workload.submit(this.#node, this.#makeBatch());
     for (const victim of this.#victims) {
-      const sender = way === "followers" ? this.#dice.pick(this.#followers) : this.#node;
+      const sender = way === "followers" ? this.#random.pick(this.#followers) : this.#node;
       if (!network.isLinked(sender.index, victim.index)) continue;
       const others = this.#victims.filter((each) => each !== victim).map(({ key }) => key);
       const source =
-        way === "relayed" ? this.#dice.pick([...others, keys.makeKey(`${this.#dice.nextSeed()}`)]) : sender.key;
+        way === "relayed" ? this.#random.pick([...others, keys.makeKey(`${this.#random.nextSeed()}`)]) : sender.key;
       const payload = encodeTransactionForward(encodeList(this.#makeBatch()));
       const envelope = { source, destinations: [victim.key], ttl: 4, broadcast: false };
       sender.sendFrame(victim.index, "bulk", encodeEnvelope(envelope, payload));
@@ -93,11 +93,11 @@ export class Flooder {
     const length = BATCH_COUNTS[kind] ?? Math.ceil((2 * BATCH_MS * STEPS_PER_MS) / (work.check + work.execute));
     this.counts.offered += length;
     return Array.from({ length }, (_, index) => {
-      const lifeMs = kind === "expiring" ? this.#dice.pick([0, 50, 300]) : undefined;
+      const lifeMs = kind === "expiring" ? this.#random.pick([0, 50, 300]) : undefined;
       // Give each transaction new keys for its scheduled calls, because a call with the same key would replace the
       // pending one.
       const payload = kind === "calls" ? this.#makePayload() : this.#payload;
-      const bytes = workload.makeSignedTransaction(this.#node, payload, this.#dice.integer(...AUTHORS), lifeMs);
+      const bytes = workload.makeSignedTransaction(this.#node, payload, this.#random.integer(...AUTHORS), lifeMs);
       // Do not register a badly signed transaction with the oracles, so that they fail any block that includes it.
       if (kind === "badlySigned" && index === length - 1) return bytes.fill(0, -8);
       oracles.transactions.onSubmit(toHex(computeTransactionId(bytes)));
@@ -134,7 +134,7 @@ export class Flooder {
    */
   #makeBogusProducerChange(): Uint8Array {
     const { keys, genesis } = this.#simulation;
-    const proposal = buildRemovalProposal(this.#simulation, this.#dice.pick(this.#victims));
+    const proposal = buildRemovalProposal(this.#simulation, this.#random.pick(this.#victims));
     const digest = computeApprovalDigest(genesis.chainId, proposal);
     const signers = Array.from({ length: PRODUCERS_MAX }, (_, index) => keys.makeKey(`approver ${index}`));
     const approvals = signers.map((producer) => ({ producer, signature: keys.sign(producer, digest) }));

@@ -48,8 +48,8 @@ export function wasteLeaderTurns(
   const lead = (turn: Turn): void => {
     onTurn();
     if (how === "silent") return;
-    const steps = toolkit.dice.pick(SLOW_BLOCK_STEPS);
-    const firstBeat = how === "slow" ? 0 : toolkit.dice.pick(LATE_INTERVALS);
+    const steps = toolkit.random.pick(SLOW_BLOCK_STEPS);
+    const firstBeat = how === "slow" ? 0 : toolkit.random.pick(LATE_INTERVALS);
     const onBeat = (beat: number): void => {
       if (attacker.openTurn !== turn || beat === INTERVALS_MAX) return;
       if (how === "empty" || beat < firstBeat) extend(turn, []);

@@ -42,15 +42,15 @@ export function beginHonestLoad(
  * Submits transactions that schedule, cancel and retry scheduled calls at a member's node, at random intervals until
  * the run ends.
  */
-export function beginScheduledCallLoad(simulation: Simulation, node: SimulatedNode, dice: SeededRandom): void {
+export function beginScheduledCallLoad(simulation: Simulation, node: SimulatedNode, random: SeededRandom): void {
   const { queue, workload } = simulation;
   const order = (): void => {
     workload.submit(node, [
-      workload.makeSignedTransaction(node, encodeSchedulePayload(drawSchedulePayload(dice, node.index)), node.index),
+      workload.makeSignedTransaction(node, encodeSchedulePayload(drawSchedulePayload(random, node.index)), node.index),
     ]);
-    beginScheduledCallLoad(simulation, node, dice);
+    beginScheduledCallLoad(simulation, node, random);
   };
-  queue.schedule(queue.now + 1_000 * dice.below(QUIET_MS), order, node);
+  queue.schedule(queue.now + 1_000 * random.below(QUIET_MS), order, node);
 }
 
 export function buildRemovalProposal(

@@ -50,38 +50,38 @@ const WORK_SIZES = [
 ];
 
 export function drawFloodPlan(seed: number): FloodPlan {
-  const dice = SeededRandom.createNamedStream(seed, "flood");
-  const kind = dice.pick([...KINDS, "heavy", "calls"] as const);
+  const random = SeededRandom.createNamedStream(seed, "flood");
+  const kind = random.pick([...KINDS, "heavy", "calls"] as const);
   // Badly signed transactions cannot be submitted, because a node verifies signatures before its replica receives them.
-  const ways = dice.shuffled(DELIVERY_PATHS.filter((way) => way !== "submitted" || kind !== "badlySigned"));
+  const ways = random.shuffled(DELIVERY_PATHS.filter((way) => way !== "submitted" || kind !== "badlySigned"));
   const plan = {
     seed,
-    latencyMs: dice.pick([25, 35]),
-    load: { underWay: dice.pick([1, 2, 4]), operations: dice.pick([10, 20]) },
+    latencyMs: random.pick([25, 35]),
+    load: { underWay: random.pick([1, 2, 4]), operations: random.pick([10, 20]) },
     kind,
-    work: dice.pick(WORK_SIZES),
-    ways: ways.slice(0, dice.pick([1, 1, 2, DELIVERY_PATHS.length])),
-    turns: dice.pick([...LEADER_STRATEGIES, "honest", "honest"] as const),
-    withholdsVotes: dice.chance(0.3),
-    isQuiet: dice.chance(0.25),
+    work: random.pick(WORK_SIZES),
+    ways: ways.slice(0, random.pick([1, 1, 2, DELIVERY_PATHS.length])),
+    turns: random.pick([...LEADER_STRATEGIES, "honest", "honest"] as const),
+    withholdsVotes: random.chance(0.3),
+    isQuiet: random.chance(0.25),
   };
-  return { ...plan, calls: kind === "calls" ? drawEndlessScheduledCalls(dice) : [] };
+  return { ...plan, calls: kind === "calls" ? drawEndlessScheduledCalls(random) : [] };
 }
 
 /** Draws scheduled calls that reschedule or duplicate themselves forever. */
-function drawEndlessScheduledCalls(dice: SeededRandom): PlannedCall[] {
-  const kinds = dice.shuffled(CALL_KINDS).slice(0, dice.pick([1, 2, CALL_KINDS.length]));
+function drawEndlessScheduledCalls(random: SeededRandom): PlannedCall[] {
+  const kinds = random.shuffled(CALL_KINDS).slice(0, random.pick([1, 2, CALL_KINDS.length]));
   return kinds.map((kind, index) => {
     return {
       key: `flood/${index}`,
       party: "flooder",
       kind,
-      steps: dice.pick([1e6, 1e7]),
-      copies: dice.pick([1, 2]),
+      steps: random.pick([1e6, 1e7]),
+      copies: random.pick([1, 2]),
       // Some background calls use more steps (gas) than they declare, like a batch of a real job, which can need three
       // attempts.
       ...(kind === "background" &&
-        dice.chance(0.3) && { takes: 2 * SCHEDULE_LIMITS.stepsMax + SCHEDULE_LIMITS.entrySteps }),
+        random.chance(0.3) && { takes: 2 * SCHEDULE_LIMITS.stepsMax + SCHEDULE_LIMITS.entrySteps }),
     };
   });
 }

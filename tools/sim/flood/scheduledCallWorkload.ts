@@ -42,16 +42,16 @@ export function listScheduledCallKeys(member: number): string[] {
 }
 
 /** Draws an honest member's transaction, which schedules three cheap calls, cancels one and retries one. */
-export function drawSchedulePayload(dice: SeededRandom, member: number): CallOrder {
-  const drawKey = (): string => dice.pick(listScheduledCallKeys(member));
+export function drawSchedulePayload(random: SeededRandom, member: number): CallOrder {
+  const drawKey = (): string => random.pick(listScheduledCallKeys(member));
   const drawCall = (): PlannedCall => ({
     key: drawKey(),
     party: `member ${member}`,
-    kind: dice.pick(CALL_KINDS),
+    kind: random.pick(CALL_KINDS),
     steps: 100_000,
-    afterMs: dice.pick([0, 300, 2_000]),
-    fails: dice.chance(0.3),
-    ...(dice.chance(0.1) && { kind: "flexible", repeats: true, copies: 1, afterMs: 2_000 }),
+    afterMs: random.pick([0, 300, 2_000]),
+    fails: random.chance(0.3),
+    ...(random.chance(0.1) && { kind: "flexible", repeats: true, copies: 1, afterMs: 2_000 }),
   });
   return { schedule: Array.from({ length: 3 }, drawCall), cancel: drawKey(), retry: drawKey() };
 }

@@ -104,7 +104,7 @@ interface Trial {
 function runUntilStable(network: Simulation): void {
   while (explainNotConverged(network) !== undefined) network.advance(50);
   network.advance(200);
-  network.advance(network.dice.between(0, network.settings.heartbeatMs));
+  network.advance(network.random.between(0, network.settings.heartbeatMs));
 }
 
 /** Returns the time until a condition holds, ms. */

@@ -27,7 +27,7 @@ const PROPAGATION_MS = 6_000;
  * @returns the names of the steps
  */
 export function runRandomAdmissionDecisions(seed: number, engine: EngineName): string[] {
-  const dice = new SeededRandom(seed);
+  const random = new SeededRandom(seed);
   const followers = FOLLOWERS.length + SPARES.length;
   const cluster = Cluster.open(4, {
     seed,
@@ -54,12 +54,12 @@ export function runRandomAdmissionDecisions(seed: number, engine: EngineName): s
     cluster.crash(member);
     if (isRemovedFirst) changeTo(OTHER_PRODUCERS);
     member = spares.shift() as number;
-    admission.restoreDecisions(member, dice.pick(backups));
+    admission.restoreDecisions(member, random.pick(backups));
     cluster.start(member);
     changeTo([...OTHER_PRODUCERS, member]);
   };
   const decide = (admitted: boolean): void => {
-    const follower = dice.pick(FOLLOWERS);
+    const follower = random.pick(FOLLOWERS);
     admission.setAdmission(member, [follower], admitted);
     newest.set(follower, admission.getSavedDecisions(member).at(-1) as FollowerDecision);
     backups.push(admission.getSavedDecisions(member));
@@ -67,11 +67,11 @@ export function runRandomAdmissionDecisions(seed: number, engine: EngineName): s
   const ofFiles = {
     admit: () => decide(true),
     revoke: () => decide(false),
-    restore: () => admission.restoreDecisions(member, dice.pick(backups)),
+    restore: () => admission.restoreDecisions(member, random.pick(backups)),
     loseFiles: () => {
       cluster.crash(member);
       admission.clearAdmissionLists(member);
-      admission.restoreDecisions(member, dice.pick(backups));
+      admission.restoreDecisions(member, random.pick(backups));
       cluster.start(member);
     },
   };
@@ -104,7 +104,7 @@ export function runRandomAdmissionDecisions(seed: number, engine: EngineName): s
       void (steps.at(-1) !== "revoke" && OTHER_PRODUCERS.includes(index) && assertNewestDecisionWins([index], false)),
   });
   while (steps.length < STEPS) {
-    const [name, step] = dice.pick(Object.entries(spares.length > 0 && dice.chance(0.25) ? ofKeys : ofFiles));
+    const [name, step] = random.pick(Object.entries(spares.length > 0 && random.chance(0.25) ? ofKeys : ofFiles));
     steps.push(name);
     step();
     cluster.advance(PROPAGATION_MS);

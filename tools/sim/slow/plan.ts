@@ -37,36 +37,36 @@ export const PIECES = 6;
 const HOPS = 5;
 
 export function drawSlowPlan(seed: number, engine: EngineName): SlowPlan {
-  const dice = SeededRandom.createNamedStream(seed, SLOW);
-  const producers = dice.pick(engine === "bft" ? [4, 4, 4, 4, 4, 5] : [2, 3, 3, 3, 4, 5]);
-  const slowest = dice.pick([1, 2, 3, 5, 10, 10, 20, 30, 50, 100]);
-  const fastest = Math.ceil(slowest / dice.pick([1, 3, 10, 10]));
-  const drawSlowness = (): number => dice.pick([fastest, slowest, dice.integer(fastest, slowest)]);
-  const isFullSize = dice.chance(0.1);
+  const random = SeededRandom.createNamedStream(seed, SLOW);
+  const producers = random.pick(engine === "bft" ? [4, 4, 4, 4, 4, 5] : [2, 3, 3, 3, 4, 5]);
+  const slowest = random.pick([1, 2, 3, 5, 10, 10, 20, 30, 50, 100]);
+  const fastest = Math.ceil(slowest / random.pick([1, 3, 10, 10]));
+  const drawSlowness = (): number => random.pick([fastest, slowest, random.integer(fastest, slowest)]);
+  const isFullSize = random.chance(0.1);
   // A run costs CPU by its virtual time, so most runs on the slowest machines have smaller pieces of work.
   const scale = (work: number): number => Math.ceil(work * (isFullSize ? 1 : Math.min(1, 10 / slowest)));
-  const writes = { ...computeStepCosts(scale(dice.pick([1, 10]))), count: 1 };
-  const large = dice.pick([
+  const writes = { ...computeStepCosts(scale(random.pick([1, 10]))), count: 1 };
+  const large = random.pick([
     { bytes: 1_000_000, count: 1 },
     { bytes: 250_000, count: 1 },
     { bytes: 60_000, count: 8 },
   ]);
   const heavy = [
     { ...computeStepCosts(scale(100)), count: 3 },
-    { ...computeStepCosts(1), execute: scale(CALL_STEPS_MAX / dice.pick([1, 2, 4])), count: 1 },
+    { ...computeStepCosts(1), execute: scale(CALL_STEPS_MAX / random.pick([1, 2, 4])), count: 1 },
     { ...computeStepCosts(1), ...large },
-  ].filter(() => dice.chance(0.4));
+  ].filter(() => random.chance(0.4));
   return {
     seed,
     engine,
     producers,
-    bytesPerMs: 125 * dice.pick([1, 2, 5, 20, 100, 1_000]),
-    latencyMs: dice.pick([2, 35, 35, 100, 300]),
-    diskMs: dice.pick([5, 5, 50, 200, 1_000]),
-    isPrivate: dice.chance(0.5),
-    jobSteps: scale(dice.pick([0, 0, 3e6, 1e7])),
-    migrationSteps: scale(dice.pick([0, 0, 4e6])),
-    clients: [writes, writes, ...heavy].map((client) => ({ ...client, node: dice.below(producers + 1) })),
+    bytesPerMs: 125 * random.pick([1, 2, 5, 20, 100, 1_000]),
+    latencyMs: random.pick([2, 35, 35, 100, 300]),
+    diskMs: random.pick([5, 5, 50, 200, 1_000]),
+    isPrivate: random.chance(0.5),
+    jobSteps: scale(random.pick([0, 0, 3e6, 1e7])),
+    migrationSteps: scale(random.pick([0, 0, 4e6])),
+    clients: [writes, writes, ...heavy].map((client) => ({ ...client, node: random.below(producers + 1) })),
     slowness: Array.from({ length: producers + 2 }, drawSlowness),
   };
 }

@@ -78,7 +78,7 @@ class SlowRun {
 
   runPhases(): void {
     const { simulation, lifetimeMs, inclusion } = this;
-    const { nodes, oracles, dice, queue } = simulation;
+    const { nodes, oracles, random, queue } = simulation;
     const { producers, clients, jobSteps, migrationSteps } = this.#plan;
     const early = nodes.slice(0, -1);
     oracles.transactions.allowsCalls = true;
@@ -88,12 +88,12 @@ class SlowRun {
         assertNoHonestLinkClosed(simulation, node, effects);
       },
     });
-    simulation.admission?.setAdmission(dice.below(producers), [producers, producers + 1], true);
+    simulation.admission?.setAdmission(random.below(producers), [producers, producers + 1], true);
     for (const { index } of early) simulation.start(index);
     const isReady = ({ replica }: SimulatedNode): boolean => replica.isTimeKnown && replica.ledger.committed.height > 0;
     simulation.runUntil("a slow chain begins", () => early.every(isReady), lifetimeMs);
 
-    const operator = dice.pick(early);
+    const operator = random.pick(early);
     if (migrationSteps > 0)
       queue.schedule(queue.now, () => simulation.proposeVersions(operator.index, { application: 2 }), operator);
     const job = listPieces("job", jobSteps).map((piece) => ({ ...piece, party: "member" }));
@@ -141,14 +141,14 @@ class SlowRun {
 
   /** Submits a client's next transactions, at once or after a pause, until both halves of the run are over. */
   #beginRound(client: SlowClient, author: number, height = this.simulation.oracles.finality.height): void {
-    const { queue, dice, nodes } = this.simulation;
+    const { queue, random, nodes } = this.simulation;
     let left = client.count;
     const done = (): void => {
       if (--left > 0) return;
       this.#rounds[author] = (this.#rounds[author] ?? 0) + 1;
       this.#beginRound(client, author);
     };
-    const pauseMs = dice.pick([0, dice.between(0, computePassMs(this.#plan))]);
+    const pauseMs = random.pick([0, random.between(0, computePassMs(this.#plan))]);
     queue.schedule(queue.now + 1_000 * pauseMs, () => {
       // Large transactions cost the simulator much CPU, so their client does no spare rounds.
       const isSpare = client.bytes !== undefined && this.#rounds[author] === ROUNDS.each;

@@ -30,10 +30,10 @@ export class NodeClock {
   #standsFromUs = 0;
   #standsUntilUs = 0;
 
-  constructor(queue: EventQueue, { offsetMs, driftPpm }: FaultProfile["clock"], dice: SeededRandom) {
+  constructor(queue: EventQueue, { offsetMs, driftPpm }: FaultProfile["clock"], random: SeededRandom) {
     this.#queue = queue;
-    this.#offsetMs = Math.floor(dice.between(-offsetMs, offsetMs));
-    this.#rate = 1 + dice.between(-driftPpm, driftPpm) / 1e6;
+    this.#offsetMs = Math.floor(random.between(-offsetMs, offsetMs));
+    this.#rate = 1 + random.between(-driftPpm, driftPpm) / 1e6;
   }
 
   /** The time that the clock shows, whole milliseconds since the epoch. */
@@ -113,9 +113,9 @@ interface SettableClock {
 }
 
 /** Skews each node's clock permanently, in one of three ways: an offset, a drift, or repeated jumps. */
-export function skewClocks(nodes: readonly SettableClock[], queue: EventQueue, dice: SeededRandom): void {
+export function skewClocks(nodes: readonly SettableClock[], queue: EventQueue, random: SeededRandom): void {
   for (const node of nodes) {
-    const own = dice.split();
+    const own = random.split();
     const ways = [
       () => node.jumpClock(drawOffsetMs(own)),
       () => node.driftClock(Math.floor(own.between(-DRIFT_MAX, DRIFT_MAX))),
@@ -125,15 +125,15 @@ export function skewClocks(nodes: readonly SettableClock[], queue: EventQueue, d
   }
 }
 
-function scheduleRepeatedClockJumps(node: SettableClock, queue: EventQueue, dice: SeededRandom): void {
+function scheduleRepeatedClockJumps(node: SettableClock, queue: EventQueue, random: SeededRandom): void {
   node.resetClock();
-  node.jumpClock(drawOffsetMs(dice));
-  queue.schedule(queue.now + 1000 * dice.drawInterval(JUMPS_EVERY_MS), () =>
-    scheduleRepeatedClockJumps(node, queue, dice),
+  node.jumpClock(drawOffsetMs(random));
+  queue.schedule(queue.now + 1000 * random.drawInterval(JUMPS_EVERY_MS), () =>
+    scheduleRepeatedClockJumps(node, queue, random),
   );
 }
 
 /** Draws a clock offset on a logarithmic scale, so that milliseconds are as likely as hours. */
-function drawOffsetMs(dice: SeededRandom): number {
-  return Math.floor(OFFSET_MAX_MS ** dice.between(0, 1)) * (dice.chance(0.5) ? 1 : -1);
+function drawOffsetMs(random: SeededRandom): number {
+  return Math.floor(OFFSET_MAX_MS ** random.between(0, 1)) * (random.chance(0.5) ? 1 : -1);
 }

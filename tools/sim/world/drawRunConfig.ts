@@ -31,14 +31,14 @@ const JOIN_BLOCKS = [2, 40] as const;
 const PART_BYTES = 500;
 
 /** Draws the faults, workload, settings and storage of a run, with the run's main generator. */
-export function drawRunConfig(options: SimulationOptions, dice: SeededRandom): DrawnWorld {
+export function drawRunConfig(options: SimulationOptions, random: SeededRandom): DrawnWorld {
   const { seed, producers, followers = 0, byzantine = 0, tested } = options;
   const { disputes = false, heavy = false, prunes = false, scarce = false } = options;
   const { workload: given = DEFAULT_WORKLOAD, syncLimits = SYNC_LIMITS } = options;
 
-  const anyProfile = resolveFaultProfile(options.faults, dice.split());
+  const anyProfile = resolveFaultProfile(options.faults, random.split());
   const profile = disputes ? withoutDataLoss(anyProfile) : anyProfile;
-  const workloadDice = dice.split();
+  const workloadRandom = random.split();
   // An application under test generates all its transactions itself, so no large ones are added.
   const largeBytes =
     tested === undefined
@@ -48,16 +48,16 @@ export function drawRunConfig(options: SimulationOptions, dice: SeededRandom): D
           TRANSACTION_BYTES,
         )
       : [];
-  const anyWorkload = given === "default" ? { ...drawWorkload(workloadDice), largeBytes } : given;
+  const anyWorkload = given === "default" ? { ...drawWorkload(workloadRandom), largeBytes } : given;
   const workload = disputes ? withShortExpiry(anyWorkload) : anyWorkload;
 
-  const snapshotDice = SeededRandom.createNamedStream(seed, "snapshot periods");
-  const everyMs = scarce || options.snapshots === true ? snapshotDice.integer(...SNAPSHOTS_EVERY_MS) : undefined;
-  const joinBlocks = snapshotDice.integer(...JOIN_BLOCKS);
-  const pruningDice = SeededRandom.createNamedStream(seed, "kept blocks");
+  const snapshotRandom = SeededRandom.createNamedStream(seed, "snapshot periods");
+  const everyMs = scarce || options.snapshots === true ? snapshotRandom.integer(...SNAPSHOTS_EVERY_MS) : undefined;
+  const joinBlocks = snapshotRandom.integer(...JOIN_BLOCKS);
+  const pruningRandom = SeededRandom.createNamedStream(seed, "kept blocks");
   // Pruning runs get short transaction lifetimes, unless Byzantine nodes could delay a transaction past its expiry.
   const expiresSoon = prunes !== false && byzantine === 0;
-  const expiryMs = expiresSoon ? pruningDice.integer(2_000, 8_000) : GENESIS_DEFAULTS.expiryAheadMs;
+  const expiryMs = expiresSoon ? pruningRandom.integer(2_000, 8_000) : GENESIS_DEFAULTS.expiryAheadMs;
   const nodeCount = producers + followers;
   const scarcity = scarce
     ? drawScarceStorage(SeededRandom.createNamedStream(seed, "scarce storage"), nodeCount, byzantine > 0, workload)
@@ -95,8 +95,8 @@ export function drawRunConfig(options: SimulationOptions, dice: SeededRandom): D
       storing: scarcity?.storing[index] ?? { ...PROMPT_SNAPSHOTS, ...options.getSnapshotTiming?.(index) },
       trusted: options.getTrustedBlock?.(index),
     }),
-    snapshotDice,
-    workloadDice,
-    pruningDice,
+    snapshotRandom,
+    workloadRandom,
+    pruningRandom,
   };
 }

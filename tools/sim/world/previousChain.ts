@@ -26,12 +26,12 @@ const CONTINUED_CHAIN_SHARE = 0.15;
  * new.
  */
 export function drawPreviousChain(seed: number): PreviousChain | undefined {
-  const dice = SeededRandom.createNamedStream(seed, "past");
-  if (!dice.chance(CONTINUED_CHAIN_SHARE)) return undefined;
-  const height = dice.integer(1, 1_000);
-  const keys = Array.from({ length: dice.integer(1, 60) }, (_, index) => `key ${index * dice.integer(1, 3)}`);
+  const random = SeededRandom.createNamedStream(seed, "past");
+  if (!random.chance(CONTINUED_CHAIN_SHARE)) return undefined;
+  const height = random.integer(1, 1_000);
+  const keys = Array.from({ length: random.integer(1, 60) }, (_, index) => `key ${index * random.integer(1, 3)}`);
   const entries = [...new Set(keys)].sort().map((key, index) => {
-    return { key: toBinaryString(utf8(key)), value: encodeKvValue(dice.integer(0, height), utf8(`before ${index}`)) };
+    return { key: toBinaryString(utf8(key)), value: encodeKvValue(random.integer(0, height), utf8(`before ${index}`)) };
   });
   return { height, entries };
 }

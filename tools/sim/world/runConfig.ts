@@ -41,9 +41,9 @@ export interface DrawnWorld {
   /** Returns the settings of one node. A scenario may change them before the node restarts. */
   readonly getNodeConfig: (index: number) => DrawnNode;
   /** Separate random streams for later draws, so that all other draws of a seed stay the same. */
-  readonly snapshotDice: SeededRandom;
-  readonly workloadDice: SeededRandom;
-  readonly pruningDice: SeededRandom;
+  readonly snapshotRandom: SeededRandom;
+  readonly workloadRandom: SeededRandom;
+  readonly pruningRandom: SeededRandom;
 }
 
 export interface DrawnNode {

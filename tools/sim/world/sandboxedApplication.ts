@@ -86,7 +86,7 @@ function loadIsolatedCopy(
   { file, line }: Site,
   isFounding = false,
 ): Application | undefined {
-  const options = isFounding ? { isFounding } : { memo: new RuntimeCallCache() };
+  const options = isFounding ? { isFounding } : { callCache: new RuntimeCallCache() };
   const loaded = loadIsolatedSource({ file, wanted: { name, version, line } }, undefined, options);
   if (loaded.ok) return loaded.value;
   if (loaded.error.code === "notExported") return undefined;
@@ -98,7 +98,9 @@ function loadIsolatedCopy(
 function loadTrustedCopy(application: ApplicationWithCodes, site: Site): Application | undefined {
   if (!hasNodeLoader()) {
     const remedy = "Vitest and node --test run trusted code as a node does";
-    console.warn(`${application.name} runs without the sandbox, because this test runner loads modules itself. ${remedy}`);
+    console.warn(
+      `${application.name} runs without the sandbox, because this test runner loads modules itself. ${remedy}`,
+    );
     return undefined;
   }
   const exports = loadForTest(site.file);

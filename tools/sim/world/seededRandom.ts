@@ -13,9 +13,9 @@ export class SeededRandom implements RandomSource {
 
   /** Returns the named random stream of a seed. Streams are independent, so adding one changes no other. */
   static createNamedStream(seed: number, name: string): SeededRandom {
-    let dice = new SeededRandom(seed);
-    for (let i = 0; i < name.length; i++) dice = new SeededRandom(dice.nextSeed() + name.charCodeAt(i));
-    return dice;
+    let random = new SeededRandom(seed);
+    for (let i = 0; i < name.length; i++) random = new SeededRandom(random.nextSeed() + name.charCodeAt(i));
+    return random;
   }
 
   /** Returns a number in [0, 1). */

@@ -223,7 +223,7 @@ const EMPTY_BYTES = new Uint8Array(0);
  * virtual time.
  */
 interface SnapshotWriterHost {
-  readonly dice: SeededRandom;
+  readonly random: SeededRandom;
   /** Return the node's snapshot frequency and duration, and the chain's snapshot interval in microseconds. */
   getTiming(): SnapshotTiming;
   getPeriodUs(): number;
@@ -266,12 +266,12 @@ export class SnapshotWriter {
   takeSnapshot(flush: FlushEffect["flush"]): void {
     if (this.#isWriting) return;
     this.#isWriting = true;
-    const { dice } = this.#host;
+    const { random } = this.#host;
     const { dies, hangs } = this.#host.getTiming();
-    if (dice.chance(hangs)) return;
+    if (random.chance(hangs)) return;
     const made = this.#host.makeSnapshot(flush);
-    const hasDied = dice.chance(dies);
-    this.#host.scheduleWrite(dice.between(1, SNAPSHOT_MAX_US) + this.#slowUs, () => {
+    const hasDied = random.chance(dies);
+    this.#host.scheduleWrite(random.between(1, SNAPSHOT_MAX_US) + this.#slowUs, () => {
       this.#isWriting = false;
       if (hasDied) return;
       this.#host.getDisk().adoptSnapshots(made);
@@ -318,6 +318,6 @@ export class SnapshotWriter {
   }
 
   #scheduleWrite(run: () => void, slowUs = 0): void {
-    this.#host.scheduleWrite(this.#host.dice.between(1, PART_MAX_US) + slowUs, run);
+    this.#host.scheduleWrite(this.#host.random.between(1, PART_MAX_US) + slowUs, run);
   }
 }

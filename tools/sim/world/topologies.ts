@@ -13,14 +13,14 @@ export type Topology = (typeof TOPOLOGIES)[number];
 
 /**
  * Builds a topology, and returns a predicate that says whether two nodes may have a link.
- * @param dice places the nodes at random, and generates the "random" topology, which is connected and has up to twice
+ * @param random places the nodes at random, and generates the "random" topology, which is connected and has up to twice
  * as many links as a tree
  */
-export function buildTopology(topology: Topology, nodes: number, dice: SeededRandom): LinkPredicate {
+export function buildTopology(topology: Topology, nodes: number, random: SeededRandom): LinkPredicate {
   if (topology === "mesh") return () => true;
-  const places = dice.shuffled(Array.from({ length: nodes }, (_, index) => index));
+  const places = random.shuffled(Array.from({ length: nodes }, (_, index) => index));
   const links = new Set(
-    listTopologyLinks(topology, nodes, dice).map(([a, b]) => toPairKey(places[a] as number, places[b] as number)),
+    listTopologyLinks(topology, nodes, random).map(([a, b]) => toPairKey(places[a] as number, places[b] as number)),
   );
   return (a, b) => links.has(toPairKey(a, b));
 }
@@ -35,7 +35,7 @@ export function isConnected(nodes: readonly number[], wired: LinkPredicate): boo
 function listTopologyLinks(
   topology: Exclude<Topology, "mesh">,
   nodes: number,
-  dice: SeededRandom,
+  random: SeededRandom,
 ): (readonly [number, number])[] {
   const others = Array.from({ length: nodes - 1 }, (_, index) => index + 1);
   switch (topology) {
@@ -55,8 +55,8 @@ function listTopologyLinks(
       return nodes > half ? [...within, [half - 1, half]] : within;
     }
     case "random": {
-      const tree = others.map((node) => [dice.below(node), node] as const);
-      return [...tree, ...others.map((node) => [dice.below(node), node] as const)];
+      const tree = others.map((node) => [random.below(node), node] as const);
+      return [...tree, ...others.map((node) => [random.below(node), node] as const)];
     }
   }
 }

@@ -52,21 +52,21 @@ describe("quorum", () => {
 
 /** Runs until the workload has had some more transactions acknowledged, and then up to a random moment. */
 function awaitSomeCommits(cluster: Cluster): void {
-  const { workload, dice } = cluster.simulation;
+  const { workload, random } = cluster.simulation;
   const before = workload.counts.irreversible;
   cluster.runUntil("the chain goes on", () => workload.counts.irreversible >= before + 8, 5_000);
-  cluster.advance(dice.between(0, 200));
+  cluster.advance(random.between(0, 200));
 }
 
 describe("crashes", () => {
   it("Random producers crash every 10 s for 5 minutes: acknowledged transactions stay, and the chain goes on", () => {
     const cluster = Cluster.open(5, { seed: 3, workload: { ...NO_WORKLOAD, transactionsPerSecond: 4 } });
-    const { dice, workload } = cluster.simulation;
+    const { random, workload } = cluster.simulation;
     cluster.runUnderLoad(() => {
       for (let round = 0; round < 30; round++) {
-        const victims = dice.shuffled(cluster.listOtherNodes()).slice(0, dice.integer(1, 5));
-        for (const victim of victims) cluster.crash(victim, dice.chance(0.5));
-        cluster.advance(dice.between(0, 9_000));
+        const victims = random.shuffled(cluster.listOtherNodes()).slice(0, random.integer(1, 5));
+        for (const victim of victims) cluster.crash(victim, random.chance(0.5));
+        cluster.advance(random.between(0, 9_000));
         const before = workload.counts.irreversible;
         cluster.startAll();
         cluster.advance(10_000 - (cluster.simulation.nowMs % 10_000));
@@ -144,7 +144,7 @@ describe("start of all producers at once", () => {
         const { leader } = cluster;
         const { view } = cluster.status(leader).engine;
         for (const index of cluster.listOtherNodes()) cluster.crash(index, true);
-        for (const index of cluster.simulation.dice.shuffled(cluster.listOtherNodes())) {
+        for (const index of cluster.simulation.random.shuffled(cluster.listOtherNodes())) {
           cluster.start(index);
           cluster.advance(3);
         }

@@ -582,7 +582,7 @@ it("A BFT producer with an old record reports no less than it has committed, alt
   cluster.advance(500);
   cluster.crash(voter);
   cluster.node(voter).hostile = undefined;
-  vi.spyOn(cluster.simulation.dice, "pick").mockReturnValueOnce(old);
+  vi.spyOn(cluster.simulation.random, "pick").mockReturnValueOnce(old);
   cluster.damageDisk(voter, "oldRecord");
   cluster.start(voter);
   cluster.advance(2_000);

@@ -54,11 +54,11 @@ export function* checkNoLastingDamage(simulation: Simulation): Coroutine<void> {
 }
 
 function* awaitRecovery(simulation: Simulation, when: string): Coroutine<void> {
-  const { honest, oracles, workload, dice } = simulation;
+  const { honest, oracles, workload, random } = simulation;
   const { height } = oracles.finality;
   for (let waitedMs = WRITE_EVERY_MS; ; waitedMs += WRITE_EVERY_MS) {
     const taking = honest.filter(({ replica }) => replica.isTimeKnown);
-    if (taking.length > 0) workload.submitLongLivedTransaction(dice.pick(taking));
+    if (taking.length > 0) workload.submitLongLivedTransaction(random.pick(taking));
     yield* simulation.sleep(WRITE_EVERY_MS);
     const unsound = honest.find((node) => explainNotRecovered(simulation, node, height) !== undefined);
     if (unsound === undefined) return;
