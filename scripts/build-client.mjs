@@ -4,7 +4,7 @@
 //   node scripts/build-client.mjs      after `tsc` has written the declarations
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join, posix } from "node:path";
+import { dirname, join, posix, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { rolldown } from "rolldown";
 import { forBrowsers } from "./for-browsers.mjs";
@@ -73,8 +73,8 @@ async function bundle(platform, plugins) {
   const { output } = await writeAs("esm", "js");
   await build.close();
   for (const id of output.flatMap(({ moduleIds }) => moduleIds)) {
-    const [folder] = /^.*node_modules[\\/](?:@[\w-]+[\\/])?[\w-]+/.exec(id.slice(root.length)) ?? [];
-    if (folder !== undefined) copiedPackages.add(join(root, folder));
+    const [folder] = /^.*node_modules[\\/](?:@[\w-]+[\\/])?[\w-]+/.exec(relative(root, id)) ?? [];
+    if (folder !== undefined) copiedPackages.add(resolve(root, folder));
   }
   return output;
 }
