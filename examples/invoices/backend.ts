@@ -5,9 +5,9 @@
 import { readFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
-import { readNodeKey } from "cairn-ledger";
 import { CairnClient } from "cairn-ledger/client";
 import { DocumentClient } from "cairn-ledger/client/documents";
+import { readNodeKey } from "cairn-ledger/keys";
 import type invoices from "./src/application.ts";
 
 type Row = { number: string; debtor: string; cents: number; file: string; pdf: string; prepared: string | null };

@@ -1,5 +1,5 @@
-import { readNodeKey } from "cairn-ledger";
 import { CairnClient } from "cairn-ledger/client";
+import { readNodeKey } from "cairn-ledger/keys";
 import type supply from "./src/application.ts";
 
 const client = new CairnClient(process.env["CAIRN_URL"] ?? "http://127.0.0.1:26601");
