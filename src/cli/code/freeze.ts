@@ -16,6 +16,7 @@ import { findProjectFolder, isInProject, isInstalledFile } from "../../runtime/p
 import { readTypedSources, type TypedSource } from "../../runtime/packing/typedSources.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
 import { toPrintable } from "../../system/displayText.ts";
+import { isSamePath, toRealPath } from "../../system/realPath.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { readLossyText, readPackageJson } from "../../system/textFile.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
@@ -27,12 +28,12 @@ import { findEntryFile, pack } from "./pack.ts";
 export async function freezeCommand(flags: Flags["freeze"]): Promise<ExitStatus> {
   const project = readProject();
   const entry = project && findEntryFile(undefined);
-  if (project === undefined || entry === undefined || relative(project.folder, findProjectFolder(entry)) !== "")
+  if (project === undefined || entry === undefined || !isSamePath(project.folder, findProjectFolder(entry)))
     throw new CliError(
       EXIT.usage,
       `run this in the application's project, whose package.json has "cairn": {"application": "./src/application.ts"}`,
     );
-  const { folder } = project;
+  const folder = toRealPath(project.folder);
   const { name, version } = (await pack(entry, flags.trusted !== true)).packed;
   const frozen = listFrozenVersions(entry);
   const last = frozen.at(-1);
