@@ -28,3 +28,22 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${{ matrix.shard }}
+
+  # The commands that a developer uses. On Linux, the tier `built` runs the same test.
+  portable:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: npm ci
+      - run: npx vitest run test/e2e/package/portable.test.ts
+      - run: node bin/cairn.js new ../desk
+      - run: npm test --prefix ../desk
+      - run: npm run typecheck --prefix ../desk
