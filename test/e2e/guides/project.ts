@@ -1,6 +1,7 @@
 /** A reader who writes programs. Links stand in for `npm install`, which test/installed runs. */
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 import { REPOSITORY } from "../../installed/user.ts";
 import type { Reader } from "./guide.ts";
 import { blocksOf, readGuide } from "./page.ts";
@@ -8,9 +9,12 @@ import { INSTALLED, type Terminal } from "./terminal.ts";
 
 export class Programmer implements Reader {
   readonly #terminal: Terminal;
+  /** The reader's Node.js is new enough, so a project brings none. */
+  readonly #nodeFolder = scratchDirectory();
 
   constructor(terminal: Terminal) {
     this.#terminal = terminal;
+    symlinkSync(process.execPath, join(this.#nodeFolder, "node"));
     const packages = join(terminal.dir, "node_modules");
     for (const folder of ["@types", ".bin"]) mkdirSync(join(packages, folder), { recursive: true });
     symlinkSync(INSTALLED.root, join(packages, "cairn-ledger"));
@@ -29,7 +33,11 @@ export class Programmer implements Reader {
   }
 
   type(line: string): Promise<string> {
-    return this.#terminal.type(line.replace(/^npx /, "").replace(/^cairn new /, "$&--no-install --package unused "));
+    return this.#terminal.type(
+      line
+        .replace(/^npx /, "")
+        .replace(/^cairn new /, `PATH="${this.#nodeFolder}:$PATH" $&--no-install --package unused `),
+    );
   }
 
   /** Writes a file below the terminal's first folder, with the terminal's ports. */

@@ -67,7 +67,7 @@ test("Every template passes its check of types, which knows results and live ans
   writeFileSync(join(project, "types.ts"), TYPES);
   const run = (line: string, cwd: string) => runProgram("sh", ["-c", line], { cwd, env: { PATH }, withinMs: 120_000 });
   for (const template of ["web", "tickets", "accounts"]) await run(scripts.typecheck, join(root, template));
-  expect(await run(scripts.test, project)).toMatch(/pass 2\n.*fail 0\n/);
+  expect(await run(scripts.test.replace("node_modules/node/bin/", ""), project)).toMatch(/pass 2\n.*fail 0\n/);
 });
 
 test.skipIf(CHROMIUM === undefined)(
