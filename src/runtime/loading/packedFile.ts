@@ -11,8 +11,8 @@
  * Only the packages below `node_modules/` have gone through a bundler. The line before each file says where its imports lead,
  * unless they are relative paths within the packed file.
  *
- * Format 1 is trusted code. The application's own files are there as they were written, so a node rewrites them as it rewrites
- * unpacked files, and counts the same steps. Format 2 is isolated code: the runtime runs its modules as they are (guestLibrary.ts).
+ * Format 1 is trusted code. The application's own files are there with their types (simplifySource.ts), so a node rewrites them as it
+ * rewrites unpacked files, and counts the same steps. Format 2 is isolated code: the runtime runs its modules as they are (guestLibrary.ts).
  * Format 3 is format 2 with a deeper stack while loading. Release 0.4.0 would find such code unfit, so it must not read the file.
  */
 import { isUtf8 } from "node:buffer";

@@ -32,6 +32,12 @@ describe("exports of package.json", () => {
     expect(existsSync(join(REPOSITORY, sourceOf(path) ?? "no source"))).toBe(true);
   });
 
+  test("have types under the module setting commonjs of ts-jest, which does not read exports", () => {
+    const types = paths.filter(([name, path]) => name !== "." && path.endsWith(".d.ts"));
+    const expected = Object.fromEntries(types.map(([name, path]) => [name.slice(2), [path]]));
+    expect(JSON.parse(read("package.json")).typesVersions).toEqual({ "*": expected });
+  });
+
   test("are the node, the clients, and what applications are made and tested with", () => {
     expect(Object.keys(exports)).toEqual([
       ".",
