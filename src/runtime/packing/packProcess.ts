@@ -4,7 +4,7 @@
  */
 import { on } from "node:events";
 import { realpathSync, writeFileSync } from "node:fs";
-import { isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual, stripVTControlCharacters } from "node:util";
 import { serialize } from "node:v8";
 import { err, ok } from "../../../base/result.ts";
 import { toPrintable } from "../../system/displayText.ts";
@@ -147,7 +147,7 @@ function explainLoadFailure(stack: string): PackFailure {
 
 function toPackFailure(error: unknown, file: string): PackFailure {
   if (error instanceof Stopped) return { code: "notIsolated", message: `${NOT_LOADED}: ${toPrintable(error.message)}` };
-  const message = explainImportError(error, findProjectFolder(file));
+  const message = stripVTControlCharacters(explainImportError(error, findProjectFolder(file)));
   return { code: error instanceof BundleError ? "notBundled" : "invalid", message };
 }
 
