@@ -25,16 +25,15 @@ export function listCallSites(called: (...given: never[]) => unknown, limit: num
   }
 }
 
-/**
- * Returns the call stack of the last change to each application's definition. Tests use it to find the application's
- * module. All copies of the library share the map, because under Jest `testChain` has another copy than the application.
- */
-export function getDefinitionSites(): WeakMap<object, readonly Site[]> {
-  const shared = globalThis as { [key: symbol]: WeakMap<object, readonly Site[]> };
-  return (shared[Symbol.for("cairn.definitionSites")] ??= new WeakMap());
+/** All copies of the library know this key, because under Jest `testChain` has another copy than the application. */
+const DEFINITION_SITES = Symbol.for("cairn.definitionSites");
+
+/** Returns the call stack of the last change to an application's definition, by which tests find its module. */
+export function getDefinitionSites(application: object): readonly Site[] | undefined {
+  return Object.getOwnPropertyDescriptor(application, DEFINITION_SITES)?.value as readonly Site[] | undefined;
 }
 
 export function noteDefinition<T extends object>(application: T): T {
-  getDefinitionSites().set(application, listCallSites(noteDefinition, 50));
+  Reflect.defineProperty(application, DEFINITION_SITES, { value: listCallSites(noteDefinition, 50), writable: true });
   return application;
 }

@@ -10,7 +10,7 @@ import { isCairnSource, isInstalledFile } from "./sourceFiles.ts";
 /** Resolves an import that Node.js has not found. Rethrows the error of Node.js for a package's JavaScript. */
 export function resolveMissedImport(
   specifier: string,
-  { parentURL = "", conditions = [] }: module.ResolveHookContext,
+  { parentURL = "", conditions = [] }: Partial<module.ResolveHookContext>,
   error: unknown,
 ): module.ResolveFnOutput {
   if (!parentURL.startsWith("file:") || isCairnSource(parentURL) || ![...conditions].includes("import")) throw error;
@@ -25,7 +25,7 @@ export function resolveMissedImport(
 /** Loads a module in TypeScript, or JSON that is imported without an attribute; undefined for any other URL. */
 export function loadTypedModule(
   url: string,
-  { conditions = [], importAttributes }: module.LoadHookContext,
+  { conditions = [], importAttributes }: Partial<module.LoadHookContext>,
   simplify: (file: string, text: string) => string = simplifySource,
 ): module.LoadFnOutput | undefined {
   const file = url.startsWith("file:") && !isCairnSource(url) ? fileURLToPath(url) : "";

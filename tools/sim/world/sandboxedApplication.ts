@@ -25,14 +25,12 @@ export interface RunOptions {
   readonly trusted?: boolean;
 }
 
-const definitionSites = getDefinitionSites();
-
 /** Cache of sandboxed applications, keyed by the call sites that last changed their definitions. */
 const sandboxedCache = { trusted: new WeakMap<object, Application>(), isolated: new WeakMap<object, Application>() };
 
 /** Returns the application as a node runs it. Throws if a node would not begin a chain with it. */
 export function loadSandboxedCopy(application: ApplicationWithCodes, { trusted = false }: RunOptions): Application {
-  const key = definitionSites.get(application) ?? application;
+  const key = getDefinitionSites(application) ?? application;
   const cache = trusted ? sandboxedCache.trusted : sandboxedCache.isolated;
   let sandboxed = cache.get(key);
   if (sandboxed === undefined) {
@@ -107,7 +105,9 @@ function loadTrustedCopy(application: ApplicationWithCodes, site: Site): Applica
   if (!exports.ok) throw new Error(`a node cannot load the application: ${exports.error}`);
   const copies = [...new Set(Object.values(exports.value))].filter((each): each is Application => {
     const { name, version } = Object(each) as Partial<Application>;
-    return name === application.name && version === application.version && definitionSites.has(each as object);
+    return (
+      name === application.name && version === application.version && getDefinitionSites(each as object) !== undefined
+    );
   });
   const copy =
     copies.find((each) => findDefinitionSite(each)?.line === site.line) ??
@@ -117,7 +117,7 @@ function loadTrustedCopy(application: ApplicationWithCodes, site: Site): Applica
 
 /** Returns the file and line of the top-level statement that last changed an application's definition. */
 function findDefinitionSite(application: object): Site | undefined {
-  const sites = definitionSites.get(application) ?? [];
+  const sites = getDefinitionSites(application) ?? [];
   const loader = sites.findIndex(({ file }) => /^node:|[\\/]jest-runtime[\\/]/.test(file));
   const outside = (loader < 0 ? sites : sites.slice(0, loader))
     .map(({ file, line }) => ({ file: file.startsWith("file:") ? fileURLToPath(file) : file, line }))
