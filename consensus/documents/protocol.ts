@@ -6,14 +6,13 @@ import { READ_TASKS_MAX } from "./documentStorageManager.ts";
 import { OPEN_REQUEST_LIMITS } from "./exchange.ts";
 import { TRANSFER_LIMITS } from "./fetcher.ts";
 import { DOCUMENT_MESSAGES } from "./messages.ts";
-import type { Core } from "../protocol/context.ts";
 import { type Protocol, accept } from "../protocol/protocol.ts";
 
-export interface Parts extends Core {
+export interface DocumentParts {
   readonly documents: DocumentCoordinator;
 }
 
-export const DOCUMENTS_PROTOCOL: Protocol<typeof DOCUMENT_MESSAGES, Parts> = {
+export const DOCUMENTS_PROTOCOL: Protocol<typeof DOCUMENT_MESSAGES, DocumentParts> = {
   messages: DOCUMENT_MESSAGES,
   createHandlers: ({ documents }) => ({
     documentRequest: (request) => accept((from) => documents.exchange.onRequest(from, request)),

@@ -4,14 +4,13 @@ import type { Gossip } from "./gossip.ts";
 import { FOLLOWER_REPORTS_MAX } from "./healthReports.ts";
 import { GOSSIP_MESSAGES } from "./messages.ts";
 import { PAST_PROPOSALS_MAX, PROPOSALS_PER_PRODUCER } from "./storedProposals.ts";
-import type { Core } from "../protocol/context.ts";
 import { type Protocol, accept } from "../protocol/protocol.ts";
 
-export interface Parts extends Core {
+export interface GossipParts {
   readonly gossip: Gossip;
 }
 
-export const GOSSIP_PROTOCOL: Protocol<typeof GOSSIP_MESSAGES, Parts> = {
+export const GOSSIP_PROTOCOL: Protocol<typeof GOSSIP_MESSAGES, GossipParts> = {
   messages: GOSSIP_MESSAGES,
   createHandlers: ({ gossip: { reports, code, proposals } }) => ({
     report: (report) => accept((from) => reports.onReport(from, report)),

@@ -10,14 +10,15 @@ import type { TransactionIntake } from "./transactionIntake.ts";
 import type { TransactionRebroadcast } from "./transactionRebroadcast.ts";
 import { TRANSACTION_CACHE_SIZE, type VerifiedTransactions, listForwardedSignatures } from "./verifiedTransactions.ts";
 import { type Protocol, accept } from "../protocol/protocol.ts";
+import type { Flow } from "../peers/peerWorkLimiter.ts";
 
-export interface Parts extends MempoolContext {
+export interface MempoolParts {
   readonly intake: TransactionIntake;
   readonly rebroadcast: TransactionRebroadcast;
-  readonly verifiedTransactions: VerifiedTransactions<unknown>;
+  readonly verifiedTransactions: VerifiedTransactions<Flow>;
 }
 
-export const MEMPOOL_PROTOCOL: Protocol<typeof MEMPOOL_MESSAGES, Parts> = {
+export const MEMPOOL_PROTOCOL: Protocol<typeof MEMPOOL_MESSAGES, MempoolContext & MempoolParts> = {
   messages: MEMPOOL_MESSAGES,
   createHandlers(parts) {
     const { chainId } = parts.options.genesis;

@@ -13,7 +13,7 @@ import { type Protocol, toRefusal } from "../protocol/protocol.ts";
 import { ADDRESS_BOOK_MAX, EVICTED_FOLLOWERS_MAX } from "../../net/transport/constants.ts";
 import type { Transport } from "../../net/transport/types.ts";
 
-export interface Parts extends Core {
+export interface PeerParts {
   readonly transport: Transport;
   readonly peerScore: PeerScore;
   readonly workLimiter: PeerWorkLimiter;
@@ -22,7 +22,7 @@ export interface Parts extends Core {
   readonly evidence: EvidenceStore;
 }
 
-export const PEERS_PROTOCOL: Protocol<typeof PEER_MESSAGES, Parts> = {
+export const PEERS_PROTOCOL: Protocol<typeof PEER_MESSAGES, Core & PeerParts> = {
   messages: PEER_MESSAGES,
   createHandlers(parts) {
     const { producerMonitor, commonTime, transport, discovery } = parts;

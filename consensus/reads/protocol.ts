@@ -5,11 +5,11 @@ import { type LinearizableReads, READS_MAX, READ_REQUESTERS_MAX, READ_TIMEOUT_MS
 import { READ_MESSAGES } from "./messages.ts";
 import { QUORUM_READ_OVERLAP_MS } from "./quorumReads.ts";
 
-export interface Parts extends Core {
+export interface ReadParts {
   readonly reads: LinearizableReads;
 }
 
-export const READS_PROTOCOL: Protocol<typeof READ_MESSAGES, Parts> = {
+export const READS_PROTOCOL: Protocol<typeof READ_MESSAGES, Core & ReadParts> = {
   messages: READ_MESSAGES,
   createHandlers(parts) {
     const { reads, options } = parts;

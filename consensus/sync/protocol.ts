@@ -24,7 +24,7 @@ import type { CertificateBroadcast } from "./stream/certificateBroadcast.ts";
 import { STREAM_MESSAGES } from "./streamMessages.ts";
 import type { StreamValidator } from "./streamValidator.ts";
 
-export interface Parts extends SyncContext {
+export interface SyncParts {
   readonly sync: BlockSync;
   readonly streamValidator: StreamValidator;
   readonly certificates: CertificateBroadcast;
@@ -36,7 +36,7 @@ export interface Parts extends SyncContext {
 
 const MESSAGES = { ...STREAM_MESSAGES, ...SYNC_MESSAGES };
 
-export const SYNC_PROTOCOL: Protocol<typeof MESSAGES, Parts> = {
+export const SYNC_PROTOCOL: Protocol<typeof MESSAGES, SyncContext & SyncParts> = {
   messages: MESSAGES,
   createHandlers(parts) {
     const { ledger, catchUp, snapshotRoots, streamValidator } = parts;
