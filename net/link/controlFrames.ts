@@ -7,8 +7,7 @@ import type { Credit } from "./flowControl.ts";
 import { FRAME } from "./frame.ts";
 import { CLOSE_BYTES, INIT_BYTES } from "./handshakeMessages.ts";
 import { GATE_FRAME_BYTES } from "../peerAdmission.ts";
-import { LANES } from "../types.ts";
-import type { Lane } from "../types.ts";
+import { type Lane, LANES } from "../types.ts";
 import type { LinkLimits } from "./types.ts";
 
 const PING_BYTES = 4;

@@ -2,11 +2,9 @@
 
 import { z } from "zod";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { err, ok } from "../../base/result.ts";
-import type { Result } from "../../base/result.ts";
+import { err, ok, type Result } from "../../base/result.ts";
 import type { ProtocolViolation } from "./frame.ts";
-import { CLOSE_REASONS } from "../types.ts";
-import type { CloseReason } from "../types.ts";
+import { CLOSE_REASONS, type CloseReason } from "../types.ts";
 import type { Init } from "./types.ts";
 
 export const INIT_BYTES = 16 * 1024;

@@ -13,8 +13,7 @@ import { RecentMap } from "../../base/recentMap.ts";
 import { TokenBucket } from "../../base/tokenBucket.ts";
 import { abortConnection } from "./abort.ts";
 import { toDialAddress, toPeerKey, parseAddress, resolveDnsAddress } from "./address.ts";
-import { Dialer } from "./dialer.ts";
-import type { Target } from "./dialer.ts";
+import { Dialer, type Target } from "./dialer.ts";
 import { LinkError } from "./error.ts";
 import { createHost, startHost } from "./libp2pHost.ts";
 import { RefusedHostLimiter } from "./refusedHostLimiter.ts";
@@ -24,13 +23,19 @@ import { HttpProxy, ProxyError } from "./proxy.ts";
 import { ProxyTunnels } from "./proxyTunnels.ts";
 import { getAddressScope } from "../transport/addressScope.ts";
 import { ConnectFailureLog } from "./connectFailureLog.ts";
-import { Session } from "./session.ts";
-import type { SessionEvents } from "./session.ts";
+import { Session, type SessionEvents } from "./session.ts";
 import { LinkCounters } from "./stats.ts";
-import { LANES } from "../types.ts";
-import { getLaneProtocol } from "./types.ts";
-import type { CloseReason, Lane, PeerKey } from "../types.ts";
-import type { EndedBy, LinkEvents, LinkLimits, LinkOptions, LinkStats, PeerInfo, Refusal } from "./types.ts";
+import { type CloseReason, type Lane, LANES, type PeerKey } from "../types.ts";
+import {
+  type EndedBy,
+  getLaneProtocol,
+  type LinkEvents,
+  type LinkLimits,
+  type LinkOptions,
+  type LinkStats,
+  type PeerInfo,
+  type Refusal,
+} from "./types.ts";
 
 /** Ordinary close reasons, which are not recorded as a refused connection. */
 const NORMAL_CLOSE_REASONS: ReadonlySet<CloseReason> = new Set(["duplicateLink", "shutdown", "connectionLost"]);

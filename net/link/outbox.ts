@@ -4,8 +4,7 @@
  */
 
 import { invariant } from "../../base/invariant.ts";
-import { FRAME, HEADER_BYTES, writeHeader } from "./frame.ts";
-import type { FrameType } from "./frame.ts";
+import { FRAME, type FrameType, HEADER_BYTES, writeHeader } from "./frame.ts";
 
 /**
  * Maximum size of a chunk: one yamux frame (12 bytes of header) in one noise message (65,535 bytes with a tag of 16).

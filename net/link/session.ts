@@ -16,8 +16,7 @@ import type { Connection, Stream } from "@libp2p/interface";
 import { abortConnection } from "./abort.ts";
 import { encodeCredit, encodePing, getMaxPayloadBytes, PACED_LANES, readCredit, readPing } from "./controlFrames.ts";
 import { ReceiverFlowControl, SenderFlowControl } from "./flowControl.ts";
-import { FRAME, FrameReader } from "./frame.ts";
-import type { ProtocolViolation, FrameType } from "./frame.ts";
+import { FRAME, FrameReader, type FrameType, type ProtocolViolation } from "./frame.ts";
 import {
   encodeClose,
   encodeInit,
@@ -32,10 +31,17 @@ import { pauseWindowUpdates } from "./muxer.ts";
 import { Outbox } from "./outbox.ts";
 import { Pinger } from "./pinger.ts";
 import type { PeerAdmission, AdmissionSession } from "../peerAdmission.ts";
-import { LANES } from "../types.ts";
-import { getLaneProtocol } from "./types.ts";
-import type { CloseReason, Lane, PeerKey } from "../types.ts";
-import type { Init, LaneInfo, LinkDirection, LinkLimits, LinkOptions, PeerInfo, EndedBy } from "./types.ts";
+import { type CloseReason, type Lane, LANES, type PeerKey } from "../types.ts";
+import {
+  type EndedBy,
+  getLaneProtocol,
+  type Init,
+  type LaneInfo,
+  type LinkDirection,
+  type LinkLimits,
+  type LinkOptions,
+  type PeerInfo,
+} from "./types.ts";
 
 export type Phase = "opening" | "complete" | "up" | "closing" | "closed";
 

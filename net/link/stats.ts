@@ -1,7 +1,6 @@
 /** Counters of the link layer since its start. */
 
-import { CLOSE_REASONS, LANES } from "../types.ts";
-import type { CloseReason, Lane } from "../types.ts";
+import { CLOSE_REASONS, type CloseReason, type Lane, LANES } from "../types.ts";
 import type { LaneInfo, LinkStats, PeerInfo } from "./types.ts";
 
 type LaneTotals = { -readonly [Name in keyof Omit<LaneInfo, "queuedBytes">]: number };

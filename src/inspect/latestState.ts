@@ -15,9 +15,8 @@ import { getSetsAt, type SetsFrom } from "../../chain/producers/producerSets.ts"
 import { LeafCache } from "../../chain/state/tree/leafCache.ts";
 import { replayBlock, restoreState, RestoreError } from "../../consensus/replica/restoreState.ts";
 import { computeLeafCacheBytes } from "../node/disk/restoreFromDisk.ts";
-import { toCoreStateReader } from "../storage/derived/stateDatabase.ts";
+import { type StateReader, toCoreStateReader } from "../storage/derived/stateDatabase.ts";
 import { readTreeFile } from "../node/legacy/stateTreeFile.ts";
-import type { StateReader } from "../storage/derived/stateDatabase.ts";
 
 /** Maximum number of transactions to re-execute in memory. state.db lags by more only while it is being rebuilt. */
 const TRANSACTIONS_MAX = 500_000;

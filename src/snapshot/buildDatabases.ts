@@ -6,7 +6,13 @@ import { closeSync, fstatSync, ftruncateSync, mkdirSync, openSync, renameSync, r
 import { headerMessage } from "../../chain/block/header.ts";
 import type { PrunedIdsSummary } from "../../chain/history/historyTree.ts";
 import { appendLeaf, encodeFrontier, hashLeaf } from "../../chain/history/merkle.ts";
-import { matchesPartHash, SNAPSHOT_PART_BYTES, type SnapshotAnchor, SnapshotReader } from "../../chain/snapshot.ts";
+import {
+  matchesPartHash,
+  SNAPSHOT_PART_BYTES,
+  type SnapshotAnchor,
+  type SnapshotEntry,
+  SnapshotReader,
+} from "../../chain/snapshot.ts";
 import { type SignedRoot, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { concatBytes, EMPTY_BYTES, fromBinaryString, fromTrustedHex } from "../../base/bytes.ts";
 import { HASH_BYTES, sha256Hex } from "../../base/hash.ts";
@@ -23,7 +29,6 @@ import { syncDirectory, syncFile } from "../system/diskSync.ts";
 import { STATE_FORMAT, getStateDbPath } from "../storage/derived/stateDatabase.ts";
 import type { ChainWrite, StoredBlock } from "../../chain/storedRecords.ts";
 import type { AppliedBlock, StoredChange } from "../storage/types.ts";
-import type { SnapshotEntry } from "../../chain/snapshot.ts";
 import { StateVerifier } from "./stateVerifier.ts";
 import {
   getProofPath,

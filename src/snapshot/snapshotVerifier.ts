@@ -9,7 +9,7 @@ import type { Header } from "../../chain/block/header.ts";
 import { computeFrontierRoot } from "../../chain/history/merkle.ts";
 import { type ProducerEntry, producerSetRecordMessage } from "../../chain/producers/producerChange.ts";
 import { isMember, createStaticProducerLookup, getSetsAt, type SetsFrom } from "../../chain/producers/producerSets.ts";
-import { matchesSnapshotRoot, hashSnapshotPart, SnapshotReader } from "../../chain/snapshot.ts";
+import { hashSnapshotPart, matchesSnapshotRoot, type SnapshotEntry, SnapshotReader } from "../../chain/snapshot.ts";
 import { hasInvalidSignature } from "../../chain/blockValidity.ts";
 import { toHex } from "../../base/bytes.ts";
 import { createEngineAdapter } from "../../consensus/engines/engineAdapters.ts";
@@ -19,7 +19,6 @@ import { type GenesisFile, parseGenesis, toGenesis } from "../directory/genesisF
 import { verifySignature } from "../system/signatureThreadPool.ts";
 import { decodeStoredProducerSets } from "../storage/chain/storedBlocks.ts";
 import type { AppliedBlock } from "../storage/types.ts";
-import type { SnapshotEntry } from "../../chain/snapshot.ts";
 import { StateVerifier } from "./stateVerifier.ts";
 import { type FileOffer, SnapshotError, type SnapshotHead, type SnapshotRecord } from "./snapshotFile.ts";
 import { hashReceipts } from "../../chain/history/historyPage.ts";

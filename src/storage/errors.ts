@@ -8,8 +8,7 @@ import { existsSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { formatRebuildAdvice } from "../../chain/state/rebuildAdvice.ts";
 import { getErrorMessage, getSystemErrorCode } from "../system/systemError.ts";
-import { StorageError } from "./types.ts";
-import type { StorageErrorCode } from "./types.ts";
+import { StorageError, type StorageErrorCode } from "./types.ts";
 
 export type FileKind = "chain" | "derived" | "lock";
 

@@ -6,8 +6,7 @@
  * open through SQLite is never read directly: `markOpen` and `markClosed` track these files.
  */
 import { closeSync, openSync, readSync, realpathSync, statSync } from "node:fs";
-import { getRecoveryAdvice } from "./errors.ts";
-import type { FileKind } from "./errors.ts";
+import { type FileKind, getRecoveryAdvice } from "./errors.ts";
 import { StorageError } from "./types.ts";
 
 const HEADER_BYTES = 100;

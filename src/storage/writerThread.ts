@@ -3,8 +3,7 @@ import { scaleToMemoryLimit } from "../system/memoryLimits.ts";
 import type { Thread } from "../system/thread.ts";
 import { deserializeStorageError } from "./errors.ts";
 import { startThread } from "./threadStart.ts";
-import { StorageError } from "./types.ts";
-import type { WriterEvents } from "./types.ts";
+import { StorageError, type WriterEvents } from "./types.ts";
 import type { FromWriter, ToWriter } from "./writeLoop.ts";
 
 /** Queued bytes above which the caller should accept no more work (`hasCapacity`). */

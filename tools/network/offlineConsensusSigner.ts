@@ -1,14 +1,15 @@
 /** Signs blocks, acks and votes for all producers of a chain that is made without a network. */
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import type { EngineName } from "../../chain/producers/engineName.ts";
-import { computeMajority, isParentOfNewEngine } from "../../chain/producers/producerSets.ts";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
 import {
-  listConfigurations,
+  computeMajority,
   endsJointConsensus,
   isMember,
+  isParentOfNewEngine,
+  listConfigurations,
   type ProducerSets,
 } from "../../chain/producers/producerSets.ts";
+import type { BlockNode } from "../../chain/forkDatabase.ts";
 import type { Genesis } from "../../chain/genesis.ts";
 import type { BlockTemplate } from "../../chain/blockBuilder.ts";
 import { encodeQuorumCertificate, encodeHandoffJustification } from "../../consensus/bft/certificates.ts";

@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { CHANGE_REFUSALS, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { NEWCOMER_RULES } from "../../../chain/versions.ts";
-import type { ProposalView } from "../../api/proposals.ts";
 import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import type { Producers } from "../../client/responseGuards.ts";
 import { type CairnClient, ClientError, type Outcome, type PreparedTransaction } from "../../client/index.ts";
@@ -20,7 +19,7 @@ import { colourize, print, printError, printJson, printResult } from "../termina
 import type { CheckResultJson } from "./proposalChecks.ts";
 import { formatPendingProducerChange } from "./producers.ts";
 import { describeProposalState } from "./formatProposals.ts";
-import { proposalsRoute } from "../../api/proposals.ts";
+import { proposalsRoute, type ProposalView } from "../../api/proposals.ts";
 import { callRoute } from "../../client/callRoute.ts";
 
 /** Timeout for a producer change to complete. It normally takes a few blocks, unless the chain is stalled. */

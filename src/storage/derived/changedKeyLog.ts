@@ -13,8 +13,7 @@ import {
   readStateVersion,
 } from "../../application/upgrading/migrationRecord.ts";
 import { fromBinaryString } from "../../../base/bytes.ts";
-import { packChanges } from "./derivedWritePacking.ts";
-import type { PackedChange } from "./derivedWritePacking.ts";
+import { packChanges, type PackedChange } from "./derivedWritePacking.ts";
 import { Packer, Unpacker } from "../packing.ts";
 import type { ChangesPage, ChangesPlace } from "../types.ts";
 

@@ -10,9 +10,8 @@
  *     cluster.settle();
  */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import type { Versions } from "../../../chain/versions.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
-import { RULES_VERSION } from "../../../chain/versions.ts";
+import { RULES_VERSION, type Versions } from "../../../chain/versions.ts";
 import type { ReplicaStatus } from "../../../consensus/replica/types.ts";
 import { ByzantineProducer, type BehaviourName } from "../byzantine/producer.ts";
 import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
