@@ -5,7 +5,7 @@
 import { fromBase64Url } from "../../base/base64url.ts";
 import { sha256Hex } from "../../base/hash.ts";
 import type { ContinuedChain } from "../../chain/genesis.ts";
-import { isObject } from "../client/jsonGuards.ts";
+import { isObject } from "../../base/jsonGuards.ts";
 import { parseGenesis } from "../directory/genesisFile.ts";
 
 export interface EarlierChain {

@@ -1,7 +1,7 @@
 /** Starts the download of a large file from a node: a snapshot, or a document for a backup. */
 import { describeForeignResponse, isTransientStatus, parseRetryAfterMs } from "../../base/httpSemantics.ts";
 import { formatShortMessage } from "../client/errors.ts";
-import { isObject, parseJson } from "../client/jsonGuards.ts";
+import { isObject, parseJson } from "../../base/jsonGuards.ts";
 import { readBoundedText } from "../client/request/httpRequest.ts";
 import { backoffMs, type Platform, WEB_PLATFORM } from "../client/request/platform.ts";
 import { ERROR_BYTES } from "../client/request/responseLimits.ts";

@@ -1,7 +1,7 @@
 /** Finds the transactions that opened and ended an approval request. */
 import type { SearchAnswer } from "../api/transactions.ts";
 import { readApproversAndDecliners, type RequestStep, requestStepsOf } from "../application/approvalRequestSteps.ts";
-import { isNonNegativeInteger, isObject, isText } from "./jsonGuards.ts";
+import { isNonNegativeInteger, isObject, isText } from "../../base/jsonGuards.ts";
 
 /**
  * The history of an approval request, as reported by a node. It is unverified: check the transactions' proofs before

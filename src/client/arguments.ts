@@ -4,7 +4,7 @@
  */
 import { fromBase64Url } from "../../base/base64url.ts";
 import { ClientError } from "./errors.ts";
-import { isHexId, isObject, isText } from "./jsonGuards.ts";
+import { isHexId, isObject, isText } from "../../base/jsonGuards.ts";
 
 /** Validation rule for an option. `convert` runs before the check, and returns undefined to select the default. */
 type OptionRule = readonly [

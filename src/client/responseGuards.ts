@@ -17,7 +17,7 @@ import {
   objectWith,
   orAbsent,
   orNull,
-} from "./jsonGuards.ts";
+} from "../../base/jsonGuards.ts";
 import { describeUnsupportedRelease } from "./request/unsupportedRelease.ts";
 import type { TransactionContent } from "./submit/transactionState.ts";
 

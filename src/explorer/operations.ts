@@ -11,7 +11,7 @@ import {
   describeRequestStep,
 } from "../application/approvalRequestSteps.ts";
 import { describeBytes } from "../application/displayJson.ts";
-import { isSuccessReceipt, isObject } from "../client/jsonGuards.ts";
+import { isObject } from "../../base/jsonGuards.ts";
 import { isBytesJson } from "../client/stream/kvWatch.ts";
 import type { BytesJson } from "../kv/kvJson.ts";
 import { buildPageRoute } from "./pageRoutes.ts";
@@ -28,6 +28,7 @@ import {
   renderUserText,
   truncateText,
 } from "./dom.ts";
+import { isSuccessReceipt } from "../client/receiptJson.ts";
 
 interface KeyOperation {
   readonly kind: "put" | "delete" | "compareAndSet";

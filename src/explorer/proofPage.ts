@@ -30,11 +30,11 @@ import {
   renderTable,
   renderUserText,
 } from "./dom.ts";
-import { isSuccessReceipt } from "../client/jsonGuards.ts";
 import { renderEvidence } from "./evidence.ts";
 import { renderEvents, renderTransactionHeadline, renderOperationLines } from "./operations.ts";
 import { provenContent, provenReceipt } from "../client/light/provenJson.ts";
 import { RepeatedName } from "../../base/jsonText.ts";
+import { isSuccessReceipt } from "../client/receiptJson.ts";
 
 interface JsonFile {
   readonly name: string;

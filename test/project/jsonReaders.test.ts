@@ -10,7 +10,7 @@ const SOURCE = join(import.meta.dirname, "../../src");
 const LENIENT_READER = /\bJSON\.parse\b|\b(?:parseJson|parseJsonText|decodeJson)\(|(?<!\bz)\.json\(\)/;
 
 const LENIENT_FILES = {
-  "They are the readers themselves.": ["application/{parseJson,json}.ts", "client/jsonGuards.ts", "system/textFile.ts"],
+  "They are the readers themselves.": ["application/{parseJson,json}.ts", "system/textFile.ts"],
   "The rules of a chain fix how its genesis, payloads and state are read.": [
     "application/{definition,documents,history,inheritance,jobs,upgrading}/*.ts",
     "runtime/{guest,isolation}/*.ts",
@@ -49,6 +49,6 @@ test("Only the listed files parse JSON without the strict reader", () => {
       .split("\n")
       .some((line) => !/^\s*(?:\/?\*|\/\/)/.test(line) && LENIENT_READER.test(line)),
   );
-  expect(lenient).toContain("client/jsonGuards.ts");
+  expect(lenient).toContain("cli/download.ts");
   expect(lenient.filter((file) => !patterns.some((pattern) => matchesGlob(file, pattern)))).toEqual([]);
 });

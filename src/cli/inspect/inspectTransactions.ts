@@ -5,7 +5,6 @@ import type { TransactionAnswer } from "../../api/transactions.ts";
 import { describeProducerChange } from "../../application/producerChangeJson.ts";
 import { describeBytes } from "../../application/displayJson.ts";
 import { describeApprovalOutcomes, readWaitingRequests } from "../../application/approvalRequestSteps.ts";
-import { isSuccessReceipt } from "../../client/jsonGuards.ts";
 import { explainMissingReceipts } from "../../inspect/source/missingHistoryMessages.ts";
 import {
   type Coverage,
@@ -27,6 +26,7 @@ import {
   resolveRangeFlags,
   outputResult,
 } from "./inspectFlags.ts";
+import { isSuccessReceipt } from "../../client/receiptJson.ts";
 
 type DecodedTransaction = NonNullable<TransactionAnswer["transaction"]>;
 const SUMMARY_MAX_LENGTH = 100;

@@ -8,7 +8,7 @@ import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
 import { fromUtf8, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
 import { CONTENT_MAX_BYTES, type DocumentRecord } from "../../../chain/documents/records.ts";
 import { HEADER_BYTES } from "../../accounts/documents/shapes.ts";
-import { isText, objectWith, orAbsent, parseJson } from "../jsonGuards.ts";
+import { isText, objectWith, orAbsent, parseJson } from "../../../base/jsonGuards.ts";
 import { DocumentError, createInvalidDocumentError } from "./errors.ts";
 import { type Chunks, toReadableStream, readStream } from "./streams.ts";
 

@@ -31,7 +31,7 @@ import {
   objectWith,
   orAbsent,
   orNull,
-} from "../jsonGuards.ts";
+} from "../../../base/jsonGuards.ts";
 import type { Signer } from "../submit/signer.ts";
 import {
   ContentHash,

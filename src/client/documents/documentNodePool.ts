@@ -22,7 +22,7 @@ import {
   objectWith,
   orNull,
   parseJson,
-} from "../jsonGuards.ts";
+} from "../../../base/jsonGuards.ts";
 import { parseRefusal } from "../submit/outcome.ts";
 import type { Signer } from "../submit/signer.ts";
 import { DocumentError, NODE_CODES, throwIfAborted } from "./errors.ts";

@@ -6,7 +6,7 @@ import { checkSaved } from "../light/savedProof.ts";
 import { toProvenEntry } from "../light/verifiedStateReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { createResponseParser, readWithFailover } from "../request/failoverReads.ts";
-import { isObject } from "../jsonGuards.ts";
+import { isObject } from "../../../base/jsonGuards.ts";
 import { ContentHash, isSalt } from "./bodyEncryption.ts";
 import { DocumentError, throwIfAborted } from "./errors.ts";
 import { type DocumentContent, readContentChunks } from "./streams.ts";

@@ -3,7 +3,7 @@ import { toHex } from "../../../base/bytes.ts";
 import { sha256, sha256Parts } from "../../../base/hash.ts";
 import { countFileParts } from "../../../chain/documents/fileChunks.ts";
 import { type FileReference, PART_BYTES } from "../../../chain/documents/records.ts";
-import { isObject } from "../jsonGuards.ts";
+import { isObject } from "../../../base/jsonGuards.ts";
 import { untilAborted } from "../request/timeLimit.ts";
 import { DocumentError } from "./errors.ts";
 import { type Holder, type DocumentNodePool, RESPONSE_TIMEOUT_MS } from "./documentNodePool.ts";

@@ -1,5 +1,5 @@
 /** Lists and discards uploads. An upload lies on one node only, so these functions ask each of the user's nodes. */
-import { isNonNegativeInteger, isText, listOf, objectWith, orNull } from "../jsonGuards.ts";
+import { isNonNegativeInteger, isText, listOf, objectWith, orNull } from "../../../base/jsonGuards.ts";
 import type { DocumentNodePool } from "./documentNodePool.ts";
 import { DocumentError } from "./errors.ts";
 

@@ -6,7 +6,7 @@ import { toBinaryString } from "../../../base/bytes.ts";
 import type { ProvenTransaction, TrustedGenesis } from "../../../consensus/proofs/proofs.ts";
 import { checkStateProof } from "../../../consensus/proofs/stateProof.ts";
 import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
-import { isObject, isText } from "../jsonGuards.ts";
+import { isObject, isText } from "../../../base/jsonGuards.ts";
 import { provenContent } from "./provenJson.ts";
 import { areSignaturesValid } from "./signatures.ts";
 

@@ -3,7 +3,7 @@ import { equalBytes, toBinaryString } from "../../../base/bytes.ts";
 import type { StateRange } from "../../../consensus/proofs/stateProof.ts";
 import type { Key } from "../../application/key.ts";
 import { ClientError } from "../errors.ts";
-import { isText } from "../jsonGuards.ts";
+import { isText } from "../../../base/jsonGuards.ts";
 import type { Proven } from "./readableFields.ts";
 import { computePrefixEnd, isSingleKeyRange, formatKey, describeKeyRange, toReadableKey } from "./readableState.ts";
 import {

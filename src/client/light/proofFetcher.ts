@@ -24,7 +24,7 @@ import { HttpCaller } from "../request/httpRequest.ts";
 import { NodePool } from "../request/nodePool.ts";
 import { WEB_PLATFORM } from "../request/platform.ts";
 import { readWithFailover } from "../request/failoverReads.ts";
-import { isObject } from "../jsonGuards.ts";
+import { isObject } from "../../../base/jsonGuards.ts";
 import { toBlockProof } from "./evidence.ts";
 import { type KeyRange, findRangeMismatch } from "./verifiedStateReads.ts";
 import { areSignaturesValid } from "./signatures.ts";

@@ -12,7 +12,7 @@ import { PLAIN_FORM } from "../../application/json.ts";
 import { toDisplayPayload } from "../../application/displayJson.ts";
 import { KV_FORM } from "../../kv/kvJson.ts";
 import { decodeKvValue } from "../../kv/kvPayload.ts";
-import { isObject, isText } from "../jsonGuards.ts";
+import { isObject, isText } from "../../../base/jsonGuards.ts";
 import { provenContent, provenReceipt } from "./provenJson.ts";
 import { isSingleKeyRange, toReadableEntry, toReadableKey } from "./readableState.ts";
 import { endsAtLastEntry } from "./verifiedStateReads.ts";

@@ -2,7 +2,7 @@
 import { readWaitingRequests } from "../../application/approvalRequestSteps.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type WithDeadline, readWithFailover, type ReadResult } from "../request/failoverReads.ts";
-import { isNonNegativeInteger, isObject } from "../jsonGuards.ts";
+import { isNonNegativeInteger, isObject } from "../../../base/jsonGuards.ts";
 import type { DryRun, DryRunOptions } from "../typedApplication.ts";
 
 /** Requests a dry run, trying each node until one answers from a state at or above `minHeight`. Throws ClientError. */

@@ -8,7 +8,7 @@ import type { Version } from "../../application/history/entryVersions.ts";
 import type { Key } from "../../application/key.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type WithDeadline, readWithFailover, type ReadResult } from "../request/failoverReads.ts";
-import { isNonNegativeInteger, isObject, isText } from "../jsonGuards.ts";
+import { isNonNegativeInteger, isObject, isText } from "../../../base/jsonGuards.ts";
 import type { EntryHistory, HistoryOptions } from "../typedApplication.ts";
 
 /** Fetches an entry's versions, trying each node until one has reached `minHeight`. Throws ClientError. */

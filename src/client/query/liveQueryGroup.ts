@@ -9,7 +9,7 @@ import { ClientError } from "../errors.ts";
 import { type HttpCaller, getConnectionSharingKey } from "../request/httpRequest.ts";
 import type { PooledNode } from "../request/nodePool.ts";
 import { classifyFailure } from "../request/requestFailures.ts";
-import { isNonNegativeInteger, isObject, isText, parseJson } from "../jsonGuards.ts";
+import { isNonNegativeInteger, isObject, isText, parseJson } from "../../../base/jsonGuards.ts";
 import { SseConnection, IDLE_TIMEOUT_MS } from "../stream/sseConnection.ts";
 import { parseQueryResponse, type QueryResponse } from "./query.ts";
 import { getBrowserDocument, withConnectionLock } from "./tabConnectionLocks.ts";

@@ -2,7 +2,7 @@
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type WithDeadline, readWithFailover, type ReadResult } from "../request/failoverReads.ts";
 import type { OnStale } from "../request/staleResponses.ts";
-import { isNonNegativeInteger, isObject } from "../jsonGuards.ts";
+import { isNonNegativeInteger, isObject } from "../../../base/jsonGuards.ts";
 import type { QueryOptions } from "../typedApplication.ts";
 import type { QueryBatcher } from "./queryBatcher.ts";
 

@@ -8,7 +8,7 @@ import { type RequestFailure, classifyFailure } from "./requestFailures.ts";
 import { explainIfUnsupportedRelease } from "./unsupportedRelease.ts";
 import { backoffMs, type Platform } from "./platform.ts";
 import { type OnStale, createStaleNodeError } from "./staleResponses.ts";
-import { parseJson } from "../jsonGuards.ts";
+import { parseJson } from "../../../base/jsonGuards.ts";
 
 export interface ReadOptions {
   /** Time limit for the read, ms. Default: 30,000. */

@@ -3,7 +3,7 @@ import type { NodeResponse, NoResponse } from "./httpRequest.ts";
 import { describeForeignResponse, isTransientStatus } from "../../../base/httpSemantics.ts";
 import type { PooledNode, NodePool } from "./nodePool.ts";
 import { parseRefusal, type Refusal } from "../submit/outcome.ts";
-import { isObject, parseJson } from "../jsonGuards.ts";
+import { isObject, parseJson } from "../../../base/jsonGuards.ts";
 
 export type RequestFailure = { readonly systemCode?: string | undefined } &
   /** A "lost" failure leaves it unknown whether the node handled the request. */

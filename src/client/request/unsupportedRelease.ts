@@ -3,7 +3,7 @@
  * release.
  */
 import { ClientError } from "../errors.ts";
-import { isObject, parseJson } from "../jsonGuards.ts";
+import { isObject, parseJson } from "../../../base/jsonGuards.ts";
 import type { HttpCaller } from "./httpRequest.ts";
 import type { PooledNode } from "./nodePool.ts";
 

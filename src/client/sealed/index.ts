@@ -19,7 +19,7 @@ import { findJsonLoss } from "../../application/jsonLoss.ts";
 import { type Schema, validate } from "../../application/schema.ts";
 import { shareErrorClass } from "../../../base/errorClasses.ts";
 import { newSalt } from "../salt.ts";
-import { isObject, isText, parseJson } from "../jsonGuards.ts";
+import { isObject, isText, parseJson } from "../../../base/jsonGuards.ts";
 import { INVALID_IDENTITY_MESSAGE, createDecrypterFromKeys } from "./secretKeys.ts";
 
 export { type Disclosure, isDisclosureOf, type Sealed } from "../../accounts/v2/sealedFormat.ts";

@@ -10,7 +10,7 @@ import type { PooledNode } from "../request/nodePool.ts";
 import { backoffMs } from "../request/platform.ts";
 import { classifyFailure } from "../request/requestFailures.ts";
 import { type OnStale, createStaleNodeError } from "../request/staleResponses.ts";
-import { isNonNegativeInteger, isHexId, isObject, parseJson } from "../jsonGuards.ts";
+import { isNonNegativeInteger, isHexId, isObject, parseJson } from "../../../base/jsonGuards.ts";
 import {
   createDroppedBlocksError,
   createRecoveryGapError,

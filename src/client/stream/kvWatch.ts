@@ -5,7 +5,7 @@ import { isBytes } from "../../kv/kvJson.ts";
 import type { BlockAnswer } from "../responseGuards.ts";
 import { ClientError } from "../errors.ts";
 import type { Receipt } from "../submit/outcome.ts";
-import { isObject, isText } from "../jsonGuards.ts";
+import { isObject, isText } from "../../../base/jsonGuards.ts";
 import type { PositionInBlock } from "./cursor.ts";
 import type { ItemSelector } from "./itemSelector.ts";
 import type { Bytes, BytesJson } from "../submit/transactionEncoding.ts";

@@ -1,7 +1,7 @@
 /** Collects the failures of nodes since a stream last made progress, and creates the stream's final error. */
 import { ClientError } from "../errors.ts";
 import type { PooledNode } from "../request/nodePool.ts";
-import { isNonNegativeInteger, isObject, parseJson } from "../jsonGuards.ts";
+import { isNonNegativeInteger, isObject, parseJson } from "../../../base/jsonGuards.ts";
 import { formatCursor, type Position } from "./cursor.ts";
 
 const CAUSES_MAX = 8;

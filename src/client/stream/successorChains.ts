@@ -3,7 +3,7 @@ import { ClientError } from "../errors.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import type { PooledNode } from "../request/nodePool.ts";
 import { WITHOUT_INITIAL_STATE } from "../request/failoverReads.ts";
-import { isNonNegativeInteger, isHexId, isObject, parseJson } from "../jsonGuards.ts";
+import { isNonNegativeInteger, isHexId, isObject, parseJson } from "../../../base/jsonGuards.ts";
 import { formatCursor, isSameChain, type Position } from "./cursor.ts";
 
 const GENESIS_TIMEOUT_MS = 10_000;

@@ -1,7 +1,7 @@
 /** Detects an event stream that is silent because the application defines no event with the requested name. */
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { createResponseParser, readWithFailover } from "../request/failoverReads.ts";
-import { isObject } from "../jsonGuards.ts";
+import { isObject } from "../../../base/jsonGuards.ts";
 
 const NAME_CHECK_DELAY_MS = 1_000;
 

@@ -8,7 +8,7 @@ import type { JsonForm } from "../../../chain/execution/application.ts";
 import { transactionFromJson } from "../../application/transactionJson.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { ClientError } from "../errors.ts";
-import { isObject, isText } from "../jsonGuards.ts";
+import { isObject, isText } from "../../../base/jsonGuards.ts";
 
 /** Bytes in JSON: a string for UTF-8 text, or `{ base64url }` for arbitrary bytes. */
 export type BytesJson = string | { readonly base64url: string };

@@ -1,5 +1,5 @@
 /** Splits collection entries into columns, for display in a table and for CSV export. */
-import { isObject } from "../../client/jsonGuards.ts";
+import { isObject } from "../../../base/jsonGuards.ts";
 import { getField, toKeyParts } from "./values.ts";
 
 export interface Entry {

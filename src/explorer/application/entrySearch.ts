@@ -5,7 +5,7 @@ import { fromBinaryString } from "../../../base/bytes.ts";
 import type { QueryAt } from "../../api/paths.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
 import { encodeKey, type Key, encodeTextPrefix } from "../../application/key.ts";
-import { isText } from "../../client/jsonGuards.ts";
+import { isText } from "../../../base/jsonGuards.ts";
 import { buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson } from "../nodeApi.ts";
 import { hasWholeWords } from "../transactions.ts";

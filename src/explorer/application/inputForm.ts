@@ -1,6 +1,6 @@
 /** Fields of a form for the input of a query or an operation, made from its JSON Schema. */
 import { parseStrictJson } from "../../application/parseJson.ts";
-import { isObject } from "../../client/jsonGuards.ts";
+import { isObject } from "../../../base/jsonGuards.ts";
 import { createElement } from "../dom.ts";
 import { renderLabelledControl, renderSelect } from "./controls.ts";
 import { getField } from "./values.ts";

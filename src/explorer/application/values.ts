@@ -1,6 +1,6 @@
 /** Renders an application's keys and values in readable form: fields by name, and text without quotes. */
 import { isSealed } from "../../accounts/v2/sealedFormat.ts";
-import { isObject } from "../../client/jsonGuards.ts";
+import { isObject } from "../../../base/jsonGuards.ts";
 import { buildPageRoute } from "../pageRoutes.ts";
 import {
   type Child,

@@ -1,4 +1,4 @@
-/** Type guards for JSON responses, which are untrusted. */
+/** Type guards for untrusted JSON. */
 
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
@@ -55,9 +55,4 @@ export function parseJson(text: string): unknown {
   } catch {
     return undefined;
   }
-}
-
-/** Returns whether a JSON receipt reports success; undefined if the receipt has no `ok` field. */
-export function isSuccessReceipt(receipt: unknown): boolean | undefined {
-  return isObject(receipt) && "ok" in receipt ? receipt["ok"] === true : undefined;
 }
