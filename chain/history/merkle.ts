@@ -11,6 +11,7 @@ import { type DecodeError, type Decoded, fixedBytes, message, repeated, uint } f
 import { HASH_BYTES, sha256, sha256Into } from "../../base/hash.ts";
 import { ScratchBuffer } from "../../base/byteAllocators.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { isNonNegativeInteger } from "../../base/jsonGuards.ts";
 
 const LEAF_PREFIX = 0x00;
 const NODE_PREFIX = 0x01;
@@ -342,10 +343,6 @@ function copyHashes(hashes: Uint8Array, start: number, end: number): Uint8Array 
   const copy = new Uint8Array((end - start) * HASH_BYTES);
   copy.set(hashes.subarray(start * HASH_BYTES, end * HASH_BYTES));
   return copy;
-}
-
-function isNonNegativeInteger(value: number): boolean {
-  return Number.isSafeInteger(value) && value >= 0;
 }
 
 function isHash(bytes: Uint8Array): boolean {

@@ -2,6 +2,7 @@
  * Validators for the JSON in gossip frames. The consensus core has no schema library, and needs only these few types.
  */
 import { fromUtf8 } from "../../base/bytes.ts";
+import { isObject, parseJson } from "../../base/jsonGuards.ts";
 
 export interface Shape<T> {
   /** Returns the value without fields that the shape lacks; undefined if the value does not match the shape. */
@@ -58,11 +59,11 @@ export function optional<T>(shape: Shape<T>): Shape<T> & { readonly isOptional: 
  */
 export function object<M extends ShapeFields>(others: "refused" | "ignored", members: M): Shape<ObjectValue<M>> {
   const read = (value: unknown): ObjectValue<M> | undefined => {
-    if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
+    if (!isObject(value)) return undefined;
     if (others === "refused" && Object.keys(value).some((name) => !Object.hasOwn(members, name))) return undefined;
     const result: Record<string, unknown> = {};
     for (const [name, shape] of Object.entries(members)) {
-      const given = (value as Record<string, unknown>)[name];
+      const given = value[name];
       if (given === undefined && shape.isOptional === true) continue;
       result[name] = shape.read(given);
       if (result[name] === undefined) return undefined;
@@ -74,11 +75,5 @@ export function object<M extends ShapeFields>(others: "refused" | "ignored", mem
 
 /** Parses UTF-8 JSON and validates it against `shape`. Returns undefined if it is invalid or does not match. */
 export function readJson<T>(shape: Shape<T>, bytes: Uint8Array): T | undefined {
-  let value: unknown;
-  try {
-    value = JSON.parse(fromUtf8(bytes) ?? "");
-  } catch {
-    return undefined;
-  }
-  return shape.read(value);
+  return shape.read(parseJson(fromUtf8(bytes) ?? ""));
 }

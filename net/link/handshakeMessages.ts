@@ -3,6 +3,7 @@
 import { z } from "zod";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { parseJson } from "../../base/jsonGuards.ts";
 import type { ProtocolViolation } from "./frame.ts";
 import { CLOSE_REASONS, type CloseReason } from "../types.ts";
 import type { Init } from "./types.ts";
@@ -63,7 +64,7 @@ export function isRedactedInit({ features }: Init): boolean {
 
 /** Decodes the peer's Init, and checks that major version and chain are the same as in `own`. */
 export function decodeInitMessage(payload: Uint8Array, own: Init): Result<Init, ProtocolViolation> {
-  const json = parseJson(payload);
+  const json = parseJson(fromUtf8(payload) ?? "");
   const versioned = versionSchema.safeParse(json);
   if (versioned.success && versioned.data.versionMajor !== own.versionMajor) {
     return err({
@@ -90,7 +91,7 @@ export function encodeClose(reason: CloseReason, detail: string): Uint8Array {
 
 /** Decodes the peer's reason for closing, and makes it safe for logs. An unknown reason becomes `connectionLost`. */
 export function decodeCloseReason(payload: Uint8Array): Result<ProtocolViolation, ProtocolViolation> {
-  const parsed = closeSchema.safeParse(parseJson(payload));
+  const parsed = closeSchema.safeParse(parseJson(fromUtf8(payload) ?? ""));
   if (!parsed.success) return err({ reason: "undecodable", detail: "malformed close frame" });
   const { reason } = parsed.data;
   const detail = sanitizeDetail(parsed.data.detail);
@@ -101,16 +102,6 @@ export function decodeCloseReason(payload: Uint8Array): Result<ProtocolViolation
 
 function sanitizeDetail(text: string): string {
   return text.replace(/\p{C}/gu, " ").slice(0, DETAIL_CHARACTERS);
-}
-
-function parseJson(payload: Uint8Array): unknown {
-  const text = fromUtf8(payload);
-  if (text === undefined) return undefined;
-  try {
-    return JSON.parse(text) as unknown;
-  } catch {
-    return undefined; // The text is not JSON, which the schema check then reports.
-  }
 }
 
 /** Describes the first schema violation by its field name, without any text from the peer. */

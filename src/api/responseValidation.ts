@@ -3,6 +3,7 @@
  * releases: an older node lacks fields, and a newer node has more fields and enum values.
  */
 import { z } from "zod";
+import { isObject } from "../../base/jsonGuards.ts";
 
 const substituteSchemas = new WeakMap<z.core.$ZodType, z.ZodType>();
 
@@ -30,8 +31,4 @@ export function conformsToSchema(value: unknown, declared: z.core.$ZodType): boo
       isObject(value) && Object.entries(schema.shape).every(([name, member]) => conformsToSchema(value[name], member))
     );
   return z.safeParse(schema, value).success;
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

@@ -5,6 +5,7 @@
 import { dirname, join, resolve } from "node:path";
 import { parse as parseToml, TomlError } from "smol-toml";
 import { err, ok, type Result } from "../../base/result.ts";
+import { isObject } from "../../base/jsonGuards.ts";
 import { CONSENSUS_DEFAULTS, type ConsensusSettings } from "../../consensus/constants.ts";
 import type { TrustedRef } from "../../consensus/sync/context.ts";
 import type { LogFormat, LogLevel } from "../system/logging.ts";
@@ -237,9 +238,8 @@ function flattenTable(table: Readonly<Record<string, unknown>>, prefix = ""): Ma
   const found = new Map<string, unknown>();
   for (const [key, value] of Object.entries(table)) {
     const name = `${prefix}${key}`;
-    const isTable = typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Date);
-    const inner =
-      isTable && !findSetting(name) ? flattenTable(value as Record<string, unknown>, `${name}.`) : undefined;
+    const isTable = isObject(value) && !(value instanceof Date);
+    const inner = isTable && !findSetting(name) ? flattenTable(value, `${name}.`) : undefined;
     // Accept an empty known section, because the config template has such sections. Any other empty table is reported
     // as an unknown setting.
     if (inner === undefined || (inner.size === 0 && !isSection(name))) found.set(name, value);

@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { Encrypter } from "age-encryption";
+import { isObject } from "../../../base/jsonGuards.ts";
 import { type Member, type Organisation, organisationSchema } from "../../directory/memberFile.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
 import {
@@ -99,7 +100,7 @@ export function withOrganisations(
 }
 
 function requireObject(value: unknown, what: string): Readonly<Record<string, unknown>> {
-  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Record<string, unknown>;
+  if (isObject(value)) return value;
   throw new CliError(EXIT.usage, `${what} must be an object, because member files add organisations to it`);
 }
 

@@ -1,4 +1,5 @@
 /** Shows a collection as a table that can be sorted and filtered by the collection's indexes, and saved as CSV. */
+import { isHexId } from "../../../base/jsonGuards.ts";
 import type { QueryAt } from "../../api/paths.ts";
 import { buildPageRoute, buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson, getErrorMessage } from "../nodeApi.ts";
@@ -226,7 +227,7 @@ function renderEntryTable(collection: Collection, selection: CollectionFilter, s
         if (isKey)
           return renderLink(
             buildEntryRoute(collection.name, entry.key, { time: selection.time ?? "" }),
-            isHash(value) ? renderShortId(value) : cell,
+            isHexId(value) ? renderShortId(value) : cell,
           );
         return isNumber[at] === true ? { number: cell } : cell;
       }),
@@ -243,10 +244,6 @@ function renderEntryTable(collection: Collection, selection: CollectionFilter, s
     createElement("thead", "", createElement("tr", "", ...heads)),
     createElement("tbody", "", ...rows),
   );
-}
-
-function isHash(value: unknown): value is string {
-  return typeof value === "string" && /^[0-9a-f]{64}$/.test(value);
 }
 
 function isNumeric(value: unknown): boolean {

@@ -2,6 +2,7 @@
 import type { FastifyInstance, FastifyReply } from "fastify";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
+import { isHexId } from "../../../base/jsonGuards.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { entryHistoryRoute, transactionChangesRoute } from "../../api/entryVersions.ts";
 import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
@@ -82,9 +83,7 @@ function buildPage<T>(items: Iterable<T>, limit: number, jsonOf: (item: T) => un
 
 function withAuthorName(version: Version, state: StateView): object {
   const { author } = version;
-  const authorName = /^[0-9a-f]{64}$/.test(author ?? "")
-    ? parseAuthorName(state.get(toAuthorNameKey(author as string)))
-    : undefined;
+  const authorName = isHexId(author) ? parseAuthorName(state.get(toAuthorNameKey(author))) : undefined;
   return { ...version, authorName };
 }
 
