@@ -9,6 +9,7 @@
  * id, mixed with a secret seed. The seed never affects the result of a lookup.
  */
 import { invariant } from "../../base/invariant.ts";
+import { findPartitionPoint } from "../../base/binarySearch.ts";
 
 const ID_BYTES = 32;
 const NO_IDS = new Uint8Array(0);
@@ -184,14 +185,9 @@ export class DuplicateWindow {
 
   /** Number of transactions in blocks whose time is `time` or later. */
   countSince(time: number): number {
-    let low = this.#firstBlock;
-    let high = this.#blocks.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#blocks[middle] as BlockEntry).time >= time) high = middle;
-      else low = middle + 1;
-    }
-    return this.#next - (this.#blocks[low]?.start ?? this.#next);
+    const blocks = this.#blocks;
+    const first = findPartitionPoint(this.#firstBlock, blocks.length, (i) => blocks[i]!.time < time);
+    return this.#next - (blocks[first]?.start ?? this.#next);
   }
 
   /**
@@ -235,14 +231,9 @@ export class DuplicateWindow {
    * last match counts.
    */
   #findBlock(sequence: number): BlockEntry {
-    let low = this.#firstBlock;
-    let high = this.#blocks.length - 1;
-    while (low < high) {
-      const middle = (low + high + 1) >>> 1;
-      if ((this.#blocks[middle] as BlockEntry).start <= sequence) low = middle;
-      else high = middle - 1;
-    }
-    return this.#blocks[low] as BlockEntry;
+    const blocks = this.#blocks;
+    const after = findPartitionPoint(this.#firstBlock + 1, blocks.length, (i) => blocks[i]!.start <= sequence);
+    return blocks[after - 1] as BlockEntry;
   }
 
   #toRingIndex(sequence: number): number {

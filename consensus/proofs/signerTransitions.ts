@@ -4,6 +4,7 @@
  * signs next").
  */
 import { err, ok, type Result } from "../../base/result.ts";
+import { findPartitionPoint } from "../../base/binarySearch.ts";
 import type { Header } from "../../chain/block/header.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { type FindProducerSets, makeJointSets, makeSingleSet } from "../../chain/producers/producerSets.ts";
@@ -100,11 +101,5 @@ function findJointSets(old: Configuration, next: Configuration, hash: string): R
 
 /** Counts the entries below a height in an ascending list. */
 export function countEntriesBelowHeight(entries: readonly { readonly height: number }[], height: number): number {
-  let [low, high] = [0, entries.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((entries[middle]?.height ?? height) < height) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return findPartitionPoint(0, entries.length, (i) => entries[i]!.height < height);
 }

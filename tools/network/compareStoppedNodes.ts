@@ -6,6 +6,7 @@
 import { createHash } from "node:crypto";
 import { assembleBlock, type Block } from "../../chain/block/block.ts";
 import { fromTrustedHex } from "../../base/bytes.ts";
+import { findPartitionPoint } from "../../base/binarySearch.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { replayJournalIfPossible } from "../../src/storage/chain/journalReplay.ts";
 import { StateReader } from "../../src/storage/derived/stateDatabase.ts";
@@ -64,13 +65,8 @@ export class TransactionIds {
 
   has(id: string): boolean {
     const wanted = new BigUint64Array(Uint8Array.from(fromTrustedHex(id.slice(0, 16))).buffer)[0] as bigint;
-    let [low, high] = [0, this.#sorted.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#sorted[middle] as bigint) < wanted) low = middle + 1;
-      else high = middle;
-    }
-    return this.#sorted[low] === wanted;
+    const at = findPartitionPoint(0, this.#sorted.length, (i) => this.#sorted[i]! < wanted);
+    return this.#sorted[at] === wanted;
   }
 }
 

@@ -2,6 +2,7 @@
  * Tracks the keys that a query has read, and those that blocks have changed. An answer stays valid for as long as the
  * two do not overlap.
  */
+import { findPartitionPoint } from "../../../base/binarySearch.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { PRODUCER_SET_KEY } from "../../../chain/producers/producerChange.ts";
@@ -82,13 +83,8 @@ export class ReadSet {
   containsAnyKey(keys: readonly string[]): boolean {
     if (keys.length === 0) return false;
     for (const [start, end] of this.#ranges) {
-      let [low, high] = [0, keys.length];
-      while (low < high) {
-        const middle = (low + high) >>> 1;
-        if ((keys[middle] as string) < start) low = middle + 1;
-        else high = middle;
-      }
-      if (low < keys.length && (end === undefined || (keys[low] as string) < end)) return true;
+      const first = keys[findPartitionPoint(0, keys.length, (i) => keys[i]! < start)];
+      if (first !== undefined && (end === undefined || first < end)) return true;
     }
     return false;
   }

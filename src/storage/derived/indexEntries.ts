@@ -8,6 +8,7 @@
  * Eight bytes of the id are enough, because the reader compares the whole id in the block. Among 10^9 ids, two share them
  * with a chance of some percent. On disk the words are little-endian, as on all CPUs that matter to Node.
  */
+import { findPartitionPoint } from "../../../base/binarySearch.ts";
 import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 
 export const WORDS_PER_ENTRY = 4;
@@ -119,14 +120,8 @@ export function copyEntry(source: Uint32Array, from: number, target: Uint32Array
 
 /** Index of the first entry whose prefix is not below `prefix`, or the number of entries. */
 export function findLowerBound(words: Uint32Array, prefix: IdPrefix): number {
-  let low = 0;
-  let high = words.length / WORDS_PER_ENTRY;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const at = middle * WORDS_PER_ENTRY;
-    const isLess = words[at]! < prefix.high || (words[at]! === prefix.high && words[at + 1]! < prefix.low);
-    if (isLess) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return findPartitionPoint(0, words.length / WORDS_PER_ENTRY, (entry) => {
+    const at = entry * WORDS_PER_ENTRY;
+    return words[at]! < prefix.high || (words[at]! === prefix.high && words[at + 1]! < prefix.low);
+  });
 }
