@@ -255,8 +255,8 @@ export class PeerWorkLimiter {
   }
 
   /** Runs a function, and charges its measured cost to a flow. */
-  runAndCharge<T>(flow: Flow, work: () => T, bytes = 0): T {
-    return this.measureCost(bytes, work, (steps) => this.charge(flow, steps));
+  runAndCharge<T>(flow: Flow, work: () => T): T {
+    return this.measureCost(0, work, (steps) => this.charge(flow, steps));
   }
 
   /**

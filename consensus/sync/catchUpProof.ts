@@ -5,7 +5,7 @@
  * certificate comes last. A long proof is split into consecutive pages.
  */
 import { bytes, type Decoded, message, nested, optional, repeated, uint } from "../../base/codec.ts";
-import { err, ok, type Result } from "../../base/result.ts";
+import { ok, type Result } from "../../base/result.ts";
 import {
   type Configuration,
   CONFIGURATION_MAX_BYTES,
@@ -15,11 +15,12 @@ import {
 import { getDedupExtensionMs } from "../../chain/producers/clauses.ts";
 import { SNAPSHOT_CHANGES_MAX } from "../../chain/snapshot.ts";
 import {
+  type Anchor,
   type Certificate,
   CERTIFICATE_MAX_BYTES,
   type CertificateDecoder,
   type CertificateError,
-  type Anchor,
+  failInvalid,
   type ProducerSetEnd,
 } from "../certificate.ts";
 import type { KnownCertificate } from "../finalityTracker.ts";
@@ -226,8 +227,4 @@ export function verifyProducerChanges(
     known = applyProducerHandover(handover);
   }
   return ok({ known, ends, certificates });
-}
-
-function failInvalid(detail: string): Result<never, CertificateError> {
-  return err({ code: "CERTIFICATE_INVALID", detail });
 }

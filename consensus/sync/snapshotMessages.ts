@@ -4,13 +4,13 @@
  */
 import { bytes, type Decoded, message, nested, repeated, uint } from "../../base/codec.ts";
 import { HASH_BYTES, sha256Hex } from "../../base/hash.ts";
-import { err, ok, type Result } from "../../base/result.ts";
+import { ok, type Result } from "../../base/result.ts";
 import { HEADER_MAX_BYTES } from "../../chain/constants.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
 import { makeSingleSet } from "../../chain/producers/producerSets.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import { SNAPSHOT_PARTS_MAX } from "../../chain/snapshot.ts";
-import { type CertificateError, listCertificateSignatures, type ProducerSetEnd } from "../certificate.ts";
+import { type CertificateError, failInvalid, listCertificateSignatures, type ProducerSetEnd } from "../certificate.ts";
 import { listSnapshotRootSignatures, type SignedRoot, signedRootMessage } from "../snapshotProof.ts";
 import type { ChainSummary } from "./chainComparison.ts";
 import { type Checkpoint, type ProofStep, proofStepMessage, verifyProducerChanges } from "./catchUpProof.ts";
@@ -123,8 +123,4 @@ export function decodeOffer(
       ...listSnapshotRootSignatures(rules.chainId, signed),
     ],
   });
-}
-
-function failInvalid(detail: string): Result<never, CertificateError> {
-  return err({ code: "CERTIFICATE_INVALID", detail });
 }

@@ -1,6 +1,5 @@
 /** Warns the user about nodes that do not respond, while a command's client keeps retrying. */
 import { formatShortMessage } from "../client/errors.ts";
-import type { Platform } from "../client/request/platform.ts";
 import { printError } from "./terminal.ts";
 
 /** Delay after which a node is reported as unresponsive. */
@@ -8,7 +7,7 @@ const UNRESPONSIVE_AFTER_MS = 3_000;
 const NO_DATA_MESSAGE = `no data for ${UNRESPONSIVE_AFTER_MS / 1000} s`;
 
 /** Wraps `fetch` to report each node that stays unresponsive. Immediate failures are left to the command. */
-export function withUnresponsiveWarning(fetch: Platform["fetch"] = (url, init) => globalThis.fetch(url, init)) {
+export function withUnresponsiveWarning() {
   /** Nodes that have been reported as unresponsive since the last response. */
   const told = new Set<string>();
   let silentSince: number | undefined;

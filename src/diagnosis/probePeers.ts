@@ -149,8 +149,8 @@ export async function probePeers({
 /** Creates the handshake message that a command sends on a new link. */
 function createHandshakeMessageFactory(
   content: Pick<Init, "chainId" | "features" | "name" | "irreversibleHeight">,
-  startedAt = Date.now(),
 ): () => Init {
+  const startedAt = Date.now();
   const init: Init = {
     versionMajor: PROTOCOL_VERSION.major,
     versionMinor: PROTOCOL_VERSION.minor,

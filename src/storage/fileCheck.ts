@@ -29,7 +29,7 @@ export function markClosed(file: string): void {
   else openCounts.delete(path);
 }
 
-function tryRealPath(file: string): string {
+export function tryRealPath(file: string): string {
   try {
     return realpathSync(file);
   } catch {

@@ -1,9 +1,10 @@
 /** Checks file permissions in a node's directory, so that a node fails at startup and not hours later. */
-import { accessSync, constants, readFileSync, realpathSync, statSync } from "node:fs";
+import { accessSync, constants, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { getJournalPath } from "./chain/journal.ts";
 import { StorageError } from "./types.ts";
 import { getSystemErrorCode } from "../system/systemError.ts";
+import { tryRealPath } from "./fileCheck.ts";
 
 const { R_OK, W_OK, X_OK } = constants;
 
@@ -63,14 +64,6 @@ function findAccessErrorCode(path: string, need: number): string | undefined {
     return undefined;
   } catch (error) {
     return getSystemErrorCode(error);
-  }
-}
-
-function tryRealPath(path: string): string {
-  try {
-    return realpathSync(path);
-  } catch {
-    return path;
   }
 }
 

@@ -3,7 +3,7 @@ import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import { readDueTimeFromNonce } from "../../block/scheduledCall.ts";
 import type { StateView } from "../application.ts";
 import { countCalls, listQueue, type WaitingCall } from "../schedule.ts";
-import { type CallPace, computeNextCallAllowedAt, IDLE_PACE } from "./callRateLimit.ts";
+import { computeNextCallAllowedAt, IDLE_PACE } from "./callRateLimit.ts";
 import { findNextRoundRobinCall, type Tier, TIERS } from "./roundRobinQueues.ts";
 
 export interface NextCall extends WaitingCall {
@@ -37,8 +37,8 @@ export function findDueCalls(state: StateView, time: number): NextCall[] {
 }
 
 /** Time from which a leader runs the next call, ms; Infinity if none waits. */
-export function findNextCallTime(state: StateView, pace?: CallPace): number {
-  return findFirstCallTime(listNextCalls(state), pace);
+export function findNextCallTime(state: StateView): number {
+  return findFirstCallTime(listNextCalls(state));
 }
 
 /** Time from which a leader runs the first of these calls, ms; Infinity if there is none. */

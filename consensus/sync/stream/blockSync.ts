@@ -363,13 +363,12 @@ export class BlockSync {
 
   /**
    * Requests a block that the engine needs, from one peer after another. Skips it if too many requests are open, since
-   * the engine repeats its requests.
-   * @param likely peers that should have the block. Each call asks one of them that was not asked yet.
+   * the engine repeats its requests. Voters should have the block, so each call asks one that was not asked yet.
    */
-  requestBlock(wanted: string, likely = this.#voters): void {
+  requestBlock(wanted: string): void {
     const id = this.#host.findMissingAncestor(wanted);
     const request = this.#requests.open.get(id);
-    const untried = likely.find((peer) => request?.tried.has(peer) !== true);
+    const untried = this.#voters.find((peer) => request?.tried.has(peer) !== true);
     const [peer] = untried === undefined ? this.#connections.keys() : [untried];
     if (peer === undefined || this.#host.isBlockKnown(id)) return;
     const hasRoom =

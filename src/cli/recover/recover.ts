@@ -28,13 +28,12 @@ import {
   checkNoPreviousRecovery,
   checkQuorumLost,
   type SurveyedNode,
-  type NamedNode,
   type RecoveryRefusal,
   probeOldChainNodes,
   withStoppedNode,
 } from "../../recovery/recoverySafetyChecks.ts";
 import { getDocumentsDir } from "../../storage/documents/folder.ts";
-import { toPrintable, formatUtcTime } from "../../system/displayText.ts";
+import { formatNameOrKey, formatUtcTime, toPrintable } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
 import { formatFields, print, printError, printJson, formatTable } from "../terminal.ts";
 import { updateProducerAddresses } from "../../recovery/addresses.ts";
@@ -211,8 +210,4 @@ function formatRecoverySummary(
 
 function formatHeightAndView({ view, height }: BlockRank): string {
   return `block ${height} of view ${view}`;
-}
-
-function formatNameOrKey({ name, key }: NamedNode): string {
-  return toPrintable(name) || key.slice(0, 12);
 }

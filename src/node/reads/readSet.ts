@@ -6,6 +6,7 @@ import { findPartitionPoint } from "../../../base/binarySearch.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { PRODUCER_SET_KEY } from "../../../chain/producers/producerChange.ts";
+import { toSuccessorKey } from "../../../chain/state/tree/stateProofTree.ts";
 
 /** Keys with `start <= key < end`; `end` undefined: no upper bound. */
 type KeyRange = [start: string, end: string | undefined];
@@ -43,7 +44,7 @@ export class ReadSet {
   trackReads(state: StateView): StateView {
     return {
       get: (key) => {
-        this.#ranges.push([key, getSuccessorKey(key)]);
+        this.#ranges.push([key, toSuccessorKey(key)]);
         return state.get(key);
       },
       range: (start, end, limit, reverse) => {
@@ -54,7 +55,7 @@ export class ReadSet {
         // cannot change the result.
         const last = rows.length >= limit ? rows.at(-1)?.key : undefined;
         if (last !== undefined && reverse) range[0] = last;
-        else if (last !== undefined) range[1] = getSuccessorKey(last);
+        else if (last !== undefined) range[1] = toSuccessorKey(last);
         return rows;
       },
     };
@@ -88,10 +89,6 @@ export class ReadSet {
     }
     return false;
   }
-}
-
-function getSuccessorKey(key: string): string {
-  return `${key}\0`;
 }
 
 /**

@@ -26,7 +26,6 @@ export interface PackedDerivedWrite {
   readonly indexed: readonly IndexedBlock[];
   /** Packed rows of the state tree, which {@link visitTreeRows} reads. */
   readonly tree: Buffer;
-  readonly changeCount: number;
   /** Reads the changes out of the message, in order. */
   readChanges(): Generator<PackedChange, void, undefined>;
 }
@@ -147,7 +146,6 @@ export function unpackDerivedWrite(message: ArrayBuffer): PackedDerivedWrite {
       receipts: [],
       indexed,
       tree,
-      changeCount: 0,
       readChanges: yieldNoChanges,
     };
   }
@@ -166,7 +164,6 @@ export function unpackDerivedWrite(message: ArrayBuffer): PackedDerivedWrite {
     receipts,
     indexed,
     tree,
-    changeCount,
     // Each call starts at the first change, so that a transaction can be retried after a rollback.
     readChanges: () => readChanges(new Unpacker(message, start), changeCount),
   };

@@ -7,24 +7,17 @@ import type { Cluster } from "./cluster.ts";
 export interface Rotation {
   /** Index of the node that currently runs on the producer's data directory. */
   readonly holder: number;
-  /** True between the stop with the old key and the start with the new key. */
-  readonly isSwitching: boolean;
   readonly isRetired: boolean;
 }
 
-/**
- * Prepares a producer's rotation to the key of `spare`. The caller proposes the producer change.
- * @param restartMs time that the node needs to restart
- */
-export function prepareKeyRotation(
-  { simulation }: Cluster,
-  producer: number,
-  spare: number,
-  restartMs = 100,
-): Rotation {
+/** Time that a node needs to restart. */
+const RESTART_MS = 100;
+
+/** Prepares a producer's rotation to the key of `spare`. The caller proposes the producer change. */
+export function prepareKeyRotation({ simulation }: Cluster, producer: number, spare: number): Rotation {
   const [old, next] = [simulation.node(producer), simulation.node(spare)];
   const { queue, oracles } = simulation;
-  const rotation = { holder: producer, isSwitching: false, isRetired: false };
+  const rotation = { holder: producer, isRetired: false };
   simulation.crash(spare);
   old.otherKey = { role: "next", key: next.key };
   // Tell the admission oracle that the old key is admitted, because the new key's admission also covers the old key
@@ -37,11 +30,8 @@ export function prepareKeyRotation(
     next.otherKey = { role: "former", key: old.key };
     simulation.admission?.copyAdmissionsToNextKey(producer, spare);
     oracles.onKeyRotation(old, next);
-    Object.assign(rotation, { holder: spare, isSwitching: true });
-    queue.schedule(queue.now + 1_000 * restartMs, () => {
-      rotation.isSwitching = false;
-      simulation.start(spare);
-    });
+    rotation.holder = spare;
+    queue.schedule(queue.now + 1_000 * RESTART_MS, () => simulation.start(spare));
   };
   simulation.listeners.push({
     onStep: (node, _, effects) => {

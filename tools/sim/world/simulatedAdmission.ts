@@ -7,6 +7,7 @@ import { MemberAdmission } from "../../../consensus/membership/memberAdmission.t
 import type { AdmissionSession } from "../../../net/peerAdmission.ts";
 import type { LinkAdmissionPolicy } from "./network.ts";
 import type { SimulatedNode, SimulationContext } from "./simulatedNode.ts";
+import { toPairKey } from "./topologies.ts";
 
 /**
  * Delay until a node answers a request for its admission lists (`TICK_US`), and the retry delay of a frame on a blocked
@@ -197,8 +198,4 @@ export class SimulatedAdmission implements LinkAdmissionPolicy {
     };
     queue.schedule(queue.now + delayUs, deliver, node);
   }
-}
-
-function toPairKey(a: number, b: number): string {
-  return `${Math.min(a, b)}-${Math.max(a, b)}`;
 }

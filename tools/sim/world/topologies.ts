@@ -61,7 +61,7 @@ function listTopologyLinks(
   }
 }
 
-function toPairKey(a: number, b: number): string {
+export function toPairKey(a: number, b: number): string {
   return `${Math.min(a, b)}-${Math.max(a, b)}`;
 }
 
