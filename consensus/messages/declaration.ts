@@ -24,7 +24,7 @@ export interface MessageDeclaration {
   readonly feature?: Feature;
   /** The codec of the value that `encode` takes. Fuzzers draw their inputs from it. */
   readonly codec?: Message<unknown>;
-  encode?(value: unknown): Uint8Array;
+  encode?(this: void, value: unknown): Uint8Array;
   /** Decodes the bytes after the first into the fields that the handler gets. */
   decode(content: Uint8Array, chainId: string): Result<object, FrameError>;
 }

@@ -46,7 +46,7 @@ test("A component in StrictMode keeps one subscription, and ends it when it is u
   expect(getState()).toEqual(LOADING);
   expect(started).toHaveLength(2);
   expect(listOpen()).toMatchObject([{ name: "list", input: '{"after":"a"}', refreshMs: 200 }]);
-  act(() => listOpen()[0].onAnswer(undefined));
+  act(() => void listOpen()[0].onAnswer(undefined));
   expect(getState()).toEqual({ isLoading: false });
   unmount();
   expect(listOpen()).toEqual([]);
@@ -55,7 +55,7 @@ test("A component in StrictMode keeps one subscription, and ends it when it is u
 test("An equal input keeps the subscription and its answer", () => {
   const { app, started, listOpen } = createApp();
   const { render, getState } = mountHook(app, "list", { a: [{ x: 1, y: 2 }], b: "" });
-  act(() => listOpen()[0].onAnswer(7));
+  act(() => void listOpen()[0].onAnswer(7));
   render(app, "list", { b: "", c: undefined, a: [{ y: 2, x: 1 }] }, {});
   expect([getState().data, started.length]).toEqual([7, 2]);
 });
@@ -70,7 +70,7 @@ test.each([
   const { app, listOpen } = createApp();
   const { render } = mountHook(app, "list", { ids: [1, 2] });
   const [first] = listOpen();
-  act(() => first.onAnswer(7));
+  act(() => void first.onAnswer(7));
   const states = [...render(...change(app)), ...render(app, "list", { ids: [1, 2] })];
   expect([...new Set(states)]).toEqual([LOADING]);
   expect([first.isOpen, listOpen().length]).toEqual([false, 1]);
@@ -80,10 +80,10 @@ test("An error keeps the last answer, and the next answer clears the error", () 
   const { app, listOpen } = createApp();
   const { getState } = mountHook(app, "list", {});
   const [{ onAnswer, onError }] = listOpen();
-  act(() => onAnswer(7));
-  act(() => onError({ code: "STALE" }));
+  act(() => void onAnswer(7));
+  act(() => void onError({ code: "STALE" }));
   expect(getState()).toEqual({ data: 7, error: { code: "STALE" }, isLoading: false });
-  act(() => onAnswer(7));
+  act(() => void onAnswer(7));
   expect(getState()).toEqual({ data: 7, isLoading: false });
 });
 
@@ -95,7 +95,7 @@ test.each([
 ])("The input %s gives an error, and not the answer for %j", (invalid, valid) => {
   const { app, listOpen } = createApp();
   const { render, getState } = mountHook(app, "list", { id: valid });
-  act(() => listOpen()[0].onAnswer(7));
+  act(() => void listOpen()[0].onAnswer(7));
   render(app, "list", { id: invalid });
   expect(getState()).toMatchObject({ data: undefined, error: { code: "INVALID_ARGUMENT" } });
 });

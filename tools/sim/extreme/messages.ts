@@ -82,7 +82,7 @@ function makeEnvelopeFrameGenerator(lane: Lane, draw: DrawBytes, broadcast = fal
 function makeDeclaredFrameGenerator(declared: MessageDeclaration, lane: Lane = "urgent"): DrawFrame {
   const { codec, feature } = declared;
   if (codec === undefined || declared.encode === undefined) throw new Error("a message needs a codec or a generator");
-  const draw = makeBytesGenerator(codec, declared.encode.bind(declared));
+  const draw = makeBytesGenerator(codec, declared.encode);
   if (feature === undefined && lane !== "chain")
     return makeEnvelopeFrameGenerator(lane, draw, declared.by === "broadcast");
   return (source, _, content) => ({ lane: feature?.lane ?? lane, parts: [draw(source, content)] });
