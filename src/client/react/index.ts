@@ -69,8 +69,8 @@ export function useLiveQuery<Queries, Name extends keyof Queries>(
 /** Returns the same text for equal inputs. Unlike JSON, it ignores the order of members, and tells NaN from null. */
 function toComparableText(value: unknown): string {
   if (typeof value !== "object" || value === null) return typeof value + JSON.stringify(String(value));
-  const members = Object.entries(Array.isArray(value) ? { ...value, length: value.length } : value)
+  const members = Object.entries(value)
     .filter(([, member]) => member !== undefined)
     .map(([name, member]) => JSON.stringify(name) + toComparableText(member));
-  return `${Object.prototype.toString.call(value)}(${members.sort().join()})`;
+  return `${Array.isArray(value) ? value.length : Object.prototype.toString.call(value)}(${members.sort().join()})`;
 }
