@@ -6,7 +6,7 @@ import { utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { readLossyText } from "../../system/textFile.ts";
 import { normalizeText } from "../loading/packedFile.ts";
-import { findProjectFolder } from "./sourceFiles.ts";
+import { findProjectFolder, isInProject } from "./sourceFiles.ts";
 
 export const FROZEN_FOLDER = "frozen";
 export const SEAL_FILE = "frozen.json";
@@ -48,6 +48,13 @@ export function listFrozenVersions(file: string): FrozenVersion[] {
 
 export function isWithin(file: string, { dir }: FrozenVersion): boolean {
   return file.startsWith(join(dir, sep));
+}
+
+/** Whether an import leads from a frozen version to one of the project's files that are still edited. */
+export function leadsToUnfrozenFile(importer: string, imported: string): boolean {
+  if (!isInProject(imported, findProjectFolder(importer))) return false;
+  const versions = listFrozenVersions(importer);
+  return versions.some((each) => isWithin(importer, each)) && !versions.some((each) => isWithin(imported, each));
 }
 
 function readSeal(file: string): Seal | undefined {

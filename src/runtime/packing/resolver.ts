@@ -2,8 +2,10 @@
 import { existsSync } from "node:fs";
 import { createRequire, isBuiltin } from "node:module";
 import { dirname, join, resolve } from "node:path";
+import { unescape } from "node:querystring";
 import { pathToFileURL } from "node:url";
 import type * as Bundler from "rolldown/experimental";
+import { leadsToUnfrozenFile } from "./frozenVersions.ts";
 import { findProjectFolder, getPackageRelease, isInstalledFile, recordLoadedFile } from "./sourceFiles.ts";
 import { findTsconfig, listConfigValues, listTsconfigs } from "./tsconfig.ts";
 
@@ -39,7 +41,9 @@ export class Resolver {
       if (!isPath(specifier) && !isInstalledFile(path)) recordConfiguration(specifier, importer);
       return existsSync(path) ? path : path.replace(/[?#][^?#/\\]*$/, "");
     }
-    return undefined;
+    // Node.js reads a path as a URL, in which `%20` is a space.
+    const decoded = isPath(specifier) ? unescape(specifier) : specifier;
+    return decoded === specifier ? undefined : this.find(decoded, importer, kind);
   }
 
   /** Returns the file that an import of types leads to, which may be a declaration file. */
@@ -89,9 +93,11 @@ export class Resolver {
   *#listFactories(specifier: string, importer: string, kind: Kind): Generator<Bundler.ResolverFactory> {
     const hasAliases = !isPath(specifier) && !isBuiltin(specifier) && !isInstalledFile(importer);
     const configFile = hasAliases ? findTsconfig(importer) : undefined;
-    if (configFile !== undefined) {
-      yield this.#getFactory(this.#build, kind, "auto");
-      yield this.#getFactory(this.#build, kind, { configFile });
+    for (const tsconfig of configFile === undefined ? [] : (["auto", { configFile }] as const)) {
+      const factory = this.#getFactory(this.#build, kind, tsconfig);
+      const { path } = factory.resolveFileSync(importer, specifier);
+      // A later alias, or a new file under `baseUrl`, can have the name of a package that a frozen version imports.
+      if (path === undefined || !leadsToUnfrozenFile(importer, path)) yield factory;
     }
     for (const build of new Set([this.#build, ...BUILDS])) yield this.#getFactory(build, kind);
   }
@@ -103,7 +109,7 @@ export class Resolver {
       this.#factories.get(key) ??
       new this.#bundler.ResolverFactory({
         ...(tsconfig && { tsconfig }),
-        conditionNames: [build, kind],
+        conditionNames: [build, kind, ...(build === "node" && kind === "import" ? ["module-sync"] : [])],
         mainFields: [...fields, "main", "module"],
         aliasFields: fields,
         extensions: EXTENSIONS,
