@@ -1,10 +1,12 @@
 /** Checks the seals and the types of a project with frozen versions, for `cairn pack` and `cairn freeze`. */
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { existsSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, join, relative } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
 import { type FrozenVersion, listEditedFiles } from "../../runtime/packing/frozenVersions.ts";
-import { findProjectFolder } from "../../runtime/packing/sourceFiles.ts";
+import { findProjectFolder, isInProject } from "../../runtime/packing/sourceFiles.ts";
+import { writeAtomically } from "../../system/atomicFile.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { isSamePath } from "../../system/realPath.ts";
 import { CliError, EXIT } from "../error.ts";
@@ -20,7 +22,7 @@ export function assertUnedited(frozen: readonly FrozenVersion[]): void {
   throw new CliError(EXIT.usage, [...lines, remedy].join("\n"));
 }
 
-/** Runs `tsc` on the project of a module. Throws a usage error with the compiler's messages. */
+/** Runs `tsc` on the project of a module. Throws a usage error if the module or one of its imports has an error. */
 export function assertTypesFit(file: string): void {
   const folder = findProjectFolder(file);
   const isInstalled =
@@ -37,22 +39,44 @@ export function assertTypesFit(file: string): void {
       EXIT.usage,
       "this installation has no TypeScript to check the upgrade. Run the project's own with npx cairn, or npm install -g typescript",
     );
-  const flags = ["--noEmit", "--noCheck", "false", "--listFiles", "--pretty", "false"];
+  const project = runCompiler(compiler, join(folder, "tsconfig.json"));
+  // Other files may need generated types that a fresh clone lacks, as the pages of Next.js do.
+  const declarations = project.files.filter((each) => each.endsWith(".d.ts") && isInProject(resolve(each), folder));
+  if (!project.isClean && !compilesAlone(compiler, folder, [file, ...declarations])) {
+    const remedy =
+      "Fix these errors of tsc. A property that upgradeFrom misses is a collection or job that needs a conversion";
+    throw new CliError(EXIT.usage, [...project.messages, remedy].join("\n"));
+  }
+  if (!project.files.some((each) => isSamePath(each, file)))
+    throw new CliError(EXIT.usage, `tsc does not check ${relative("", file)}; add it to "include" in tsconfig.json`);
+}
+
+/** Whether some files and their imports pass `tsc` with the options of their project; false if that cannot be tried. */
+function compilesAlone(compiler: string, folder: string, files: readonly string[]): boolean {
+  // The compiler looks for packages of types beside this file, so it has to be in the project.
+  const config = join(folder, `.tsconfig-${randomUUID()}.json`);
+  const compilerOptions = { composite: false, incremental: false, tsBuildInfoFile: null };
+  try {
+    writeAtomically(config, JSON.stringify({ extends: "./tsconfig.json", compilerOptions, files, include: [] }));
+    return runCompiler(compiler, config).isClean;
+  } catch {
+    return false;
+  } finally {
+    rmSync(config, { force: true });
+  }
+}
+
+function runCompiler(compiler: string, config: string): { isClean: boolean; files: string[]; messages: string[] } {
+  const flags = ["--project", config, "--noEmit", "--noCheck", "false", "--listFiles", "--pretty", "false"];
   const { status, stdout, stderr, error } = spawnSync(process.execPath, [join(compiler, "bin", "tsc"), ...flags], {
-    cwd: folder,
+    cwd: dirname(config),
     encoding: "utf8",
     maxBuffer: OUTPUT_MAX_BYTES,
   });
   if (error !== undefined) throw new CliError(EXIT.unreachable, `tsc cannot be run: ${error.message}`);
   const lines = `${stdout}${stderr}`.trim().split(/\r?\n/);
-  if (status !== 0) {
-    const messages = lines.filter((line) => !existsSync(line)).map((line) => toPrintable(line));
-    const remedy =
-      "Fix these errors of tsc. A property that upgradeFrom misses is a collection or job that needs a conversion";
-    throw new CliError(EXIT.usage, [...messages, remedy].join("\n"));
-  }
-  if (!lines.some((line) => isSamePath(line, file)))
-    throw new CliError(EXIT.usage, `tsc does not check ${relative("", file)}; add it to "include" in tsconfig.json`);
+  const messages = lines.filter((line) => !existsSync(line)).map((line) => toPrintable(line));
+  return { isClean: status === 0, files: lines.filter((line) => existsSync(line)), messages };
 }
 
 function findPackage(name: string, from: string): string | undefined {

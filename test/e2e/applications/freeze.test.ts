@@ -95,5 +95,9 @@ step("The next freeze keeps the conversion with its version, and begins an empty
   expect(await cairn("freeze")).toMatchObject({ status: 0, err: "" });
   expect(read("frozen/2/src/upgrade.ts")).toContain("cents");
   expect(read("src/upgrade.ts")).not.toContain("cents");
+});
+
+step("An error in a file that the application does not import does not stop packing", async () => {
+  write("src/layout.ts", "export type Props = NotGeneratedYet;");
   expect(await cairn("pack")).toMatchObject({ out: expect.stringContaining("shop, version 3"), err: "" });
 });
