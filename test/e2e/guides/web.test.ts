@@ -48,6 +48,7 @@ step("The samples for Next.js have the right types, and the hook knows names, in
   const refused = mistakes.map((each) => `// @ts-expect-error\nuseLiveQuery(app, ${each};\n`);
   programmer.write("app/tickets/page.tsx", page.text);
   programmer.write("app/tickets/list.tsx", list.text + refused.join(""));
+  programmer.write("app/next.d.ts", 'declare module "next/server" { function connection(): Promise<void> }');
   const flags = "--ignoreConfig --noEmit --strict --skipLibCheck --module preserve --jsx react-jsx --types node";
-  expect(await terminal.type(`tsc ${flags} ../app/tickets/page.tsx`)).toBe("");
+  expect(await terminal.type(`tsc ${flags} ../app/next.d.ts ../app/tickets/page.tsx`)).toBe("");
 });
