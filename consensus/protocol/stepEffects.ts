@@ -40,7 +40,7 @@ export type AfterPersist =
 
 export type AnyEffect = { readonly kind: string };
 
-/** What the next write will contain. */
+/** The content of the next write. */
 interface NextWrite {
   readonly blocks: StoredBlock[];
   readonly evidence: StoredEvidence[];

@@ -3,7 +3,7 @@ import { useEffect, useMemo, useState } from "react";
 import type { ClientError } from "../errors.ts";
 import type { LiveOptions } from "../typedApplication.ts";
 
-/** What {@link useLiveQuery} knows about a query with its present input. */
+/** The result of {@link useLiveQuery} for a query with its present input. */
 export interface LiveQueryState<Answer> {
   /** The newest answer; undefined before the first. It stays during an error, and may then be out of date. */
   readonly data: Answer | undefined;
