@@ -22,7 +22,12 @@ test("The table has every code of refused or failed transactions and queries, an
   const withoutComments = sources.map((text) => text.replaceAll(/^ +\*.*$/gm, ""));
   const used = withoutComments.flatMap((text) => [...text.matchAll(CODE)].map(([, code]) => code));
   expect(used).toEqual(expect.arrayContaining(["NOT_SIGNED", "TOO_DEEP", "KV_TOO_LARGE", "BATCH_CUT_SHORT", "FORKED"]));
-  expect([...used, ...Object.keys(CHANGE_REFUSALS)].filter((code) => !KNOWN.has(code))).toEqual([]);
+  // The hooks that load an application report a missing module by the code of Node.js.
+  expect(
+    [...used.filter((code) => code !== "ERR_MODULE_NOT_FOUND"), ...Object.keys(CHANGE_REFUSALS)].filter(
+      (code) => !KNOWN.has(code),
+    ),
+  ).toEqual([]);
 });
 
 test("The table has every code of invalid blocks, and of the exported functions that embed a node", () => {

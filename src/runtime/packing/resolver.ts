@@ -38,7 +38,11 @@ export class Resolver {
       if (isBuiltin(specifier))
         return path && getPackageRelease(path)?.folder === getPackageRelease(importer)?.folder ? path : undefined;
       if (path === undefined || /\.d\.[cm]?ts$/.test(path) || (path === importer && !isPath(specifier))) continue;
-      if (!isPath(specifier) && !isInstalledFile(path)) recordConfiguration(specifier, importer);
+      if (!isPath(specifier) && !isInstalledFile(path)) {
+        // A later alias, or a new file under `baseUrl`, can take a name by which a frozen version imports a package.
+        if (leadsToUnfrozenFile(importer, path)) continue;
+        recordConfiguration(specifier, importer);
+      }
       return existsSync(path) ? path : path.replace(/[?#][^?#/\\]*$/, "");
     }
     // Node.js reads a path as a URL, in which `%20` is a space.
@@ -62,7 +66,9 @@ export class Resolver {
     if (!isPath(specifier)) recordConfiguration(specifier, importer);
     for (const file of stems.flatMap(listSpellings)) if (!existsSync(file)) recordLoadedFile(pathToFileURL(file).href);
     const [factory] = this.#listFactories(specifier, importer, "import");
-    const { error = "" } = factory?.resolveFileSync(importer, specifier) ?? {};
+    const { path, error = "" } = factory?.resolveFileSync(importer, specifier) ?? {};
+    if (path !== undefined && leadsToUnfrozenFile(importer, path))
+      return new Error(`'${specifier}' in ${importer} leads to ${path}, which is not frozen; let it name its package`);
     const cause = /^(?:$|Cannot find module)/.test(error) ? "" : `: ${error}`;
     const isPackage = stems.length === 0 && cause === "" && /^@?\w/.test(specifier);
     const what = isPackage ? `package '${specifier}'` : `module '${stems[0] ?? specifier}'`;
@@ -93,11 +99,9 @@ export class Resolver {
   *#listFactories(specifier: string, importer: string, kind: Kind): Generator<Bundler.ResolverFactory> {
     const hasAliases = !isPath(specifier) && !isBuiltin(specifier) && !isInstalledFile(importer);
     const configFile = hasAliases ? findTsconfig(importer) : undefined;
-    for (const tsconfig of configFile === undefined ? [] : (["auto", { configFile }] as const)) {
-      const factory = this.#getFactory(this.#build, kind, tsconfig);
-      const { path } = factory.resolveFileSync(importer, specifier);
-      // A later alias, or a new file under `baseUrl`, can have the name of a package that a frozen version imports.
-      if (path === undefined || !leadsToUnfrozenFile(importer, path)) yield factory;
+    if (configFile !== undefined) {
+      yield this.#getFactory(this.#build, kind, "auto");
+      yield this.#getFactory(this.#build, kind, { configFile });
     }
     for (const build of new Set([this.#build, ...BUILDS])) yield this.#getFactory(build, kind);
   }
