@@ -32,7 +32,7 @@ import { drawCertificate, type MemberSource } from "./chainFieldSource.ts";
 import { drawExtremeBytes, drawExtremeText } from "./payloads.ts";
 import { drawTransaction } from "./transactions.ts";
 import { encodeTransactionForward } from "../../../consensus/mempool/messages.ts";
-import type { MessageDeclaration } from "../../../consensus/messages/declaration.ts";
+import { type MessageDeclaration, encodedBy } from "../../../consensus/messages/declaration.ts";
 import {
   SIGNED_CONTENT_KINDS,
   type SignedContent,
@@ -59,10 +59,6 @@ function makeBytesGenerator<T>(codec: Message<T>, encode: (value: T, source: Mem
   return (source, content) => encode(drawExtremeMessage(source, codec, content as T | undefined), source);
 }
 
-function makePrefixedBytesGenerator<T>(firstByte: number, codec: Message<T>): DrawBytes {
-  return makeBytesGenerator(codec, (value) => codec.encodeAs(firstByte, value));
-}
-
 /**
  * Wraps generated payloads in a routing envelope. Some envelopes have boundary values, address a third node, or use a
  * random channel.
@@ -79,7 +75,7 @@ function makeEnvelopeFrameGenerator(lane: Lane, draw: DrawBytes, broadcast = fal
 }
 
 /** Draws a message from its declared codec. A message without one needs a generator of its own. */
-function makeDeclaredFrameGenerator(declared: MessageDeclaration, lane: Lane = "urgent"): DrawFrame {
+function makeDeclaredFrameGenerator(declared: Partial<MessageDeclaration>, lane: Lane = "urgent"): DrawFrame {
   const { codec, feature } = declared;
   if (codec === undefined || declared.encode === undefined) throw new Error("a message needs a codec or a generator");
   const draw = makeBytesGenerator(codec, declared.encode);
@@ -184,25 +180,13 @@ const GENERATORS: Partial<Record<ExtremeKind, DrawFrame>> = {
   snapshotPiece: makeDeclaredFrameGenerator(MESSAGES.snapshotPiece, "bulk"),
   historyRequest: makeDeclaredFrameGenerator(MESSAGES.historyRequest, "bulk"),
   historyPiece: makeDeclaredFrameGenerator(MESSAGES.historyPiece, "bulk"),
-  addresses: makeEnvelopeFrameGenerator("urgent", makePrefixedBytesGenerator(ADDRESSES_KIND, addressRecordsMessage)),
-  updates: makeEnvelopeFrameGenerator(
-    "urgent",
-    makePrefixedBytesGenerator(routes.KIND.updates, routes.routeUpdatesMessage),
-  ),
-  routeRequest: makeEnvelopeFrameGenerator(
-    "urgent",
-    makePrefixedBytesGenerator(routes.KIND.routeRequest, routes.routeRequestMessage),
-  ),
-  seqnoRequest: makeEnvelopeFrameGenerator(
-    "urgent",
-    makePrefixedBytesGenerator(routes.KIND.seqnoRequest, routes.seqnoRequestMessage),
-  ),
-  announcement: makeEnvelopeFrameGenerator(
-    "urgent",
-    makePrefixedBytesGenerator(tree.KIND.announcement, tree.announcementMessage),
-  ),
-  graft: makeEnvelopeFrameGenerator("urgent", makePrefixedBytesGenerator(tree.KIND.graft, tree.graftMessage)),
-  prune: makeEnvelopeFrameGenerator("urgent", makePrefixedBytesGenerator(tree.KIND.prune, tree.pruneMessage)),
+  addresses: makeDeclaredFrameGenerator(encodedBy(ADDRESSES_KIND, addressRecordsMessage)),
+  updates: makeDeclaredFrameGenerator(encodedBy(routes.KIND.updates, routes.routeUpdatesMessage)),
+  routeRequest: makeDeclaredFrameGenerator(encodedBy(routes.KIND.routeRequest, routes.routeRequestMessage)),
+  seqnoRequest: makeDeclaredFrameGenerator(encodedBy(routes.KIND.seqnoRequest, routes.seqnoRequestMessage)),
+  announcement: makeDeclaredFrameGenerator(encodedBy(tree.KIND.announcement, tree.announcementMessage)),
+  graft: makeDeclaredFrameGenerator(encodedBy(tree.KIND.graft, tree.graftMessage)),
+  prune: makeDeclaredFrameGenerator(encodedBy(tree.KIND.prune, tree.pruneMessage)),
   report: makeGossipFrameGenerator(drawHealthReport),
   proposal: makeGossipFrameGenerator(drawProposal),
   position: makeGossipFrameGenerator(({ random }) => ({ kind: "position", position: drawExtremeText(random, 100) })),
