@@ -31,7 +31,7 @@ const JEST_FILES = {
 };
 const VITEST_FILES = {
   "app/vitest.config.mjs": `export default { resolve: { tsconfigPaths: true, alias: { "#two": "/src/two.ts" } },
-    test: { globals: true, server: { deps: { external: [/\\/dist\\//] } } } };`,
+    test: { globals: true, testTimeout: ${INSTALLS_WITHIN_MS}, server: { deps: { external: [/\\/dist\\//] } } } };`,
   "app/src/a.test.ts": HEAD + BODY,
 };
 const NODE_FILES = { "app/src/a.test.ts": `${HEAD} import { test } from "node:test"; ${BODY}` };
@@ -39,7 +39,7 @@ const NODE_FILES = { "app/src/a.test.ts": `${HEAD} import { test } from "node:te
 test.for([
   ["node --test", "node --import cairn-ledger/register --test", NODE_FILES, /pass 1/],
   ["Vitest", `node '${REPOSITORY}/node_modules/vitest/vitest.mjs' run`, VITEST_FILES, /1 passed/],
-  ["Jest", "npx --yes jest@30 --runInBand", JEST_FILES, /2 passed/],
+  ["Jest", `npx --yes jest@30 --runInBand --testTimeout ${INSTALLS_WITHIN_MS}`, JEST_FILES, /2 passed/],
 ] as const)("testChain works under %s", { timeout: INSTALLS_WITHIN_MS }, async ([, command, files, summary]) => {
   const dir = writeOrdinaryProject(installDirectory(), files);
   symlinkSync(REPOSITORY, join(dir, "node_modules/cairn-ledger"));
