@@ -53,7 +53,7 @@ function addOperatorCommands(program: Command, runs: ActionFactory): void {
     join: runs(() => import("./founding/join.ts"), "joinCommand"),
   });
   attach(operate.addCommands(program), {
-    status: runs(() => import("./operate/nodeCommands.ts"), "statusCommand"),
+    status: runs(() => import("./operate/status.ts"), "statusCommand"),
     wait: runs(() => import("./operate/wait.ts"), "waitCommand"),
     peers: runs(() => import("./operate/nodeCommands.ts"), "peersCommand"),
     peersOff: runs(() => import("./operate/nodeCommands.ts"), "peersBanOrUnbanCommand", "off"),
@@ -139,8 +139,8 @@ function addUserCommands(program: Command, runs: ActionFactory): void {
     txSubmit: runs(() => import("./transactions/tx.ts"), "txSubmitCommand"),
     txShow: runs(() => import("./transactions/tx.ts"), "txShowCommand"),
     txVerify: runs(() => import("./proofs/verifyProof.ts"), "verifyCommand"),
-    call: runs(() => import("./transactions/kv.ts"), "callOperationCommand"),
-    query: runs(() => import("./transactions/kv.ts"), "queryCommand"),
+    call: runs(() => import("./transactions/call.ts"), "callOperationCommand"),
+    query: runs(() => import("./transactions/call.ts"), "queryCommand"),
     repl: runs(() => import("./transactions/console.ts"), "consoleCommand"),
     kvPut: runs(() => import("./transactions/kv.ts"), "kvPutCommand"),
     kvGet: runs(() => import("./transactions/kv.ts"), "kvGetCommand"),

@@ -12,7 +12,6 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { utf8 } from "../../base/bytes.ts";
 import { encodeTransaction } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { fetchStallReason } from "../../src/cli/operate/nodeCommands.ts";
 import type { CairnClient } from "../../src/client/index.ts";
 import { findFreeBasePort } from "../../src/devnet/ports.ts";
 import { mergeNodeReports } from "../../src/diagnosis/mergeReports.ts";
@@ -22,6 +21,7 @@ import { SILENT } from "../../src/system/logging.ts";
 import { type Answer, answerOf } from "../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { FakeNode, NOW, PRODUCER } from "../http/fakeNode.ts";
+import { fetchStallReason } from "../../src/cli/operate/stallWarning.ts";
 import Database from "better-sqlite3";
 
 const CLI = fileURLToPath(new URL("../../src/cli/run.ts", import.meta.url));

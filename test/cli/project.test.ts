@@ -4,14 +4,13 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { makeNetwork, parseNetworkPlan } from "../../src/cli/setup/init.ts";
 import {
-  expandKeyNamesForGenesis,
   resolveKeyFile,
   openNamedSigner,
   resolveNamedPublicKey,
   expandKeyNames,
   replaceKeysWithNames,
 } from "../../src/cli/setup/keyNames.ts";
-import { resolveApplicationChoice } from "../../src/cli/setup/project.ts";
+import { resolveApplicationChoice, expandKeyNamesForGenesis } from "../../src/cli/setup/project.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";

@@ -5,12 +5,12 @@ import { expect, test } from "vitest";
 import { encodePackedFile, type Packed } from "../../src/runtime/loading/packedFile.ts";
 import { toJavaScript } from "../../src/runtime/packing/guestLibrary.ts";
 import { arrangeForReview, TYPES_MODULE } from "../../src/runtime/packing/reviewLayout.ts";
-import { createConfirmationCallbacks } from "../../src/cli/producers/formatProposals.ts";
 import { writeCode } from "../../src/directory/codeFiles.ts";
 import { computeCodeChange } from "../../src/governance/codeChange.ts";
 import { compareSources } from "../../src/governance/sourceComparison.ts";
 import { unwrapOrFail } from "../../src/system/failure.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
+import { createConfirmationCallbacks } from "../../src/cli/producers/formatCodeChange.ts";
 
 const root = scratchDirectory();
 type Files = Record<string, string>;

@@ -29,7 +29,7 @@ const LENIENT_FILES = {
   ],
   "They read text that Cairn has serialized.": [
     "runtime/loading/packedFile.ts",
-    "cli/setup/keyNames.ts",
+    "cli/setup/project.ts",
     "client/documents/bodyEncryption.ts",
     "follow/sqliteCollections.ts",
     "governance/sourceComparison.ts",

@@ -34,12 +34,12 @@ import { resolveUrlAndTokenFlags } from "./localNodeClient.ts";
 import { printProposalImpact } from "./printProposalImpact.ts";
 import {
   listApprovalFields,
-  createConfirmationCallbacks,
   computeProposalDiff,
   formatProposalDiff,
   formatProposalHeadline,
   formatIndentedFields,
 } from "./formatProposals.ts";
+import { createConfirmationCallbacks } from "./formatCodeChange.ts";
 
 export type ApproveFlags = WithClientFlags<Flags["approve"]>;
 

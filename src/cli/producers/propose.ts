@@ -63,12 +63,8 @@ import { type ApprovedChange, awaitSubmissionByNodes, submitProducerChange } fro
 import { resolveUrlAndTokenFlags } from "./localNodeClient.ts";
 import { formatChangeInProgress } from "./producers.ts";
 import { printProposalImpact } from "./printProposalImpact.ts";
-import {
-  createConfirmationCallbacks,
-  computeProposalDiff,
-  formatProposalDiff,
-  formatProposalHeadline,
-} from "./formatProposals.ts";
+import { computeProposalDiff, formatProposalDiff, formatProposalHeadline } from "./formatProposals.ts";
+import { createConfirmationCallbacks } from "./formatCodeChange.ts";
 
 /** Default of `--out`. */
 const DEFAULT_FILE = "proposal.json";

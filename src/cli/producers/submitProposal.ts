@@ -14,13 +14,13 @@ import { fetchProposals, findApprovedProposal } from "../../governance/published
 import { toPrintable, shortenId } from "../../system/displayText.ts";
 import { newSigner } from "../../client/submit/signer.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { withStallWarning } from "../operate/nodeCommands.ts";
 import { colourize, print, printError, printJson, printResult } from "../terminal.ts";
 import type { CheckResultJson } from "./proposalChecks.ts";
 import { formatPendingProducerChange } from "./producers.ts";
 import { describeProposalState } from "./formatProposals.ts";
 import { proposalsRoute, type ProposalView } from "../../api/proposals.ts";
 import { callRoute } from "../../client/callRoute.ts";
+import { withStallWarning } from "../operate/stallWarning.ts";
 
 /** Timeout for a producer change to complete. It normally takes a few blocks, unless the chain is stalled. */
 const ACTIVATION_TIMEOUT_MS = 60_000;

@@ -26,7 +26,7 @@ import { listenToSignals } from "../../system/signals.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { parseIntegerFlag } from "../input.ts";
 import { replaceKeysWithNames } from "../setup/keyNames.ts";
-import { buildCorsEnvironment, findPackageJson, locateApplication, readProject } from "../setup/project.ts";
+import { buildCorsEnvironment, locateApplication, readProject } from "../setup/project.ts";
 import { colourize, ignoreOutputErrors, print, printError, stopWhenPipesClose } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import {
@@ -37,6 +37,7 @@ import {
   runServeProcess,
 } from "./devChildProcess.ts";
 import { printReadyMessage } from "./readyMessage.ts";
+import { findPackageJson } from "../setup/packageJson.ts";
 
 /** Default port of the Node.js inspector. */
 const DEBUGGER_PORT = 9_229;

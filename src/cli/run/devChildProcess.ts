@@ -20,8 +20,7 @@ import { DEV_CHAIN_NAME } from "../../node/devClock.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { makeNetwork, parseNetworkPlan } from "../setup/init.ts";
-import { expandKeyNamesForGenesis } from "../setup/keyNames.ts";
-import { resolveApplicationChoice } from "../setup/project.ts";
+import { resolveApplicationChoice, expandKeyNamesForGenesis } from "../setup/project.ts";
 import { print } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 

@@ -1,5 +1,5 @@
 import { expect, it, vi } from "vitest";
-import { createConfirmationCallbacks } from "../../../src/cli/producers/formatProposals.ts";
+import { createConfirmationCallbacks } from "../../../src/cli/producers/formatCodeChange.ts";
 
 it("An operator learns before consenting to trusted code that waiting calls would fail", async () => {
   const written = vi.spyOn(process.stderr, "write").mockReturnValue(true);

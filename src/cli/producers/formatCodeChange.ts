@@ -1,0 +1,58 @@
+/** Shows proposed code, and asks the user to confirm its approval. */
+import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
+import { type CodeChange, NAME_KINDS } from "../../governance/codeChange.ts";
+import type { ConsentSteps, NewConsent } from "../../governance/codeConsent.ts";
+import { toPrintable } from "../../system/displayText.ts";
+import { type ConfirmFlags, confirm, printBeforeConfirm } from "../confirm.ts";
+import { printError } from "../terminal.ts";
+import { formatIndentedFields } from "./formatProposals.ts";
+
+const TRUSTED_CODE_NOTE = "trusted code: it runs with all rights of the node";
+
+const NO_CALLS_NOTE = "With several producers it has no scheduled calls, and those that wait will fail";
+
+function formatCodeChange(change: CodeChange): string {
+  const reach = change.changesProducers
+    ? "the chain's state, and CAN REPLACE THE PRODUCERS without their approval"
+    : "only the chain's state";
+  const kind = change.isolated ? `is isolated: it reaches ${reach}` : `is ${TRUSTED_CODE_NOTE}`;
+  const lines = NAME_KINDS.flatMap((name): [string, string][] => {
+    const { added = [], removed = [], changed = [] } = change[name] ?? {};
+    return [
+      [`new ${name}`, added.join(", ")],
+      [`removed ${name}`, removed.join(", ")],
+      [`${name} with another input`, changed.join(", ")],
+    ];
+  }).filter(([, names]) => names !== "");
+  const otherwise =
+    change.operations === undefined
+      ? "  its operations, queries and collections cannot be compared with those in force"
+      : "  it has the same operations, queries and collections";
+  const notes = [
+    ...(change.frozen ?? []).map(({ version, verified }) =>
+      verified
+        ? `  the files in frozen/${version} equal the chain's version ${version}, so you can skip them in your review\n`
+        : `  the files in frozen/${version} are not verified as the chain's code, so review them, too\n`,
+    ),
+    ...(change.overridden ?? []).map((problem) => `  warning: ${toPrintable(problem)}\n`),
+  ];
+  return `The proposed code ${kind}\n${lines.length > 0 ? formatIndentedFields(lines) : otherwise}\n${notes.join("")}`;
+}
+
+/** Creates the callbacks by which `withOperatorConsent` shows the proposed code, and asks for confirmation. */
+export function createConfirmationCallbacks(
+  dirs: readonly string[],
+  flags: ConfirmFlags & { readonly application?: string; readonly key?: string; readonly force?: boolean },
+  difference: ProducerDifference | undefined,
+): Omit<ConsentSteps<unknown>, "check"> {
+  const ask = (consent: NewConsent | undefined): Promise<void> => {
+    if (consent !== undefined && flags.json !== true)
+      printError(
+        `cairn: this allows ${consent.dirs.join(", ")} to run the code in ${consent.file}, which is ${TRUSTED_CODE_NOTE}\n${NO_CALLS_NOTE}`,
+      );
+    const whose = flags.key ?? `of ${dirs.join(", ")}`;
+    return confirm(`Approve this with the key ${whose}?`, "nothing was signed", flags, flags.key !== undefined);
+  };
+  const show = (change: CodeChange): void => printBeforeConfirm(formatCodeChange(change), flags);
+  return { application: flags.application, difference, force: flags.force, showCodeChange: show, confirm: ask };
+}
