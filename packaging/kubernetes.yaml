@@ -1,5 +1,6 @@
-# Followers of a chain in Kubernetes. docs/guides/follower.md, "Run in Kubernetes", explains it. They need the genesis and a token:
-#   kubectl create configmap cairn --from-file=genesis.json
+# Followers of a chain in Kubernetes. docs/guides/follower.md, "Run in Kubernetes", explains it. They need a token,
+# and the folder founding with genesis.json, and with genesis.state if the chain has that file:
+#   kubectl create configmap cairn --from-file=founding
 #   kubectl create secret generic cairn --from-literal=token="$(openssl rand -hex 16)"
 # The nodes fetch isolated code from their peers. The image is the one that the guide builds, so load it into the cluster, or
 # name your registry in both places.
@@ -75,7 +76,8 @@ spec:
             - { name: CAIRN_HTTP_TOKEN, valueFrom: { secretKeyRef: { name: cairn, key: token } } }
             - { name: NODE_COMPILE_CACHE, value: /tmp/cache }
           resources:
-            requests: { cpu: 500m, memory: 2Gi }
+            # The request is also the weight of the node among busy pods. A limit of CPU would pause it.
+            requests: { cpu: "1", memory: 2Gi }
             limits: { memory: 2Gi }
           livenessProbe:
             httpGet: { path: /health/live, port: 26601 }
@@ -90,6 +92,8 @@ spec:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
       volumes:
+        # A ConfigMap holds 1 MiB. Put a larger genesis.state on a volume beside genesis.json, and use this line instead:
+        # - { name: chain, persistentVolumeClaim: { claimName: cairn-chain, readOnly: true } }
         - { name: chain, configMap: { name: cairn } }
         - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
