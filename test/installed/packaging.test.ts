@@ -14,9 +14,18 @@ const packaging = (file: string): string => fileURLToPath(new URL(`../../packagi
 const isThere = (program: string, ...args: string[]): boolean => spawnSync(program, args).status === 0;
 const NAMESPACES = ["-rpf", "--mount-proc", "--kill-child"];
 
-test.skipIf(!isThere("systemd-analyze", "--version"))("systemd accepts the unit file", () => {
-  const { status, stderr } = spawnSync("systemd-analyze", ["verify", packaging("cairn.service")], { encoding: "utf8" });
+test.skipIf(!isThere("systemd-analyze", "--version"))("systemd accepts the unit files", () => {
+  const units = ["cairn.service", "cairn@.service"].map(packaging);
+  const { status, stderr } = spawnSync("systemd-analyze", ["verify", ...units], { encoding: "utf8" });
   expect([status, stderr]).toEqual([0, ""]);
+});
+
+test("The template unit differs from the plain unit only in its directory", () => {
+  const read = (file: string): string =>
+    readFileSync(packaging(file), "utf8").replaceAll(/^(#|Description=|Slice=).*\n/gm, "");
+  expect(read("cairn@.service")).toBe(
+    read("cairn.service").replaceAll(/(StateDirectory=|\/var\/lib\/)cairn/g, "$&-%i"),
+  );
 });
 
 /** Returns the words of an instruction of the container file, with another path for its volume. */
