@@ -16,7 +16,7 @@ test.for(["status", "kv get key", "call order {}"])("cairn %s loads no schemas, 
   expect(stderr).toContain("cannot reach");
   // The bundler names each source file in a comment.
   const sources = (JSON.parse(stdout) as string[]).flatMap(
-    (file) => readFileSync(file, "utf8").match(/(?<=^\/\/#region ).*/gm) ?? [],
+    (file) => readFileSync(file, "utf8").match(/(?<=^\/\/ )\S+$/gm) ?? [],
   );
   expect(sources).toContain("src/client/client.ts");
   expect(sources.filter((file) => /node_modules\/(?:zod|@?libp2p)\/|^src\/runtime\//.test(file))).toEqual([]);
