@@ -100,6 +100,9 @@ export const HISTORY_ROOM_RULES = 8;
 /** First rules version in which inherited code fails if it uses the earlier form of a collection. */
 export const INHERITANCE_RULES = 8;
 
+/** First rules version in which the node verifies Ed25519 signatures for isolated code. */
+export const SIGNATURE_RULES = 8;
+
 /** Highest version that a proposal can set. Prevents a jump to a version that no release will ever implement. */
 export const VERSION_MAX = 1_000_000;
 

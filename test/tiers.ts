@@ -24,6 +24,7 @@ export const TIERS = {
   sim: ["fuzz", "model", "playground", "sim", "sweeps"],
   /** Files, sockets, threads and child processes, from the sources. */
   io: [
+    "accounts/chains",
     "backup",
     "cli",
     "client/light",

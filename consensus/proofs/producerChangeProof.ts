@@ -126,6 +126,17 @@ export function checkProducersProof(value: unknown, genesis: TrustedGenesis): Re
   });
 }
 
+/** Reads the change that an element of `changes` states, without looking at its certificate. */
+export function readUnverifiedChange(value: unknown): Result<ProvenChange, ProofError> {
+  return catchInvalidProof(() => {
+    const proof = new ProofReader(value, "", CHANGE_FIELDS, OPTIONAL_FIELDS);
+    const [{ bytes, header }, next] = [proof.readHeader("header"), readProducerSet(proof)];
+    if (next === undefined || next.hash !== header.nextConfiguration)
+      throw new InvalidProof("producers", "are not those that the header proposes");
+    return { height: header.height, id: sha256Hex(bytes), next };
+  });
+}
+
 function readProducerChange(
   proof: ProofReader,
   genesis: TrustedGenesis,

@@ -88,6 +88,19 @@ const DOCUMENT_OPERATION_CODES = {
   TOO_MANY_GRANTS: "A document has at most 32 recipients, and each of them can renew its keys 8 times.",
 };
 
+const CHAIN_OPERATION_CODES = {
+  ALREADY_ACCEPTED: "The fact has counted before, so nothing is left to do.",
+  CHAIN_EXISTS: "A member has registered this chain, or the one that it continues, under another name. Use that name.",
+  NO_CHAIN: "No chain is registered under this name.",
+  NO_FACT:
+    "The proof is valid, but it shows neither the expected event nor exactly one entry of the expected collection.",
+  OTHER_PRODUCERS: "The signers are not the last known producers. Call `followChain`, and fetch the proof again.",
+  RULES_TOO_OLD: "Only a chain with version 8 of the rules can register another chain.",
+  UNSAFE_CHAIN: "One member could forge the chain's proofs. Correct what the message names, and register it again.",
+  WRONG_CHAIN: "The genesis or the changes of a registration are invalid, or older than the registered ones.",
+  WRONG_PROOF: "The proof is invalid, or of another kind or chain, or a change of producers is missing from a list.",
+};
+
 const DOCUMENT_CLIENT_CODES = {
   DOCUMENT_BROKEN: "The content is damaged, differs from the reference, or does not fit the schema.",
   WRONG_IDENTITY: "None of the identities opens the document. Give the earlier keys, or have a recipient renew it.",
@@ -399,6 +412,7 @@ export const CODES: readonly CodeSection[] = [
       "The `code` of a `DocumentError`. It can also be an HTTP code of the routes of documents, such as `NOT_A_HOLDER`.",
     codes: DOCUMENT_CLIENT_CODES,
   },
+  { title: "Facts of other chains", where: "Failures of `cairn-ledger/chains/v1`.", codes: CHAIN_OPERATION_CODES },
   {
     title: "An embedded node",
     where:

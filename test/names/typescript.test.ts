@@ -37,6 +37,7 @@ const MAIN = {
   "cairn-ledger/accounts/v2": ["accounts", "allow", "approvedBy", "requireSealed"],
   "cairn-ledger/client/documents": ["DocumentClient", "verifyDocument"],
   "cairn-ledger/documents/v1": ["documents"],
+  "cairn-ledger/chains/v1": ["chains"],
   "cairn-ledger/testing": ["testChain", "simulate"],
 };
 

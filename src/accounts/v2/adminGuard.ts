@@ -1,11 +1,17 @@
 /**
- * Shares the guard for an organisation's settings, which requires its administrators' approval, with the documents
- * extension.
+ * Shares the guard for an organisation's settings, which requires its administrators' approval, with the extensions
+ * for documents and chains.
  */
 import type { DefinedApplication } from "../../application/index.ts";
 import type { createApprovalGuard } from "./guards.ts";
 
-type AdminGuard = ReturnType<typeof createApprovalGuard<unknown>>;
+export type AdminGuard = ReturnType<typeof createApprovalGuard<unknown>>;
+
+/** A guard that takes its number of approvals from the administrators' guard. */
+export interface DerivedGuard {
+  readonly admins: AdminGuard;
+  readonly deriveFrom: (admins: AdminGuard) => DerivedGuard;
+}
 
 const adminGuards = new WeakMap<object, AdminGuard>();
 
@@ -20,12 +26,16 @@ export function findAdminGuard(application: object | undefined): AdminGuard | un
 }
 
 /**
- * Sets the administrators' guard of an application version, and applies it to an inherited `setDocumentNodes`
- * operation.
+ * Sets the administrators' guard of an application version, and applies it to the inherited operations
+ * `setDocumentNodes` and `registerChain`.
  */
 export function setAdminGuard(application: DefinedApplication<{}, {}, {}>, guard: AdminGuard): void {
   const inherited = application.findOperation("setDocumentNodes");
   if (inherited?.guard !== undefined && Object.is(inherited.guard, findAdminGuard(application)))
     application.operation("setDocumentNodes", inherited.schema, guard as never, inherited.run as never);
+  const register = application.findOperation("registerChain");
+  const derived = (register?.guard as Partial<DerivedGuard> | undefined)?.deriveFrom?.(guard);
+  if (register && derived)
+    application.operation("registerChain", register.schema, derived as never, register.run as never);
   adminGuards.set(application, guard);
 }

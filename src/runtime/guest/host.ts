@@ -20,6 +20,7 @@ interface Host {
       | "label"
       | "savepoint"
       | "rollBack"
+      | "signature"
       | "dryRun",
     text?: string,
   ) => string;

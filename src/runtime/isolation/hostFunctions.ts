@@ -3,7 +3,7 @@
  * and bypass its packed library, so every argument is validated here.
  */
 import { createHash, createHmac } from "node:crypto";
-import { fromBinaryString, fromHex, fromUtf8 } from "../../../base/bytes.ts";
+import { fromBinaryString, fromHex, fromTrustedHex, fromUtf8 } from "../../../base/bytes.ts";
 import { PRODUCERS_MAX } from "../../../chain/constants.ts";
 import type {
   CallTerms,
@@ -13,8 +13,9 @@ import type {
   StateAccess,
   StateView,
 } from "../../../chain/execution/application.ts";
-import { HISTORY_ROOM_RULES, PIECE_RULES } from "../../../chain/versions.ts";
+import { HISTORY_ROOM_RULES, PIECE_RULES, SIGNATURE_RULES } from "../../../chain/versions.ts";
 import { toPrintable } from "../../system/displayText.ts";
+import { verifySignature } from "../../system/signatureCheck.ts";
 import { VALUE_MAX_BYTES, VERSION_KEY, writeSlabs } from "../../application/indexes.ts";
 import { findNonJsonValueAt } from "../../application/json.ts";
 import { isEncodedKey } from "../../application/key.ts";
@@ -26,6 +27,10 @@ import { createRuntimeFaultError, createNondeterminismError, createMemoryLimitEr
 const RANGE_MAX = 100;
 /** Steps for a hash, besides one for each byte. */
 const HASH_STEPS = 5_000;
+/** Steps for an Ed25519 signature. They cover the time of node:crypto, the slower library, with a key that is new to it. */
+const SIGNATURE_STEPS = 30_000;
+/** Matches a public key, a digest and a signature, in hex. */
+const SIGNATURE_CLAIM_PATTERN = /^([0-9a-f]{64})([0-9a-f]{64})([0-9a-f]{128})$/;
 /** Steps charged for proposing a producer set, which hashes up to two producer sets. */
 const PROPOSAL_STEPS = 100_000;
 /** Steps for scheduling or cancelling a call, which reads and writes several entries. */
@@ -143,6 +148,11 @@ export function createHostFunctions(
           need("savepoint", name).rollBack();
           return undefined;
         }
+        // A host function of its own would change every image, and with it the steps of old blocks.
+        if (first === "signature" && (reach.rules ?? 0) >= SIGNATURE_RULES) {
+          charge(SIGNATURE_STEPS);
+          return String(verifyGuestSignature(second));
+        }
         if (reach.isDryRun && first === "dryRun") return "true";
         return stringifyProducers(need("producers", name));
       case "propose":
@@ -181,6 +191,12 @@ function applyScheduleRequest(scheduler: Scheduler, key: string, call: string, h
   // The scheduler validates `kind` itself.
   const terms = { steps: steps ?? undefined, party: party ?? undefined, kind, repeats } as CallTerms;
   return JSON.stringify(scheduler.schedule(key, at, call.slice(end + 1), terms) ?? null);
+}
+
+function verifyGuestSignature(claim: string): boolean {
+  const [, key, digest = "", signature = ""] = SIGNATURE_CLAIM_PATTERN.exec(claim) ?? [];
+  if (key === undefined) throw createRuntimeFaultError("a key, a digest and a signature are 256 hex digits");
+  return verifySignature({ key, digest: fromTrustedHex(digest), signature: fromTrustedHex(signature) });
 }
 
 function requireBinaryString(text: string): string {

@@ -4,6 +4,7 @@
  */
 import { extname, posix } from "node:path";
 import { fileURLToPath } from "node:url";
+import type { InputOptions, Plugin } from "rolldown";
 import { toPackagePath } from "../isolation/guestModules.ts";
 import { getPackageRelease } from "./sourceFiles.ts";
 import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
@@ -25,6 +26,14 @@ const REPLACED_MODULES = [
   "application/saltedHash",
 ];
 
+/** The modules that files of `guest/proofs` replace in the verifier's bundle. */
+const VERIFIER_STAND_INS = {
+  "../base/base64url": "bytes",
+  "../base/bytes": "bytes",
+  "../base/hash": "hash",
+  "accounts/chains/signature": "signature",
+};
+
 interface LibraryModule {
   /** The import specifier of the library module. */
   readonly name: string;
@@ -43,10 +52,17 @@ const definePolyfillModule = (name: string, file: string, usedBy?: RegExp): Libr
 });
 
 const SERVE_MODULE: LibraryModule = { name: "cairn-ledger/serve", path: "runtime/guest/serve" };
+const CHAINS_MODULE: LibraryModule = {
+  name: "cairn-ledger/chains/v1",
+  path: "accounts/chains/index",
+  usedBy: /["']cairn-ledger\/chains\/v1["']/,
+};
+/** The verifier of proofs needs real bytes, so it shares no module with the rest of the library. */
+const VERIFIER_MODULE: LibraryModule = { name: "cairn-ledger/verifier", path: "accounts/chains/verifier" };
 const LIBRARY_MODULES: readonly LibraryModule[] = [
   definePolyfillModule("cairn-ledger/console", "console"),
   definePolyfillModule("cairn-ledger/corrections", "corrections"),
-  definePolyfillModule("cairn-ledger/text", "text", /\bText(?:En|De)coder\b/),
+  definePolyfillModule("cairn-ledger/text", "text", /\bText(?:En|De)coder\b|["']cairn-ledger\/chains\/v1["']/),
   definePolyfillModule("cairn-ledger/structuredClone", "structuredClone", /\bstructuredClone\b/),
   definePolyfillModule("cairn-ledger/lastMatch", "lastMatch", /\bRegExp\.\$\d/),
   definePolyfillModule("cairn-ledger/collation", "collation", /\blocaleCompare\b/),
@@ -62,6 +78,7 @@ const LIBRARY_MODULES: readonly LibraryModule[] = [
     path: "accounts/documents/index",
     usedBy: /["']cairn-ledger\/documents\/v1["']/,
   },
+  CHAINS_MODULE,
 ];
 
 /** The library's entry file and its packed path. An import by file path must not bundle a second copy. */
@@ -149,7 +166,6 @@ export function toJavaScript(module: PackedModule): PackedModule {
 }
 
 async function bundleLibrary(parts: readonly LibraryModule[]): Promise<PackedModule[]> {
-  const { rolldown } = await import("rolldown");
   const replaced = new Set(REPLACED_MODULES.map(resolveLibraryFile));
   const replacement = (file: string): string => {
     if (parts.includes(EXAMINE_MODULE) && file === resolveLibraryFile("application/callSites"))
@@ -160,12 +176,46 @@ async function bundleLibrary(parts: readonly LibraryModule[]): Promise<PackedMod
       ? resolveLibraryFile("runtime/guest/builtIns/hostNames")
       : file;
   };
+  if (!parts.includes(CHAINS_MODULE)) return bundleModules(parts, replacement);
+  const linkVerifier: Plugin = {
+    name: "verifier",
+    resolveId: (specifier, importer = "") =>
+      posix.join(importer, "..", specifier).includes(`/${VERIFIER_MODULE.path}.`)
+        ? { id: VERIFIER_MODULE.name, external: true }
+        : undefined,
+  };
+  return [...(await bundleModules(parts, replacement, { plugins: [linkVerifier] })), ...(await bundleVerifier())];
+}
+
+function bundleVerifier(): Promise<PackedModule[]> {
+  const standIns = new Map(
+    Object.entries(VERIFIER_STAND_INS).map(([path, name]) => [
+      resolveLibraryFile(path),
+      resolveLibraryFile(`runtime/guest/proofs/${name}`),
+    ]),
+  );
+  return bundleModules(
+    [VERIFIER_MODULE],
+    // A stand-in can import the module that it replaces.
+    (file, importer) => (standIns.get(file) === importer ? file : (standIns.get(file) ?? file)),
+    // The verifier takes the same path whether or not the application has the polyfill of Buffer.
+    { transform: { define: { Buffer: "undefined" } }, treeshake: { moduleSideEffects: false } },
+  );
+}
+
+async function bundleModules(
+  parts: readonly LibraryModule[],
+  replacement: (file: string, importer: string | undefined) => string,
+  options: InputOptions = {},
+): Promise<PackedModule[]> {
+  const { rolldown } = await import("rolldown");
   const build = await rolldown({
+    ...options,
     input: Object.fromEntries(parts.map(({ name, path }) => [name, resolveLibraryFile(path)])),
     platform: "neutral",
     resolve: { mainFields: ["main"] },
     tsconfig: false,
-    plugins: [createStableIdPlugin("", () => false, new Set(), { replacement })],
+    plugins: [options.plugins, createStableIdPlugin("", () => false, new Set(), { replacement })],
     onLog: (_, { code, message }) => {
       if (code === "UNRESOLVED_IMPORT") throw new Error(message);
     },

@@ -10,7 +10,7 @@ import { memoizeResult } from "./packCache.ts";
 
 const PACKAGE = "cairn-ledger";
 /** URLs of Cairn's own source folders, whose files never count as application code. Examples and tests can. */
-const CAIRN_SOURCE_URLS = ["base", "chain", "src", "dist"].map(
+const CAIRN_SOURCE_URLS = ["base", "chain", "consensus", "src", "dist"].map(
   (folder) => pathToFileURL(join(findProjectFolder(fileURLToPath(import.meta.url)), folder, sep)).href,
 );
 
@@ -69,7 +69,7 @@ export function isCairnSpecifier(specifier: string): boolean {
 
 /** The client's package has the application library, too. Nodes know that library by only one name. */
 export function toCairnSpecifier(specifier: string): string {
-  return specifier.replace(/^cairn-ledger-client(?=\/(?:application$|accounts\/|documents\/))/, PACKAGE);
+  return specifier.replace(/^cairn-ledger-client(?=\/(?:application$|accounts\/|chains\/|documents\/))/, PACKAGE);
 }
 
 export function isInstalledFile(file: string): boolean {

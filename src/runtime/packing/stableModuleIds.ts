@@ -10,7 +10,7 @@ import { readLossyText } from "../../system/textFile.ts";
 
 interface Redirections {
   /** Maps a file to the file that is bundled instead. */
-  readonly replacement?: (file: string) => string;
+  readonly replacement?: (file: string, importer: string | undefined) => string;
   /** Without a resolver, the bundler's options decide where imports lead. */
   readonly resolver?: Resolver;
 }
@@ -41,9 +41,9 @@ export function createStableIdPlugin(
       if (resolver && target === undefined && isBuiltin(specifier)) return false;
       const found = await this.resolve(target ?? specifier, from, { kind });
       if (found === null || found.external !== false || !isAbsolute(found.id)) return found;
-      const seen = ids.get(found.id);
+      const file = replacement(found.id, from);
+      const seen = ids.get(file);
       if (seen !== undefined) return { ...found, id: seen };
-      const file = replacement(found.id);
       if (isOwn(file)) throw new Error(`${importer} imports ${file}, which is a file of the application`);
       if (file.endsWith(".node")) throw new Error(`${importer} imports ${specifier}, which is native code`);
       const { release = "files", folder: root = folder } = getPackageRelease(file) ?? {};
@@ -54,7 +54,7 @@ export function createStableIdPlugin(
       const known = modules.get(id) ?? { file, text };
       if (known.text !== text) throw new Error(`${file} and ${known.file} differ, and both are ${id}`);
       modules.set(id, known);
-      ids.set(found.id, id);
+      ids.set(file, id);
       return { ...found, id };
     },
     load(id) {

@@ -51,6 +51,7 @@ describe("exports of package.json", () => {
       "./accounts/v1",
       "./accounts/v2",
       "./documents/v1",
+      "./chains/v1",
       "./testing",
       "./register",
       "./package.json",
