@@ -16,17 +16,7 @@ const MIN_NODE_WITHOUT_DATABASES = [22, 12];
 const IS_WINDOWS = process.platform === "win32";
 const WRONG_USAGE = 2;
 const STARTED_BY_OLD_NODE = "CAIRN_STARTED_BY_OLD_NODE";
-const MEMORY_BYTES = process.constrainedMemory?.() || Infinity;
-// MiB a semi-space. No vote leaves during a collection. On a busy machine each collection waits for the CPU, however
-// little it has to do: with 16 MiB there are a quarter as many as with 4, they take a third of the time in all, and the
-// longest ones are as long. Node's default is 32, whose collections take up to 29 ms on a quiet machine.
-// There are three such spaces, which is too much for a small container.
-const IS_MEMORY_SMALL = MEMORY_BYTES < 2 ** 30;
-const YOUNG_GENERATION = `--max-semi-space-size=${IS_MEMORY_SMALL ? 4 : 16}`;
-// By default V8 lets the old generation grow to four times what is alive, and a busy leader keeps 90 MB of garbage.
-// With half, such a leader marks all its code every 6,000 writes, which is worth it only where memory is scarce.
-const OLD_GENERATION = `--heap-growing-percent=${MEMORY_BYTES < 2 ** 31 ? 50 : 100}`;
-/** Variable that tells a node to set that flag itself (heapGrowth.js). */
+/** Variable that tells a node to limit the growth of its heap itself (heapGrowth.js). */
 const LIMITS_GROWTH = "CAIRN_LIMITS_GROWTH";
 const LONG_RUNNING = ["start", "bench"];
 /** Commands that service managers start, stop and signal. */
@@ -47,12 +37,17 @@ const SIGNALS = ["INT", "TERM", "HUP", "QUIT", "BREAK", "PWR", "XCPU", "ALRM", "
 process.on("SIGUSR1", () => undefined);
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
+const memoryFlags = LONG_RUNNING.includes(process.argv[2])
+  ? (await import("./memoryFlags.js")).chooseMemoryFlags(process.argv.slice(3), process.env)
+  : undefined;
+// These are read when a process begins: this one begins again, and devnet starts others.
+if (!process.env["MALLOC_MMAP_THRESHOLD_"]) process.env["MALLOC_MMAP_THRESHOLD_"] = GIVEN_BACK_BYTES;
+if (!process.env["MALLOC_ARENA_MAX"] && process.argv[2] === "start")
+  process.env["MALLOC_ARENA_MAX"] = memoryFlags.arenas;
 
 if (isNode(MIN_NODE) || (isNode(MIN_NODE_WITHOUT_DATABASES) && installedNode() === undefined)) {
   if (!isNode(MIN_NODE)) refuseDatabases();
   keepCompiledCode();
-  // Read when a process begins: this one begins again, and devnet starts others.
-  if (!process.env["MALLOC_MMAP_THRESHOLD_"]) process.env["MALLOC_MMAP_THRESHOLD_"] = GIVEN_BACK_BYTES;
   // The same process, begun again, where Node can do that (from 22.15 on, not on Windows).
   if (boundsHeap() && process.execve !== undefined && !IS_WINDOWS)
     process.execve(process.execPath, [process.execPath, ...nodeArguments()], nodeEnvironment());
@@ -141,10 +136,10 @@ function makeOwnFolder(folder) {
   }
 }
 
-/** A small container has no room for garbage even during the start, and a user's own flag stays in force. */
+/** A small budget has no room for garbage even during the start, and a user's own flag stays in force. */
 function limitsGrowthLater() {
   const isOwn = /heap[-_]growing[-_]percent/.test(process.execArgv.join(" "));
-  return boundsHeap() && process.argv[2] === "start" && !IS_MEMORY_SMALL && !isOwn;
+  return boundsHeap() && process.argv[2] === "start" && !memoryFlags.isSmall && !isOwn;
 }
 
 function nodeEnvironment() {
@@ -152,7 +147,7 @@ function nodeEnvironment() {
 }
 
 function nodeArguments() {
-  const flags = boundsHeap() ? [YOUNG_GENERATION, ...(limitsGrowthLater() ? [] : [OLD_GENERATION])] : [];
+  const flags = boundsHeap() ? [memoryFlags.young, ...(limitsGrowthLater() ? [] : [memoryFlags.old])] : [];
   return [...flags, ...process.execArgv, ...process.argv.slice(1)];
 }
 
@@ -164,7 +159,9 @@ async function runHere() {
     refuse("cairn is not built: dist/ is missing.", "Run `npm run build` in the checkout.");
     return;
   }
-  if (LIMITS_GROWTH in process.env) (await import("./heapGrowth.js")).limitGrowthSoon(OLD_GENERATION);
+  // The main thread has its size by now. While the flag is set, it overrides the smaller limit of each new thread.
+  if (process.argv[2] === "start") require("v8").setFlagsFromString("--max-semi-space-size=0");
+  if (LIMITS_GROWTH in process.env) (await import("./heapGrowth.js")).limitGrowthSoon(memoryFlags.old);
   delete process.env[LIMITS_GROWTH];
   const caches = module.getCompileCacheDir();
   if (process.argv[2] === "start" && caches) {

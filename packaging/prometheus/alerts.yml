@@ -119,6 +119,14 @@ groups:
           summary: "The TLS certificate of {{ $labels.instance }} has expired, expires soon, or cannot be reloaded"
           action: cairn status says which. Renew the files of http.certificate and http.certificateKey.
 
+      - alert: CairnMemoryHigh
+        expr: cairn_problem{code="MEMORY_HIGH"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} holds more memory than its setting allows for"
+          action: Raise node.memoryMegabytes, and give the machine or container a third more than that.
+
       - alert: CairnDiskFull
         expr: max by (job, instance) (cairn_problem{code=~"DISK_FAULT|DISK_NEARLY_FULL"}) == 1
         for: 1m

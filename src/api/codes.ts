@@ -169,6 +169,9 @@ export const PROBLEMS = {
   CERTIFICATE_EXPIRED: defineCriticalProblem("The [TLS certificate](../guides/operate.md#tls) has expired."),
   CERTIFICATE_EXPIRES: defineWarningProblem("The TLS certificate expires soon."),
   CERTIFICATE_NOT_RENEWED: defineWarningProblem("The files of the TLS certificate cannot be reloaded."),
+  MEMORY_HIGH: defineWarningProblem(
+    "The node has exceeded `node.memoryMegabytes` for a minute. [What to do](../guides/monitoring.md#memory-is-high).",
+  ),
   DISK_NEARLY_FULL: defineWarningProblem(`The disk is nearly full. ${DISK_GUIDE_LINK}`),
   DISK_SLOW: defineWarningProblem(`A write has taken 0.1 s or more. ${DISK_GUIDE_LINK}`),
   SATURATED: defineWarningProblem(

@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import type { NetworkNode } from "../directory/testnetDirectories.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { Failure } from "../system/failure.ts";
-import { HEAP_FLAGS } from "../system/memoryLimits.ts";
+import { HEAP_FLAGS } from "../system/memoryBudget.ts";
 import { getErrorMessage, describeWriteError } from "../system/systemError.ts";
 
 const LOG_TAIL_LINES = 5;

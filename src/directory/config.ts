@@ -33,6 +33,8 @@ export const CONFIG_FILE = "config.toml";
 
 export interface Config {
   readonly name: string;
+  /** Memory from which the sizes of caches follow, MiB. Default: 512. */
+  readonly memoryMegabytes?: number;
   /** File or package of the application, relative to the node's directory; absent for a built-in application. */
   readonly applicationModule?: string;
   /** A block that the operator trusts; the node refuses a chain that lacks it. */
@@ -367,6 +369,7 @@ function buildConfig(values: ReadonlyMap<SettingName, SettingValue>, dir: string
   if (http === undefined) throw new Error("http.listen was checked");
   return {
     name: text("node.name"),
+    memoryMegabytes: count("node.memoryMegabytes"),
     ...(text("application.module") !== "" && { applicationModule: text("application.module") }),
     ...((values.get("application.twice") as boolean) && { executesTwice: true }),
     p2p: {

@@ -91,10 +91,13 @@ export const CLOSE_GRACE_MS = 1_000;
 
 /** Size at which a list ends before its `limit`. The response says where the next page begins. */
 export const LIST_BYTES = 8 * MIB;
-/** Maximum threads for long queries and dry runs of isolated code: one fewer than the cores, and at least one. */
-export const READER_THREADS = scaleToMemoryLimit(8);
-/** Total memory of the cache of query answers, which saves running the same query again. */
-export const ANSWER_CACHE_BYTES = scaleToMemoryLimit(16 * MIB);
+/**
+ * Maximum threads for long queries and dry runs of isolated code: one for each 256 of `node.memoryMegabytes`, fewer than
+ * the cores, and at least one.
+ */
+export const READER_THREADS = 8;
+/** Total memory of the cache of query answers. It is smaller if `node.memoryMegabytes` is below 1024. */
+export const ANSWER_CACHE_BYTES = 16 * MIB;
 /** Total memory of responses that clients have not read yet. */
 export const ANSWERS_TOTAL_BYTES = scaleToMemoryLimit(128 * MIB);
 /**

@@ -5,6 +5,7 @@ import Database from "better-sqlite3";
 import { withStorageErrors, type FileKind } from "./errors.ts";
 import { markClosed } from "./fileCheck.ts";
 import { StorageError } from "./types.ts";
+import { scaleToMemoryBudget } from "../system/memoryBudget.ts";
 
 /** Lets SQLite accept URIs as file names. better-sqlite3 reads this variable when it opens its first database. */
 process.env["SQLITE_USE_URI"] ??= "1";
@@ -18,6 +19,7 @@ export interface WriterSettings {
   readonly durable: boolean;
   /** Page size of a new file. */
   readonly pageBytes: number;
+  /** Size of the page cache if the memory budget is ample. */
   readonly cacheBytes: number;
   /** Whether a new file uses incremental vacuum, so that `IncrementalVacuum` can free the space of deleted rows. */
   readonly shrinks?: boolean;
@@ -46,7 +48,7 @@ export function openWriter(file: string, settings: WriterSettings): Connection {
     connection.pragma("checkpoint_fullfsync = 1");
     connection.pragma("wal_autocheckpoint = 0");
     connection.pragma("journal_size_limit = 67108864");
-    connection.pragma(`cache_size = -${Math.ceil(settings.cacheBytes / 1024)}`);
+    sizePageCache(connection, settings.cacheBytes);
     return connection;
   } catch (error) {
     connection.close();
@@ -63,8 +65,12 @@ export function openReader(file: string, cacheBytes: number): Connection {
   const connection = isDatabaseClosed(file)
     ? openClosedDatabase(file, options)
     : new Database(file, { ...options, readonly: true });
-  connection.pragma(`cache_size = -${Math.ceil(cacheBytes / 1024)}`);
+  sizePageCache(connection, cacheBytes);
   return connection;
+}
+
+function sizePageCache(connection: Connection, fullBytes: number): void {
+  connection.pragma(`cache_size = -${Math.ceil(scaleToMemoryBudget(fullBytes) / 1024)}`);
 }
 
 /** Opens a truncated database read-only, ignoring its write-ahead log. Throws SqliteError. */

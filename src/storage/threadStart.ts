@@ -6,7 +6,7 @@ import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from "
 import { Thread } from "../system/thread.ts";
 
 /** Heap limits of a writer thread. Its data is in buffers outside the heap, so a small young generation is enough. */
-const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 256 };
+const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 512 };
 
 interface PreparedThread {
   readonly worker: Thread;

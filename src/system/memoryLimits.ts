@@ -3,7 +3,7 @@ import { freemem, totalmem } from "node:os";
 import { join } from "node:path";
 import { readText } from "./textFile.ts";
 
-/** Buffers and caches have their full size if the process may use at least this much memory, bytes. */
+/** Buffers have their full size if the process may use at least this much memory, bytes. */
 const AMPLE_MEMORY_BYTES = 2 * 2 ** 30;
 /** Minimum fraction of its full size to which a buffer is scaled. Less would not hold the largest block or request. */
 const MIN_BUFFER_SHARE = 1 / 4;
@@ -37,7 +37,7 @@ export function getMemoryLimitBytes(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY, cachedCgroupLimit);
 }
 
-/** Size of a buffer or cache: `fullBytes` if memory is ample, and less in proportion to the limit. */
+/** Bound of a buffer for work in progress: `fullBytes` if memory is ample, and less in proportion to the limit. */
 export function scaleToMemoryLimit(fullBytes: number, limitBytes = getMemoryLimitBytes()): number {
   return Math.floor(fullBytes * Math.min(1, Math.max(MIN_BUFFER_SHARE, limitBytes / AMPLE_MEMORY_BYTES)));
 }
@@ -48,9 +48,3 @@ export function getAvailableMemoryBytes(): number {
   const ofMachine = process.platform === "darwin" ? Number.POSITIVE_INFINITY : freemem();
   return Math.max(0, Math.min(ofMachine, getMemoryLimitBytes() - process.memoryUsage.rss()));
 }
-
-/**
- * V8 flags that a node needs. If they are missing, `bin/cairn.js` restarts the process with them, and the IPC channel
- * to the parent is lost.
- */
-export const HEAP_FLAGS = ["--max-semi-space-size=16", "--heap-growing-percent=100"];

@@ -14,7 +14,7 @@ export class Thread extends Worker {
     this.on("error", (error) => (failure = error)).once("exit", () => resolve(failure));
   });
 
-  constructor(module: URL, workerData?: unknown, resourceLimits: ResourceLimits = {}) {
+  constructor(module: URL, workerData?: unknown, resourceLimits: ResourceLimits = { maxYoungGenerationSizeMb: 8 }) {
     super(module, { workerData, execArgv: [], resourceLimits });
   }
 }

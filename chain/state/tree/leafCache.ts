@@ -74,6 +74,8 @@ export class LeafCache {
   #limitBytes: number;
   /** The chunks of the cache, oldest first. */
   readonly #chunks: Chunk[] = [];
+  /** Buffers of evicted chunks, for reuse. As garbage they would stay until a full collection, and cause more of those. */
+  readonly #spareBuffers: BinaryBuffer[] = [];
   /** Number of the first chunk. */
   #firstChunkNumber = 0;
   #bytes = 0;
@@ -140,7 +142,8 @@ export class LeafCache {
     if (newest !== undefined && newest.end + length <= newest.bytes.length && newest.starts.length < CHUNK_LEAVES)
       return newest;
     const size = Math.max(length, Math.min(CHUNK_BYTES_MAX, Math.max(CHUNK_BYTES_MIN, Math.floor(this.#bytes / 8))));
-    const chunk = { bytes: makeBinaryBuffer(size), starts: [], end: 0 };
+    const spare = size === CHUNK_BYTES_MAX ? this.#spareBuffers.pop() : undefined;
+    const chunk = { bytes: spare ?? makeBinaryBuffer(size), starts: [], end: 0 };
     this.#chunks.push(chunk);
     this.#bytes += size;
     return chunk;
@@ -334,7 +337,10 @@ export class LeafCache {
 
   #evictDownTo(bytesMax: number): void {
     while (this.#bytes > bytesMax) {
-      this.#bytes -= (this.#chunks.shift() as Chunk).bytes.length;
+      const { bytes } = this.#chunks.shift() as Chunk;
+      this.#bytes -= bytes.length;
+      if (bytes.length === CHUNK_BYTES_MAX && this.#spareBuffers.length < this.#chunks.length / 8)
+        this.#spareBuffers.push(bytes);
       this.drops++;
       this.#firstChunkNumber = this.drops & (CHUNK_NUMBERS - 1);
     }

@@ -4,7 +4,7 @@
  * use.
  *
  * A change loads each branch that it touches, for all trees that share it. So a branch that is not loaded is equal in
- * all trees, and no flush has changed its row or its entries.
+ * all trees, and no flush has changed its row or its entries. Only branches of which that is true are unloaded.
  *
  * A row begins with varints: depth + 1, entries, digits, the last id in use (only at the root), and for each digit the
  * id of the branch below, or 0. The hashes of the children follow, and then the key up to where the branch divides.
@@ -38,11 +38,13 @@ export interface TreeRow {
 export interface TreeRows {
   /**
    * Reads a row; undefined if it is missing or fails its checksum. The checksum is needed because the tree's hashes
-   * cover only part of a row.
+   * cover only part of a row. A row that has changed since the root's was read may be stale.
    */
   read(id: number): string | undefined;
   /** Replaces {@link ENTRIES_MIN}, so that the simulator can store small trees. */
   readonly entriesMin?: number;
+  /** Number of branches that are loaded or created before the unchanged ones are unloaded. Default: no limit. */
+  readonly branchesMax?: number;
 }
 
 export class TreeStore {
@@ -53,6 +55,11 @@ export class TreeStore {
   #savedRoot: Branch | undefined;
   /** Rebuilt rows that overwrite damaged rows in the next flush. */
   #repairs: TreeRow[] = [];
+  /** Root of the newest tree whose rows can be read. */
+  #flushedRoot: Branch | undefined;
+  /** The number of loads since branches were last unloaded, and the last id in use at that time. */
+  #sinceUnload = { loads: 0, branchId: 0 };
+  #mayReadStaleRows = false;
 
   /** @param range reads the state database */
   constructor(rows: TreeRows, leaves: LeafCache, range: ReadRange) {
@@ -66,7 +73,8 @@ export class TreeStore {
     const root = this.#read(ROOT_ID);
     const tree = root && StateTree.fromRoot(root, this.#leaves);
     if (tree?.stateHash !== stateHash) return undefined;
-    this.#savedRoot = root;
+    this.#savedRoot = this.#flushedRoot = root;
+    this.#sinceUnload = { loads: 0, branchId: this.#leaves.lastBranchId };
     return tree;
   }
 
@@ -79,7 +87,35 @@ export class TreeStore {
     return before === undefined ? [{ id: ROOT_ID, content: null }, ...rows] : this.#repairs.splice(0).concat(rows);
   }
 
+  /** Notes that all rows which {@link save} has returned can be read. */
+  onFlushed(): void {
+    this.#flushedRoot = this.#savedRoot;
+  }
+
+  /**
+   * Unloads branches if there are too many. A branch that the flushed tree shares with the newest one is in all trees
+   * between them, so they all lose its children at once. No change may be under way, because it has copies.
+   */
+  trim(newest: StateTree): void {
+    const { lastBranchId } = this.#leaves;
+    const count = this.#sinceUnload.loads + lastBranchId - this.#sinceUnload.branchId;
+    if (this.#flushedRoot === undefined || count <= (this.#rows.branchesMax ?? Number.POSITIVE_INFINITY)) return;
+    const pairs: [Branch, Branch][] = [[this.#flushedRoot, newest.root]];
+    for (const [flushed, branch] of pairs)
+      for (let digit = 0; digit <= DIGIT_MAX; digit++) {
+        const [old, child] = [flushed.peekChild(digit), branch.peekChild(digit)];
+        if (!(old instanceof Branch && child instanceof Branch) || old.id !== child.id) continue;
+        if (flushed === branch) branch.replace(digit, new StoredBranch(child.id, this.#load));
+        else pairs.push([old, child]);
+      }
+    this.#sinceUnload = { loads: 0, branchId: lastBranchId };
+    this.#mayReadStaleRows = true;
+  }
+
   readonly #load = (id: number, above: Branch, digit: number): Branch => {
+    if (this.#mayReadStaleRows) this.#rows.read(ROOT_ID);
+    this.#mayReadStaleRows = false;
+    this.#sinceUnload.loads++;
     const branch = this.#read(id);
     if (branch !== undefined && hashBranch(branch.hashes) === above.getChildHash(digit)) return branch;
     return this.#rebuildDamagedBranch(id, above, digit);

@@ -2,13 +2,14 @@
 import { availableParallelism } from "node:os";
 import { FairQueue } from "../../../base/fairQueue.ts";
 import { READER_THREADS } from "../../directory/httpLimits.ts";
+import { countAffordableReaders } from "../../system/memoryBudget.ts";
 
 export class ThreadScheduler {
   readonly #queue = new FairQueue<{ readonly flow: unknown; run(): Promise<void> }>();
   #free: number;
 
   /** The default thread count leaves one CPU core free for consensus. */
-  constructor(threads = Math.max(1, Math.min(READER_THREADS, availableParallelism() - 1))) {
+  constructor(threads = Math.max(1, Math.min(READER_THREADS, countAffordableReaders(), availableParallelism() - 1))) {
     this.#free = threads;
   }
 

@@ -7,6 +7,7 @@ import type { Ledger } from "../../../chain/ledger.ts";
 import { ANSWER_CACHE_BYTES } from "../../directory/httpLimits.ts";
 import { listKeysChangedSince, ReadSet } from "../reads/readSet.ts";
 import type { ReaderOutcome } from "./readOnlyCall.ts";
+import { scaleToMemoryBudget } from "../../system/memoryBudget.ts";
 
 /**
  * Cache limits. The history of changed keys is kept short, so that validating a cached answer is faster than rerunning
@@ -63,7 +64,7 @@ export class QueryResultCache {
   /** Cached set of the keys changed between the irreversible block and the tip with this id. */
   #changeToTip: { readonly id: string; readonly change: ChangedKeySet | undefined } | undefined;
 
-  constructor(ledger: Ledger, limits = LIMITS) {
+  constructor(ledger: Ledger, limits = { ...LIMITS, answersBytes: scaleToMemoryBudget(LIMITS.answersBytes) }) {
     this.#ledger = ledger;
     this.#limits = limits;
   }

@@ -48,3 +48,25 @@ test("cairn start also loads where Node.js may not require ES modules", () => {
   const args = ["--no-experimental-require-module", COMMAND, "start", "--help"];
   expect(spawnSync(process.execPath, args, { encoding: "utf8" }).stdout).toContain("Usage: cairn start");
 });
+
+test.each([
+  { own: "", semiSpace: 4 },
+  { own: "--max-semi-space-size=32", semiSpace: 32 },
+])("A node has semi-spaces of $semiSpace MiB, and its threads keep their own limits", ({ own, semiSpace }) => {
+  // The process waits at its exit for a thread, which reports the size of its heap.
+  const probe = join(scratchDirectory(), "probe.cjs");
+  writeFileSync(
+    probe,
+    `const { Worker, isMainThread, workerData } = require("worker_threads");
+    const tell = () => require("fs").writeSync(1, (require("v8").getHeapStatistics().heap_size_limit / 2 ** 20 - 500) + " ");
+    if (workerData === "probe") tell();
+    if (isMainThread) process.exit = () => {
+      tell();
+      new Worker("", { eval: true, workerData: "probe", resourceLimits: { maxYoungGenerationSizeMb: 3 } });
+    };`,
+  );
+  const NODE_OPTIONS = `--require ${probe} --max-old-space-size=500 ${own}`;
+  const args = [COMMAND, "start", join(caches, "none"), "--set", "node.memoryMegabytes=256"];
+  const { stdout } = spawnSync(process.execPath, args, { env: { NODE_OPTIONS }, encoding: "utf8" });
+  expect(stdout).toBe(`${3 * semiSpace} 3 `);
+});

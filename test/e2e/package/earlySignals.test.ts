@@ -6,7 +6,7 @@ import { constants } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { HEAP_FLAGS } from "../../../src/system/memoryLimits.ts";
+import { HEAP_FLAGS } from "../../../src/system/memoryBudget.ts";
 import { CAIRN, poll } from "../../../tools/network/processes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 

@@ -11,14 +11,12 @@ import { startNodesWithDocumentStorage } from "../../../tools/consortium/documen
 import { hashState, readStoppedNode } from "../../../tools/network/compareStoppedNodes.ts";
 import { readResidentMegabytes } from "../../../tools/network/resourceUsage.ts";
 import { readRows } from "../migration/finalState.ts";
-import { makeMemoryLimitFlag } from "../memoryLimit.ts";
+import { listMemoryFaults } from "../memoryCheck.ts";
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import { chooseFlags, Members } from "./members.ts";
 import { writeSource } from "./versions.ts";
 
 const MAY_GROW = 1.25;
-/** The state grows throughout. With this memory, the cache of its tree is full before the last quarter. */
-const MEMORY_GIB = 1;
 /** A node keeps at least 512 blocks, and those of its snapshots. So a short run may prune none. */
 const PRUNED_HEIGHT = 3_000;
 const CATCH_UP_TIMEOUT_MS = 900_000;
@@ -28,13 +26,9 @@ const ROUNDS = 12;
 const ROUND_MIN_SECONDS = 150;
 
 export async function runEverything(options: SoakOptions): Promise<SoakReport> {
-  const { NODE_OPTIONS = "" } = process.env;
-  process.env.NODE_OPTIONS = `${NODE_OPTIONS} ${makeMemoryLimitFlag(MEMORY_GIB)}`;
   options.note("  founding the chain");
   const shape = { producers: 4, followers: 0, basePort: options.port, source: writeSource(0) };
-  return withConsortium(shape, (consortium) => runAndCheck(consortium, options)).finally(() => {
-    process.env.NODE_OPTIONS = NODE_OPTIONS;
-  });
+  return withConsortium(shape, (consortium) => runAndCheck(consortium, options));
 }
 
 async function runAndCheck(consortium: Consortium, options: SoakOptions): Promise<SoakReport> {
@@ -45,6 +39,8 @@ async function runAndCheck(consortium: Consortium, options: SoakOptions): Promis
   const { counts, faults, megabytes } = await keepBusy(consortium, members, options);
 
   const figures: SoakReport["figures"] = { ...counts, orders: members.acknowledged.length };
+  figures["most MB"] = nodes.map((_, index) => Math.max(...megabytes.map((sample) => sample[index]))).join(" ");
+  faults.push(...listMemoryFaults(megabytes));
   // A restart frees memory, so only the producers that are never killed count.
   for (const [index, { node }] of nodes.slice(0, 2).entries()) {
     const quarters = [0, 1, 2, 3].map((quarter) => {

@@ -16,7 +16,6 @@ import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import { checkFinalState } from "./finalState.ts";
 import { Issuers } from "./issuers.ts";
 import { provideRegistry, SECOND_VERSION } from "./registry.ts";
-import { makeMemoryLimitFlag } from "../memoryLimit.ts";
 import { Timeline } from "./timeline.ts";
 
 const COMMAND_TIMEOUT_MS = 7_200_000;
@@ -34,8 +33,6 @@ export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport
   note(`  copying the chain to ${dir}, and starting it`);
   const consortium = copyChain(kept, dir);
   const operator = new Operator(consortium, options.port);
-  const { NODE_OPTIONS = "" } = process.env;
-  process.env.NODE_OPTIONS = `${NODE_OPTIONS} ${makeMemoryLimitFlag(4)}`;
   try {
     await Promise.all([operator.pack(), consortium.startAll()]);
     const issuers = new Issuers(consortium);
@@ -52,7 +49,6 @@ export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport
     faults.push(...checkFinalState(consortium.nodes[0].node.dir, entries, issuers.writes));
     return { figures, faults };
   } finally {
-    process.env.NODE_OPTIONS = NODE_OPTIONS;
     await new NetworkProcesses(operator.nodes).stopAll("SIGKILL");
     for (const { node } of operator.nodes.filter(({ pid }) => pid !== undefined))
       cpSync(`${node.dir}.log`, join(kept, "logs", `${node.name}.log`));

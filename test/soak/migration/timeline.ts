@@ -4,12 +4,11 @@ import type { NodeProcess } from "../../../tools/network/processes.ts";
 import { readCpuSeconds, readResidentMegabytes } from "../../../tools/network/resourceUsage.ts";
 import type { SoakReport } from "../underLoad.ts";
 import type { Write } from "./issuers.ts";
+import { listMemoryFaults } from "../memoryCheck.ts";
 
 const SAMPLE_EVERY_MS = 500;
 const PRINT_EVERY_MS = 10_000;
 const WAIT_MAX_MS = 2_000;
-/** A producer may grow by this much at any size of the collection. Caches fill, and threads and a second engine start. */
-const GROWTH_MAX_MEGABYTES = 512;
 /** A migration whose progress stays the same for this long is stuck. */
 const STUCK_MS = 300_000;
 
@@ -84,9 +83,7 @@ export class Timeline {
       yield `${failed.length} writes failed, the first at ${this.describeMoment(failed[0].beganAt)}: ${failed[0].failure}`;
     const slow = this.#writes.filter(({ waitMs }) => waitMs > WAIT_MAX_MS);
     if (slow.length > 0) yield `${slow.length} writes waited more than ${WAIT_MAX_MS} ms`;
-    const [first, ...later] = this.#phases.map(({ megabytes }) => Math.max(...megabytes));
-    const most = Math.max(...later);
-    if (most > first + GROWTH_MAX_MEGABYTES) yield `a producer grew from at most ${first} MB to ${most} MB`;
+    yield* listMemoryFaults(this.#phases.map(({ megabytes }) => megabytes));
   }
 
   #enter(name: string): void {

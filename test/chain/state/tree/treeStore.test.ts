@@ -10,6 +10,7 @@ import { applyStateTreeRows } from "../../../../tools/sim/world/disk.ts";
 import { MemoryState } from "../../../fixtures/memoryLedger.ts";
 import { naiveStateHash } from "../../../fixtures/naiveTree.ts";
 import { cases } from "../../../fixtures/cases.ts";
+import { Branch } from "../../../../chain/state/tree/stateBranch.ts";
 
 const listKeys = (count: number, prefix = "k"): string[] => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 
@@ -21,8 +22,10 @@ class Model {
   state!: State;
   undos: BlockUndo[] = [];
   #flushed = 0;
+  readonly #branchesMax: number | undefined;
 
-  constructor(keys: readonly string[]) {
+  constructor(keys: readonly string[], branchesMax?: number) {
+    this.#branchesMax = branchesMax;
     this.base.apply(keys.map((key) => ({ key, value: utf8("first") })));
     this.restart();
     while (!buildTreeForTimeSlice(this.state));
@@ -33,9 +36,12 @@ class Model {
   restart(): void {
     this.reads = { rows: 0, missing: 0, entries: 0 };
     this.undos = [];
+    let rowsAtRoot = this.rows;
     const read = (id: number) => {
+      // Like the log of state.db, the model gives the rows that it had when the root was read.
+      if (id === 0 && this.#branchesMax !== undefined) rowsAtRoot = new Map(this.rows);
       this.reads[this.rows.has(id) ? "rows" : "missing"]++;
-      return this.rows.get(id);
+      return rowsAtRoot.get(id);
     };
     const range: State["range"] = (...bounds) => {
       const entries = this.base.range(...bounds);
@@ -43,7 +49,7 @@ class Model {
       return entries;
     };
     this.state = new State(
-      { get: (key) => this.base.get(key), range, treeRows: { read, entriesMin: 0 } },
+      { get: (key) => this.base.get(key), range, treeRows: { read, entriesMin: 0, branchesMax: this.#branchesMax } },
       this.#flushed,
     );
     this.state.openTree(naiveStateHash(this.base.entries));
@@ -59,11 +65,13 @@ class Model {
   }
 
   /** Flushes the oldest block, and checks its root. */
-  flush() {
+  flush(whileWriting?: () => void) {
     const undos = this.undos.splice(0, 1);
     this.#flushed += undos.length;
-    this.base.apply(this.state.computeNetChanges(undos, this.undos, this.#flushed));
+    const changes = this.state.computeNetChanges(undos, this.undos, this.#flushed);
     const rows = this.state.collectTreeRowsToFlush(this.undos);
+    whileWriting?.();
+    this.base.apply(changes);
     applyStateTreeRows(this.rows, rows);
     this.state.onFlushed(this.#flushed, undos);
     expect(this.state.getPastTree(this.undos).stateHash).toBe(naiveStateHash(this.base.entries));
@@ -87,21 +95,34 @@ it("A start reads one row, and a write reads and stores only the rows on its pat
   expect(model.reads.entries).toBeLessThanOrEqual(32);
 });
 
-it("After any blocks, forks, flushes and crashes, the rows are exactly the tree of the flushed state", () => {
+it("The branches in memory do not grow with the state, also if a flush is always under way", () => {
+  const count = (part: unknown): number =>
+    part instanceof Branch ? [0, 1, 2, 3, 4].reduce((sum, digit) => sum + count(part.peekChild(digit)), 1) : 0;
+  const model = new Model([], 10);
+  for (let block = 0; block < 60; block++) {
+    model.flush(() => model.execute(listKeys(70, `${block}/`), "new"));
+    expect(count(model.state.tree.root)).toBeLessThan(70);
+  }
+  expect(model.rows.size).toBeGreaterThan(200);
+});
+
+it.each([undefined, 0])("After blocks, forks and crashes, the rows are the flushed tree (%s branches kept)", (kept) => {
   const prefix = fc.constantFrom("", "k", "k1", "k\xff", "x".repeat(300));
   const block = fc.tuple(fc.integer({ min: 1, max: 150 }), prefix, fc.constantFrom("a", "b", null));
-  const step = fc.oneof(block, fc.constantFrom("flush", "flush", "flush", "undo", "crash"));
+  const step = fc.oneof(block, fc.constantFrom("flush", "flush", "slow flush", "undo", "crash"));
   const property = fc.property(fc.array(step, { minLength: 30, maxLength: 40 }), (steps) => {
-    const model = new Model(listKeys(120));
+    const model = new Model(listKeys(120), kept);
     for (const each of steps) {
       if (typeof each !== "string") model.execute(listKeys(each[0], each[1]), each[2]);
       else if (each === "flush") model.flush();
+      else if (each === "slow flush") model.flush(() => ["k2", "k10"].forEach((key) => model.execute([key], "c")));
       else if (each === "crash") model.restart();
       else if (model.undos.length > 0) model.state.undoBlock(model.undos.pop()!);
+      if (kept !== undefined) model.state.getPastTree(model.undos).prove("", undefined, model.base);
     }
     expect(model.readAll()).toEqual({ rows: model.rows.size, missing: 0, entries: 0 });
   });
-  fc.assert(property, { numRuns: cases(30) });
+  fc.assert(property, { numRuns: cases(20) });
 });
 
 it.each(["missing", "stale"])("A %s row is built again from its entries, and stored with the next flush", (damage) => {

@@ -1,0 +1,58 @@
+/**
+ * The memory within which a node aims to stay, and the sizes of caches that follow from it. Nothing is refused for lack
+ * of budget, so it decides only about speed. `bin/memoryFlags.js` derives what must be known before the process starts.
+ */
+import { getEnvironmentData, setEnvironmentData } from "node:worker_threads";
+import { getMemoryLimitBytes } from "./memoryLimits.ts";
+
+const MIB = 2 ** 20;
+/** Default of `node.memoryMegabytes`. */
+export const MEMORY_MEGABYTES = 512;
+/** Greatest share of a container or machine. The rest is for bursts of requests, and for the system's cache of files. */
+const LIMIT_SHARE = 3 / 4;
+/** Budget from which the small caches have their full size. */
+const AMPLE_BYTES = 1024 * MIB;
+/** Part of the budget that a busy node needs for code, threads, garbage and the small caches. */
+const BASE_BYTES = 384 * MIB;
+/** Estimated memory of a branch of the state tree, with its hashes and its key. */
+const BRANCH_BYTES = 400;
+const BYTES_PER_READER_THREAD = 256 * MIB;
+
+/** V8's flags for the default budget. A parent passes them, because its IPC channel would not survive a restart with them. */
+export const HEAP_FLAGS = ["--max-semi-space-size=8", "--heap-growing-percent=50"];
+
+const SHARED_NAME = "cairn.memoryMegabytes";
+/** The budget in MiB, or 0 before its first use. It is shared, because some threads start before the settings are read. */
+const budget = (getEnvironmentData(SHARED_NAME) as Int32Array | undefined) ?? new Int32Array(new SharedArrayBuffer(4));
+setEnvironmentData(SHARED_NAME, budget);
+
+/** Sets the budget for the caches that any thread of this process creates from here on. */
+export function setMemoryBudget(megabytes = MEMORY_MEGABYTES): void {
+  Atomics.store(budget, 0, Math.min(megabytes, (LIMIT_SHARE * getMemoryLimitBytes()) / MIB));
+}
+
+export function getMemoryBudgetBytes(): number {
+  if (Atomics.load(budget, 0) === 0) setMemoryBudget();
+  return Atomics.load(budget, 0) * MIB;
+}
+
+/** Returns the size of a cache that gains nothing above `fullBytes`. */
+export function scaleToMemoryBudget(fullBytes: number): number {
+  return Math.floor(fullBytes * Math.min(1, getMemoryBudgetBytes() / AMPLE_BYTES));
+}
+
+/** Returns the size of the state tree's leaf cache, which gains most from memory: a miss costs as much as several writes. */
+export function computeLeafCacheBytes(): number {
+  const bytes = getMemoryBudgetBytes();
+  return Math.max(bytes / 32, (bytes - BASE_BYTES) / 4);
+}
+
+/** Returns the number of the state tree's branches that fit into half as much memory as its leaves have. */
+export function countAffordableBranches(): number {
+  return Math.floor(computeLeafCacheBytes() / 2 / BRANCH_BYTES);
+}
+
+/** Returns the number of threads for long queries that fit. Each has a heap, a runtime and a cache of pages. */
+export function countAffordableReaders(): number {
+  return Math.floor(getMemoryBudgetBytes() / BYTES_PER_READER_THREAD);
+}
