@@ -4,12 +4,14 @@
 export const applicationOf = (library: string, accounts = library): string => `
 import { accounts, allow } from "${accounts}/accounts/v2";
 import { application, collection, event, fail } from "${library}/application";
+import { chains } from "${library}/chains/v1";
 import { documents } from "${library}/documents/v1";
 import { z } from "zod";
 
 export default application("notes", { notes: collection<string>(), added: event<string>() })
   .use(accounts())
   .use(documents())
+  .use(chains())
   .failures("TAKEN")
   .operation("add", z.object({ id: z.string() }), allow(["admin"]), ({ id }, { notes }) => {
     if (notes.has(id)) fail("TAKEN", "The note exists.");

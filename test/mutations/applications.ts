@@ -5,9 +5,50 @@ const SCREENING = ["test/sim/scenarios/screening.test.ts"];
 const MODEL = ["test/accounts/v2/model.test.ts"];
 const INBOX = ["test/accounts/v2/inbox.test.ts"];
 const ACCOUNTS = ["test/accounts/accounts.test.ts"];
+const CHAINS = ["test/accounts/chains/chains.test.ts"];
 const IDLE = ["test/sim/scenarios/idleBlocks.test.ts"];
 
 export const APPLICATIONS: readonly MutationSpec[] = [
+  {
+    tag: "accounts",
+    name: "a proof of another chain needs one valid signature",
+    file: "src/accounts/chains/verifier.ts",
+    find: "claims.every(verifySignature)",
+    replace: "claims.some(verifySignature)",
+    tests: CHAINS,
+  },
+  {
+    tag: "accounts",
+    name: "a fact counts again at another height",
+    file: "src/accounts/chains/facts.ts",
+    find: "JSON.stringify(identity)",
+    replace: "JSON.stringify([identity, height])",
+    tests: CHAINS,
+  },
+  {
+    tag: "accounts",
+    name: "a chain is followed beyond an unsafe change",
+    file: "src/accounts/chains/registry.ts",
+    find: "!== null) break;",
+    replace: "!== null) continue;",
+    tests: CHAINS,
+  },
+  {
+    tag: "accounts",
+    name: "a registration makes a block of retired keys provable",
+    file: "src/accounts/chains/registry.ts",
+    find: "{ ...anchor, known: undefined }",
+    replace: "anchor",
+    tests: CHAINS,
+  },
+  {
+    tag: "accounts",
+    name: "a chain is registered under two names",
+    file: "src/accounts/chains/registry.ts",
+    find: "if (name !== chain)",
+    replace: "if (false)",
+    tests: CHAINS,
+  },
   {
     tag: "accounts",
     name: "a block executes a preview",

@@ -49,7 +49,8 @@ export function checkRegistration({ chain, genesis, members, changes = [] }: Cha
       : members.some((member) => state.chainNames.has([chainId, member]));
   if (goesBack)
     failOperation("WRONG_CHAIN", `these producers of ${chain} are retired; give its newest genesis and changes`);
-  return anchor;
+  // The approvers check only the present keys, so the requester may have made up the block that names them.
+  return { ...anchor, known: undefined };
 }
 
 /** Names are recorded for each member, so that strangers cannot block a chain by registering its genesis first. */

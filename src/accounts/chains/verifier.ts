@@ -15,7 +15,7 @@ import {
 } from "../../../consensus/proofs/producerChangeProof.ts";
 import type { ProofError } from "../../../consensus/proofs/proofReader.ts";
 import { checkTransactionProof, type ProvenBlock, type TrustedGenesis } from "../../../consensus/proofs/proofs.ts";
-import { getNewestSet } from "../../../consensus/proofs/provenProducerSets.ts";
+import { getNewestSet, type ProvenChange } from "../../../consensus/proofs/provenProducerSets.ts";
 import { checkStateProof } from "../../../consensus/proofs/stateProof.ts";
 import { LightError } from "../../client/light/errors.ts";
 import { readApplicationName, trustedGenesis } from "../../client/light/trustedGenesis.ts";
@@ -23,9 +23,10 @@ import { verifySignature } from "./signature.ts";
 
 /**
  * What is trusted of a chain. It has only the last change of producers, and as `configuration` the set before it, so its
- * size does not grow with the chain's age. It names no `known` block: only the present keys prove anything.
+ * size does not grow with the chain's age.
  */
-export interface Anchor extends Required<Omit<TrustedGenesis, "known">> {
+export interface Anchor extends TrustedGenesis {
+  readonly changes: readonly ProvenChange[];
   /** The following values are those of the genesis. */
   readonly application: string;
   readonly code: string | null;
@@ -98,7 +99,9 @@ export function verifyChange(anchor: Anchor, change: unknown): Verified<Anchor> 
   if (read.value.height <= above) return ok(anchor);
   const proof = { format: PRODUCERS_PROOF_FORMAT, chainId: anchor.chainId, above, changes: [change] };
   const proven = verifyClaims(checkProducersProof(proof, anchor));
-  return proven.ok ? ok({ ...anchor, configuration: getPresentSet(anchor), changes: [read.value] }) : proven;
+  if (!proven.ok) return proven;
+  // The change's own block stays provable, so a member cannot bury facts by changing its key and then halting the chain.
+  return ok({ ...anchor, configuration: getPresentSet(anchor), changes: [read.value], known: read.value.id });
 }
 
 export function verifyTransaction(anchor: Anchor, proof: unknown): Verified<Place & { id: string; receipt: unknown }> {

@@ -1,5 +1,5 @@
 /** Each transaction of these tests runs in the runtime and in Node.js, and both must give the same receipt and state. */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
@@ -10,7 +10,7 @@ import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolated
 import { loadTrustedSource } from "../../../src/runtime/trusted/loadTrusted.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { BLOCK, HEAD, newState, packSource } from "../../runtime/isolation/guests.ts";
-import { encodeJson, KEYS, OtherChain } from "./otherChain.ts";
+import { encodeJson, KEYS, OtherChain, withSourceImports } from "./otherChain.ts";
 
 const SOURCE = `import { accounts } from "cairn-ledger/accounts/v2";
 import { acceptEntry, acceptEvents, chainProof, chains } from "cairn-ledger/chains/v1";
@@ -25,10 +25,7 @@ const root = scratchDirectory();
 let applications: readonly Application[];
 
 beforeAll(async () => {
-  const toPath = (_: string, name: string) =>
-    JSON.stringify(join(import.meta.dirname, "../../../src", name.replace("chains/v1", "accounts/chains"), "index.ts"));
-  mkdirSync(root, { recursive: true });
-  writeFileSync(join(root, "odd.mjs"), (HEAD + SOURCE).replaceAll(/"cairn-ledger\/([\w/]+)"/g, toPath));
+  writeFileSync(join(root, "odd.mjs"), withSourceImports(HEAD + SOURCE));
   const isolated = loadIsolatedApplication(await packSource(SOURCE));
   const trusted = loadTrustedSource(join(root, "odd.mjs"));
   if (!trusted.ok) throw new Error(trusted.error);
@@ -202,6 +199,13 @@ it("After a change the new keys prove facts, and the retired keys prove nothing 
   expect(common.accept(pair.proveEntry("may", 5)).value).toBe(5);
 });
 
+it("The facts of a chain that halts at a change of keys can still be proven", () => {
+  const [common, pair] = open();
+  const { change, proof } = pair.changeWithEntry([0, 2], "may");
+  common.follow([change]);
+  expect(common.accept(proof).key).toBe("may");
+});
+
 it("A chain is followed through many upgrades without a gap, and its record does not grow", () => {
   const [common, pair] = open();
   pair.height = 100;
@@ -271,4 +275,22 @@ it("A proof from a large and old chain takes less than two million steps", () =>
     expect(common.accept(pair.proveTransaction(`${count}`, CLOSED, count), "paid").events).toEqual([2]);
     expect(common.steps).toBeLessThan(2_000_000);
   }
+});
+
+// Trusted code takes this library from the node. If the hash changes, nodes refuse its old blocks: make a new version.
+it("Receipts and state never change", () => {
+  const [common, pair] = open();
+  const [entry, transaction] = [pair.proveEntry("may", 5), pair.proveTransaction("a", CLOSED)];
+  for (const proof of [entry, entry, {}, pair.proveEntry("may", 5, "other")]) common.accept(proof);
+  common.accept(transaction, "closed");
+  common.register(pair, { chain: "again" });
+  common.follow([pair.change([0, 2])]);
+  common.accept(entry);
+  common.register(pair);
+  common.follow([{}]);
+  common.follow([pair.change([0])]);
+  common.accept(entry);
+  expect(keyOf([...common.receipts, ...common.dump(0)].join())).toMatchInlineSnapshot(
+    `"975ad6b6a97eca5d1f1214bddd8495bd719525dcd5a47cc51cd4f3024c60269d"`,
+  );
 });

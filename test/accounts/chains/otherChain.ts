@@ -1,4 +1,5 @@
 /** Makes the proofs of an imaginary BFT chain. Its keys sign whatever a test asks for, as dishonest members would. */
+import { join } from "node:path";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { concatBytes, fromBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
 import { sha256, sha256Hex } from "../../../base/hash.ts";
@@ -111,3 +112,10 @@ export class OtherChain {
 }
 
 export const encodeJson = (value: unknown): string => toBase64Url(utf8(JSON.stringify(value)));
+
+/** Makes an application import the library from its sources, and not from the build. */
+export function withSourceImports(text: string): string {
+  return text.replaceAll(/"cairn-ledger\/([\w/]+)"/g, (_, name: string) =>
+    JSON.stringify(join(import.meta.dirname, "../../../src", name.replace("chains/v1", "accounts/chains"), "index.ts")),
+  );
+}

@@ -3,7 +3,8 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { createHostFunctions, parseGuestJson } from "../../../src/runtime/isolation/hostFunctions.ts";
 import { isEncodedKey } from "../../../src/application/key.ts";
-import { utf8 } from "../../../base/bytes.ts";
+import { nodeKeyFromSeed } from "../../../src/directory/keys.ts";
+import { toHex, utf8 } from "../../../base/bytes.ts";
 import { BudgetedState } from "../../../chain/execution/executionBudget.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { StateReadError } from "../../../chain/state/tree/leafCache.ts";
@@ -39,6 +40,7 @@ it.each([
   ["host.propose('[\"a\"]')", "a list of public keys"],
   ["host.propose('{\"length\":1}')", "a list of public keys"],
   ["host.hash('ta', 'salt')", "hex digits"],
+  ["host.fact('signature', 'ab')", "256 hex digits"],
   ["host.fact('now')", "may not call fact here"],
 ])("`%s` fails the transaction, and cannot be caught", (call, why) => {
   const state = newState();
@@ -205,4 +207,20 @@ it("The border stores exactly the keys that can be decoded, and the values that 
       succeeds(() => host("put", "rows\0&", value)),
       value,
     ).toBe(succeeds(() => parseGuestJson(value)));
+});
+
+it("Signatures are verified strictly at one price from rules 8 on, and the call is an unknown fact before", () => {
+  const ask = (rules: number, name: string, claim: string) => {
+    let steps = 0;
+    const host = createHostFunctions({ rules, producers: BLOCK.producers }, (charged) => (steps += charged));
+    return [host("fact", name, claim), steps];
+  };
+  const [key, digest] = [nodeKeyFromSeed(new Uint8Array(32)), new Uint8Array(32)];
+  const signed = toHex(digest) + toHex(key.sign(digest));
+  expect(ask(8, "signature", key.publicKey + signed)).toEqual(["true", 30_000]);
+  // With the neutral point as the key, one signature fits every digest. No point has the coordinate 2.
+  const [zero, neutral, noPoint] = ["00", "01", "02"].map((first) => first.padEnd(64, "0"));
+  for (const claim of [`${key.publicKey}1${signed.slice(1)}`, `${neutral}${zero}`.repeat(2), noPoint + signed])
+    expect(ask(8, "signature", claim)).toEqual(["false", 30_000]);
+  expect(ask(7, "signature", key.publicKey + signed)).toEqual(ask(7, "unknown", ""));
 });
