@@ -11,6 +11,7 @@ import { readContentChunks } from "../../src/client/documents/streams.ts";
 import { uploadFile } from "../../src/client/documents/transfers.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { newEncryptionKey } from "../../src/client/sealed/index.ts";
+import { FAILING_IDENTITY, makeIdentityObject, OUTAGE } from "./keyService.ts";
 
 const HEX = "1".repeat(64);
 const { identity, encryptionKey } = await newEncryptionKey();
@@ -342,4 +343,21 @@ test("The wait for an erasure ends only when every holder confirms it", async ()
   await wait(["north"]);
   erasure[2].confirmed = true;
   await wait();
+});
+
+test("An identity object opens and shares a document, and its failure is not blamed on the keys", async () => {
+  const network = new Network();
+  const connect = (identities) => new DocumentClient(network.client, { signer: network.signer, identities, ownNodes });
+  const reference = await network.send(Buffer.from("7"));
+  const own = makeIdentityObject(identity);
+  expect(await connect(own).openJson(reference)).toBe(7);
+  const { key } = await connect(own).grant(reference);
+  await expect(connect(FAILING_IDENTITY).open(reference)).rejects.toMatchObject({
+    code: "IDENTITY_FAILED",
+    cause: OUTAGE,
+  });
+  // An identity also throws for a malformed key file, which must not hide a valid one.
+  network.record(reference, [reference.body, reference.key, key]);
+  vi.spyOn(own, "unwrapFileKey").mockRejectedValueOnce(OUTAGE);
+  expect(await connect(own).openJson(reference)).toBe(7);
 });

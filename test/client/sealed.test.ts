@@ -6,6 +6,7 @@ import { toJsonSchema } from "../../src/application/schema.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { isDisclosureOf, newEncryptionKey, seal, unseal } from "../../src/client/sealed/index.ts";
 import { SAVED_FORMS } from "../system/savedText.ts";
+import { FAILING_IDENTITY, makeIdentityObject, OUTAGE } from "./keyService.ts";
 
 const [north, south, west] = await Promise.all([newEncryptionKey(), newEncryptionKey(), newEncryptionKey()]);
 const keys = [{ name: "north", ...north }, { name: "south", ...south }, { name: "west", ...west }, { name: "east" }];
@@ -123,4 +124,15 @@ it("A schema refuses a plain value and hidden fields, and still describes the re
     expect(isSealed(wrong)).toBe(false);
   const input = z.object({ lot: z.string(), price: z.custom(isSealed) });
   expect(toJsonSchema(input)).toMatchObject({ properties: { lot: { type: "string" }, price: {} } });
+});
+
+it("An identity object opens a value, and its failure is not blamed on the value", async () => {
+  const own = makeIdentityObject(south.identity);
+  for (const identities of [own, [west.identity, FAILING_IDENTITY, own], [FAILING_IDENTITY, south.identity]])
+    expect((await unseal(sealed, identities)).value).toEqual(value);
+  await expect(unseal(sealed, makeIdentityObject(west.identity))).rejects.toThrow(failure("NOT_A_RECIPIENT"));
+  await expect(unseal(sealed, FAILING_IDENTITY)).rejects.toMatchObject({ code: "IDENTITY_FAILED", cause: OUTAGE });
+  await expect(unseal(sealed, { unwrapFileKey: () => "text" as never })).rejects.toThrow(failure("IDENTITY_FAILED"));
+  for (const wrong of [{}, undefined])
+    await expect(unseal(sealed, wrong as never)).rejects.toThrow(failure("INVALID_ARGUMENT"));
 });

@@ -20,8 +20,8 @@ import type { CairnClient } from "../client.ts";
 import { HttpCaller } from "../request/httpRequest.ts";
 import { isSameNode, NodePool } from "../request/nodePool.ts";
 import { newSalt } from "../salt.ts";
-import { INVALID_IDENTITY_MESSAGE, createDecrypterFromKeys } from "../sealed/secretKeys.ts";
-import type { EncryptionKeys } from "../sealed/index.ts";
+import { type IdentityFailure, INVALID_IDENTITY_MESSAGE, createDecrypterFromKeys } from "../sealed/secretKeys.ts";
+import type { AgeIdentity, EncryptionKeys } from "../sealed/index.ts";
 import {
   isNonNegativeInteger,
   isHexId,
@@ -57,7 +57,7 @@ export interface DocumentClientOptions {
    * The organisation's current and former secret keys (age identities), as for `unseal`. Attaching a document needs
    * none.
    */
-  readonly identities?: string | readonly string[] | undefined;
+  readonly identities?: AgeIdentity | readonly AgeIdentity[] | undefined;
   /**
    * The client's URLs that belong to your organisation's nodes. No other node is asked, because a node that reports
    * false keys or recipients could read a document. Required if the client has several URLs.
@@ -211,7 +211,7 @@ export class DocumentClient {
       ({ url }) => new DocumentNodePool(createOwnNodesCaller(caller, [url]), signer),
     );
     this.#keys = keys;
-    if (identities.length > 0)
+    if (identities !== "" && [identities].flat().length > 0)
       this.#decrypter = createDecrypterFromKeys([identities].flat()) ?? throwInvalidArgument(INVALID_IDENTITY_MESSAGE);
   }
 
@@ -519,6 +519,7 @@ export class DocumentClient {
       this.#decrypter ?? throwInvalidArgument("this needs the option identities, your organisation's secret keys");
     const statuses = this.#pollStatus(document, { signal });
     const tried = new Set([0]);
+    let failure: IdentityFailure | undefined;
     let firstPart: Uint8Array | undefined;
     for (;;) {
       const [{ id, record, state, heldFiles }, waitedMs] = upload ? [upload, 0] : (await statuses.next()).value;
@@ -527,13 +528,17 @@ export class DocumentClient {
         if (tried.has(at) || !heldFiles.includes(at)) continue;
         tried.add(at);
         const identity = await decryptKeyFile(id, await downloadFirstPart(this.#pool, id, file, signal), decrypter);
-        if (identity === undefined) continue;
+        if (typeof identity !== "string") {
+          failure ??= identity;
+          continue;
+        }
         firstPart ??= await downloadFirstPart(this.#pool, id, record.files[0] as FileReference, signal);
         const header = await decryptHeader(firstPart, identity);
         if (header !== undefined) return { id, record, identity, header, firstPart };
       }
       const hasTime = waitedMs < (timeoutMs ?? (state === "fetching" ? Infinity : DELIVERY_TIMEOUT_MS));
       if (hasTime && tried.size < record.files.length) continue;
+      if (failure !== undefined) throw new DocumentError("IDENTITY_FAILED", failure.message, { cause: failure.cause });
       if (state !== "held")
         throw new DocumentError("DOCUMENT_MISSING", `your node lacks the document: ${UNDELIVERED_REASONS[state]}`);
       if (firstPart !== undefined) throw createInvalidDocumentError("its key does not open it");

@@ -101,7 +101,7 @@ export class DocumentNodePool {
     const key = this.#signer.publicKey;
     this.#organisation ??= (await this.query("accountOfKey", { key }, isAccount, signal))?.organisation;
     if (this.#organisation !== undefined) return this.#organisation;
-    throw new DocumentError("ACCOUNT_REQUIRED", `the key ${key} signs for no account`);
+    throw new DocumentError("ACCOUNT_REQUIRED", `the key ${key} signs for no account, or its login has ended`);
   }
 
   /** Selects a reachable node that stores the organisation's documents, ignoring the cached choice. */

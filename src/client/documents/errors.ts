@@ -18,6 +18,7 @@ export type DocumentErrorCode =
   | (typeof NODE_CODES)[number]
   | "ABORTED"
   | "DOCUMENT_BROKEN"
+  | "IDENTITY_FAILED"
   | "INVALID_ARGUMENT"
   | "NO_ENCRYPTION_KEY"
   | "NOT_PROVEN"
@@ -31,8 +32,8 @@ export class DocumentError extends Error {
   override readonly name = "DocumentError";
   readonly code: DocumentErrorCode;
 
-  constructor(code: DocumentErrorCode, message: string) {
-    super(message);
+  constructor(code: DocumentErrorCode, message: string, options?: { readonly cause?: unknown }) {
+    super(message, options);
     this.code = code;
   }
 }

@@ -7,6 +7,7 @@ import { type Decrypter, Encrypter } from "age-encryption";
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import type { EncryptionKeys } from "../sealed/index.ts";
+import { IdentityFailure } from "../sealed/secretKeys.ts";
 import { DocumentError } from "./errors.ts";
 
 /**
@@ -46,11 +47,17 @@ export function makeKeyFile(id: string, identity: string, keys: readonly string[
 
 /**
  * Decrypts a key file, and returns the age identity in it.
- * @returns undefined if decryption fails, and an empty string if the file has no identity for this document
+ * @returns undefined if no identity opens it, and an empty string if the file has no identity for this document
  */
-export async function decryptKeyFile(id: string, file: Uint8Array, decrypter: Decrypter): Promise<string | undefined> {
-  const text = await decrypter.decrypt(file, "text").catch(() => undefined);
-  if (text === undefined) return undefined;
+export async function decryptKeyFile(
+  id: string,
+  file: Uint8Array,
+  decrypter: Decrypter,
+): Promise<string | IdentityFailure | undefined> {
+  const text = await decrypter
+    .decrypt(file, "text")
+    .catch((error: unknown) => (error instanceof IdentityFailure ? error : undefined));
+  if (typeof text !== "string") return text;
   const [comment, identity = ""] = text.split("\n");
   return comment === `# ${id}` ? identity : "";
 }

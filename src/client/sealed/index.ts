@@ -20,19 +20,32 @@ import { type Schema, validate } from "../../application/schema.ts";
 import { shareErrorClass } from "../../../base/errorClasses.ts";
 import { newSalt } from "../salt.ts";
 import { isObject, isText, parseJson } from "../../../base/jsonGuards.ts";
-import { INVALID_IDENTITY_MESSAGE, createDecrypterFromKeys } from "./secretKeys.ts";
+import { IdentityFailure, INVALID_IDENTITY_MESSAGE, createDecrypterFromKeys } from "./secretKeys.ts";
 
 export { type Disclosure, isDisclosureOf, type Sealed } from "../../accounts/v2/sealedFormat.ts";
 
-export type SealErrorCode = "INVALID_ARGUMENT" | "NO_ENCRYPTION_KEY" | "NOT_A_RECIPIENT" | "SEAL_BROKEN";
+/**
+ * A secret key of age, the text of a key file, or an identity object of the package `age-encryption`. Such an object
+ * can ask a key service for the key of one file, and returns null if no stanza of the file's header is for it.
+ */
+export type AgeIdentity =
+  | string
+  | {
+      unwrapFileKey(
+        stanzas: { readonly args: string[]; readonly body: Uint8Array }[],
+      ): Uint8Array | null | Promise<Uint8Array | null>;
+    };
+
+export type SealErrorCode =
+  "IDENTITY_FAILED" | "INVALID_ARGUMENT" | "NO_ENCRYPTION_KEY" | "NOT_A_RECIPIENT" | "SEAL_BROKEN";
 
 /** The error of `seal` and `unseal`. Its message never contains the value. */
 export class SealError extends Error {
   override readonly name = "SealError";
   readonly code: SealErrorCode;
 
-  constructor(code: SealErrorCode, message: string) {
-    super(message);
+  constructor(code: SealErrorCode, message: string, options?: { readonly cause?: unknown }) {
+    super(message, options);
     this.code = code;
   }
 }
@@ -132,7 +145,7 @@ async function fetchEncryptionKeys(source: KeySource): Promise<EncryptionKeys> {
 
 /**
  * Opens a sealed value, and checks it against its hash.
- * @param identities your secret key, with those that it has replaced: `AGE-SECRET-KEY-1...`, or the text of a key file
+ * @param identities your secret key, with those that it has replaced
  * @param schema checks the value, and must leave it as it is. Without it, the type is only what the sealer should have put in
  * @throws SealError
  * @example
@@ -145,7 +158,7 @@ async function fetchEncryptionKeys(source: KeySource): Promise<EncryptionKeys> {
  */
 export async function unseal<T>(
   sealed: Sealed<T>,
-  identities: string | readonly string[],
+  identities: AgeIdentity | readonly AgeIdentity[],
   schema?: Schema<unknown, T>,
 ): Promise<Disclosure<T>> {
   if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "this is no sealed value");
@@ -173,6 +186,7 @@ async function decryptSealed({ age, to }: Sealed, decrypter: Decrypter): Promise
   try {
     return await decrypter.decrypt(armor.decode(age), "text");
   } catch (error) {
+    if (error instanceof IdentityFailure) throw new SealError("IDENTITY_FAILED", error.message, { cause: error.cause });
     if (!String(error).includes("no identity matched")) throw createInvalidSealError("its age file is damaged");
     const remedy = "after a change of keys, give the earlier identities, too";
     throw new SealError("NOT_A_RECIPIENT", `no identity opens this value, which names ${to.join(", ")}; ${remedy}`);
