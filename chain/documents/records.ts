@@ -98,8 +98,8 @@ export interface DocumentState {
   findLastNodes(organisation: string): string[] | undefined;
   /** Lists a page of the operations that may run after a block of this time. The first cursor is "". */
   listPendingOperations(cursor: string, blockTime: number): PendingOperationPage;
-  /** Finds the organisation of the account that owns this signing key. */
-  findOrganisation(accountKey: string): string | undefined;
+  /** Finds the organisation of the account for which this key signs at the time `now`. */
+  findOrganisation(accountKey: string, now: number): string | undefined;
 }
 
 /** Checks the form of an id, which is then safe as the name of a file. */

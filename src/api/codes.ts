@@ -42,13 +42,16 @@ const TRANSACTION_CODES = {
 const ACCOUNT_CODES = {
   NO_ACCOUNT: "The signing key belongs to no account, or the named account does not exist or was removed.",
   KEY_REPLACED: "The signing key was replaced or removed.",
-  NO_RIGHT: "The account lacks the role that the operation needs.",
+  LOGIN_ENDED: "The login of the signing key has expired, or administrators have ended it. Sign in again.",
+  LOGIN_ACCOUNT: "An account that a login service has created gets keys and roles only by logins.",
+  INVALID_EXPIRY: "A login must expire within 24 hours after the block's time.",
+  NO_RIGHT: "The account lacks the role that the operation needs, or the key may not register this login.",
   OTHER_ORGANISATION: "The operation or request concerns another organisation.",
   OWN_ACCOUNT: "Another administrator has to ask for this change of an administrator's own account.",
   NAME_TAKEN: "An account or organisation has or had this name.",
   KEY_TAKEN: "The key belongs or belonged to an account, or an open request gives it out.",
   KEY_IN_USE: "A key cannot remove itself.",
-  NO_KEY: "The key is not one of the account's keys.",
+  NO_KEY: "The key is not one of the account's keys, or the organisation has no login service to remove.",
   TOO_MANY_KEYS: "The account is at its limit of keys.",
   TOO_MANY_ORGANISATIONS: "The chain is at its limit of organisations.",
   TOO_FEW_ADMINS: "The change would leave the organisation with too few administrators.",
@@ -75,6 +78,7 @@ const SEAL_CODES = {
   INVALID_ARGUMENT: "The value is not JSON or not sealed, or the identity is no secret key of age.",
   NO_ENCRYPTION_KEY: "A recipient has published no valid encryption key, or does not exist.",
   NOT_A_RECIPIENT: "None of the identities opens the value.",
+  IDENTITY_FAILED: "An identity object has thrown the error in `cause`. Check your key service, and try again.",
   SEAL_BROKEN: "The content is damaged, differs from the hash, or does not fit the schema.",
 };
 
@@ -103,6 +107,7 @@ const CHAIN_OPERATION_CODES = {
 
 const DOCUMENT_CLIENT_CODES = {
   DOCUMENT_BROKEN: "The content is damaged, differs from the reference, or does not fit the schema.",
+  IDENTITY_FAILED: "An identity object has thrown the error in `cause`. Check your key service, and try again.",
   WRONG_IDENTITY: "None of the identities opens the document. Give the earlier keys, or have a recipient renew it.",
   NO_ENCRYPTION_KEY: SEAL_CODES.NO_ENCRYPTION_KEY,
   NOT_PROVEN: "The file and the proof do not show a document of this chain, or no node gives a proof.",

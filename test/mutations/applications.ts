@@ -11,6 +11,30 @@ const IDLE = ["test/sim/scenarios/idleBlocks.test.ts"];
 export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "accounts",
+    name: "two logins of an organisation approve by equal calls",
+    file: "src/accounts/v2/approvalRequests.ts",
+    find: " || isSecondLogin(caller, approvals)) return",
+    replace: ") return",
+    tests: ["test/accounts/v2/logins.test.ts"],
+  },
+  {
+    tag: "accounts",
+    name: "a new login service revives the approvals of the earlier one",
+    file: "src/accounts/v2/members.ts",
+    find: ".loginService?.key !== loginService",
+    replace: ".loginService === undefined",
+    tests: ["test/accounts/v2/logins.test.ts"],
+  },
+  {
+    tag: "accounts",
+    name: "an expired login downloads documents",
+    file: "src/application/documents/documentState.ts",
+    find: "now < expiresAt",
+    replace: "now > 0",
+    tests: ["test/accounts/v2/logins.test.ts"],
+  },
+  {
+    tag: "accounts",
     name: "a proof of another chain needs one valid signature",
     file: "src/accounts/chains/verifier.ts",
     find: "claims.every(verifySignature)",

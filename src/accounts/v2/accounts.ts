@@ -21,6 +21,7 @@ import {
   pageSizeShape,
   requestIdShape as request,
 } from "./inbox.ts";
+import { addLogins, endDisallowedLoginServices, hasLogins, type LoginOperations } from "./logins.ts";
 import {
   getAccount,
   addAccount,
@@ -28,6 +29,7 @@ import {
   findSigner,
   createOrganisation,
   type Founding,
+  hasLoginServiceEnded,
   KEYS_MAX,
   getOrganisation,
   ORGANISATIONS_MAX,
@@ -38,6 +40,7 @@ import {
   requireNewAccount,
   requireNewKey,
   requireNewOrganisation,
+  requireOwnKeys,
   requireRemovableOrganisation,
   requireSigner,
   registerKey,
@@ -64,6 +67,7 @@ import {
   type Caller,
   FAILURES,
   hasInbox,
+  type LoginFailure,
   type Organisation,
   ACCOUNT_PARTS,
   failOperation,
@@ -72,13 +76,22 @@ import {
 } from "./state.ts";
 import { addRequestUpgradeHook } from "./upgrades.ts";
 
-export interface AccountsOptions<Role extends string, Inbox extends boolean = boolean> {
+export interface AccountsOptions<
+  Role extends string,
+  Inbox extends boolean = boolean,
+  Logins extends boolean = boolean,
+> {
   /**
    * Recommended for every new application. Allows thousands of pending requests, merges identical calls into one
    * request, hides requests that cannot succeed, records the approvers of every execution, and rejects values sealed
    * for replaced encryption keys. Adds `approveEach` and `previewRequest`. Later versions inherit it. Default: false.
    */
   readonly inbox?: Inbox;
+  /**
+   * Lets each organisation name a login service, which registers expiring keys for its clerks. It needs `inbox`.
+   * docs/guides/logins.md is the guide. Default: false.
+   */
+  readonly logins?: Logins;
   /** Roles besides `admin`. */
   readonly roles?: readonly Role[];
   /** Roles that, like `admin`, need `adminApprovals` approvals to be granted or revoked. */
@@ -134,7 +147,7 @@ export type AccountQueries<Role extends string> = {
 type AnyCode = string & { readonly anyCode?: never };
 
 /** Adds accounts to an application. */
-export type AddsAccounts<Role extends string, Inbox extends boolean = false> = <
+export type AddsAccounts<Role extends string, Inbox extends boolean = false, Logins extends boolean = false> = <
   P extends Parts,
   O extends Calls,
   Q extends Calls,
@@ -144,10 +157,14 @@ export type AddsAccounts<Role extends string, Inbox extends boolean = false> = <
   application: DefinedApplication<P, O, Q, Name, Code>,
 ) => DefinedApplication<
   Merged<P, AccountParts<Role>>,
-  [Inbox] extends [true] ? Merged<O, AccountOperations<Role> & InboxOperations> : Merged<O, AccountOperations<Role>>,
+  [Logins] extends [true]
+    ? Merged<O, AccountOperations<Role> & InboxOperations & LoginOperations<Role>>
+    : [Inbox] extends [true]
+      ? Merged<O, AccountOperations<Role> & InboxOperations>
+      : Merged<O, AccountOperations<Role>>,
   Merged<Q, AccountQueries<Role>>,
   Name,
-  (string extends Code ? AnyCode : Code) | AccountFailure
+  (string extends Code ? AnyCode : Code) | AccountFailure | ([Logins] extends [true] ? LoginFailure : never)
 >;
 
 const nameShape = text(/^[a-z0-9][a-z0-9-]{0,39}$/, "1 to 40 lower-case letters, digits and -");
@@ -183,13 +200,16 @@ function makeOrganisationSchemas(checksKeys: boolean) {
  * chain.as("ann").addAccount({ name: "carl", roles: ["buyer"], key: keyOf("carl") });
  * console.log(chain.query.accountOfKey({ key: keyOf("carl") })?.name); // north/carl
  */
-export function accounts<const Role extends string = never, const Inbox extends boolean = boolean>(
-  options: AccountsOptions<Role, Inbox> = {},
-): AddsAccounts<Role | typeof ADMIN, Inbox> {
+export function accounts<
+  const Role extends string = never,
+  const Inbox extends boolean = boolean,
+  const Logins extends boolean = boolean,
+>(options: AccountsOptions<Role, Inbox, Logins> = {}): AddsAccounts<Role | typeof ADMIN, Inbox, Logins> {
   const { adminApprovals = 2, outsideWitness = false } = options;
   requireCountInRange("accounts: adminApprovals", adminApprovals, APPROVALS_MAX);
   const roles = someOf([...new Set<string>([ADMIN, ...(options.roles ?? [])])]);
   const protectedRoles = [ADMIN, ...(options.protectedRoles ?? [])];
+  const loginRoles = [...new Set(options.roles)].filter((role) => !protectedRoles.includes(role));
 
   const byAdmins = <Input>(demand: (input: Input, state: View, requester: Caller) => RequiredApprovals) =>
     createApprovalGuard<Input>({
@@ -206,13 +226,17 @@ export function accounts<const Role extends string = never, const Inbox extends 
     protectedRoles.some((role) => before.includes(role) !== after.includes(role)) ? adminApprovals : 1;
 
   const forRoles = (subject: string, after: readonly string[], state: View, requester: Caller): RequiredApprovals => {
-    const { organisation, roles: before } = getAccount(state, subject);
+    const account = getAccount(state, subject);
+    const { organisation, roles: before } = account;
+    if (after.length > 0) requireOwnKeys(account);
     if (!after.includes(ADMIN)) requireNotOwnAccount(subject, requester);
     return { parties: [{ organisation, role: ADMIN, count: neededFor(before, after) }], subject };
   };
 
   const forKeys = (input: { account: string; key: string }, state: View, requester: Caller): RequiredApprovals => {
-    const { organisation, roles: held } = getAccount(state, input.account);
+    const account = getAccount(state, input.account);
+    const { organisation, roles: held } = account;
+    requireOwnKeys(account);
     requireNotOwnAccount(input.account, requester);
     const namesAll = outsideWitness && adminApprovals > 1 && held.includes(ADMIN);
     const own = { organisation, role: ADMIN, count: adminApprovals - Number(namesAll) };
@@ -232,8 +256,13 @@ export function accounts<const Role extends string = never, const Inbox extends 
     const inbox = options.inbox === true || hasInbox(application.lineage.parts);
     if (inbox && options.inbox === false)
       throw new TypeError("accounts: an earlier version has the option inbox, which stays on");
+    const logins = options.logins === true || hasLogins(application);
+    if (logins && options.logins === false)
+      throw new TypeError("accounts: an earlier version has the option logins, which stays on");
+    if (logins && !inbox) throw new TypeError("accounts: the option logins needs inbox: true");
     setAdminGuard(application, adminGuard);
     if (inbox) addInbox(application as never);
+    if (logins) addLogins(application as never, loginRoles, adminApprovals, keyShape);
     const { encryptionKey, founding } = makeOrganisationSchemas(inbox);
     const filter = { organisation: optional(nameShape), account: optional(accountShape), after: optional(cursorShape) };
     const findObstacle = inbox ? findRequestBlockerInQuery : undefined;
@@ -247,6 +276,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
         for (const each of options.removedOrganisations ?? [])
           if (state.organisations.has(each)) removeOrganisation(state, each, { time: 0, version: application.version });
         setUpOrganisations(state, options.organisations ?? readInitialOrganisations(initialState), adminApprovals);
+        if (hasLogins(application.previous)) endDisallowedLoginServices(state, logins ? loginRoles : undefined);
       })
       .operation(
         "addAccount",
@@ -286,7 +316,9 @@ export function accounts<const Role extends string = never, const Inbox extends 
       )
       .operation("addKey", object({ key: keyShape }), allow(), (input, state, context) => {
         const { caller } = context;
-        const { keys } = getAccount(state, caller.name);
+        const account = getAccount(state, caller.name);
+        const { keys } = account;
+        requireOwnKeys(account);
         if (keys.length >= KEYS_MAX)
           failOperation("TOO_MANY_KEYS", `an account has at most ${KEYS_MAX} keys; remove a key first`);
         requireKeysNotReserved([input.key], caller, state, context);
@@ -338,16 +370,21 @@ export function accounts<const Role extends string = never, const Inbox extends 
         },
       )
       .operation("approve", object({ request }), approveGuard, (input, state, context) =>
-        approveRequest(input.request, requireSigner(state, context.author), state, context),
+        approveRequest(input.request, requireSigner(state, context), state, context),
       )
       .operation("decline", object({ request }), allow(), (input, state, context) =>
-        declineRequest(input.request, requireSigner(state, context.author), state, context),
+        declineRequest(input.request, requireSigner(state, context), state, context),
       )
       .operation("withdrawApproval", object({ request }), allow(), (input, state, context) =>
         withdrawApproval(input.request, context.caller, state, context),
       )
-      .query("accountOfKey", object({ key: keyShape }), (input, state) => {
-        const signer = findSigner(state, input.key);
+      .query("accountOfKey", object({ key: keyShape }), (input, state, context) => {
+        // A query that reads the time is run again as time passes, so only the key of a login reads it.
+        const signer = findSigner(state, input.key, {
+          get time() {
+            return context.now;
+          },
+        });
         return signer === undefined ? null : toCaller(signer);
       })
       .query(
@@ -363,6 +400,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
           return Array.from(namedAccounts.entries(range), ([own, entry]) => ({
             name: own,
             ...entry,
+            ...(hasLoginServiceEnded(state, entry) && { roles: [], logins: [] }),
             ...(!organisations.has(entry.organisation) && { roles: [], keys: [], active: false }),
           }));
         },

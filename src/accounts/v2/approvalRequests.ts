@@ -127,7 +127,8 @@ export function computeStatus(request: OpenRequest, state: View, now: Moment): "
   const change = request.untilChange === undefined ? undefined : state.organisationChanges.get(request.untilChange);
   if (isBeforeExpiry(request, change, state) || !canReachApprovalThreshold(request, state)) return "void";
   if (!isBeforeExpiry(request, now, state)) return "expired";
-  return hasInbox(state) && !revalidateApproval(request.approvals[0] as Signer, request.parties, state)
+  const requester = request.approvals[0] as Signer;
+  return (hasInbox(state) || requester.loginService) && !revalidateApproval(requester, request.parties, state)
     ? "void"
     : "waiting";
 }
@@ -162,13 +163,18 @@ export function listValidApprovals(request: OpenRequest, parties: readonly Named
   return ofParties.flatMap((signer) => revalidateApproval(signer, findNamed(signer), state) ?? []);
 }
 
+/** Whether a login would join another login of its organisation. One login service could have made both keys. */
+export function isSecondLogin({ loginService, organisation }: Caller, approvals: readonly Caller[]): boolean {
+  return !!loginService && approvals.some((each) => !!each.loginService && each.organisation === organisation);
+}
+
 /** Whether an account's approval would raise the number of approvals that count. */
 export function isApprovalNeeded(
   caller: Caller,
   parties: readonly NamedParty[],
   approvals: readonly Caller[],
 ): boolean {
-  if (approvals.some(({ name }) => name === caller.name)) return false;
+  if (approvals.some(({ name }) => name === caller.name) || isSecondLogin(caller, approvals)) return false;
   return countApprovals(parties, [...approvals, caller]) > countApprovals(parties, approvals);
 }
 
@@ -298,7 +304,8 @@ export function changeAccount(
   block: Block,
 ): void {
   const before = getAccount(state, name);
-  const after = { ...before, ...change };
+  // A change by an administrator ends the account's logins. Otherwise the next login would return roles to a lost key.
+  const after = { ...before, ...(before.logins && { logins: [] }), ...change };
   const demotions = (before.demotions ?? 0) + 1;
   const lost = before.roles.filter((role) => !after.roles.includes(role));
   const lostRoles = { ...before.lostRoles, ...Object.fromEntries(lost.map((role) => [role, demotions])) };

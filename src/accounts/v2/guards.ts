@@ -36,6 +36,7 @@ import {
   endIfExpiredOrVoid,
   hashOperationCall,
   isApprovalNeeded,
+  isSecondLogin,
   listSignerNames,
   listRemainingParties,
   registerRequest,
@@ -129,7 +130,7 @@ function resolveAuthorizingAccounts(
 ): AuthorizingAccounts {
   return call.principal instanceof AuthorizingAccounts
     ? call.principal
-    : new AuthorizingAccounts([requireSigner(state, context.author)]);
+    : new AuthorizingAccounts([requireSigner(state, context)]);
 }
 
 function requireRole(caller: Caller, roles: readonly string[] | undefined): void {
@@ -155,7 +156,7 @@ export function allow<P, Input>(
 ): Guard<P, Input, { readonly caller: Caller<RoleOf<P>> }> {
   const roles = role === undefined ? undefined : toArray<string>(role);
   const guard: Guard<AccountParts, Input, { readonly caller: Caller }> = {
-    admit: (_, state, context) => requireRole(requireSigner(state, context.author), roles),
+    admit: (_, state, context) => requireRole(requireSigner(state, context), roles),
     run(call, state, context, next) {
       const identity = resolveAuthorizingAccounts(call, state, context);
       const caller = toCaller(identity.signers[0] as Signer);
@@ -260,7 +261,7 @@ export function createApprovalGuard<Input>(
 ): Guard<AccountParts, Input, Approved, Approval> & WithApprovalRule<Input> {
   return {
     rule,
-    admit: (_, state, { author }) => requireRole(requireSigner(state, author), rule.roles),
+    admit: (_, state, context) => requireRole(requireSigner(state, context), rule.roles),
     run(call, state, context, next): Approval | Voided {
       const approving = call.note instanceof ApprovalInProgress ? call.note : undefined;
       if (approving !== undefined) approving.isReceived = true;
@@ -494,6 +495,11 @@ export function approveRequest(
   if (!parties.some((party) => isPartyMember(party, signer)))
     failOperation("NOT_A_PARTY", `${signer.name} is no party of this request, or its party has declined`);
   const approvals = listValidApprovals(request, parties, state);
+  if (isSecondLogin(signer, approvals))
+    failOperation(
+      "ALREADY_APPROVED",
+      `a login of ${signer.organisation} has approved already; its further approvals need accounts with their own keys`,
+    );
   if (!isApprovalNeeded(signer, parties, approvals))
     failOperation("ALREADY_APPROVED", `${signer.name} or its party has approved already; the request waits for others`);
   const { version } = context;

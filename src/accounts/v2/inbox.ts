@@ -13,13 +13,14 @@ import {
   runWithApprovals,
   type Voided,
 } from "./guards.ts";
-import { findSigner, requireSigner } from "./members.ts";
+import { findLoginSigner, findSigner, requireSigner } from "./members.ts";
 import { countApprovals } from "./approvalParties.ts";
 import {
   listValidApprovals,
   endIfExpiredOrVoid,
   type FindObstacle,
   isApprovalNeeded,
+  isSecondLogin,
   PAGE_SIZE,
   listRemainingParties,
   requireWaitingRequest,
@@ -102,7 +103,7 @@ function approveEach(
 ): ApprovalOutcome[] {
   const run = (request: string): ApprovalOutcome => {
     // Look up the signer each time, because an earlier request in the list may have revoked the approver's role or key.
-    const approval = approveRequest(request, requireSigner(state, context.author), state, context);
+    const approval = approveRequest(request, requireSigner(state, context), state, context);
     if (approval.status === "void") return approval;
     if (approval.status === "waiting") return { request, status: "waiting", missing: approval.missing };
     return { request, status: "executed", ...(approval.result !== undefined && { result: approval.result }) };
@@ -129,13 +130,15 @@ function previewRequest(id: string, state: State, context: CallContext): Approva
   const parties = listRemainingParties(request, state);
   const approvals = listValidApprovals(request, parties, state);
   const isComplete = (): boolean => countApprovals(parties, approvals) >= request.needed;
-  const author = requireSigner(state, context.author);
+  const author = requireSigner(state, context);
   if (isApprovalNeeded(author, parties, approvals)) approvals.push(author);
   for (const party of parties) {
     // Try at most `needed` accounts per party. That suffices even if some already count for another party.
     const tried = new Set<string>();
     for (const signer of listSignersInParty(party, state)) {
-      if (isComplete() || tried.add(signer.name).size > request.needed) break;
+      if (isComplete()) break;
+      if (isSecondLogin(signer, approvals)) continue;
+      if (tried.add(signer.name).size > request.needed) break;
       if (isApprovalNeeded(signer, parties, approvals)) approvals.push(signer);
     }
   }
@@ -151,7 +154,10 @@ function* listSignersInParty({ organisations, roles, account }: NamedParty, stat
     ];
   for (const names of account === undefined ? organisations.flatMap(listNames) : [[account]])
     for (const name of names) {
-      const signer = findSigner(state, namedAccounts.get(name)?.keys[0] ?? "");
+      const found = namedAccounts.get(name);
+      const signer = found?.logins?.[0]
+        ? findLoginSigner(state, name, found, found.logins[0].key)
+        : findSigner(state, found?.keys[0] ?? "");
       if (signer !== undefined) yield signer;
     }
 }

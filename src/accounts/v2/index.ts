@@ -23,10 +23,19 @@ export {
   type Voided,
 } from "./guards.ts";
 export type { ApprovalOutcome, InboxOperations } from "./inbox.ts";
+export type { LoginOperations } from "./logins.ts";
 export type { Founding } from "./members.ts";
 export type { ApprovalOptions, Party } from "./approvalParties.ts";
 export type { PendingPage, RequestView, WaitingRequest } from "./approvalRequests.ts";
 export { disclosed, requireSealed, type SealedTerms } from "./sealed.ts";
 export { type Disclosure, isSealed, type Sealed } from "./sealedFormat.ts";
-export type { Account, AccountFailure, AccountParts, Caller, Organisation } from "./state.ts";
+export type {
+  Account,
+  AccountFailure,
+  AccountParts,
+  Caller,
+  LoginFailure,
+  LoginService,
+  Organisation,
+} from "./state.ts";
 export { keepRequests } from "./upgrades.ts";

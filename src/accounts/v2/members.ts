@@ -16,6 +16,10 @@ import {
 export const ORGANISATIONS_MAX = 100;
 /** Maximum number of keys that an account has at a time. */
 export const KEYS_MAX = 8;
+/** With its organisation, this is a login service's name in `authorNames`. No account can have such a name. */
+export const LOGIN_SERVICE_PREFIX = "login service of ";
+
+type Clock = Pick<Moment, "time">;
 
 /** The initial settings and administrators of a new organisation. */
 export interface Founding {
@@ -26,34 +30,70 @@ export interface Founding {
   readonly encryptionKey?: string | undefined;
 }
 
-/** Returns the account that a key currently signs for; undefined if there is none. */
-export function findSigner(state: View, key: string): Signer | undefined {
+/**
+ * Returns the account that a key currently signs for; undefined if there is none.
+ * @param now is read only for the key of a login, which is not found without it
+ */
+export function findSigner(state: View, key: string, now?: Clock): Signer | undefined {
   const name = state.authorNames.get(key)?.name;
   if (name === undefined) return undefined;
   const account = state.namedAccounts.get(name);
-  if (account === undefined || !account.keys.includes(key)) return undefined;
+  if (account === undefined) return undefined;
+  if (!account.keys.includes(key))
+    return now && account.logins?.some((each) => each.key === key && now.time < each.expiresAt)
+      ? findLoginSigner(state, name, account, key)
+      : undefined;
   const { organisation, roles, demotions = 0 } = account;
   return state.organisations.has(organisation) ? { name, organisation, roles, key, demotions } : undefined;
 }
 
-export function requireSigner(state: View, key: string): Signer {
-  return findSigner(state, key) ?? failUnauthorizedKey(state, key);
+/** Returns the signer of a login, expired or not; undefined if its account or its service has ended. */
+export function findLoginSigner(state: View, name: string, account: Account, key: string): Signer | undefined {
+  const { organisation, roles, demotions = 0, loginService, active } = account;
+  if (loginService === undefined || !active || hasLoginServiceEnded(state, account)) return undefined;
+  return { name, organisation, roles, key, demotions, loginService };
+}
+
+export function hasLoginServiceEnded(state: View, { organisation, loginService }: Account | Signer): boolean {
+  return loginService !== undefined && state.organisations.get(organisation)?.loginService?.key !== loginService;
+}
+
+/** Fails for an account of a login service, which would otherwise gain what the account is given. */
+export function requireOwnKeys({ loginService }: Account): void {
+  if (loginService !== undefined)
+    failOperation("LOGIN_ACCOUNT", "this account gets keys and roles only by logins; make another with addAccount");
+}
+
+export function requireSigner(state: View, context: Clock & { readonly author: string }): Signer {
+  return findSigner(state, context.author, context) ?? failUnauthorizedKey(state, context.author);
 }
 
 function failUnauthorizedKey(state: View, key: string): never {
   const { name } =
     state.authorNames.get(key) ?? failOperation("NO_ACCOUNT", "the key that has signed belongs to no account");
-  getAccount(state, name);
+  if (name.startsWith(LOGIN_SERVICE_PREFIX))
+    failOperation("NO_ACCOUNT", "the key of a login service can only call registerLogin");
+  if (getAccount(state, name).loginService !== undefined)
+    failOperation("LOGIN_ENDED", `this login of ${name} has ended; sign in again`);
   return failOperation("KEY_REPLACED", `this key does not sign for ${name} any more`);
 }
 
 export function toCaller(signer: Signer): Caller {
-  return { name: signer.name, organisation: signer.organisation, roles: signer.roles };
+  const caller = { name: signer.name, organisation: signer.organisation, roles: signer.roles };
+  return signer.loginService === undefined ? caller : { ...caller, loginService: signer.loginService };
 }
 
-/** Returns the roles that a signer has held ever since it signed; undefined if its key is not valid any more. */
-export function listRetainedRoles(state: View, { name, key, roles, demotions }: Signer): string[] | undefined {
-  if (findSigner(state, key) === undefined) return undefined;
+/**
+ * Returns the roles that a signer has held ever since it signed; undefined if its key is not valid any more. What a
+ * login has signed outlasts its expiry, but neither its account nor its service.
+ */
+export function listRetainedRoles(state: View, signer: Signer): string[] | undefined {
+  const { name, key, roles, demotions } = signer;
+  const hasEnded =
+    signer.loginService === undefined
+      ? findSigner(state, key) === undefined
+      : hasLoginServiceEnded(state, signer) || !state.namedAccounts.get(name)?.active;
+  if (hasEnded) return undefined;
   const lost = new Map(Object.entries(getAccount(state, name).lostRoles ?? {}));
   return roles.filter((role) => (lost.get(role) ?? 0) <= demotions);
 }

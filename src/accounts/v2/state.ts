@@ -13,9 +13,20 @@ import {
   type StateOf,
   type ViewOf,
 } from "../../application/index.ts";
-import { type AccountParts as Parts1, type Account as Account1, PARTS as PARTS_1 } from "../v1/state.ts";
+import {
+  type AccountParts as Parts1,
+  type Account as Account1,
+  type Caller as Caller1,
+  PARTS as PARTS_1,
+} from "../v1/state.ts";
 
-export { ADMIN, type Caller } from "../v1/state.ts";
+export { ADMIN } from "../v1/state.ts";
+
+/** The account whose key has signed. */
+export interface Caller<Role extends string = string> extends Caller1<Role> {
+  /** The key of the login service that has registered the signing key; absent for an account with its own keys. */
+  readonly loginService?: string;
+}
 
 export const FAILURES = [
   "ALREADY_APPROVED",
@@ -46,7 +57,11 @@ export const FAILURES = [
 ] as const;
 export type AccountFailure = (typeof FAILURES)[number];
 
-export function failOperation(code: AccountFailure, message: string): never {
+export const LOGIN_FAILURES = ["INVALID_EXPIRY", "LOGIN_ACCOUNT", "LOGIN_ENDED"] as const;
+/** The failure codes that the option `logins` adds. */
+export type LoginFailure = (typeof LOGIN_FAILURES)[number];
+
+export function failOperation(code: AccountFailure | LoginFailure, message: string): never {
   return fail(code, message);
 }
 
@@ -56,6 +71,13 @@ export interface Organisation {
   readonly encryptionKey?: string;
   /** True once the organisation has replaced an encryption key. Set only with the option `inbox`. */
   readonly hasReplacedKey?: boolean;
+  readonly loginService?: LoginService;
+}
+
+/** The key that may register an organisation's logins, and the roles that it may give them. */
+export interface LoginService {
+  readonly key: string;
+  readonly roles: readonly string[];
 }
 
 export interface Account<Role extends string = string> extends Account1<Role> {
@@ -63,6 +85,10 @@ export interface Account<Role extends string = string> extends Account1<Role> {
   readonly demotions?: number;
   /** Every role that the account has ever lost, with the value of `demotions` after the last loss of that role. */
   readonly lostRoles?: Readonly<Record<string, number>>;
+  /** For an account that a login service has created, the service's key at the last login. Its `keys` stay empty. */
+  readonly loginService?: string;
+  /** The keys of the latest logins. Each signs until it expires, or until `loginService` ends. */
+  readonly logins?: readonly { readonly key: string; readonly expiresAt: number }[];
 }
 
 /** A point in the life of a chain: the time of a block, and the version of the application in it. */
@@ -93,10 +119,7 @@ export interface Terms {
 }
 
 /** An account's name, roles and key at the time when it approved or declined a request. */
-export interface Signer {
-  readonly name: string;
-  readonly organisation: string;
-  readonly roles: readonly string[];
+export interface Signer extends Caller {
   readonly key: string;
   readonly demotions: number;
 }
@@ -183,7 +206,7 @@ export type AccountParts<Role extends string = string> = Pick<
   readonly requestInputs: CollectionPart<{ readonly input: unknown }, string>;
   readonly organisationChanged: EventPart<{
     readonly organisation: string;
-    readonly what: OrganisationChange["what"] | "encryptionKey";
+    readonly what: OrganisationChange["what"] | "encryptionKey" | "loginService";
   }>;
   /**
    * For an executed request, the event includes the input and the approvers, so the last approval's receipt proves what

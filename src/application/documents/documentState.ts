@@ -67,11 +67,17 @@ export function readDocumentState(view: StateView): DocumentState {
     listNodes: (organisation) => (isPresent(organisation) && findLastNodes(organisation)) || [],
     findLastNodes,
     listPendingOperations: (cursor, blockTime) => listPendingOperations(view, cursor, blockTime),
-    findOrganisation(accountKey) {
+    findOrganisation(accountKey, now) {
       const name = isHash(accountKey) && read(AUTHOR_NAMES, accountKey)["name"];
       if (typeof name !== "string" || !/^[a-z0-9/-]{1,81}$/.test(name)) return undefined;
-      const { keys, organisation } = read("namedAccounts", name);
-      return Array.isArray(keys) && keys.includes(accountKey) && isPresent(organisation) ? organisation : undefined;
+      const { keys, organisation, logins, loginService } = read("namedAccounts", name);
+      if (!isPresent(organisation)) return undefined;
+      if (Array.isArray(keys) && keys.includes(accountKey)) return organisation;
+      const service = toFields(read("organisations", organisation)["loginService"])["key"];
+      if (!isHash(service) || service !== loginService || !Array.isArray(logins)) return undefined;
+      const isValid = ({ key, expiresAt }: Fields): boolean =>
+        key === accountKey && isCount(expiresAt) && now < expiresAt;
+      return logins.map(toFields).some(isValid) ? organisation : undefined;
     },
   };
 }

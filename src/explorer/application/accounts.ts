@@ -29,6 +29,7 @@ interface Account {
   readonly roles: readonly string[];
   readonly keys: readonly string[];
   readonly active: boolean;
+  readonly logins?: readonly { readonly key: string }[];
 }
 
 /**
@@ -132,7 +133,7 @@ async function renderAccountView(name: string): Promise<View> {
   if (account === undefined) throw new NodeError(`there is no account ${name}`, "NO_ACCOUNT", 400);
   const { organisation, keys } = account;
   const named = names.entries.flatMap(({ key, value }) => (parseAuthorName(value) === name ? String(key) : []));
-  const all = [...new Set([...keys, ...named])];
+  const all = [...new Set([...keys, ...(account.logins ?? []).map(({ key }) => key), ...named])];
   // Version 1 of the accounts library lacks `operationRequests`, so there requests are listed by organisation instead
   // of by account.
   const isExact = collections.includes("operationRequests");
@@ -143,7 +144,7 @@ async function renderAccountView(name: string): Promise<View> {
       const whose = createElement(
         "p",
         "faint",
-        keys.includes(author) ? "With the key " : "With the former key ",
+        account.logins ? "With the login key " : keys.includes(author) ? "With the key " : "With the former key ",
         renderShortId(author),
       );
       return createElement("div", "", ...(all.length > 1 ? [whose] : []), await renderTransactionSearch({ author }));
@@ -158,6 +159,9 @@ async function renderAccountView(name: string): Promise<View> {
       createElement(
         "div",
         "",
+        ...(account.logins
+          ? ["Its login service registers keys that expire. The roles are those of the last login."]
+          : []),
         ...keys.map((key) => createElement("div", "", renderWithCopyButton(key, "public key", renderShortId(key)))),
       ),
     ],

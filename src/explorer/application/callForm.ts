@@ -98,8 +98,9 @@ async function runQuery(name: string, input: unknown): Promise<HTMLElement[]> {
 
 async function resolveAuthorKey(author: string): Promise<string> {
   if (author === "" || /^[0-9a-f]{64}$/.test(author)) return author;
-  const [key] = (getField(await fetchEntryValue("namedAccounts", author).catch(() => undefined), "keys") ??
-    []) as readonly string[];
+  const account = await fetchEntryValue("namedAccounts", author).catch(() => undefined);
+  const logins = (getField(account, "logins") ?? []) as readonly { readonly key: string }[];
+  const [key = logins.at(-1)?.key] = (getField(account, "keys") ?? []) as readonly string[];
   if (key === undefined)
     throw new Error(`${author} is neither an account with a key, nor a public key of 64 hex digits`);
   return key;

@@ -70,7 +70,8 @@ export class DocumentService {
     const view = this.#host.getView();
     // Waits for a linearizable read only if the upload would otherwise be refused. Accepting on stale state is safe,
     // since `finishUpload` rechecks the account.
-    if (!view.holdsFor.includes(view.readState().findOrganisation(key) ?? "")) await this.#awaitLinearizableRead();
+    if (!view.holdsFor.includes(view.readState().findOrganisation(key, this.#host.now()) ?? ""))
+      await this.#awaitLinearizableRead();
     return this.#store.uploadPart(this.#requireOrganisation(key), `${key}.${upload}`, part, data);
   }
 
@@ -264,7 +265,7 @@ export class DocumentService {
 
   /** Returns the organisation of a key's account, also at a former holder, which can still have its uploads. */
   #requireUploader(key: string): string {
-    const name = this.#host.getView().readState().findOrganisation(key);
+    const name = this.#host.getView().readState().findOrganisation(key, this.#host.now());
     return name !== undefined && this.#store.organisations.has(name) ? name : this.#requireOrganisation(key);
   }
 
@@ -275,8 +276,9 @@ export class DocumentService {
   #requireOrganisation(key: string): string {
     const { self, organisations, getView } = this.#host;
     const state = getView().readState();
-    const name = state.findOrganisation(key);
-    if (name === undefined) throw new DocumentRefusal("ACCOUNT_REQUIRED", `the key ${key} signs for no account`);
+    const name = state.findOrganisation(key, this.#host.now());
+    if (name === undefined)
+      throw new DocumentRefusal("ACCOUNT_REQUIRED", `the key ${key} signs for no account, or its login has ended`);
     const nodes = state.listNodes(name);
     const steps = [
       ...(organisations.includes(name) || organisations.includes("*") ? [] : [formatConfigSetupHint(name)]),

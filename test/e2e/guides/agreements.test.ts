@@ -17,6 +17,7 @@ const agreements = new Guide("agreements", programmer)
 const deadlines = new Guide("deadlines", programmer);
 const PAGES = [
   ["purchases.ts", new Guide("accounts", programmer), "Write the application", "Try it"],
+  ["refunds.ts", new Guide("logins", programmer), "Allow logins", "Try it"],
   ["auctions.ts", deadlines, "Schedule a call", "Try the auction"],
   ["club.ts", deadlines, "Run a job", "Try the club"],
   ["reports.ts", deadlines, "Follow a cron expression", "Try the reports"],

@@ -1,0 +1,154 @@
+/**
+ * The operations that the option `logins` adds. An organisation's login service creates accounts of a separate kind,
+ * whose keys expire. These accounts and their approvals name the service's key, and count only while the organisation
+ * names it too. So one write ends them all, and they never return, because a key is never registered twice.
+ */
+import type { CallContext, DefinedApplication, Guard } from "../../application/index.ts";
+import { object, shape, type Shape, someOf, text } from "../v1/shapes.ts";
+import { changeAccount, requireKeysNotReserved, startVoidRequestsJob } from "./approvalRequests.ts";
+import { type Approval, createApprovalGuard } from "./guards.ts";
+import { getOrganisation, KEYS_MAX, LOGIN_SERVICE_PREFIX, registerKey, requireNewKey } from "./members.ts";
+import {
+  type AccountParts,
+  ADMIN,
+  failOperation,
+  LOGIN_FAILURES,
+  type LoginService,
+  type State,
+  type View,
+} from "./state.ts";
+
+/** Longest time for which a login's key signs. It covers any working day. */
+const LOGIN_MAX_MS = 24 * 3_600_000;
+const SOURCE = "cairn-ledger/accounts/v2 logins";
+
+/** The operations that the option `logins` adds. */
+export type LoginOperations<Role extends string = string> = {
+  /** Names the organisation's login service, and ends the earlier one. */
+  readonly setLoginService: {
+    readonly input: { key: string; roles: readonly Role[] };
+    readonly result: Approval<void>;
+  };
+  /** Ends the organisation's login service, with all keys, requests and approvals of its logins. */
+  readonly removeLoginService: { readonly input: {}; readonly result: Approval<void> };
+  /** Lets a key sign for a clerk until `expiresAt`, and sets the clerk's roles. Only a login service can call it. */
+  readonly registerLogin: {
+    readonly input: { pseudonym: string; roles: readonly Role[]; key: string; expiresAt: number };
+    readonly result: { readonly account: string };
+  };
+};
+
+type Login = LoginOperations["registerLogin"]["input"];
+
+/** This form keeps out personal names, and names such as `chair` that a policy may expect. */
+const pseudonymShape = text(/^[0-9a-f]{32}$/, "32 hex digits that do not reveal the person");
+const timeShape: Shape<number> = shape({ type: "integer" }, (value) =>
+  Number.isSafeInteger(value) ? undefined : { message: "must be a time in milliseconds", path: [] },
+);
+
+/** Returns the organisation whose login service has this key, and fails unless the service may give these roles. */
+function requireLoginService(state: View, key: string, { roles }: Login): string {
+  const organisation = state.authorNames.get(key)?.name.slice(LOGIN_SERVICE_PREFIX.length) ?? "";
+  const service = state.organisations.get(organisation)?.loginService;
+  if (service?.key !== key)
+    failOperation("NO_RIGHT", "this key is no login service; administrators name one with setLoginService");
+  const refused = roles.find((role) => !service.roles.includes(role));
+  if (refused !== undefined)
+    failOperation("NO_RIGHT", `${organisation} has not allowed its login service the role ${refused}`);
+  return organisation;
+}
+
+const serviceGuard: Guard<AccountParts, Login, { readonly organisation: string }> = {
+  source: SOURCE,
+  admit: (input, state, { author }) => void requireLoginService(state, author, input),
+  run({ input }, state, { author }, next) {
+    const organisation = requireLoginService(state, author, input);
+    return next({ organisation }, { author, party: organisation });
+  },
+};
+
+/** Whether a version of an application has the option `logins`. A hand-written version lacks `guardedBy`. */
+export function hasLogins(application: object | undefined): boolean {
+  return !!(application as Partial<DefinedApplication<{}, {}, {}>> | undefined)?.guardedBy?.(SOURCE).length;
+}
+
+/** @param allowedRoles the roles that administrators can allow a login service */
+export function addLogins(
+  application: DefinedApplication<AccountParts, {}, {}>,
+  allowedRoles: readonly string[],
+  adminApprovals: number,
+  key: Shape<string>,
+): void {
+  const roles = someOf(allowedRoles);
+  const parties = [{ role: ADMIN, count: adminApprovals }];
+  const byAdmins = { roles: [ADMIN], isAdministration: true };
+  const setGuard = createApprovalGuard<LoginService>({
+    ...byAdmins,
+    demand(input, state) {
+      requireNewKey(state, input.key);
+      return { parties, keys: [input.key] };
+    },
+  });
+  const removeGuard = createApprovalGuard<unknown>({ ...byAdmins, demand: () => ({ parties }) });
+  const login = object({ pseudonym: pseudonymShape, roles, key, expiresAt: timeShape });
+  application
+    .failures(...LOGIN_FAILURES)
+    .operation("setLoginService", object({ key, roles }), setGuard, (input, state, { caller: { organisation } }) => {
+      registerKey(state, LOGIN_SERVICE_PREFIX + organisation, input.key);
+      if (replaceLoginService(state, organisation, input)) startVoidRequestsJob(organisation, state);
+    })
+    .operation("removeLoginService", object({}), removeGuard, (_, state, { caller: { organisation } }) => {
+      if (!replaceLoginService(state, organisation)) failOperation("NO_KEY", `${organisation} has no login service`);
+      startVoidRequestsJob(organisation, state);
+    })
+    .operation("registerLogin", login, serviceGuard, registerLogin);
+}
+
+/** @returns whether an earlier service has ended */
+function replaceLoginService(state: State, organisation: string, loginService?: LoginService): boolean {
+  const { loginService: earlier, ...rest } = getOrganisation(state, organisation);
+  state.organisations.set(organisation, { ...rest, ...(loginService && { loginService }) });
+  state.organisationChanged({ organisation, what: "loginService" });
+  return earlier !== undefined;
+}
+
+/**
+ * Ends the login services that a new version would not accept. The upgrade's own job records their void requests.
+ * @param allowedRoles undefined if the version lacks the option
+ */
+export function endDisallowedLoginServices(state: State, allowedRoles: readonly string[] | undefined): void {
+  for (const [name, { loginService }] of Array.from(state.organisations.entries()))
+    if (loginService && !(allowedRoles && loginService.roles.every((role) => allowedRoles.includes(role))))
+      replaceLoginService(state, name);
+}
+
+function registerLogin(
+  { pseudonym, roles, key, expiresAt }: Login,
+  state: State,
+  context: CallContext & { readonly organisation: string },
+): { readonly account: string } {
+  const { organisation, author: loginService, time } = context;
+  if (expiresAt <= time || expiresAt > time + LOGIN_MAX_MS)
+    failOperation("INVALID_EXPIRY", `expiresAt must be within 24 hours after the block's time, ${time} ms`);
+  const name = `${organisation}/${pseudonym}`;
+  const before = state.namedAccounts.get(name);
+  if (before !== undefined && before.loginService === undefined)
+    failOperation("NAME_TAKEN", `${name} has its own keys, so a login service cannot give it one`);
+  // A browser can keep its key from login to login, so that `authorNames` does not grow with each of them.
+  if (state.authorNames.get(key)?.name !== name) {
+    requireKeysNotReserved([key], { name, organisation, roles }, state, context);
+    registerKey(state, name, key);
+  }
+  const kept = (before?.loginService === loginService ? (before.logins ?? []) : [])
+    .filter((each) => each.key !== key && each.expiresAt > time)
+    .slice(1 - KEYS_MAX);
+  const change = { roles, loginService, logins: [...kept, { key, expiresAt }] };
+  if (before === undefined) {
+    state.namedAccounts.set(name, { organisation, keys: [], active: true, requests: 0, ...change });
+    state.accountChanged({ account: name, what: "added" });
+  } else {
+    const hasSameRoles = roles.length === before.roles.length && roles.every((role) => before.roles.includes(role));
+    changeAccount(name, hasSameRoles ? "keys" : "roles", change, state, context);
+  }
+  return { account: name };
+}
