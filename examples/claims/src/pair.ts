@@ -39,7 +39,7 @@ export default application("claims", {
   statements: collection<Statement>({ key: "month" }),
 })
   .strict()
-  .use(accounts({ roles: ["clerk", "approver"], protectedRoles: ["approver"], inbox: true }))
+  .use(accounts({ roles: ["clerk", "approver"], protectedRoles: ["approver"], inbox: true, logins: true }))
   .use(documents())
 
   .operation("file", newClaim, allow("clerk"), ({ number, cents, evidence }, state, { caller }) => {
