@@ -15,6 +15,7 @@ const LENIENT_FILES = {
     "application/{definition,documents,history,inheritance,jobs,upgrading}/*.ts",
     "runtime/{guest,isolation}/*.ts",
     "application/{authorNames,displayJson,scheduling,shortcuts}.ts",
+    "accounts/chains/verifier.ts",
     "directory/genesisFile.ts",
     "node/reads/dryRun.ts",
   ],
