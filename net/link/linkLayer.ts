@@ -432,6 +432,7 @@ export class LinkLayer {
     onMessage: (session, lane, payload) => this.#events.onMessage(session.peer, lane, payload),
     onDrained: (session, lane, bytes) => this.#events.onDrained(session.peer, lane, bytes),
     onControlFrameCost: (session, ms, bytes) => this.#events.onControlFrameCost?.(session.peer, ms, bytes),
+    onRoundTrip: (session, ms) => this.#events.onRoundTrip?.(session.peer, ms),
     onEnded: (session, wasUp, reason, detail, by) => this.#onSessionEnded(session, wasUp, reason, detail, by),
   };
 

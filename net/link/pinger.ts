@@ -3,6 +3,7 @@
  * data from the peer counts as a sign of life, so a peer that is busy sending is never considered dead.
  */
 import { BoundedMap } from "../../base/boundedMap.ts";
+import { HYSTERESIS_MS, UNANSWERED_RTT_MS } from "../transport/constants.ts";
 
 /**
  * Weight of a longer sample in the smoothed round-trip time (alpha in RFC 6298). A shorter sample replaces the value
@@ -16,8 +17,14 @@ const RTT_WEIGHT = 1 / 8;
  */
 const WARMUP_PINGS = 3;
 
-/** Silence of a peer after which an outgoing message is followed by a ping, ms. This detects a dead peer early. */
-const SILENT_MS = 500;
+/**
+ * Silence of a peer after which an outgoing message is followed by a ping, ms. This detects a dead peer early. The
+ * first message in a silence allows more, because idle BFT producers hear from each other only once a second.
+ */
+const SILENT_MS = { firstMessage: 1_000, laterMessage: 500 } as const;
+
+/** Share of the interval by which a regular ping may be early, so that it shares the packet of a message. */
+const EARLY_SHARE = 1 / 5;
 
 /** Maximum number of unanswered pings that are remembered. Beyond it the oldest is forgotten. */
 const MAX_OUTSTANDING = 16;
@@ -26,6 +33,8 @@ export interface PingerOptions {
   readonly intervalMs: number;
   readonly timeoutsMs: readonly number[];
   readonly send: (id: number) => void;
+  /** Called when the round-trip time has changed. A peer that leaves a ping unanswered counts as slow. */
+  readonly onRoundTrip: (ms: number) => void;
   /** Called when the peer did not answer any of the repeated pings. */
   readonly onUnresponsive: (pings: number) => void;
 }
@@ -34,12 +43,20 @@ export class Pinger {
   readonly #options: PingerOptions;
   readonly #sentAtMs = new BoundedMap<number, number>(MAX_OUTSTANDING);
   #nextId = 1;
+  /** Timer of the next regular ping, or of the timeout of the last one. */
   #timer: NodeJS.Timeout | undefined;
+  /** The regular ping after which no data has arrived yet, or else the time from which the next may be sent, ms. */
+  #state:
+    | { readonly kind: "awaiting"; readonly sentAtMs: number; readonly resend: number }
+    | { readonly kind: "resting"; readonly earliestMs: number } = { kind: "resting", earliestMs: Infinity };
   /** Number of pings answered in time. */
   #pongCount = 0;
   #heardAtMs = performance.now();
+  #hasSentSinceHeard = false;
   /** Time of the first ping sent since data was last received, ms. */
   #firstUnansweredAtMs: number | undefined;
+  #unansweredTimer: NodeJS.Timeout | undefined;
+  #reportedMs = Number.NEGATIVE_INFINITY;
   #waiting: ((lives: boolean) => void)[] = [];
   #stopped = false;
   /** Number of unanswered pings after which the peer counts as unresponsive. */
@@ -65,19 +82,30 @@ export class Pinger {
   stop(): void {
     this.#stopped = true;
     clearTimeout(this.#timer);
+    clearTimeout(this.#unansweredTimer);
     this.#sentAtMs.clear();
     this.#resolveProbes(false);
   }
 
   onDataReceived(): void {
     this.#heardAtMs = performance.now();
+    this.#hasSentSinceHeard = false;
+    if (this.#firstUnansweredAtMs === undefined || this.#stopped) return;
     this.#firstUnansweredAtMs = undefined;
-    if (this.#waiting.length > 0) this.#resolveProbes(true);
+    clearTimeout(this.#unansweredTimer);
+    if (this.#state.kind === "awaiting") this.#scheduleNextPing(this.#state.sentAtMs, this.#state.resend);
+    this.#resolveProbes(true);
+    this.#reportRoundTrip(this.rttMs);
   }
 
-  /** Follows an outgoing message with a ping if the peer has been silent for a while. */
+  /** Follows an outgoing message with a ping if one is nearly due, or if the peer has been silent for a while. */
   onDataSent(): void {
-    if (this.#firstUnansweredAtMs === undefined && performance.now() - this.#heardAtMs >= SILENT_MS) this.#send();
+    if (this.#firstUnansweredAtMs !== undefined) return;
+    const nowMs = performance.now();
+    const silentMaxMs = this.#hasSentSinceHeard ? SILENT_MS.laterMessage : SILENT_MS.firstMessage;
+    this.#hasSentSinceHeard = true;
+    if (this.#state.kind === "resting" && nowMs >= this.#state.earliestMs) this.#ping(0);
+    else if (nowMs - this.#heardAtMs >= silentMaxMs) this.#send();
   }
 
   /** Updates the round-trip time from a pong. Unknown ids and repeated pongs are ignored. */
@@ -88,6 +116,17 @@ export class Pinger {
     const sampleMs = performance.now() - sentAtMs;
     const before = this.rttMs ?? sampleMs;
     this.rttMs = sampleMs < before ? sampleMs : before + RTT_WEIGHT * (sampleMs - before);
+    this.#reportRoundTrip(this.rttMs);
+  }
+
+  /** Leaves out changes that are too small to affect a route. */
+  #reportRoundTrip(ms: number | undefined): void {
+    if (ms === undefined || this.#stopped) return;
+    const wasSlow = this.#reportedMs >= UNANSWERED_RTT_MS;
+    const isSlow = ms >= UNANSWERED_RTT_MS;
+    if (isSlow === wasSlow && Math.abs(ms - this.#reportedMs) < HYSTERESIS_MS) return;
+    this.#reportedMs = ms;
+    this.#options.onRoundTrip(ms);
   }
 
   /** Whether any data arrives within `timeoutMs`. Sends a ping so that the peer answers. */
@@ -111,38 +150,42 @@ export class Pinger {
 
   #ping(resend: number): void {
     if (this.#stopped) return;
+    const { timeoutsMs, intervalMs, onUnresponsive } = this.#options;
+    const state = (this.#state = { kind: "awaiting", sentAtMs: performance.now(), resend });
+    clearTimeout(this.#timer);
+    this.#timer = setTimeoutAfterReads(timeoutsMs[Math.min(resend, timeoutsMs.length - 1)] ?? intervalMs, () => {
+      if (this.#state !== state || this.#stopped) return;
+      if (resend + 1 < this.#pingsMax) this.#ping(resend + 1);
+      else onUnresponsive(resend + 1);
+    });
+    this.#send();
+  }
+
+  #scheduleNextPing(sentAtMs: number, resend: number): void {
     const { timeoutsMs, intervalMs } = this.#options;
-    const sentAtMs = this.#send();
-    const timeoutMs = timeoutsMs[Math.min(resend, timeoutsMs.length - 1)] ?? intervalMs;
-    this.#timer = setTimeout(() => {
-      // After a pause of this process, timers fire before sockets are read. Defer the check, so that a waiting pong is
-      // seen first.
-      setImmediate(() => this.#onPingTimeout(sentAtMs, resend));
-    }, timeoutMs);
+    const isWarmingUp = resend === 0 && ++this.#pongCount < WARMUP_PINGS;
+    const pauseMs = isWarmingUp ? (timeoutsMs[0] ?? intervalMs) : intervalMs;
+    this.#state = { kind: "resting", earliestMs: sentAtMs + (1 - EARLY_SHARE) * pauseMs };
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#ping(0), Math.max(0, sentAtMs + pauseMs - performance.now()));
   }
 
-  #onPingTimeout(sentAtMs: number, resend: number): void {
-    if (this.#stopped) return;
-    const { intervalMs, onUnresponsive } = this.#options;
-    if (this.#heardAtMs > sentAtMs) {
-      if (resend === 0) this.#pongCount++;
-      if (resend === 0 && this.#pongCount < WARMUP_PINGS) return this.#ping(0);
-      const waitMs = Math.max(0, sentAtMs + intervalMs - performance.now());
-      this.#timer = setTimeout(() => this.#ping(0), waitMs);
-    } else if (resend + 1 < this.#pingsMax) {
-      this.#ping(resend + 1);
-    } else {
-      onUnresponsive(resend + 1);
-    }
-  }
-
-  #send(): number {
+  #send(): void {
     const id = this.#nextId;
     this.#nextId = (id % 0xffff_ffff) + 1;
     const nowMs = performance.now();
     this.#sentAtMs.set(id, nowMs);
-    this.#firstUnansweredAtMs ??= nowMs;
+    if (this.#firstUnansweredAtMs === undefined) {
+      this.#firstUnansweredAtMs = nowMs;
+      this.#unansweredTimer = setTimeoutAfterReads(UNANSWERED_RTT_MS, () => {
+        if (this.#firstUnansweredAtMs === nowMs) this.#reportRoundTrip(Math.max(this.rttMs ?? 0, UNANSWERED_RTT_MS));
+      });
+    }
     this.#options.send(id);
-    return nowMs;
   }
+}
+
+/** After a pause of this process, timers fire before sockets are read. This timer lets a waiting pong be seen first. */
+function setTimeoutAfterReads(delayMs: number, run: () => void): NodeJS.Timeout {
+  return setTimeout(() => setImmediate(run), delayMs);
 }

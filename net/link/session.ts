@@ -53,6 +53,7 @@ export interface SessionEvents {
   onMessage(session: Session, lane: Lane, payload: Uint8Array): void;
   onDrained(session: Session, lane: Lane, bytes: number): void;
   onControlFrameCost(session: Session, ms: number, bytes: number): void;
+  onRoundTrip(session: Session, ms: number): void;
   /** The session has ended. Called once; no message follows. */
   onEnded(session: Session, wasUp: boolean, reason: CloseReason, detail: string, by: EndedBy): void;
 }
@@ -142,6 +143,7 @@ export class Session {
         this.#closeIfPeerNotReading();
         this.#sendControlFrame(FRAME.ping, encodePing(id));
       },
+      onRoundTrip: (ms) => this.#isUp() && events.onRoundTrip(this, ms),
       onUnresponsive: (pings) => this.end("pingTimeout", `"${this.theirs?.name}" did not answer ${pings} pings`),
     });
     this.#handshakeTimer = setTimeout(() => {

@@ -156,6 +156,8 @@ export interface LinkEvents {
   onDrained(peer: PeerKey, lane: Lane, bytes: number): void;
   /** Reports the processing time and payload size of a peer's control frames. */
   onControlFrameCost?(peer: PeerKey, ms: number, bytes: number): void;
+  /** Reports that the round-trip time of a link has changed. A peer that leaves a ping unanswered counts as slow. */
+  onRoundTrip?(peer: PeerKey, ms: number): void;
   /** A handshake failed, because of this side, the other side or the network. */
   onRefused(peer: PeerKey | undefined, reason: CloseReason, detail: string, by: EndedBy): void;
 }

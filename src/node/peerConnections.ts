@@ -8,7 +8,7 @@ import type { Configuration } from "../../chain/producers/configuration.ts";
 import type { PeerAdmission } from "../../net/peerAdmission.ts";
 import { LinkError } from "../../net/link/error.ts";
 import { LinkLayer } from "../../net/link/linkLayer.ts";
-import type { Init, LinkEvents, PeerInfo } from "../../net/link/types.ts";
+import type { Init, LinkEvents } from "../../net/link/types.ts";
 import { ADDRESSES_MAX } from "../../net/transport/addressMessages.ts";
 import type { Lane, PeerKey } from "../../net/types.ts";
 import { findFrameFeature, FEATURE_NAMES } from "../../consensus/replica/protocols.ts";
@@ -24,7 +24,6 @@ import { StartError, type StartOptions } from "./startTypes.ts";
 import { networkInterfaces } from "node:os";
 import { parseAddress } from "../../net/link/address.ts";
 import type { Config } from "../directory/config.ts";
-import { UNANSWERED_RTT_MS } from "../../net/transport/constants.ts";
 
 export interface PeerConnectionsHost {
   /** Start of the node, ms since the epoch. */
@@ -60,7 +59,6 @@ export class PeerConnections {
   readonly #host: PeerConnectionsHost;
   readonly #startNonce = randomBytes(8).toString("hex");
   #layer: LinkLayer | undefined;
-  readonly #roundTrips: RoundTripReporter;
   /** Number of sent bytes not yet reported to the replica, by lane (channel of a connection) and peer. */
   readonly #unreportedBytes = { chain: new Map<PeerKey, number>(), bulk: new Map<PeerKey, number>() };
   /**
@@ -73,10 +71,6 @@ export class PeerConnections {
   constructor(options: StartOptions, host: PeerConnectionsHost) {
     this.#options = options;
     this.#host = host;
-    this.#roundTrips = new RoundTripReporter(
-      () => this.layer.listPeers(),
-      (peer, ms) => host.step({ kind: "roundTrip", peer, ms }),
-    );
   }
 
   /** Listens and dials. Rejects with a LinkError. */
@@ -129,9 +123,8 @@ export class PeerConnections {
     }));
   }
 
-  /** Starts reporting round-trip times and listen addresses to the replica. */
-  startReportingToReplica(): void {
-    this.#roundTrips.start();
+  /** Reports the listen addresses to the replica. */
+  reportAddresses(): void {
     this.#host.step({ kind: "listening", addresses: this.#listAddresses() });
   }
 
@@ -147,7 +140,6 @@ export class PeerConnections {
   }
 
   async stop(): Promise<void> {
-    this.#roundTrips.stop();
     await this.layer.stop();
   }
 
@@ -222,6 +214,7 @@ export class PeerConnections {
       if (sent >= SENT_REPORT_BYTES) this.#host.step({ kind: "drained", peer, lane, bytes: sent });
     },
     onControlFrameCost: (peer, ms, bytes) => this.#host.step({ kind: "linkWork", peer, ms, bytes }),
+    onRoundTrip: (peer, ms) => this.#host.step({ kind: "roundTrip", peer, ms }),
     onRefused: (peer, reason, detail, by) => {
       if (reason === "duplicateIdentity" && by === "peer" && peer !== undefined)
         this.#onDuplicateKeyReport(peer, detail);
@@ -306,49 +299,4 @@ export function listOwnAddresses({ announce, listen }: Config["p2p"], listening:
     .flatMap((infos) => infos ?? [])
     .filter((info) => info.family === family && !("scopeid" in info && info.scopeid !== 0))
     .map(({ address }) => `/${any.slice(0, 3)}/${address}/tcp/${port}`);
-}
-
-/** Polling interval for round-trip times, ms. It is short, so that routes soon avoid a silent link. */
-const RTT_POLL_MS = 500;
-
-/** Reports the round-trip time of each link to the replica, which uses it to choose routes. */
-export class RoundTripReporter {
-  readonly #links: () => readonly PeerInfo[];
-  readonly #tell: (peer: PeerKey, ms: number) => void;
-  #timer: NodeJS.Timeout | undefined;
-  /** The last round-trip times that were reported to the replica. */
-  #lastReported = new Map<PeerKey, { readonly ms: number; readonly connectedAtMs: number }>();
-
-  constructor(links: () => readonly PeerInfo[], tell: (peer: PeerKey, ms: number) => void) {
-    this.#links = links;
-    this.#tell = tell;
-  }
-
-  start(): void {
-    // After a pause of this process, timers run before sockets are read. `setImmediate` defers the poll until after the
-    // reads.
-    this.#timer = setInterval(() => setImmediate(() => this.poll()), RTT_POLL_MS);
-  }
-
-  stop(): void {
-    clearInterval(this.#timer);
-  }
-
-  poll(): void {
-    const before = this.#lastReported;
-    this.#lastReported = new Map();
-    for (const info of this.#links()) {
-      const ms = computeRoundTripMs(info);
-      if (ms === undefined) continue;
-      const { key, connectedAtMs } = info;
-      this.#lastReported.set(key, { ms, connectedAtMs });
-      const told = before.get(key);
-      if (told?.ms !== ms || told.connectedAtMs !== connectedAtMs) this.#tell(key, ms);
-    }
-  }
-}
-
-/** Returns a link's round-trip time, ms. An unresponsive peer may be down, so it is reported as slow. */
-function computeRoundTripMs({ rttMs, unansweredMs }: PeerInfo): number | undefined {
-  return unansweredMs < UNANSWERED_RTT_MS ? rttMs : Math.max(rttMs ?? 0, UNANSWERED_RTT_MS);
 }

@@ -11,6 +11,8 @@ class Bench {
   /** Times at which pings were sent, in ms. */
   readonly pings: number[] = [];
   ids: number[] = [];
+  /** The time and the value of each reported round trip, in ms. */
+  readonly roundTrips: [number, number][] = [];
   /** Delay of the answer to each ping. Undefined stands for no answer. */
   answersAfterMs: number | undefined;
   silentAt: number | undefined;
@@ -23,6 +25,7 @@ class Bench {
       this.ids.push(id);
       if (this.answersAfterMs !== undefined) setTimeout(() => this.answer(id), this.answersAfterMs);
     },
+    onRoundTrip: (ms) => this.roundTrips.push([this.now, ms]),
     onUnresponsive: () => {
       this.silentAt = this.now;
     },
@@ -100,6 +103,57 @@ describe("a peer that answers", () => {
     bench.answersAfterMs = 20;
     vi.advanceTimersByTime(1_220);
     expect(bench.pinger.rttMs).toBe(20);
+  });
+});
+
+describe("an idle link", () => {
+  test("A round trip is reported when it changes, and a slow one while a ping is unanswered for a second", () => {
+    const bench = started(40);
+    vi.advanceTimersByTime(100);
+    bench.answersAfterMs = 41;
+    vi.advanceTimersByTime(8_000);
+    bench.answersAfterMs = undefined;
+    vi.advanceTimersByTime(4_900);
+    bench.pinger.onDataReceived();
+    expect(bench.roundTrips).toEqual([
+      [40, 40],
+      [10_000, 1_000],
+      [13_000, bench.pinger.rttMs],
+    ]);
+  });
+
+  test("An answered ping leaves only the timer of the next ping", () => {
+    const bench = started(40);
+    vi.advanceTimersByTime(4_100);
+    expect(vi.getTimerCount()).toBe(1);
+    vi.advanceTimersToNextTimer();
+    expect([bench.now, bench.pings.at(-1)]).toEqual([9_000, 9_000]);
+  });
+
+  test("Peers that exchange a message each second send only the regular pings, each along with a message", () => {
+    const bench = started(1);
+    vi.advanceTimersByTime(4_300);
+    for (let second = 0; second < 15; second++) {
+      bench.pinger.onDataSent();
+      vi.advanceTimersByTime(100);
+      bench.pinger.onDataReceived();
+      vi.advanceTimersByTime(900);
+    }
+    expect(bench.pings.slice(3)).toEqual([8_300, 12_300, 16_300]);
+  });
+
+  test.each([
+    [100, 1_500],
+    [1_000, 2_000],
+  ])("With a message every %i ms, a peer counts as slow after %i ms of silence", (everyMs, silentMs) => {
+    const bench = started(40);
+    vi.advanceTimersByTime(4_040);
+    bench.answersAfterMs = undefined;
+    while (bench.now < 7_000) {
+      vi.advanceTimersByTime(everyMs);
+      bench.pinger.onDataSent();
+    }
+    expect(bench.roundTrips.at(-1)).toEqual([4_040 + silentMs, 1_000]);
   });
 });
 

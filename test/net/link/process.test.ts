@@ -25,8 +25,13 @@ describe("the process of a peer", () => {
     const { peer } = await node.seen.first("up");
     const { framesOut } = node.links.listPeers()[0]!.lanes.urgent;
     child.kill("SIGSTOP");
-    expect(await node.seen.first("down")).toMatchObject({ peer, reason: "pingTimeout" });
-    expect(node.links.getStats().lanes.urgent.framesOut - framesOut).toBeGreaterThanOrEqual(4);
+    expect(await node.seen.first("down")).toMatchObject({
+      peer,
+      reason: "pingTimeout",
+      detail: expect.stringContaining("4 pings"),
+    });
+    // The first ping may have left before the frames were counted.
+    expect(node.links.getStats().lanes.urgent.framesOut - framesOut).toBeGreaterThanOrEqual(3);
   });
 
   test("A stopped process is known to be silent soon after a message is sent to it", async () => {
