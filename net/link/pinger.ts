@@ -76,6 +76,7 @@ export class Pinger {
   /** Sends pings until {@link stop}. @param patience multiplies the number of pings that may stay unanswered */
   start(patience = 1): void {
     this.#pingsMax = patience * (this.#options.timeoutsMs.length + 1);
+    this.#reportedMs = Number.NEGATIVE_INFINITY;
     this.#ping(0);
   }
 

@@ -6,16 +6,9 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { ReplicaStatus } from "../../../consensus/replica/types.ts";
 import type { HourSample } from "../../api/monitoring.ts";
 import { SAMPLE_MS } from "../../directory/httpLimits.ts";
+import type { Health } from "./health.ts";
 
 export const SAMPLES_MAX = 3_600_000 / SAMPLE_MS;
-
-export interface LastHourStatsSources {
-  /** Time of the chain, ms. */
-  now(): number;
-  getStatus(): Pick<ReplicaStatus, "engine" | "sync" | "mempool" | "peers" | "producers"> & {
-    readonly stalledBecause?: string | undefined;
-  };
-}
 
 interface Interval {
   readonly time: number;
@@ -29,7 +22,7 @@ interface Interval {
 }
 
 export class LastHourStats {
-  readonly #sources: LastHourStatsSources;
+  readonly #now: () => number;
   /** Ring buffer of intervals, indexed by interval number modulo its size. */
   readonly #ring: (Interval | undefined)[] = Array.from({ length: SAMPLES_MAX });
   /** Height of the last block that was counted. */
@@ -39,27 +32,19 @@ export class LastHourStats {
    * distort it.
    */
   #isSynced = false;
-  #timer: NodeJS.Timeout | undefined;
 
-  /** @param height height of the newest irreversible block at the start */
-  constructor(height: number, sources: LastHourStatsSources) {
+  /**
+   * @param height height of the newest irreversible block at the start
+   * @param now returns the time of the chain, ms
+   */
+  constructor(height: number, now: () => number) {
     this.#height = height;
-    this.#sources = sources;
-  }
-
-  start(): void {
-    this.recordSample();
-    // Sampling twice per interval ensures that a late timer skips no interval.
-    this.#timer = setInterval(() => this.recordSample(), SAMPLE_MS / 2);
-  }
-
-  stop(): void {
-    clearInterval(this.#timer);
+    this.#now = now;
   }
 
   /** Counts the blocks that have become irreversible since the last call, up to `newest`. */
   onIrreversible(newest: BlockNode): void {
-    const now = this.#sources.now();
+    const now = this.#now();
     for (let node: BlockNode | undefined = newest; node && node.height > this.#height; node = node.parent) {
       const { header, transactions } = node.block;
       const interval = this.#findInterval(header.time, now);
@@ -75,10 +60,9 @@ export class LastHourStats {
     this.#height = Math.max(this.#height, newest.height);
   }
 
-  /** Records the view, leader, mempool and peers for the current interval. */
-  recordSample(): void {
-    const now = this.#sources.now();
-    const { engine, sync, mempool, peers, producers, stalledBecause } = this.#sources.getStatus();
+  /** Records the view, leader, mempool and peers for the current interval. The node calls this every second. */
+  recordSample({ engine, sync, mempool, peers, producers }: ReplicaStatus, { leader, stalledBecause }: Health): void {
+    const now = this.#now();
     this.#isSynced = sync.state === "synced";
     const keysThatAre = (state: string): string[] =>
       producers.filter((each) => each.state === state).map(({ key }) => key);
@@ -86,7 +70,7 @@ export class LastHourStats {
     if (interval === undefined) return;
     interval.seen = {
       view: engine.view,
-      leader: engine.leader ?? null,
+      leader: leader ?? null,
       waiting: mempool.count,
       peers: peers.length,
       faulty: keysThatAre("faulty"),
@@ -97,7 +81,7 @@ export class LastHourStats {
 
   /** Lists the completed intervals that start at or after `from`, oldest first. */
   listSamples(from: number): HourSample[] {
-    const now = this.#sources.now();
+    const now = this.#now();
     const last = Math.floor(now / SAMPLE_MS) - 1;
     const samples: HourSample[] = [];
     for (let number = last - SAMPLES_MAX + 2; number <= last; number++) {

@@ -8,6 +8,7 @@ import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { OwnReport } from "../../../consensus/gossip/healthReports.ts";
 import type { Replica } from "../../../consensus/replica/replica.ts";
+import type { ReplicaStatus } from "../../../consensus/replica/types.ts";
 import type { Usage } from "../../api/node.ts";
 import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
 import { PLAIN_FORM } from "../../application/json.ts";
@@ -74,12 +75,10 @@ export class ChainUsageTracker {
   }
 
   /** Samples the saturation, and the work done for peers outside block execution. The node calls this every second. */
-  sample(): void {
+  sample({ peerWork }: ReplicaStatus): void {
     this.saturation.sample();
     const before = this.#offChainSteps;
-    this.#offChainSteps = new Map(
-      this.#host.replica.getStatus().peerWork.map(({ payer, ms }) => [payer, ms * STEPS_PER_MS]),
-    );
+    this.#offChainSteps = new Map(peerWork.map(({ payer, ms }) => [payer, ms * STEPS_PER_MS]));
     for (const [payer, steps] of this.#offChainSteps)
       this.#window.addOffChainSteps(payer, Math.max(0, steps - (before.get(payer) ?? 0)), this.#time);
     this.#summary = undefined;

@@ -14,7 +14,7 @@ function make() {
     peers: [],
     producers: [{ key: "b", state: "faulty" as const, since: 0, heardAt: 0 }],
   };
-  const hour = new LastHourStats(0, { now: () => clock.now, getStatus: () => status });
+  const hour = new LastHourStats(0, () => clock.now);
   let newest: BlockNode | undefined;
   /** A block becomes irreversible `lateMs` after its time. */
   const block = (time: number, producer: string, count: number, lateMs = 0): BlockNode => {
@@ -23,12 +23,13 @@ function make() {
     newest = { height, parent: newest, block: { header: { time, producer }, transactions: { count } } } as never;
     return newest as BlockNode;
   };
-  return { hour, clock, status, block };
+  const sample = () => hour.recordSample(status as never, { ...status, leader: status.engine.leader } as never);
+  return { hour, sample, clock, status, block };
 }
 
 test("each block counts once, at its header time, with its latency until it was irreversible", () => {
-  const { hour, clock, block } = make();
-  hour.recordSample();
+  const { hour, sample, clock, block } = make();
+  sample();
   block(BEGIN + 10, "a", 2);
   // Told together with the one before it.
   hour.onIrreversible(block(BEGIN + 20, "b", 3, 30));
@@ -50,28 +51,28 @@ test("each block counts once, at its header time, with its latency until it was 
 });
 
 test("blocks that a node fetches while it is behind have no latency", () => {
-  const { hour, clock, status, block } = make();
+  const { hour, sample, clock, status, block } = make();
   clock.now = BEGIN + 10 * SAMPLE_MS;
-  hour.recordSample();
+  sample();
   Object.assign(status.sync, { state: "syncing" });
-  hour.recordSample();
+  sample();
   hour.onIrreversible(block(BEGIN, "a", 1));
   expect(hour.listSamples(0)[0]).toEqual({ time: BEGIN, transactions: 1, blocks: { a: 1 } });
 });
 
 test("a sample says why the node received no blocks", () => {
-  const { hour, clock, status } = make();
+  const { hour, sample, clock, status } = make();
   Object.assign(status, { stalledBecause: "no quorum" });
-  hour.recordSample();
+  sample();
   clock.now += SAMPLE_MS;
   expect(hour.listSamples(0)[0]?.seen?.stalledBecause).toBe("no quorum");
 });
 
 test("only one hour is kept, whatever the header times are", () => {
-  const { hour, clock, block } = make();
+  const { hour, sample, clock, block } = make();
   for (let i = 0; i < 2 * SAMPLES_MAX; i++) {
     clock.now = BEGIN + i * SAMPLE_MS;
-    hour.recordSample();
+    sample();
   }
   hour.onIrreversible(block(BEGIN, "a", 1));
   hour.onIrreversible(block(clock.now + 3 * SAMPLE_MS, "a", 1, -3 * SAMPLE_MS));

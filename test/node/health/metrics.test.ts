@@ -165,7 +165,9 @@ test("a blocked event loop shows in the metrics of its delay, and an idle one ha
   const longest = async () =>
     Number((await metrics.registry.metrics()).match(/^cairn_nodejs_eventloop_lag_max_seconds (.*)$/m)?.[1]);
   await sleep(150);
-  await longest();
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
+  await sleep(20);
+  expect(await longest(), "Nothing is sampled before the first scrape.").toBe(0);
   await sleep(150);
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000);
   await sleep(20);
