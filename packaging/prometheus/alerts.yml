@@ -143,6 +143,14 @@ groups:
           summary: "Writes to the disk of {{ $labels.instance }} take more than 0.1 s"
           action: Every write waits for the disks of a quorum of producers. Give the node a faster disk.
 
+      - alert: CairnCpuStarved
+        expr: cairn_problem{code="CPU_STARVED"} == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} waits for a CPU for a quarter of the time or more"
+          action: Move other programs away, raise the node's CPU limit, or give it more cores or a higher CPU weight.
+
       - alert: CairnSaturated
         expr: max by (job) (cairn_problem{code="SATURATED"}) == 1
         for: 15m

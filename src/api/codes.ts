@@ -179,6 +179,9 @@ export const PROBLEMS = {
   ),
   DISK_NEARLY_FULL: defineWarningProblem(`The disk is nearly full. ${DISK_GUIDE_LINK}`),
   DISK_SLOW: defineWarningProblem(`A write has taken 0.1 s or more. ${DISK_GUIDE_LINK}`),
+  CPU_STARVED: defineNoticeProblem(
+    "The node has waited for a CPU for a quarter of the last 30 s or more. [What to do](../guides/monitoring.md#the-node-waits-for-a-cpu).",
+  ),
   SATURATED: defineWarningProblem(
     "More is submitted than the chain can take. [What to do](../guides/monitoring.md#the-chain-is-busy).",
   ),

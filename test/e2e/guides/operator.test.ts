@@ -41,7 +41,7 @@ async function settled(ports: readonly number[]): Promise<void> {
       blocks: ids.size,
       problems: all
         .flatMap(({ problems }) => problems.map(({ code }) => code))
-        .filter((code) => !code.startsWith("DISK_")),
+        .filter((code) => !/^(?:DISK|CPU)_/.test(code)),
     };
   };
   await expect.poll(differences).toEqual({ blocks: 1, problems: [] });

@@ -179,6 +179,17 @@ test.each([
   expect(look({ certificate: { validFrom: validTo - days * DAY_MS, validTo } }).codes).toEqual(codes);
 });
 
+test("A node that waits long for a CPU tells its operator and its peers, and stays healthy and ready", () => {
+  expect(look({ cpuWaitShare: 0.24 }).codes).toEqual([]);
+  expect(look({ cpuWaitShare: 0.6 })).toMatchObject({
+    problems: [{ code: "CPU_STARVED", action: expect.stringContaining("CPU limit"), facts: { waitPercent: 60 } }],
+    own: ["CPU_STARVED"],
+    summary: { state: "healthy" },
+    notReadyBecause: undefined,
+    staleBecause: undefined,
+  });
+});
+
 test("Clock, disk and free space are problems beyond their limits", () => {
   const found = look({
     replica: replicaOf({ clockAheadMs: -2_500 }),

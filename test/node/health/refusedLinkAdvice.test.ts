@@ -90,14 +90,14 @@ test("A node of another chain says so first, its doctor says all that it says, a
   expect(health).toMatchObject({ state: "failing", action: expect.stringContaining("genesis.json") });
   expect(JSON.stringify(problems)).not.toContain("repair the network");
   expect(stranger.refusedLinks()).toMatchObject([{ name: "founder", reason: "wrongChain", wanted: true }]);
-  const withoutDisk = <T extends { readonly message: string }>(all: readonly T[]) =>
-    all.filter(({ message }) => !message.startsWith("the disk"));
-  expect(withoutDisk(await examined(dir, "status"))).toMatchObject(
-    withoutDisk(problems).map(({ severity, action }) => ({ severity, action })),
+  const withoutMachine = <T extends { readonly message: string }>(all: readonly T[]) =>
+    all.filter(({ message }) => !/^the (?:disk|machine)/.test(message));
+  expect(withoutMachine(await examined(dir, "status"))).toMatchObject(
+    withoutMachine(problems).map(({ severity, action }) => ({ severity, action })),
   );
   await vi.waitUntil(() => producer.status().problems?.some(({ code }) => code === "STRANGER_REFUSED"), 20_000);
   // The token on an open chain is a problem of its own.
-  const others = withoutDisk(producer.status().problems ?? []).filter(({ code }) => code !== "PEER_PORT_OPEN");
+  const others = withoutMachine(producer.status().problems ?? []).filter(({ code }) => code !== "PEER_PORT_OPEN");
   expect(others).toMatchObject([{ severity: "notice" }]);
 });
 
