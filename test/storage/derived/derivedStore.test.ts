@@ -175,6 +175,14 @@ test("makeDurable syncs the log, and gives the height that survives a power loss
   expect(statSync(join(dir, "state.db-wal")).size).toBeGreaterThan(logBytes);
 });
 
+test("makeDurable writes nothing while the chain is idle", async () => {
+  await applyUpTo(7);
+  await store.makeDurable();
+  const logBytes = statSync(join(dir, "state.db-wal")).size;
+  expect(await store.makeDurable()).toBe(7);
+  expect(statSync(join(dir, "state.db-wal")).size).toBe(logBytes);
+});
+
 test("a deleted state.db begins anew, and the index stays", async () => {
   await applyUpTo(5);
   await store.close();
