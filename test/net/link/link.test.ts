@@ -106,6 +106,7 @@ describe("a link", () => {
     const began = performance.now();
     const [a] = await linkedPair({ seed: 1, limits: { pingIntervalMs: 10 } }, { seed: 2 });
     await expect.poll(() => a.links.listPeers()[0]?.rttMs).toBeGreaterThan(0);
+    expect(a.seen.roundTrips.size).toBe(1);
     expect(a.links.listPeers()[0]?.rttMs).toBeLessThanOrEqual(performance.now() - began);
   });
 

@@ -42,8 +42,11 @@ export class Recorder {
     onLinkDown: (peer, reason, detail) => this.#add({ kind: "down", peer, reason, detail }),
     onMessage: (peer, lane, payload) => this.#add({ kind: "message", peer, lane, payload: payload.slice() }),
     onDrained: (peer, lane, bytes) => this.#add({ kind: "drained", peer, lane, bytes }),
+    onRoundTrip: (peer, ms) => this.roundTrips.set(peer, ms),
     onRefused: (peer, reason, detail) => this.#add({ kind: "refused", peer, reason, detail }),
   };
+  /** The last round trip that was reported for each peer, in ms. */
+  readonly roundTrips = new Map<string, number>();
 
   of<Kind extends Event["kind"]>(kind: Kind): Of<Kind>[] {
     return this.all.filter((event): event is Of<Kind> => event.kind === kind);
