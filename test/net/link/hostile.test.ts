@@ -278,8 +278,8 @@ describe("faulty input on a link", () => {
     expect(await node.seen.first("down")).toMatchObject({ reason });
   });
 
-  test("A peer that gives no credit delays no urgent message, and loses the link after a while", async () => {
-    const node = await startNode({ seed: 1, limits: { pingIntervalMs: 100, creditTimeoutMs: 400 } });
+  test("A peer that gives no credit delays no urgent message", async () => {
+    const node = await startNode({ seed: 1, limits: { creditTimeoutMs: 600_000 } });
     const client = await RawClient.dial(11, node.address);
     await client.link();
     client.givesCredit = false;
@@ -292,6 +292,15 @@ describe("faulty input on a link", () => {
     const { bulk } = node.links.listPeers()[0]!.lanes;
     expect(bulk.bytesOut).toBeLessThanOrEqual(DEFAULT_LIMITS.credit.startBytes);
     expect(bulk.creditWaits).toBe(1);
+  });
+
+  test("A peer that gives no credit loses the link after a while", async () => {
+    const node = await startNode({ seed: 1, limits: { pingIntervalMs: 100, creditTimeoutMs: 400 } });
+    const client = await RawClient.dial(11, node.address);
+    await client.link();
+    client.givesCredit = false;
+    const { peer } = await node.seen.first("up");
+    node.links.send(peer, "bulk", [new Uint8Array(1 << 20)]);
     expect(await node.seen.first("down")).toMatchObject({ reason: "overloaded" });
   });
 
