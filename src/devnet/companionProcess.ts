@@ -31,10 +31,10 @@ export class CompanionProcess {
   }
 
   /** Starts the program, unless it has been started before. */
-  start(url: string): void {
+  start(url: string, variables: NodeJS.ProcessEnv): void {
     const [program, ...args] = this.#command?.match(/\S+/g) ?? [];
     if (program === undefined || this.#child !== undefined) return;
-    const env = { ...process.env, CAIRN_URL: url, CAIRN_GENESIS: this.#genesisFile };
+    const env = { ...process.env, ...variables, CAIRN_URL: url, CAIRN_GENESIS: this.#genesisFile };
     // Use a shell on Windows, where package commands are shell scripts.
     const child = IS_WINDOWS
       ? spawn([program, ...args].join(" "), { env, stdio: "inherit", shell: true })

@@ -10,6 +10,8 @@ import { readJsonValue } from "../system/textFile.ts";
 import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 
 export const DEV_CHAIN_NAME = "dev";
+/** The folder in the directory of `cairn dev` that holds a directory for each further chain of the project. */
+export const DEV_CHAINS_FOLDER = "chains";
 /**
  * Maximum number of blocks that one clock change or replay produces to run scheduled calls at their due times. A limit
  * is needed because calls may repeat every second.
@@ -46,9 +48,12 @@ export function writeClockFile(dir: string, content: ClockFile): void {
 /**
  * Whether `cairn dev` created the chain. Only such a chain may use the dev clock, because chain time never goes back.
  */
-export function isDevChain({ name, producers, terms }: GenesisFile): boolean {
-  return name === DEV_CHAIN_NAME && producers.length === 1 && terms.code === undefined;
+export function isDevChain({ name, engine, producers, terms }: GenesisFile): boolean {
+  return name === DEV_CHAIN_NAME && producers.length <= (engine === "bft" ? 2 : 1) && terms.code === undefined;
 }
+
+/** The running clocks of this process. The first one moves the others, so that all producers have the same time. */
+const runningClocks = new Set<DevClock>();
 
 export class DevClock {
   aheadMs = 0;
@@ -67,6 +72,9 @@ export class DevClock {
 
   /** Starts the clock at the time of the newest block, and advances it to the offset of the previous run. */
   start(): void {
+    const [first] = runningClocks;
+    runningClocks.add(this);
+    if (first !== undefined) return void (this.aheadMs = first.aheadMs);
     this.aheadMs = Math.max(0, this.#findLedger().head.block.header.time - Date.now());
     const aheadMs = Math.max(this.aheadMs, readClockFile(this.#dir)?.aheadMs ?? 0);
     writeClockFile(this.#dir, { pid: process.pid, aheadMs, status: "moving" });
@@ -74,6 +82,7 @@ export class DevClock {
   }
 
   stop(): void {
+    runningClocks.delete(this);
     clearTimeout(this.#timer);
   }
 
@@ -85,7 +94,10 @@ export class DevClock {
     this.#advance(wanted);
     // Notifies the replica on every poll: it reads the clock at most once per millisecond, so it could miss a single
     // notification.
-    this.#onMoved();
+    for (const clock of runningClocks) {
+      clock.aheadMs = this.aheadMs;
+      clock.#onMoved();
+    }
   }
 
   /** Advances the clock to the next scheduled call, once the earlier calls have run. */

@@ -1,7 +1,8 @@
 /** `cairn clock`: shows the clock of `cairn dev`, or moves it forward. */
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { CALL_BLOCKS_MAX, readClockFile, writeClockFile } from "../../node/devClock.ts";
+import { CALL_BLOCKS_MAX, DEV_CHAINS_FOLDER, readClockFile, writeClockFile } from "../../node/devClock.ts";
 import { formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { parseTime } from "../input.ts";
@@ -23,10 +24,16 @@ export async function clockCommand(to: string | undefined, flags: Flags["clock"]
       const remedy = `to begin again at the present, stop cairn dev and delete ${flags.dir}`;
       throw new CliError(EXIT.no, `the clock shows ${formatUtcTime(now)}, and cannot go back; ${remedy}`);
     }
-    writeClockFile(dir, { ...clock, aheadMs: clock.aheadMs + forwardMs, status: "moving" });
-    clock = await awaitClockTarget(dir, "the clock moves on when that node starts again");
-    if (clock.status === "jumped")
-      printError(`warning: after ${CALL_BLOCKS_MAX} blocks the clock has jumped, so the remaining calls run late`);
+    const aheadMs = clock.aheadMs + forwardMs;
+    for (const each of [...listFurtherNodes(flags.dir), dir]) {
+      const { pid } = readClockFile(each) ?? {};
+      if (pid === undefined) continue;
+      writeClockFile(each, { pid, aheadMs, status: "moving" });
+      if (each !== dir && !isProcessRunning(pid)) continue;
+      clock = await awaitClockTarget(each, "the clock moves on when that node starts again");
+      if (clock.status === "jumped")
+        printError(`warning: after ${CALL_BLOCKS_MAX} blocks the clock has jumped, so the remaining calls run late`);
+    }
   }
   const { aheadMs } = clock;
   return printResult(
@@ -34,6 +41,11 @@ export async function clockCommand(to: string | undefined, flags: Flags["clock"]
     { time: Date.now() + aheadMs, aheadMs },
     ({ time }) => `the clock shows ${formatUtcTime(time)}`,
   );
+}
+
+function listFurtherNodes(dir: string): string[] {
+  const folder = join(dir, DEV_CHAINS_FOLDER);
+  return existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name, "node0")) : [];
 }
 
 /**

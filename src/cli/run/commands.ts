@@ -21,9 +21,10 @@ export function addCommands(program: Command) {
     .option("--inspect [port]", "accept a debugger from this machine (default port: 9229)")
     .option("--run <command>", "also start this program, without a shell; it gets CAIRN_URL and CAIRN_GENESIS")
     .option("--trusted", "give the results of trusted code, and not those of isolated code")
-    // cairn dev passes these two to its child processes, which devChildProcess.ts describes.
+    // cairn dev passes these three to its child processes, which devChildProcess.ts describes.
     .addOption(new Option("--replay").hideHelp())
     .addOption(new Option("--serve").hideHelp())
+    .addOption(new Option("--chain <name>").hideHelp())
     .addHelpText(...formatExamples("cairn dev --application ./src/application.ts", "cairn dev --run vite"));
   const clock = program
     .command("clock")

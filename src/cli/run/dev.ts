@@ -1,7 +1,7 @@
 /**
  * `cairn dev`: runs a project's application on one producer. When a source file changes, the node restarts and replays
  * its transactions with the new code. If the new code fails to load, the old code keeps running. On an empty chain, the
- * project's seed script is run.
+ * project's seed script is run. Each further chain of the project runs in the same way, on two BFT producers in one process.
  */
 import { readWaitingRequests } from "../../application/approvalRequestSteps.ts";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -20,13 +20,14 @@ import { CompanionProcess } from "../../devnet/companionProcess.ts";
 import { buildCairnArguments, NodeProcess, assertNotRunning } from "../../devnet/nodeProcess.ts";
 import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
-import { readClockFile } from "../../node/devClock.ts";
+import { DEV_CHAINS_FOLDER, isDevChain, readClockFile } from "../../node/devClock.ts";
 import { redactSecrets, toPrintable, formatUtcTime, elideCiphertext } from "../../system/displayText.ts";
 import { listenToSignals } from "../../system/signals.ts";
+import { readText } from "../../system/textFile.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { parseIntegerFlag } from "../input.ts";
 import { replaceKeysWithNames } from "../setup/keyNames.ts";
-import { buildCorsEnvironment, locateApplication, readProject } from "../setup/project.ts";
+import { buildCorsEnvironment, locateApplication, readProject, readProjectChain } from "../setup/project.ts";
 import { colourize, ignoreOutputErrors, print, printError, stopWhenPipesClose } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import {
@@ -48,10 +49,11 @@ const GC_FLAGS = ["--no-memory-reducer", "--single-threaded-gc"];
 
 export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
   const dir = join(flags.dir, "node0");
-  assertSingleProducer(dir);
+  assertReplayable(dir, flags);
   if (flags.replay) return runReplayProcess(dir, flags);
   if (flags.serve) return runServeProcess(dir, flags);
-  if (existsSync(dir)) assertNotRunning(dir);
+  const chains = [...listFurtherChains(flags), flags];
+  for (const each of chains) if (existsSync(join(each.dir, "node0"))) assertNotRunning(join(each.dir, "node0"));
   assertValidPorts(flags);
   ignoreOutputErrors();
   process.env["CAIRN_APPLICATION_TWICE"] ??= "true"; // The child node inherits this, and executes transactions twice.
@@ -61,17 +63,62 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
     () => undefined,
   );
   stopWhenPipesClose(() => ending.resolve("end"));
-  const watcher = new FileWatcher(findPackageJson);
   const companion = new CompanionProcess(flags.run, resolve(dir, NODE_FILES.genesis), (fault) => {
     if (fault !== undefined) printError(`cairn: ${fault}`);
     ending.resolve("end");
   });
-  const node = new DevNode(dir, flags, watcher, (url) => companion.start(url));
+  const variables: NodeJS.ProcessEnv = {};
+  const runs: Promise<void>[] = [];
+  try {
+    // A chain starts when the one before it is seeded, so its own seed can use that chain.
+    for (const each of chains) {
+      const seeded = Promise.withResolvers<void>();
+      const onReady = (url: string): void => {
+        if (each.chain === undefined) return companion.start(url, variables);
+        const suffix = each.chain.toUpperCase().replaceAll("-", "_");
+        variables[`CAIRN_URL_${suffix}`] = url;
+        variables[`CAIRN_GENESIS_${suffix}`] = resolve(each.dir, "node0", NODE_FILES.genesis);
+      };
+      runs.push(runChain(each, { variables, onReady, onSeeded: seeded.resolve }, ending.promise));
+      if ((await Promise.race([ending.promise, seeded.promise, ...runs])) === "end") break;
+    }
+    await Promise.all(runs);
+  } finally {
+    ending.resolve("end");
+    await Promise.allSettled(runs);
+    await companion.stop();
+    stopListening();
+  }
+  return companion.hasFailed ? EXIT.no : EXIT.ok;
+}
+
+/** Returns the flags for each chain in `cairn.chains` of package.json. `--inspect` and `--trusted` apply only to the project's own chain. */
+function listFurtherChains({ inspect: _, trusted: __, ...flags }: Flags["dev"]): Flags["dev"][] {
+  const file = flags.application === undefined ? findPackageJson() : undefined;
+  // Without further chains, a wrong package.json does not end the command, since an edit can correct it.
+  if (file === undefined || !readText(file).includes('"chains"')) return [];
+  const names = Object.keys(readProject()?.chains ?? {});
+  return names.map((chain) => ({ ...flags, chain, dir: join(flags.dir, DEV_CHAINS_FOLDER, chain) }));
+}
+
+/** Connects one chain with the rest of the command. */
+interface ChainHost {
+  /** The environment variables that name the URLs and genesis files of the further chains. */
+  readonly variables: NodeJS.ProcessEnv;
+  readonly onReady: (url: string) => void;
+  /** The node calls this when its seed has ended, or at once if it runs none. */
+  readonly onSeeded: () => void;
+}
+
+/** Runs one chain with the newest code until `ending` resolves. */
+async function runChain(flags: Flags["dev"], host: ChainHost, ending: Promise<"end">): Promise<void> {
+  const watcher = new FileWatcher(findPackageJson);
+  const node = new DevNode(join(flags.dir, "node0"), flags, watcher, host);
   try {
     let isEnding = false;
-    void ending.promise.then(() => (isEnding = true));
+    void ending.then(() => (isEnding = true));
     while (!isEnding) {
-      const next = Promise.race([ending.promise, watcher.awaitChange()]).then(() => undefined);
+      const next = Promise.race([ending, watcher.awaitChange()]).then(() => undefined);
       // Abort the reload at the next source edit or at shutdown, because the application may hang.
       const outdated = new AbortController();
       void next.then(() => outdated.abort());
@@ -94,19 +141,16 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
   } finally {
     await node.close();
     watcher.close();
-    await companion.stop();
-    stopListening();
   }
-  return companion.hasFailed ? EXIT.no : EXIT.ok;
 }
 
 /**
- * Throws CliError (exit status 2) if the chain has several producers, since a replay rewrites the blocks and the vote
+ * Throws CliError (exit status 2) if the chain has producers that this command does not run, since a replay rewrites the blocks and the vote
  * record.
  */
-function assertSingleProducer(dir: string): void {
+function assertReplayable(dir: string, { chain }: Flags["dev"]): void {
   const genesis = readGenesisFile(join(dir, NODE_FILES.genesis));
-  if (!genesis.ok || genesis.value.producers.length === 1) return;
+  if (!genesis.ok || genesis.value.producers.length === 1 || (chain !== undefined && isDevChain(genesis.value))) return;
   const why = `${dir} has a chain with several producers, whose blocks cairn dev would replace`;
   throw new CliError(EXIT.usage, `${why}; choose another --dir, or run this node with cairn start`);
 }
@@ -133,17 +177,17 @@ class DevNode {
   readonly #dir: string;
   readonly #flags: Flags["dev"];
   readonly #watcher: FileWatcher;
-  readonly #onReady: (url: string) => void;
+  readonly #host: ChainHost;
   readonly #packer = new Packer();
   #running: { readonly child: NodeProcess; readonly env: NodeJS.ProcessEnv; edits: number } | undefined;
   /** Aborts the seed script and the printing of transactions. */
   #clientAbort = new AbortController();
 
-  constructor(dir: string, flags: Flags["dev"], watcher: FileWatcher, onReady: (url: string) => void) {
+  constructor(dir: string, flags: Flags["dev"], watcher: FileWatcher, host: ChainHost) {
     this.#dir = dir;
     this.#flags = flags;
     this.#watcher = watcher;
-    this.#onReady = onReady;
+    this.#host = host;
   }
 
   get child(): NodeProcess | undefined {
@@ -174,10 +218,14 @@ class DevNode {
     const url = child.url as string;
     const { aheadMs = 0 } = readClockFile(this.#dir) ?? {};
     if (aheadMs > 0) print(`the clock shows ${formatUtcTime(Date.now() + aheadMs)}`);
-    printReadyMessage(url);
-    this.#onReady(url);
-    void printActivity(watchNodeActivity(url, child.logFile, signal, kept !== undefined));
-    if (isEmpty) runSeedScript(url, this.#flags, this.#watcher, signal);
+    const { chain } = this.#flags;
+    if (chain === undefined) printReadyMessage(url);
+    else print(`${chain}: listening ${url}`);
+    this.#host.onReady(url);
+    void printActivity(chain, watchNodeActivity(url, child.logFile, signal, kept !== undefined));
+    const seed = isEmpty && runSeedScript(url, this.#flags, this.#host.variables, this.#watcher, signal);
+    if (seed) seed.on("close", this.#host.onSeeded);
+    else this.#host.onSeeded();
     return true;
   }
 
@@ -287,9 +335,9 @@ class DevNode {
 }
 
 /** Finds the source file of the application. Errors are ignored here, because the child process reports them. */
-function findApplicationSource({ application }: Flags["dev"]): string | undefined {
+function findApplicationSource({ application, chain }: Flags["dev"]): string | undefined {
   try {
-    const named = locateApplication(application);
+    const named = locateApplication(application, readProjectChain(chain));
     if (named === undefined || APPLICATION_NAMES.includes(named.name)) return undefined;
     const file = orThrow(resolveSource(named.name, named.folder));
     return existsSync(file) && !isPackedFile(file) ? file : undefined;
@@ -300,9 +348,9 @@ function findApplicationSource({ application }: Flags["dev"]): string | undefine
 
 function makeChildCommand(
   task: "--replay" | "--serve",
-  { application, dir, basePort, trusted }: Flags["dev"],
+  { application, chain, dir, basePort, trusted }: Flags["dev"],
 ): string[] {
-  const given = Object.entries({ application, dir, "base-port": basePort });
+  const given = Object.entries({ application, chain, dir, "base-port": basePort });
   const flags = given.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value]));
   return ["dev", task, ...flags, ...(trusted ? ["--trusted"] : [])];
 }
@@ -314,17 +362,24 @@ function buildDebuggerFlags({ inspect }: Flags["dev"]): readonly string[] {
 }
 
 /** Runs the project's seed script, if any, which submits the initial transactions to an empty chain. */
-function runSeedScript(url: string, { dir }: Flags["dev"], watcher: FileWatcher, signal: AbortSignal): void {
-  const { seed, folder } = readProject() ?? {};
-  if (seed === undefined || folder === undefined) return;
+function runSeedScript(
+  url: string,
+  { dir, chain }: Flags["dev"],
+  variables: NodeJS.ProcessEnv,
+  watcher: FileWatcher,
+  signal: AbortSignal,
+): ChildProcess | undefined {
+  const { seed, folder } = readProjectChain(chain) ?? {};
+  if (seed === undefined || folder === undefined) return undefined;
   const file = relative("", resolve(folder, seed));
   const child = spawn(process.execPath, buildCairnArguments(["console", file, "--url", url]), {
     stdio: "inherit",
+    env: { ...process.env, ...variables },
     signal,
     killSignal: "SIGKILL",
   });
   child.on("error", () => undefined); // Stopping the node aborts the child, which raises an error.
-  child.on("exit", (status) => {
+  return child.on("exit", (status) => {
     if (status === 0) return;
     watcher.add(file);
     const what = signal.aborted ? `${file} was interrupted` : `fix ${file}`;
@@ -334,8 +389,9 @@ function runSeedScript(url: string, { dir }: Flags["dev"], watcher: FileWatcher,
   });
 }
 
-async function printActivity(activities: AsyncIterable<Activity>): Promise<void> {
-  for await (const activity of activities) print(formatActivity(activity));
+async function printActivity(chain: string | undefined, activities: AsyncIterable<Activity>): Promise<void> {
+  for await (const activity of activities)
+    print(`${chain === undefined ? "" : `${chain}: `}${formatActivity(activity)}`);
 }
 
 function formatActivity(activity: Activity): string {

@@ -11,16 +11,16 @@ import { RULES_VERSION } from "../../../chain/versions.ts";
 import { isolateAllSources, type PackedSource, replaceIsolatedSource } from "../../runtime/loading/loadApplication.ts";
 import { listApplicationFiles } from "../../runtime/packing/sourceFiles.ts";
 import { findFreeBasePort } from "../../devnet/ports.ts";
-import { toGenesisApplication } from "../../directory/genesisApplication.ts";
+import { type ChosenApplication, toGenesisApplication } from "../../directory/genesisApplication.ts";
 import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import { writeSourceTrustMode } from "../../directory/findApplication.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
-import { DEFAULT_BASE_PORT } from "../../directory/testnetDirectories.ts";
+import { computeNodePorts, DEFAULT_BASE_PORT } from "../../directory/testnetDirectories.ts";
 import { DEV_CHAIN_NAME } from "../../node/devClock.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { makeNetwork, parseNetworkPlan } from "../setup/init.ts";
-import { resolveApplicationChoice, expandKeyNamesForGenesis } from "../setup/project.ts";
+import { expandKeyNamesForGenesis, readProject, readProjectChain, resolveApplicationChoice } from "../setup/project.ts";
 import { print } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
@@ -46,6 +46,15 @@ export interface ReplayResultMessage {
    * The replay's error message. Only the `--serve` process sends it, because its standard error goes to the log file.
    */
   readonly fault?: string;
+}
+
+function chooseApplication({ application, chain }: Flags["dev"]): ChosenApplication | undefined {
+  return resolveApplicationChoice(application, undefined, undefined, readProjectChain(chain));
+}
+
+/** Returns the directory of a further chain's second producer. No chain accepts the proofs of a single one. */
+function locatePartner({ dir, chain }: Flags["dev"]): string | undefined {
+  return chain === undefined ? undefined : join(dir, "node1");
 }
 
 async function receiveCodeFromParent(): Promise<void> {
@@ -84,7 +93,7 @@ async function serveWithReloads(dir: string, flags: Flags["dev"]): Promise<ExitS
   while (process.connected) {
     let isEdited = false;
     const edited = awaitLoadableCode(flags).then(() => ((isEdited = true), "edit"));
-    await runNode(dir, { devClock: true, engineResults: true }, operator, edited);
+    await runNode(dir, { devClock: true, engineResults: true }, operator, edited, locatePartner(flags));
     if (!isEdited) break;
     try {
       sendReplayResult({ isEmpty: await createOrReplayChain(dir, flags) });
@@ -115,7 +124,7 @@ async function awaitLoadableCode(flags: Flags["dev"]): Promise<void> {
  * Loads the new application code before the node is stopped, so that code that fails to load leaves the node running.
  */
 async function loadCode(flags: Flags["dev"]): Promise<void> {
-  void resolveApplicationChoice(flags.application)?.application;
+  void chooseApplication(flags)?.application;
   if (process.send?.(LOADED_MESSAGE) !== undefined) await once(process, "message");
 }
 
@@ -132,17 +141,24 @@ async function createOrReplayChain(dir: string, flags: Flags["dev"]): Promise<bo
     isEmpty = (await replayDevChain(dir, flags)) === 0;
   } else await createDevNodeDirectory(flags);
   // A replay replaces the directory, so record again whether the code runs as trusted or isolated.
-  writeSourceTrustMode(dir, kind);
+  for (const each of [dir, locatePartner(flags)]) if (each !== undefined) writeSourceTrustMode(each, kind);
   return isEmpty;
 }
 
 async function createDevNodeDirectory(flags: Flags["dev"]): Promise<void> {
-  const application = resolveApplicationChoice(flags.application);
+  const application = chooseApplication(flags);
   if (application?.packed !== undefined)
     throw new CliError(EXIT.usage, "cairn dev runs source files; run a packed application with cairn devnet");
   const basePort = flags.basePort ?? String(DEFAULT_BASE_PORT);
-  const plan = parseNetworkPlan({ engine: "raft", producers: "1", followers: "0", basePort }, DEV_CHAIN_NAME);
-  const free = await findFreeBasePort(1, plan.basePort, flags.basePort !== undefined);
+  const [engine, producers] = flags.chain === undefined ? (["raft", 1] as const) : (["bft", 2] as const);
+  const plan = parseNetworkPlan({ engine, producers: `${producers}`, followers: "0", basePort }, DEV_CHAIN_NAME);
+  // Further chains take the ports that the further nodes of a devnet have.
+  const index = flags.chain === undefined ? 0 : 1 + 2 * Object.keys(readProject()?.chains ?? {}).indexOf(flags.chain);
+  const free = await findFreeBasePort(
+    producers,
+    computeNodePorts(plan.basePort, index).peers,
+    flags.basePort !== undefined,
+  );
   makeNetwork(flags.dir, {
     ...plan,
     basePort: free,
@@ -157,7 +173,7 @@ async function createDevNodeDirectory(flags: Flags["dev"]): Promise<void> {
  */
 async function replayDevChain(dir: string, flags: Flags["dev"]): Promise<number> {
   const { replayChain } = await importReplayModule();
-  const { submitted, calls, versions } = await replayChain(dir).catch((error: unknown) => {
+  const { submitted, calls, versions } = await replayChain(dir, locatePartner(flags)).catch((error: unknown) => {
     throw new CliError(
       EXIT.no,
       `the chain is unchanged: ${getErrorMessage(error)}; undo the change, or delete ${flags.dir}`,
@@ -172,7 +188,7 @@ async function replayDevChain(dir: string, flags: Flags["dev"]): Promise<number>
   }
   const began = orThrow(readGenesisFile(join(dir, NODE_FILES.genesis))).application;
   const { name, initialState } = toGenesisApplication(
-    expandKeyNamesForGenesis(resolveApplicationChoice(flags.application), "development"),
+    expandKeyNamesForGenesis(chooseApplication(flags), "development"),
   );
   if (name !== began.name || !isDeepStrictEqual(initialState, began.initialState))
     print(
