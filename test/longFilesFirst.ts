@@ -19,6 +19,7 @@ export const LONG_FILES = [
   "e2e/nodeReleases",
   "e2e/client/consumer",
   "e2e/applications/invoices",
+  "e2e/applications/claims",
   "e2e/guides/",
   "e2e/documents/",
   "readers/",
