@@ -64,6 +64,18 @@ it("cairn dev does not touch a node of a chain with several producers", async ()
   expect(readdirSync(dir, { recursive: true })).toEqual(before);
 });
 
+it("A replay gives the second producer of a further chain the same chain, without its old snapshots", async () => {
+  const [node, partner] = ["node0", "node1"].map((name) => join(root, "pair", name));
+  makeNetwork(
+    dirname(node),
+    parseNetworkPlan({ engine: "bft", producers: "2", followers: "0", basePort: "26600" }, "dev"),
+  );
+  mkdirSync(join(partner, "snapshots"));
+  await replayChain(node, partner);
+  expect(readFileSync(join(partner, "state.db")).equals(readFileSync(join(node, "state.db")))).toBe(true);
+  expect(readdirSync(partner)).not.toContain("snapshots");
+});
+
 it("A chain comes back after a replay was killed between its two renames", async () => {
   const node = join(makeChain("killed"), "node0");
   renameSync(node, `${node}.cairn-old`);
