@@ -133,6 +133,8 @@ function addUserCommands(program: Command, runs: ActionFactory): void {
   attach(proofs.addCommands(program), {
     audit: runs(() => import("./proofs/audit.ts"), "auditCommand"),
     verify: runs(() => import("./proofs/verifyEvidence.ts"), "auditVerifyCommand"),
+    collectionsProve: runs(() => import("./proofs/proveCollection.ts"), "proveCommand"),
+    collectionsVerify: runs(() => import("./proofs/verifyCollection.ts"), "verifyCommand"),
   });
   attach(transactions.addCommands(program), {
     follow: runs(() => import("./transactions/follow.ts"), "followCommand"),

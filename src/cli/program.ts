@@ -45,7 +45,7 @@ const HELP_GROUPS: Readonly<Record<string, string>> = {
   "Run and monitor a node:": "start wait doctor config peers routes blocks",
   "Govern a chain:": "producers followers code",
   "Write an application:": "new dev clock call query console pack freeze",
-  "Read, prove and copy:": "tx documents inspect audit follow",
+  "Read, prove and copy:": "tx collections documents inspect audit follow",
   "Back up and recover:": "backup snapshot import recover",
   "Other commands:": "sim bench completion help",
 };

@@ -9,7 +9,7 @@ import { fetchRequestHistory } from "../client/approvalRequestHistory.ts";
 import { buildPageRoute, buildRequestPath } from "./pageRoutes.ts";
 import { fetchJson, getErrorMessage, NodeError } from "./nodeApi.ts";
 import { type Child, createElement, renderLink, renderUntrustedName, renderShortId } from "./dom.ts";
-import { getField } from "./application/values.ts";
+import { getField } from "../client/columns.ts";
 import {
   hasRequestEndedUnexecuted,
   renderOperationLines,

@@ -194,6 +194,8 @@ test("Every command runs", limit, async () => {
     expect(await cairn(`documents ${words} ${account}`)).toContain("REFUSED");
   for (const words of ["open a --out a", "prove a --out a", "grant a --to a", "renew --for a"])
     expect(await cairn(`documents ${words} --identity list.ts ${account}`)).toContain("secret key of age");
+  await cairn("collections prove .cairn/node0 tickets --height 1 --out tickets.proof");
+  await cairn("collections verify tickets.proof --genesis .cairn/node0/genesis.json --out tickets.csv");
   await cairn("clock 1d");
   await dev.stop();
   // That script has no types, and `pack` checks those of the whole project after a freeze.

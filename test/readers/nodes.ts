@@ -2,6 +2,7 @@
 import { cpSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, vi } from "vitest";
+import type { Application } from "../../chain/execution/application.ts";
 import { hashSnapshotRoot, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { SILENT, startHttp } from "../../src/index.ts";
 import type { NodeApi } from "../../src/node/api.ts";
@@ -73,8 +74,14 @@ export async function followerOn(chain: string, name: string, flags: string): Pr
  * Gives a directory the snapshot of its state, signed by its producers.
  * @param expiryAheadMs time for which the snapshot has blocks; default: the chain's limit
  */
-export async function signSnapshot(name: string, height: number, producers: number[], expiryAheadMs?: number) {
-  const chain = chainOf(at(name));
+export async function signSnapshot(
+  name: string,
+  height: number,
+  producers: number[],
+  expiryAheadMs?: number,
+  application?: Application,
+) {
+  const chain = chainOf(at(name), application);
   const folder = SnapshotFolder.open(at(name), Number.POSITIVE_INFINITY, SILENT);
   const file = folder.getTemporaryPath(height);
   makeSnapshot({ ...chain, ...(expiryAheadMs && { expiryAheadMs }), height, file });

@@ -4,6 +4,7 @@
     check_proof.py --genesis genesis.json proof.json          a proof, or what a page or a node saved; - is standard input
     check_proof.py --genesis genesis.json --producers p.json proof.json    with changes of the producers that it lacks
     check_proof.py --genesis genesis.json --key greeting --max-age 60 proof.json    only a recent proof of this key
+    check_proof.py --genesis genesis.json --collection claims --time 2040-12-31T23:59:59.999Z claims.proof
     check_proof.py --vectors vectors.json                     the test vectors, each with a bit flipped here and there
 
 Exit status: 0 all as it should be, 1 a proof does not hold, 2 wrong usage, 3 a file cannot be read.
@@ -15,12 +16,14 @@ import argparse
 import base64
 import functools
 import hashlib
+import io
 import json
 import random
 import re
 import struct
 import sys
 import time
+from datetime import datetime, timedelta, timezone
 
 # Ed25519 (RFC 8032), verification only, in extended coordinates.
 
@@ -555,11 +558,30 @@ def check_state(chain, proof):
     block = check(chain, members.value["block"], ["cairn-block-proof-1"])
     start = members.bytes("start")
     end = members.bytes("end") if "end" in members.value else None
-    root, shown = read_tree(members.bytes("tree"))
-    header = Header(Members(proof["block"], proof["block"]).bytes("header"))
+    found = range_in(tree_of(header_in(proof["block"]), members.bytes("tree")), start, end)
+    entries = [Members(each, ["key", "value"]) for each in members.list("entries")]
+    given = [(each.bytes("key"), sha256(each.bytes("value"))) for each in entries]
+    demand(given == found, "the entries are not those of the tree")
+    about = name_of(chain, start) | {"absent": not found} if end == start + b"\0" else {}
+    about["range"] = {"start": proof["start"], "end": proof.get("end")}
+    return {**about, **block, "entries": len(found), "state": [readable(chain, entry) for entry in entries]}
+
+
+def header_in(block_proof):
+    return Header(Members(block_proof, block_proof).bytes("header"))
+
+
+def tree_of(header, data):
+    """The entries of a pruned tree of the state after a block, as read_tree gives them."""
+    root, shown = read_tree(data)
     demand(sha256(b"\x02" + root) == header.state_hash, "the tree does not lead to the header")
     keys = [key for key, _ in filter(None, shown)]
     demand(all(a < b for a, b in zip(keys, keys[1:])), "keys are not in order")
+    return shown
+
+
+def range_in(shown, start, end):
+    """All keys of a range, each with the hash of its value."""
     before = [at for at, entry in enumerate(shown) if entry and entry[0] <= start]
     demand(before, "the entry before the range is left out")
     found = []
@@ -570,12 +592,7 @@ def check_state(chain, proof):
             found.append((key, value_hash))
         if end is not None and end <= key + b"\0":
             break
-    entries = [Members(each, ["key", "value"]) for each in members.list("entries")]
-    given = [(each.bytes("key"), sha256(each.bytes("value"))) for each in entries]
-    demand(given == found, "the entries are not those of the tree")
-    about = name_of(chain, start) | {"absent": not found} if end == start + b"\0" else {}
-    about["range"] = {"start": proof["start"], "end": proof.get("end")}
-    return {**about, **block, "entries": len(found), "state": [readable(chain, entry) for entry in entries]}
+    return found
 
 
 def readable(chain, entry):
@@ -1148,6 +1165,12 @@ def demand_answer(chain, proof, shown, question):
         start, ends = range_asked(question)
         fits = fits and bytes_in(proof["start"]) == start and bytes_in(proof.get("end")) in ends
         demand(fits, "the proof is not of the key or the range that was asked for")
+    of_collection = [vars(question)[name] for name in ("index", "value", "from", "before", "time")] != [None] * 5
+    demand(not of_collection, "the file is no proof of a collection")
+    demand_block(shown, question)
+
+
+def demand_block(shown, question):
     if question.height is not None:
         demand(shown["height"] == question.height, f"the proof is of block {shown['height']}")
     if question.min_height is not None:
@@ -1169,6 +1192,109 @@ def range_asked(question):
         return begin + question.key, [begin + question.key + b"\0"]
     start = begin + (b"\x02" + text if text else b"")
     return start, [start + b"\xff", behind_prefix(start)]
+
+
+# Collections.
+
+FILTERS = ("index", "value", "prefix", "from", "before")
+
+
+def check_collection(genesis, given, head, pages, question):
+    """Checks the lines of a proof of a collection, one at a time."""
+    members = Members(head, "format selection producers block".split(), ["next", "versionTree"])
+    own = chain_with(genesis, head["producers"])
+    chain = longer(chain_with(genesis, given), own)
+    demand(not is_kv(chain), "the built-in application has no collections")
+    check(own, head["block"], ["cairn-block-proof-1"])
+    shown, header = check(chain, head["block"]), header_in(head["block"])
+    next_time = check(chain, head["next"], ["cairn-block-proof-1"])["time"] if "next" in head else None
+    demand(next_time is None or header_in(head["next"]).parent == header.id, "next is not the block's child")
+    selection = head["selection"]
+    covered, last = bounds_of(selection)
+    version = version_at(own, head["producers"], header)
+    versions = tree_of(header, members.bytes("versionTree")) if "versionTree" in head else []
+    migrating = version > 1 and (b"\0version", sha256(b"%d" % version)) not in versions
+    demand(not (migrating and "index" in selection), "an index may be incomplete during a migration")
+
+    asked = selection_asked(question)
+    fits = question.id is None and question.key is None and (not asked or bounds_of(asked) == (covered, last))
+    demand(fits, "the proof is not of the entries that were asked for")
+    demand_block(shown, question)
+    if question.time is not None:
+        demand(header.time <= question.time < (next_time or 0), "the proof is not of the state at that time")
+
+    count = 0
+    for line in pages:
+        page = Members(line, ["start", "end", "tree", "values"] + ["entryTree", "entryValues"] * ("index" in selection))
+        start, end = page.bytes("start"), page.bytes("end")
+        demand(covered == start < end <= last, "a page is missing, repeated or out of order")
+        rows = range_in(tree_of(header, page.bytes("tree")), start, end)
+        values = values_in(page, "values", [value_hash for _, value_hash in rows])
+        if "index" in selection:
+            demand(all(value.isdigit() for value in values), "a row of the index has no length")
+            entries = dict(filter(None, tree_of(header, page.bytes("entryTree"))))
+            keys = [key.partition(b"\0")[2][int(value) :] for (key, _), value in zip(rows, values)]
+            values_in(page, "entryValues", [entries.get(selection["collection"].encode() + b"\0" + key) for key in keys])
+        covered, count = end, count + len(rows)
+    demand(covered == last, "the file is cut short: its last page is missing")
+    about = {"selection": selection, "entries": count, "nextTime": next_time}
+    return about | {"applicationVersion": version, "migrating": migrating} | shown
+
+
+def values_in(page, name, hashes):
+    values = [Members({name: each}, [name]).bytes(name) for each in page.list(name)]
+    demand(len(values) <= 1000 and list(map(sha256, values)) == hashes, f"{name} are not those of the tree")
+    return values
+
+
+def version_at(chain, proofs, header):
+    """The version of the application at a block. The old one stays in force while a joint set decides."""
+    changes = zip(chain.changed, (change for proof in proofs for change in proof["changes"]))
+    begun = [(configuration_hash(following), change) for (height, following), change in changes if height < header.height]
+    if begun and begun[-1][0] != header.configuration:
+        begun.pop()
+    return (begun[-1][1] if begun else {}).get("applicationVersion", chain.genesis["application"].get("version", 1))
+
+
+def bounds_of(selection):
+    """The range of the state that has the selected entries, or their rows in an index."""
+    members = Members(selection, ["collection"], FILTERS)
+    names = [members.text(name) for name in ("collection", "index") if name in selection]
+    demand(all(re.fullmatch(r"[A-Za-z][A-Za-z0-9_]*", name) for name in names), "no name of a collection or index")
+    if "index" in selection or "value" in selection:
+        demand(selection.keys() == {"collection", "index", "value"}, "an index needs a value, and allows no range")
+
+    def encoded(name):
+        if name not in selection:
+            return b""
+        parts = selection[name] if isinstance(selection[name], list) else [selection[name]]
+        keys = [None if isinstance(part, list) or not can_show(part) else attempt(encode_key, part) for part in parts]
+        demand(keys and all(keys), f"{name} is no key")
+        return b"".join(keys)
+
+    begin = ".".join(names).encode() + b"\0"
+    within = begin + encoded("value") + encoded("prefix")[: -1 if isinstance(selection.get("prefix"), str) else None]
+    start, end = max(within, begin + encoded("from")), min(within + b"\xff", begin + (encoded("before") or b"\xff"))
+    demand(start < end, "no key can be in this range")
+    return start, end
+
+
+def selection_asked(question):
+    asked = {name: vars(question)[name] for name in ("collection", *FILTERS)}
+    asked["prefix"] = key_in(question.prefix) if (question.prefix or "").startswith(('"', "[")) else question.prefix or None
+    return {name: value for name, value in asked.items() if value is not None}
+
+
+def key_in(text):
+    """An argument as JSON if it is JSON, and otherwise as text."""
+    key = attempt(parse_json, text)
+    return text if key is None else key
+
+
+def time_in(text):
+    """Milliseconds since the epoch. A time without a zone raises TypeError, which is wrong usage."""
+    epoch = datetime.fromtimestamp(0, timezone.utc)
+    return (datetime.fromisoformat(text.replace("Z", "+00:00")) - epoch) // timedelta(milliseconds=1)
 
 
 # Test vectors.
@@ -1229,10 +1355,33 @@ def run_vectors(vectors, flips):
 
 
 def read_json(path):
-    """JSON in UTF-8 or UTF-16, with or without a byte order mark. Whole numbers are the same in each spelling, as 1e3."""
+    return next(read_values(path))
+
+
+def parse_json(text):
+    return json.loads(text, parse_float=number_in, parse_constant=number_in)
+
+
+def is_collection(value):
+    return isinstance(value, dict) and value.get("format") == "cairn-collection-proof-1"
+
+
+def read_values(path):
+    """Yields the JSON value of a file, or each line of a proof of a collection.
+
+    The text is UTF-8 or UTF-16, with or without a byte order mark. Whole numbers are the same in each spelling, as 1e3.
+    """
     try:
         with sys.stdin.buffer if path == "-" else open(path, "rb") as file:
-            return json.loads(file.read(), parse_float=number_in, parse_constant=number_in)
+            text = io.TextIOWrapper(file, json.detect_encoding(file.peek(4)), "surrogatepass")
+            lines = filter(str.strip, text)
+            first = next(lines, "")
+            head = attempt(parse_json, first)
+            yield head if is_collection(head) else parse_json(first + text.read())
+            for line in lines:
+                page = attempt(parse_json, line)
+                demand(page is not None, "a line is not JSON: the file is cut short or reformatted")
+                yield page
     except (OSError, ValueError, RecursionError) as error:
         print(f"{path}: {error}", file=sys.stderr)
         sys.exit(3)
@@ -1298,6 +1447,10 @@ def main():
     keys.add_argument("--key", help="demand a proof of this key; with --collection it is JSON")
     keys.add_argument("--prefix", help="demand all entries whose keys begin with this text")
     parser.add_argument("--collection", help="of --key or --prefix; alone: demand all its entries")
+    parser.add_argument("--index", help="of a proof of a collection: demand the entries with --value in this index")
+    for name, what in (("value", "this value of --index"), ("from", "the keys from this one on"), ("before", "the keys below this one")):
+        parser.add_argument(f"--{name}", type=key_in, help=f"of a proof of a collection: demand {what}")
+    parser.add_argument("--time", type=time_in, help="of a proof of a collection: demand the state at this time, with its zone")
     parser.add_argument("--height", type=int, help="demand that the proven block has this height")
     parser.add_argument("--min-height", type=int, help="demand at least this height")
     parser.add_argument("--max-age", type=int, metavar="SECONDS", help="demand a block that is at most so old")
@@ -1318,12 +1471,16 @@ def main():
             options.key = encode_key(json.loads(options.key))
         except (ValueError, OverflowError):
             parser.error("""--key: a key of a collection is JSON, such as '"a"' or '["ann",2]'""")
-    genesis, file = read_json(options.genesis), read_json(options.proof)
+    values = read_values(options.proof)
+    genesis, file = read_json(options.genesis), next(values)
     given = [changes_in(read_json(each)) for each in options.producers]
     try:
         proofs, own = content_of(file)
         demand(proofs, "the file has no proof and no evidence")
         demand(all(isinstance(each, list) for each in given), "the changes of the producers are not a list of proofs")
+        if is_collection(file):
+            print(json.dumps(check_collection(genesis, sum(given, []), file, values, options)))
+            return 0
         chain = longer(chain_with(genesis, sum(given, [])), chain_with(genesis, own))
         results = [check(chain, each) for each in proofs]
         for proof, shown in zip(proofs, results):

@@ -95,7 +95,7 @@ function withBackup(
   return withBackupErrors(written, flags, () => readBackup(folder, flags.genesis, printError, run));
 }
 
-function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog & ReplayCode {
+export function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog & ReplayCode {
   const { folder, genesis, manifest } = backup;
   const to = flags.to === undefined ? undefined : parseIntegerFlag("--to", flags.to, 1);
   const height = to ?? getLastManifestEntry(manifest)?.height ?? 0;

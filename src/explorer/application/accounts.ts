@@ -21,7 +21,8 @@ import { renderTransactionSearch } from "../transactions.ts";
 import { renderAccountLink } from "./authors.ts";
 import { withErrorFallback, renderPager } from "./controls.ts";
 import { fetchCollections, fetchEntryValue, buildEntryRequest } from "./collectionRequests.ts";
-import { buildEntryRoute, getField } from "./values.ts";
+import { getField } from "../../client/columns.ts";
+import { buildEntryRoute } from "./values.ts";
 import { renderPendingRequests } from "./pendingRequests.ts";
 
 interface Account {

@@ -19,7 +19,8 @@ import { renderChangeTable } from "./entryChanges.ts";
 import { renderNavigationForm, renderLabelledControl, withErrorFallback, renderTabs } from "./controls.ts";
 import { createInputForm, type JsonSchema } from "./inputForm.ts";
 import { fetchEntryValue } from "./collectionRequests.ts";
-import { getField, renderFullValue } from "./values.ts";
+import { getField } from "../../client/columns.ts";
+import { renderFullValue } from "./values.ts";
 
 type Schemas = Readonly<Record<string, JsonSchema>>;
 

@@ -20,7 +20,14 @@ import {
 import { runUnlessBusy } from "../focus.ts";
 import { renderProofButtons } from "../stateProof.ts";
 import { verifyEntries } from "../verify.ts";
-import { type Column, computeColumns, formatCsv, type DecimalMark, type Entry } from "./columns.ts";
+import {
+  type Column,
+  computeColumns,
+  formatCsv,
+  type DecimalMark,
+  type Entry,
+  toKeyParts,
+} from "../../client/columns.ts";
 import {
   renderNavigationForm,
   renderLabelledControl,
@@ -31,7 +38,7 @@ import {
   renderTabs,
 } from "./controls.ts";
 import { fetchCollections, renderOutdatedFormatWarning } from "./collectionRequests.ts";
-import { buildEntryRoute, isTimestamp, toKeyParts, renderShortValue } from "./values.ts";
+import { buildEntryRoute, isTimestamp, renderShortValue } from "./values.ts";
 
 /** Filter, order and time of a collection view, from the page's URL. */
 type CollectionFilter = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse" | "time", string | undefined>>>;

@@ -25,7 +25,8 @@ import { verifyEntry } from "../verify.ts";
 import { renderAccountLink, renderAuthorLink } from "./authors.ts";
 import { renderNavigationForm, makeTimeFields, withErrorFallback, renderPager } from "./controls.ts";
 import { fetchCollections, buildEntryRequest, renderOutdatedFormatWarning } from "./collectionRequests.ts";
-import { renderValueDiff, buildEntryRoute, renderFullValue, toKeyParts, formatKey } from "./values.ts";
+import { toKeyParts } from "../../client/columns.ts";
+import { renderValueDiff, buildEntryRoute, renderFullValue, formatKey } from "./values.ts";
 
 type Version = EntryHistoryAnswer["versions"][number];
 type Moment = Readonly<Partial<Record<"time" | "version", string>>>;

@@ -9,8 +9,7 @@ import { isText } from "../../../base/jsonGuards.ts";
 import { buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson } from "../nodeApi.ts";
 import { hasWholeWords } from "../transactions.ts";
-import type { Entry } from "./columns.ts";
-import { toKeyParts } from "./values.ts";
+import { type Entry, toKeyParts } from "../../client/columns.ts";
 
 type Query = QueryAt<`/v1/collections/${string}`>;
 

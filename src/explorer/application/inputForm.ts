@@ -3,7 +3,7 @@ import { parseStrictJson } from "../../application/parseJson.ts";
 import { isObject } from "../../../base/jsonGuards.ts";
 import { createElement } from "../dom.ts";
 import { renderLabelledControl, renderSelect } from "./controls.ts";
-import { getField } from "./values.ts";
+import { getField } from "../../client/columns.ts";
 
 export interface JsonSchema {
   readonly type?: unknown;

@@ -1,6 +1,7 @@
 /** Renders an application's keys and values in readable form: fields by name, and text without quotes. */
 import { isSealed } from "../../accounts/v2/sealedFormat.ts";
 import { isObject } from "../../../base/jsonGuards.ts";
+import { getField, toKeyParts } from "../../client/columns.ts";
 import { buildPageRoute } from "../pageRoutes.ts";
 import {
   type Child,
@@ -22,10 +23,6 @@ const UNFOLDED_LENGTH = 400;
 /** Limits on nesting depth and field count. An object or array beyond them is shown as JSON instead of a list. */
 const DEPTH_SHOWN = 3;
 const FIELDS_SHOWN = 100;
-
-export function toKeyParts(key: unknown): readonly unknown[] {
-  return Array.isArray(key) ? key : [key];
-}
 
 export function formatKey(key: unknown): string {
   return toKeyParts(key).join(", ");
@@ -132,10 +129,6 @@ export function listChangedFields(before: unknown, after: unknown): FieldChange[
       ? [{ name: "", before, after }]
       : names.map((name) => ({ name, before: getField(before, name), after: getField(after, name) }));
   return all.filter((each) => JSON.stringify(each.before) !== JSON.stringify(each.after));
-}
-
-export function getField(value: unknown, name: string): unknown {
-  return isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined;
 }
 
 /** Shows a change in lines such as "owner  north → south". */

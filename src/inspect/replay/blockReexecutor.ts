@@ -4,7 +4,7 @@
  */
 import { randomInt } from "node:crypto";
 import { ok, type Result } from "../../../base/result.ts";
-import type { Application, StateView } from "../../../chain/execution/application.ts";
+import type { Application } from "../../../chain/execution/application.ts";
 import { type Block, hashAttachment } from "../../../chain/block/block.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
@@ -17,6 +17,7 @@ import {
 } from "../../../chain/execution/execution.ts";
 import { type Genesis, getGenesisStateFile } from "../../../chain/genesis.ts";
 import type { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
+import type { ProvableState } from "../../../chain/ledger.ts";
 import { getDedupExtensionMs } from "../../../chain/producers/clauses.ts";
 import {
   type ProducerSets,
@@ -158,7 +159,7 @@ export class BlockReexecutor {
   }
 
   /** The state that execution has produced so far. */
-  get state(): StateView {
+  get state(): ProvableState {
     return this.#setting.state;
   }
 

@@ -105,6 +105,8 @@ step(
     const readers = ["a", url].flatMap((where) => questions.map((question) => `inspect ${where} ${question}`));
     for (const words of [...readers, "backup verify backup", "snapshot verify state"])
       for (const flag of ["", " --application ./application.ts"]) await cairn(words + flag);
+    await cairn("collections prove backup rows --out backup.proof");
+    await cairn(`collections prove ${url} rows --out node.proof --application ./application.ts`);
 
     // Where the packed file is missing, the project of the working directory is tried in its place.
     for (const folder of ["state.code", "blocks.code"]) rmSync(join(root, folder), { recursive: true });

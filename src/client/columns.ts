@@ -1,6 +1,5 @@
 /** Splits collection entries into columns, for display in a table and for CSV export. */
-import { isObject } from "../../../base/jsonGuards.ts";
-import { getField, toKeyParts } from "./values.ts";
+import { isObject } from "../../base/jsonGuards.ts";
 
 export interface Entry {
   readonly key: unknown;
@@ -13,6 +12,14 @@ export interface Column {
   readonly name: string;
   readonly isKey: boolean;
   readonly getValue: (entry: Entry) => unknown;
+}
+
+export function toKeyParts(key: unknown): readonly unknown[] {
+  return Array.isArray(key) ? key : [key];
+}
+
+export function getField(value: unknown, name: string): unknown {
+  return isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined;
 }
 
 /** Values with more distinct field names than this are treated as maps, and get a single column. */
@@ -43,13 +50,60 @@ export type DecimalMark = "." | ",";
 
 /** Writes CSV (RFC 4180). Its byte order mark makes Excel read it as UTF-8. */
 export function formatCsv(entries: readonly Entry[], keyNames?: readonly string[], mark: DecimalMark = "."): string {
-  const outer = computeColumns(entries, keyNames);
-  const columns = [...outer, ...outer.flatMap((column) => findNestedNumericColumns(entries, column))];
-  const rows = [
-    columns.map(({ name }) => formatCsvCell(name, true, mark)),
-    ...entries.map((entry) => columns.map(({ getValue: of, isKey }) => formatCsvCell(of(entry), isKey, mark))),
-  ];
-  return `\ufeff${rows.map((cells) => `${cells.join(mark === "." ? "," : ";")}\r\n`).join("")}`;
+  const { heading, formatRows } = createCsvFormat(entries, keyNames, mark);
+  return heading + formatRows(entries);
+}
+
+/** Writes the same CSV in pieces, with the columns that the entries of `sample` need. */
+export function createCsvFormat(
+  sample: readonly Entry[],
+  keyNames: readonly string[] | undefined,
+  mark: DecimalMark,
+): { readonly heading: string; readonly formatRows: (entries: readonly Entry[]) => string } {
+  const outer = computeColumns(sample, keyNames);
+  const columns = [...outer, ...outer.flatMap((column) => findNestedNumericColumns(sample, column))];
+  const formatRow = (getCell: (column: Column) => string): string =>
+    `${columns.map(getCell).join(mark === "." ? "," : ";")}\r\n`;
+  return {
+    heading: `\ufeff${formatRow(({ name }) => formatCsvCell(name, true, mark))}`,
+    formatRows: (entries) =>
+      entries.map((entry) => formatRow(({ getValue: of, isKey }) => formatCsvCell(of(entry), isKey, mark))).join(""),
+  };
+}
+
+/** Reduces any number of entries to a bounded list of small ones that need the same columns. */
+export class ColumnSample {
+  readonly entries: Entry[] = [];
+  /** The names that were seen, by the group of columns for which {@link FIELDS_MAX} applies. */
+  readonly #groups = new Map<string, Set<string>>();
+  #keyWidth = 1;
+
+  add(entries: readonly Entry[]): void {
+    for (const { key, value } of entries) {
+      const { length } = toKeyParts(key);
+      if (length > this.#keyWidth) this.entries.push({ key, value: {} });
+      this.#keyWidth = Math.max(this.#keyWidth, length);
+      if (!isObject(value)) this.#keep("others", "", () => null);
+      else for (const name of Object.keys(value)) this.#addField(name, value[name]);
+    }
+  }
+
+  #addField(name: string, field: unknown): void {
+    const isKept = this.#keep("fields", name, () => ({ [name]: null }));
+    if (isSpreadsheetNumber(field)) this.#keep("numbers", name, () => ({ [name]: 0 }));
+    if (!isKept || !isObject(field)) return;
+    for (const inner of Object.keys(field))
+      if (isSpreadsheetNumber(field[inner])) this.#keep(`.${name}`, inner, () => ({ [name]: { [inner]: 0 } }));
+  }
+
+  /** Adds an entry for a new name, until its group has too many. @returns whether the group has the name */
+  #keep(group: string, name: string, makeValue: () => unknown): boolean {
+    const names = this.#groups.get(group) ?? new Set<string>();
+    if (names.has(name) || names.size > FIELDS_MAX) return names.has(name);
+    this.#groups.set(group, names.add(name));
+    this.entries.push({ key: "", value: makeValue() });
+    return true;
+  }
 }
 
 /**
