@@ -19,6 +19,7 @@ import {
   computeCpuTimes,
 } from "./cpuBreakdown.ts";
 import { measureThroughput, type ThroughputSettings } from "./throughput.ts";
+import { warmUpFor } from "./warmUp.ts";
 
 interface Counts {
   readonly blocks: number;
@@ -53,9 +54,8 @@ function makeCommand() {
     .addOption(flag.seconds(5))
     .option(
       "--warm-up <duration>",
-      "time of load before it, so that V8 has compiled the code; a bare number is seconds",
+      "time of load before it, so that V8 has compiled the code; a bare number is seconds (default: until the rate is steady)",
       duration("s", 0, 600),
-      8,
     )
     .addOption(flag.basePort(27_700))
     .option("--json", "print the report as one line of JSON", false)
@@ -97,11 +97,15 @@ interface Cost {
   readonly writes: readonly WriteCost[];
 }
 
-async function measureWriteCost(network: NetworkProcesses, seconds: number, warmUp: number): Promise<Cost> {
+async function measureWriteCost(network: NetworkProcesses, seconds: number, warmUp: number | undefined): Promise<Cost> {
   const leader = await network.awaitLeader();
   const load = (kind: WriteKind, during: number) =>
     measureThroughput(leader.url, { ...kind, seconds: during, shape: { bytes: 256, keys: "sequential" } });
-  for (const kind of WRITE_KINDS) if (warmUp > 0) await load(kind, warmUp / WRITE_KINDS.length);
+  for (const kind of WRITE_KINDS)
+    await warmUpFor(
+      warmUp && warmUp / WRITE_KINDS.length,
+      async (during) => (await load(kind, during)).transactionsPerSecond,
+    );
   const writes: WriteCost[] = [];
   let nodes: NodeCost[] = [];
   for (const { name, ...kind } of WRITE_KINDS) {

@@ -14,6 +14,7 @@ import { round, sumBy } from "../statistics.ts";
 import { duration, flag, type FlagsOf, integer, oneOf } from "../flags.ts";
 import { defineBenchmark, formatRowsAsMarkdown, repeatInterleaved } from "../runner.ts";
 import { combineRuns, type LoadResults, measureThroughput } from "../throughput.ts";
+import { warmUpFor } from "../warmUp.ts";
 import { signBulkImport, SLOW_OPERATIONS } from "./floods.ts";
 import { EXPIRES_MS, type Import, runFixedRateLoad, OUTCOME_MS, runBulkImport, starveCpu } from "./loads.ts";
 import { STRATEGIES } from "./strategies.ts";
@@ -102,9 +103,8 @@ function makeCommand() {
     .addOption(flag.seconds(15))
     .option(
       "--warm-up <duration>",
-      "time of load before the fault begins; a bare number is seconds",
+      "time of load before the fault begins; a bare number is seconds (default: until the rate is steady)",
       duration("s", 1, 600),
-      3,
     )
     .option("--repeat <n>", "measurements of each row, taken in turn; the report has the medians", integer(1, 99), 1)
     .option("--inflight <n>", "number of transactions in flight; 1 sends single requests", integer(1, 16_384), 256)
@@ -197,7 +197,12 @@ function measureScenario(name: RowName, flags: Flags, capacity: number): Promise
     const settings = { shape: { bytes, keys: "random" }, inFlight, seconds, requests, timeoutMs: OUTCOME_MS } as const;
     const workload = await OrderWorkload.register(network);
     const signOrder = () => workload.signOrder({ bytes, expiresInMs: EXPIRES_MS });
-    const warm = await measureThroughput(urls, { ...settings, seconds: warmUp }, signOrder);
+    let warmUpOrders = 0;
+    await warmUpFor(warmUp, async (during) => {
+      const warm = await measureThroughput(urls, { ...settings, seconds: during }, signOrder);
+      warmUpOrders += warm.irreversible;
+      return warm.transactionsPerSecond;
+    });
     const { height } = await network.awaitConvergence();
 
     if (name === "dead") await fourth.stop("SIGKILL");
@@ -222,7 +227,7 @@ function measureScenario(name: RowName, flags: Flags, capacity: number): Promise
     if (name !== "dead" && (!fourth.running || (await fourth.fetchStatus()).consensus.status === "halted"))
       throw new Error(`the fourth producer has stopped in the row ${name}:\n${fourth.stderr}`);
     const turns = await fetchLeaderStats(fourth.node.key, witness, height + 1);
-    await workload.checkState(honest, warm.irreversible + measured.irreversible);
+    await workload.checkState(honest, warmUpOrders + measured.irreversible);
     return { ...measured, turns, imported };
   });
 }

@@ -40,7 +40,11 @@ function makeCommand() {
     )
     .option("--repeat <n>", "number of turns; the report has medians and ranges", integer(1, 99), 3)
     .addOption(flag.seconds(5, "time of each row under load"))
-    .option("--warm-up <duration>", "time under load before the first of those rows", duration("s", 0, 600), 10)
+    .option(
+      "--warm-up <duration>",
+      "time under load before the first of those rows (default: until the rate is steady)",
+      duration("s", 0, 600),
+    )
     .option("--inflight <n>", "calls in flight, spread over the organisations", integer(1, 1_024), 256)
     .option("--accounts <n>", "number of balances", integer(2, 1_000_000), 10_000)
     .addOption(flag.basePort())
@@ -56,7 +60,7 @@ Rows:
   restart       time from the start of a stopped node until it answers a query
   first-commit  time from an empty folder to the first commit
 
-Each system takes about a minute for a turn. Ctrl-C reports the finished turns as a partial result.
+Each system takes a minute or two for a turn. Ctrl-C reports the finished turns as a partial result.
 The servers keep their data below TMPDIR, which must be on a disk. Their CPU time and writes come from /proc.
 The benchmark needs openssl on the PATH.
 

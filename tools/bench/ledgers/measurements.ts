@@ -2,6 +2,7 @@
 import { type Load, measureLoad } from "../comparison/load.ts";
 import type { Layout } from "../comparison/report.ts";
 import type { Figures } from "../comparison/interleavedRuns.ts";
+import { warmUpFor } from "../warmUp.ts";
 import { BankWorkload, REPEATED_INPUTS } from "./bank.ts";
 import type { LedgerMember } from "./ledger.ts";
 
@@ -10,8 +11,8 @@ export interface Workload {
   readonly inflight: number;
   /** Duration of each measurement under load, s. */
   readonly seconds: number;
-  /** Time of the warm-up, s. One half is transfers, and the other half queries. */
-  readonly warmUp: number;
+  /** Time of the warm-up, s. One half is transfers, and the other half queries. Default: until each rate is steady. */
+  readonly warmUp?: number | undefined;
 }
 
 /** Transfers in flight during the warm-up. A low number yields many blocks, so per-block code warms up too. */
@@ -69,10 +70,12 @@ export async function measureLedger(
     awaitLaggingServers: () => bank.awaitAllNodesCaughtUp(),
   };
   const queries: Load = { ...load, call: (caller) => bank.queryUncachedBalance(caller) };
-  if (warmUp > 0) {
-    const end = { seconds: warmUp / 2 };
-    await measureLoad({ ...transfers, inFlight: Math.min(inflight, WARM_UP_IN_FLIGHT), end });
-    await measureLoad({ ...queries, end });
+  if (warmUp !== 0) {
+    for (const each of [{ ...transfers, inFlight: Math.min(inflight, WARM_UP_IN_FLIGHT) }, queries])
+      await warmUpFor(
+        warmUp && warmUp / 2,
+        async (during) => (await measureLoad({ ...each, end: { seconds: during } })).perSecond,
+      );
     note("warmed up");
   }
   // Measures the queries first, while the connections from the warm-up are still open.

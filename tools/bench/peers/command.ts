@@ -43,7 +43,7 @@ function makeCommand() {
     )
     .option("--repeat <n>", "number of turns; the report has the medians", integer(1, 99), 3)
     .addOption(flag.seconds(2))
-    .option("--warm-up <n>", "writes before a measurement", integer(1, 1_000_000), 4_000)
+    .option("--warm-up <n>", "writes before a measurement (default: until the rate is steady)", integer(1, 1_000_000))
     .option("--entries <n>", "entries that a server catches up with", integer(1, 1_000_000), 50_000)
     .addOption(flag.basePort())
     .option("--json", "print the report as JSON, with the figures of each turn", false)

@@ -4,6 +4,7 @@
 import { type LoadEnd, measureLoad } from "../comparison/load.ts";
 import { withBusyProcesses, pollUntilDefined, assertPortFree } from "../comparison/serverProcesses.ts";
 import { withScratchDir } from "../runner.ts";
+import { warmUpUntilSteady } from "../warmUp.ts";
 import {
   type Cluster,
   type ClusterLocation,
@@ -25,8 +26,8 @@ type Figures = Partial<Record<Figure, number>>;
 export interface TurnSettings {
   readonly rows: readonly RowName[];
   readonly seconds: number;
-  /** Number of warm-up writes before a measurement. */
-  readonly warmUp: number;
+  /** Number of warm-up writes before a measurement. Default: until the rate is steady. */
+  readonly warmUp?: number | undefined;
   /** Number of entries that a server catches up with. */
   readonly entries: number;
   readonly basePort: number;
@@ -59,7 +60,7 @@ export async function measureSystemOnce(
     if (prepare === undefined || !rows.includes(row)) continue;
     await withCluster(basePort, prepare, (cluster) =>
       withLeaderConnection(cluster, async (connection) => {
-        await measureWrites(cluster, connection, ORDERS_IN_FLIGHT, { calls: warmUp });
+        await warmUpWrites(connection, ORDERS_IN_FLIGHT, warmUp);
         const figures = await measureWrites(cluster, connection, ORDERS_IN_FLIGHT, { seconds });
         await connection.checkState?.();
         report(row, figures);
@@ -79,13 +80,13 @@ async function measureKeyValueWrites(
     // Leave the first write unmeasured: it may wait for the servers to connect to each other.
     await connection.write();
     if (rows.includes("cold")) report("cold", await run(1, { calls: COLD_WRITES }));
-    if (rows.includes("warm") || rows.includes("busy")) await run(WARM_UP_IN_FLIGHT, { calls: warmUp });
+    if (rows.includes("warm") || rows.includes("busy")) await warmUpWrites(connection, WARM_UP_IN_FLIGHT, warmUp);
     if (rows.includes("warm")) report("warm", await run(1, { seconds }));
     if (rows.includes("busy")) report("busy", await withBusyProcesses(BUSY_PROCESSES, () => run(1, { seconds })));
   });
   for (const row of rows.filter((each) => each === "64" || each === "1024")) {
     await withLeaderConnection(cluster, async (connection) => {
-      await measureWrites(cluster, connection, Number(row), { calls: warmUp });
+      await warmUpWrites(connection, Number(row), warmUp);
       report(row, await measureWrites(cluster, connection, Number(row), { seconds }));
     });
   }
@@ -123,6 +124,12 @@ async function withLeaderConnection(cluster: Cluster, work: (connection: Connect
   } finally {
     connection.close();
   }
+}
+
+async function warmUpWrites(connection: Connection, inFlight: number, calls: number | undefined): Promise<void> {
+  const load = { servers: [], call: () => connection.write(), inFlight };
+  if (calls !== undefined) await measureLoad({ ...load, end: { calls } });
+  else await warmUpUntilSteady(async (seconds) => (await measureLoad({ ...load, end: { seconds } })).perSecond);
 }
 
 /** Keeps a number of writes in flight, and measures their rate, latency and cost. */

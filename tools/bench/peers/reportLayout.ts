@@ -36,7 +36,7 @@ const UNITS: Readonly<Record<Figure, string>> = {
 export function makeReportLayout({ warmUp, entries }: Pick<TurnSettings, "warmUp" | "entries">): Layout {
   const titles: Record<RowName, string> = {
     cold: `1 in flight, the first ${COLD_WRITES} writes`,
-    warm: `1 in flight, after ${formatNumber(warmUp)} writes`,
+    warm: `1 in flight, after ${warmUp === undefined ? "the warm-up" : `${formatNumber(warmUp)} writes`}`,
     busy: `1 in flight, beside ${BUSY_PROCESSES} busy processes`,
     64: "64 in flight",
     1024: "1,024 in flight",

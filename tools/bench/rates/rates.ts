@@ -14,6 +14,7 @@ import { round, sumBy } from "../statistics.ts";
 import { formatRowsAsMarkdown, withScratchDir } from "../runner.ts";
 import { type Limits, measureHardwareBaseline } from "../hardwareBaseline.ts";
 import { combineRuns, measureThroughput, type ThroughputRow, type ThroughputSettings } from "../throughput.ts";
+import { warmUpFor } from "../warmUp.ts";
 import { readAccountsTemplateSource, TransferWorkload } from "./bank.ts";
 
 export interface NetworkSpec {
@@ -60,7 +61,8 @@ export interface RatesReport extends Resources {
 
 /** Idle time before the nodes' resource usage is read again, ms. */
 const REST_MS = 10_000;
-const WARM_UP_SECONDS = 1;
+/** A measurement of at most so many seconds is a quick look, whose warm-up takes no longer. */
+const QUICK_SECONDS = 1;
 
 /** Reads a list such as `raft:3,bft:4`. */
 export function parseNetworks(text: string): NetworkSpec[] {
@@ -110,7 +112,11 @@ async function warmUpCluster(
     return { ...row, processorSeconds: sumCpuSeconds(network) - before };
   };
   const heaviest = loads.find((load) => load.inFlight === inFlight);
-  if (heaviest !== undefined) await measure({ ...heaviest, seconds: WARM_UP_SECONDS });
+  if (heaviest !== undefined)
+    await warmUpFor(
+      heaviest.seconds > QUICK_SECONDS ? undefined : QUICK_SECONDS,
+      async (seconds) => (await measure({ ...heaviest, seconds })).transactionsPerSecond,
+    );
   return measure;
 }
 
