@@ -7,7 +7,13 @@ import type { ChainIdentityCache } from "../chainIdentity.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Draft, type DraftOptions, classifyDraft, computeExpiry, withExpiry } from "./unsentTransaction.ts";
 import type { Outcome, Unknown, WaitFor } from "./outcome.ts";
-import { REQUEST_BYTES, REQUEST_TRANSACTIONS, RequestBatcher } from "./requestBatcher.ts";
+import {
+  isSmallEnoughToStream,
+  REQUEST_BYTES,
+  REQUEST_TRANSACTIONS,
+  RequestBatcher,
+  STREAMED_BATCH_MAX,
+} from "./requestBatcher.ts";
 import { type QueuedItem, SendWindow } from "./sendWindow.ts";
 import { signEncodedTransaction } from "./signer.ts";
 import { settleWithoutOutcome, type SubmissionItem, type SubmissionResult, Submission } from "./submission.ts";
@@ -69,6 +75,8 @@ export class Outbox {
   readonly #requests: RequestBatcher;
   readonly #window: SendWindow<Entry>;
   #count = 0;
+  /** The transactions of the submission that starts after a microtask, while more may join them. */
+  #joinable: Entry[] | undefined;
   /**
    * Time at which a transaction last got a definite outcome, ms since the epoch. The default timeout restarts from it.
    */
@@ -170,7 +178,7 @@ export class Outbox {
   /** Signs and sends transactions of one submit call, until each has a result or is requeued. */
   async #sendTransactions(entries: readonly Entry[]): Promise<void> {
     const { call } = entries[0] as Entry;
-    const { wait = "irreversible", signal, drafting } = call.options;
+    const { drafting } = call.options;
     const deadline = this.#computeDeadline(call);
     try {
       if (drafting === undefined) for (const entry of entries) this.#refreshExpiry(entry);
@@ -183,6 +191,25 @@ export class Outbox {
       }
       return;
     }
+    this.#joinOrBeginSubmission(entries, deadline);
+  }
+
+  /** Lets simultaneous calls share a submission, which takes more memory and time than a small transaction does. */
+  #joinOrBeginSubmission(entries: readonly Entry[], deadline: number): void {
+    const { call, transaction } = entries[0] as Entry;
+    const mayShare = entries.length === 1 && isSmallEnoughToStream(transaction);
+    const others = mayShare ? this.#joinable : undefined;
+    if (others !== undefined && others.length < STREAMED_BATCH_MAX && haveSameTerms((others[0] as Entry).call, call))
+      return void others.push(entries[0] as Entry);
+    const all = [...entries];
+    this.#joinable = mayShare ? all : undefined;
+    void this.#runSubmission(all, call, deadline);
+  }
+
+  async #runSubmission(entries: readonly Entry[], call: SubmitCall, deadline: number): Promise<void> {
+    await Promise.resolve();
+    if (this.#joinable === entries) this.#joinable = undefined;
+    const { wait = "irreversible", signal } = call.options;
     void new Submission<Entry>({ wait, deadline, signal }, this.#caller, this.#requests, {
       onSettled: (entry) => this.#onTransactionSettled(entry),
       onNodeFull: (entry, retryAt) => this.#window.requeue(entry, retryAt),
@@ -251,6 +278,12 @@ export class Outbox {
     this.#window.finish(entry, isCertain);
     if (--call.open === 0) call.resolve();
   }
+}
+
+/** Whether two calls wait for the same status, and end at the same time without it. */
+function haveSameTerms({ options: a, calledAt }: SubmitCall, { options: b, calledAt: otherAt }: SubmitCall): boolean {
+  const isSameLimit = calledAt === otherAt && a.timeoutMs === b.timeoutMs && a.defaultTimeoutMs === b.defaultTimeoutMs;
+  return isSameLimit && a.wait === b.wait && a.signal === b.signal;
 }
 
 const UNCERTAIN_STATUSES: ReadonlySet<SubmissionResult["status"]> = new Set([
