@@ -3,14 +3,14 @@
  * member's flood cannot lock submitters out.
  */
 import { addCount } from "../../base/counts.ts";
-import { type Flight, FlowWindow } from "../../base/flowWindow.ts";
+import { FlowWindow } from "../../base/flowWindow.ts";
 import type { Transaction } from "../../chain/block/transaction.ts";
 import type { Cost } from "../../chain/execution/capAccounts.ts";
 import { computeFee } from "../../chain/execution/cost.ts";
 import { BLOCK_STEPS_MAX, STEPS_PER_MS } from "../../chain/execution/isolationLimits.ts";
 import type { BlockNode } from "../../chain/forkDatabase.ts";
 import { INCLUSION_MAX_MS } from "../bft/guarantees.ts";
-import type { LocalOutcome, PoolEntry } from "./mempool.ts";
+import type { Admitted, LocalOutcome, PoolEntry } from "./mempool.ts";
 import { SLOW_STEPS } from "../constants.ts";
 import { BLOCK_STEPS_MIN } from "../protocol/stepTimer.ts";
 import { TransactionCostEstimator } from "./transactionCostEstimator.ts";
@@ -28,20 +28,10 @@ const WAIT_SHARE_MAX = 1 / 8;
 /** The smallest window, in steps: the 100 ms of work that fill a block. */
 const MIN_STEPS = 100 * STEPS_PER_MS;
 
-interface Admitted {
-  readonly author: string;
-  readonly flight: Flight;
-  readonly checkSteps: number;
-  readonly slowness: number;
-  readonly capSteps: number;
-  /** The payload, kept only if steps are estimated, because each retained subarray burdens the garbage collector. */
-  readonly payload: Uint8Array | undefined;
-}
-
 export class AdmissionWindow {
   readonly #core: Pick<MempoolContext, "options" | "now" | "getCommonTime">;
   readonly #window: FlowWindow;
-  readonly #admitted = new Map<PoolEntry, Admitted>();
+  #admittedCount = 0;
   readonly #amountByAuthor = new Map<string, number>();
   readonly #waiting = { steps: 0, bytes: 0 };
   /** The steps that operations have used; undefined unless the application counts steps. */
@@ -73,7 +63,7 @@ export class AdmissionWindow {
     const size = this.#window.getSize(this.#core.now());
     // One transaction is no backlog, however large it is. Nor is one small block: on slow machines its votes alone make it
     // late, so a smaller window would leave the leaders idle.
-    if (this.#admitted.size < 2 || inFlight < Math.max(MIN_STEPS, this.#slowness * BLOCK_STEPS_MIN)) return 0;
+    if (this.#admittedCount < 2 || inFlight < Math.max(MIN_STEPS, this.#slowness * BLOCK_STEPS_MIN)) return 0;
     const room = size * Math.min(1, (WAIT_SHARE_MAX * (expiresAt - this.#core.getCommonTime())) / TARGET_MS);
     if (inFlight < room) return 0;
     // Accept an author with less than half the average backlog anyway, because leaders serve it ahead of the others.
@@ -105,7 +95,7 @@ export class AdmissionWindow {
       capSteps,
       payload: this.#estimates && payload,
     };
-    this.#admitted.set(entry, admitted);
+    entry.admitted = admitted;
     this.#count(entry, admitted, 1);
   }
 
@@ -137,13 +127,14 @@ export class AdmissionWindow {
   }
 
   #take(entry: PoolEntry): Admitted | undefined {
-    const admitted = this.#admitted.get(entry);
+    const { admitted } = entry;
     if (admitted !== undefined) this.#count(entry, admitted, -1);
-    this.#admitted.delete(entry);
+    entry.admitted = undefined;
     return admitted;
   }
 
   #count({ bytes }: PoolEntry, { author, flight, capSteps }: Admitted, sign: 1 | -1): void {
+    this.#admittedCount += sign;
     addCount(this.#amountByAuthor, author, sign * flight.amount);
     this.#waiting.steps += sign * capSteps;
     this.#waiting.bytes += sign * 2 * bytes.length;

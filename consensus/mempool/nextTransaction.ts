@@ -44,7 +44,8 @@ export function pushNextTransaction(
   const stopped = grant.mayBeSlow ? "tooLong" : "stopped";
   const isStoppable = grant.stepsMax < CALL_STEPS_MAX && core.options.application.usedSteps !== undefined;
   const stepsMax = isStoppable ? grant.stepsMax : undefined;
-  const began = readMeter(core);
+  // The caller has just read the clock, to see whether its time slice is over.
+  const began = core.options.application.usedSteps?.() ?? core.stepTime.lastReadingMs * STEPS_PER_MS;
   let stepsBefore = getUsedApplicationSteps(core);
   let checked = began;
   const isSlow = (): boolean => grant.mayBeSlow && getUsedApplicationSteps(core) - stepsBefore >= SLOW_STEPS;

@@ -76,6 +76,7 @@ export class TransactionForwarder {
   }
 
   onOutcomes(outcomes: readonly LocalOutcome[]): void {
+    if (this.#items.size === 0) return;
     let baseMs: number | undefined;
     for (const { entry, status } of outcomes) {
       const item = this.#items.get(entry);

@@ -268,6 +268,7 @@ export class TransactionIntake {
       rank: undefined,
       start: undefined,
       index: 0,
+      admitted: undefined,
       state: "pending",
       place: undefined,
     };

@@ -307,7 +307,7 @@ export class BlockProducer {
       const count = builder.count - calls.count;
       if (builder.bytes - calls.bytes >= blockBytes || count >= settings.blockTransactions) full = true;
       if (count >= share && this.#shouldFinishEarly(builder, began)) full = true;
-      const before = this.#core.stepTime.lastedMs;
+      const before = this.#core.stepTime.lastReadingMs;
       const pushed = full ? "full" : pushNextTransaction(this.#core, builder, bytesMax);
       // The transaction might miss the deadline on these links, so the next leader gets it with a whole turn.
       if (pushed === "tooLarge") return this.#finishBlock({ ...permit, opening: true, closing: true });

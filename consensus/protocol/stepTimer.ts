@@ -66,9 +66,13 @@ export class StepTimer {
 
   /** Time that the step under way has taken so far, ms. It is read after each transaction, which samples the speed. */
   get lastedMs(): number {
-    const at = this.#nowWithin();
-    this.#sampleSpeed(at);
-    return Math.max(0, at - this.#now());
+    this.#sampleSpeed(this.#nowWithin());
+    return this.lastReadingMs;
+  }
+
+  /** The last result of {@link lastedMs} in this step, for a caller that has done no work since. */
+  get lastReadingMs(): number {
+    return Math.max(0, this.#read.at - this.#now());
   }
 
   /** Factor by which metered code has lately been slower on this machine than on the nominal one; at least 1. */
