@@ -84,14 +84,14 @@ const END_TAG = -1;
 
 /** Describes a message. Field numbers must ascend in the order written. */
 export function message<S extends Shape>(name: string, shape: S): Message<ShapeValue<S>> {
-  const entries = Object.entries(shape);
-  entries.reduce((last, [key, field]) => {
+  const entries = Object.entries(shape).map(([key, field]) => ({ key, field }));
+  entries.reduce((last, { key, field }) => {
     if (field.number <= last) throw new Error(`${name}.${key}: field numbers must ascend`);
     return field.number;
   }, 0);
 
   const writeTo = (writer: WireWriter, value: Record<string, unknown>): void => {
-    for (const [key, field] of entries) {
+    for (const { key, field } of entries) {
       const item = value[key];
       if (field.repeated) {
         const elements = item as unknown[];
@@ -101,15 +101,15 @@ export function message<S extends Shape>(name: string, shape: S): Message<ShapeV
     }
   };
   const unexpected = (tag: number): Malformed => {
-    const known = entries.find(([, { number }]) => number === Math.floor(tag / 8));
+    const known = entries.find(({ field }) => field.number === Math.floor(tag / 8));
     if (known === undefined) return new Malformed(`unknown field ${Math.floor(tag / 8)}`);
-    return new Malformed(known[1].tag === tag ? "not the one valid encoding" : `${known[0]}: wire type`);
+    return new Malformed(known.field.tag === tag ? "not the one valid encoding" : `${known.key}: wire type`);
   };
   const readFrom = (reader: WireReader, end: number): Record<string, unknown> => {
     const value: Record<string, unknown> = {};
     let tag = reader.at < end ? reader.readVarint() : END_TAG;
     // Fields are read in the order of their numbers, so a field that is left at the end is unknown or out of order.
-    for (const [key, field] of entries) {
+    for (const { key, field } of entries) {
       if (field.repeated) {
         const elements: unknown[] = [];
         for (; tag === field.tag; tag = reader.at < end ? reader.readVarint() : END_TAG) {

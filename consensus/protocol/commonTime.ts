@@ -226,8 +226,12 @@ export class CommonTime {
     // Take the median of each producer set separately. Fewer than half of a set's clocks are wrong, which need not be
     // true of the union of two sets.
     for (const { producers } of heard) {
-      const sorted = producers.flatMap((producer) => clocks.get(producer) ?? []).sort((a, b) => a - b);
-      const [lower, upper] = [sorted[(sorted.length - 1) >> 1], sorted[sorted.length >> 1]] as [number, number];
+      const sorted = producers
+        .map((producer) => clocks.get(producer))
+        .filter((clock) => clock !== undefined)
+        .sort((a, b) => a - b);
+      const lower = sorted[(sorted.length - 1) >> 1] as number;
+      const upper = sorted[sorted.length >> 1] as number;
       ahead = Math.min(Math.max(ahead, lower), upper);
     }
     this.#offsetMs = ahead;

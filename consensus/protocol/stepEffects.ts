@@ -132,7 +132,7 @@ export class StepEffects<Own extends AnyEffect> {
 
   /** True if a write has been under way for so long that the disk must be full or broken. */
   get isDiskStuck(): boolean {
-    const [oldest] = this.#writes;
+    const oldest = this.#writes[0];
     return oldest !== undefined && this.#now() > oldest.begunAt + DISK_STUCK_MS;
   }
 

@@ -148,8 +148,9 @@ function copyIfPinningLargeBuffer(payload: Uint8Array): Uint8Array {
 function concatFragments(pieces: readonly Uint8Array[]): Uint8Array {
   let length = 0;
   for (const piece of pieces) length += piece.length;
-  // The memory need not be zeroed, because every byte is overwritten below.
-  const whole = Buffer.allocUnsafeSlow(length);
+  // The memory need not be zeroed, because every byte is overwritten below. It is no Buffer, because the views of
+  // one are slow to make, and its `slice` does not copy.
+  const whole = new Uint8Array(Buffer.allocUnsafeSlow(length).buffer, 0, length);
   let at = 0;
   for (const piece of pieces) {
     whole.set(piece, at);

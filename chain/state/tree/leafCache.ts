@@ -213,12 +213,12 @@ export class LeafCache {
     if (order !== 0 || index === count) {
       if (hash === null) return place;
       const keyIn = at - start;
-      const length = findKeyOffset(bytes, start, count) - start;
+      const length = skipKeys(bytes, at, count - index) - start;
       place = this.#growLeaf(place, length, HASH_BYTES + LENGTH_BYTES + key.length);
       ({ bytes, start } = this.#locateLeaf(place));
       at = start + keyIn;
       const hashAt = start + ENTRY_HASHES_OFFSET + HASH_BYTES * index;
-      bytes.copyWithin(at + HASH_BYTES + LENGTH_BYTES + key.length, at, start + length);
+      if (index < count) bytes.copyWithin(at + HASH_BYTES + LENGTH_BYTES + key.length, at, start + length);
       bytes.copyWithin(hashAt + HASH_BYTES, hashAt, at);
       writeKey(bytes, at + HASH_BYTES, key);
       bytes[start] = count + 1;
@@ -255,7 +255,8 @@ export class LeafCache {
   hash(place: number): string {
     const { bytes, start } = this.#locateLeaf(place);
     const count = bytes[start] as number;
-    const [from, to] = [start + HASH_INPUT_OFFSET, start + ENTRY_HASHES_OFFSET + HASH_BYTES * count];
+    const from = start + HASH_INPUT_OFFSET;
+    const to = start + ENTRY_HASHES_OFFSET + HASH_BYTES * count;
     const hash = count <= 1 ? bytes.toString("latin1", from + 1, to) : sha256Binary(bytes.subarray(from, to));
     if (hash === "") clearLeafHash(bytes, start);
     else writeHash(bytes, start + LEAF_HASH_OFFSET, hash);
@@ -348,14 +349,18 @@ export class LeafCache {
 }
 
 function readKeyLength(bytes: BinaryBuffer, at: number): number {
-  const [first, second] = [bytes[at] as number, bytes[at + 1] as number];
-  return (first << 24) | (second << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
+  const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16);
+  return high | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
 }
 
 /** Returns the offset of a key's length field in a leaf. The index after the last key gives the leaf's end. */
 function findKeyOffset(bytes: BinaryBuffer, start: number, index: number): number {
-  let at = start + ENTRY_HASHES_OFFSET + HASH_BYTES * (bytes[start] as number);
-  for (let i = 0; i < index; i++) at += LENGTH_BYTES + readKeyLength(bytes, at);
+  return skipKeys(bytes, start + ENTRY_HASHES_OFFSET + HASH_BYTES * (bytes[start] as number), index);
+}
+
+function skipKeys(bytes: BinaryBuffer, from: number, count: number): number {
+  let at = from;
+  for (let i = 0; i < count; i++) at += LENGTH_BYTES + readKeyLength(bytes, at);
   return at;
 }
 
@@ -367,7 +372,14 @@ function writeHash(bytes: BinaryBuffer, at: number, hash: string): number {
 
 function writeKey(bytes: BinaryBuffer, at: number, key: string): number {
   for (let i = 0; i < LENGTH_BYTES; i++) bytes[at + i] = key.length >> (24 - 8 * i);
-  return LENGTH_BYTES + bytes.write(key, at + LENGTH_BYTES, "latin1");
+  writeText(bytes, at + LENGTH_BYTES, key);
+  return LENGTH_BYTES + key.length;
+}
+
+/** Writes a binary string, by a loop if it is no longer than a hash. */
+function writeText(bytes: BinaryBuffer, at: number, text: string): void {
+  if (text.length > HASH_BYTES) bytes.write(text, at, "latin1");
+  else for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);
 }
 
 /** Compares the length-prefixed key at an offset with `key`. @param shared length of their known common prefix */
@@ -431,6 +443,6 @@ export function hashEntry(key: string, value: Uint8Array): string {
     : (entryInputs[key.length] ??= entryInput.subarray(0, ENTRY_HEADER_BYTES + key.length));
   bytes[0] = HASH_PREFIX.entry;
   writeHash(bytes, 1, hashValue(value));
-  bytes.write(key, ENTRY_HEADER_BYTES, "latin1");
+  writeText(bytes, ENTRY_HEADER_BYTES, key);
   return sha256Binary(bytes);
 }

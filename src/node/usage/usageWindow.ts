@@ -54,7 +54,8 @@ export class UsageWindow {
     let [total, unsigned] = [0, 0];
     for (let index = 0; index < transactions.count; index++) {
       // Offsets are used because a subarray for each transaction would cost more than the rest of this loop.
-      const [start, end] = [offsets[2 * index] as number, offsets[2 * index + 1] as number];
+      const start = offsets[2 * index] as number;
+      const end = offsets[2 * index + 1] as number;
       const cost = computeFee(buffer, start, end) + (execution?.transactionSteps?.[index] ?? 0);
       const author = hasSignatureField(buffer, start, end) ? readAuthor(getElement(transactions, index)) : "";
       total += cost;
