@@ -63,6 +63,9 @@ export function findApplication(
     );
   }
   const application = loadApplication(module, dir, kind, true);
+  // A chain of `cairn dev` cannot name code that changes with each edit, but its producers all run the same.
+  if (application.ok && application.value.usedSteps !== undefined && readSourceTrustMode(dir) === "isolated")
+    Object.assign(application.value, { standsForIsolated: true });
   if (!application.ok || application.value.name === name) return application;
   const found = JSON.stringify(application.value.name);
   const asked = JSON.stringify(name);

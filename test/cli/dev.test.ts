@@ -3,6 +3,9 @@ import fs, { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } f
 import { syncBuiltinESMExports } from "node:module";
 import { dirname, join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
+import { areCallResultsDeterministic } from "../../chain/execution/codeSelection.ts";
+import { findApplication, writeSourceTrustMode } from "../../src/directory/findApplication.ts";
+import { writeProject } from "../../tools/bench/project.ts";
 import { devCommand } from "../../src/cli/run/dev.ts";
 import { makeNetwork, parseNetworkPlan } from "../../src/cli/setup/init.ts";
 import { parseTime } from "../../src/cli/input.ts";
@@ -74,6 +77,23 @@ it("A replay gives the second producer of a further chain the same chain, withou
   await replayChain(node, partner);
   expect(readFileSync(join(partner, "state.db")).equals(readFileSync(join(node, "state.db")))).toBe(true);
   expect(readdirSync(partner)).not.toContain("snapshots");
+});
+
+it("Source files can schedule calls on two producers only in a directory of cairn dev", () => {
+  const dir = scratchDirectory();
+  const module = writeProject(
+    dir,
+    'import { application } from "cairn-ledger/application"; export default application("a", {});',
+  );
+  const runsCalls = () =>
+    areCallResultsDeterministic(
+      findApplication("a", module, dir, "isolated").value,
+      { members: ["a", "b"], current: {} },
+      {},
+    );
+  expect(runsCalls()).toBe(false);
+  writeSourceTrustMode(dir, "isolated");
+  expect(runsCalls()).toBe(true);
 });
 
 it("A chain comes back after a replay was killed between its two renames", async () => {

@@ -166,7 +166,7 @@ function toFailedDryRun(error: ApplicationRefusal): DryRun {
 
 /** Wraps an application so that it skips its migration and records its changes to the schedule. */
 function withScheduleRecording(application: Application, noted: ScheduleChange[]): Application {
-  const { name, version, code, usesAllKeys, usedSteps } = application;
+  const { name, version, code, usesAllKeys, usedSteps, standsForIsolated } = application;
   let saved: number | undefined;
   const execute: Application["execute"] = (payload, state, { scheduler, savepoint, ...context }) =>
     application.execute(payload, state, {
@@ -193,6 +193,7 @@ function withScheduleRecording(application: Application, noted: ScheduleChange[]
     code,
     usesAllKeys,
     usedSteps,
+    standsForIsolated,
     execute,
     initialize: () => undefined,
     check: () => ok(undefined),
