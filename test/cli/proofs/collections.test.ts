@@ -1,7 +1,7 @@
 /** `cairn collections prove` and `verify`, on a chain that changes its producers, its engine and its application. */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { decodeStateProofTree } from "../../../chain/state/tree/stateProofTree.ts";
 import { ColumnSample, createCsvFormat, formatCsv } from "../../../src/client/columns.ts";
 import { usePythonVerifier } from "../../client/light/pythonVerifier.ts";
@@ -116,6 +116,7 @@ beforeAll(async () => {
   await prove(`full claims --time ${timeOf(3, 5)}`, "all");
   await prove("full claims --index insurer --value alba", "alba");
 });
+afterEach(() => rmSync(at("never"), { force: true }));
 afterAll(() => stop("pruned"));
 
 test("A proof of several pages gives all entries, and says from when until when they were in force", async () => {
