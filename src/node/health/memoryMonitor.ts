@@ -1,5 +1,5 @@
 /** Notices when a process stays above its memory budget. It measures only when it is asked. */
-import { getMemoryBudgetBytes } from "../../system/memoryBudget.ts";
+import { getMemoryBudgetBytes, readResidentBytes } from "../../system/memoryBudget.ts";
 
 /** Time for which a process may exceed its budget, ms. The garbage of a burst is collected sooner. */
 const TOLERATED_MS = 60_000;
@@ -16,13 +16,5 @@ export class MemoryMonitor {
     const [residentBytes, budgetBytes] = [readResidentBytes(), getMemoryBudgetBytes()];
     this.#exceededSince = residentBytes > budgetBytes ? (this.#exceededSince ?? now) : undefined;
     return now - (this.#exceededSince ?? now) >= TOLERATED_MS ? { residentBytes, budgetBytes } : undefined;
-  }
-}
-
-function readResidentBytes(): number {
-  try {
-    return process.memoryUsage.rss();
-  } catch {
-    return 0; // Linux has the figure in a file, and the process may have no descriptor left.
   }
 }
