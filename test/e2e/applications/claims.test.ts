@@ -58,39 +58,31 @@ test("The example compiles, and passes its tests", { timeout: TEST_MS }, async (
   expect(printed).not.toContain("is not isolated");
 });
 
-// This test starts three more nodes and packs three times, so it belongs to the nightly run.
-if (process.env["NIGHTLY"] === "1")
-  test(
-    "cairn dev runs both chains with one clock, and a pair's proofs count after an edit",
-    { timeout: TEST_MS },
-    async () => {
-      const [cwd, port] = [copyProject(), await reservePorts()];
-      const [url, pairUrl] = [1, 11].map((offset) => `http://127.0.0.1:${port + offset}`);
-      const child = spawn(process.execPath, [CAIRN, "dev", "--base-port", `${port}`], { cwd, detached: true });
-      onTestFinished(() => killProcessGroup(child));
-      let output = "";
-      for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
-      await expect.poll(() => output, PATIENTLY).toMatch(/^done +south\/bob.*approve/m);
-      await cairn(cwd, "clock", "40d");
-      output = "";
-      appendFileSync(join(cwd, "src", "pair.ts"), "export const edited = true;\n");
-      await expect.poll(() => output, PATIENTLY).toContain(`north-south: listening ${pairUrl}`);
-      await cairn(cwd, "console", "month.ts", "--url", pairUrl);
-      const { header } = await new CairnClient(pairUrl).block("irreversible");
-      expect(header.time).toBeGreaterThan(Date.now() + 39 * 86_400_000);
-      const args = [
-        "relay.ts",
-        "north-ann.key",
-        "north-south",
-        ".cairn/chains/north-south/node0/genesis.json",
-        pairUrl,
-      ];
-      expect(await runNode(args, { CAIRN_URL: url }, cwd)).toBe("settled: 2026-01\n");
-      expect(await cairn(cwd, "query", "netting", '{"month": "2026-01"}', "--url", url)).toContain(`-${NET_CENTS}`);
-      child.kill("SIGTERM");
-      expect((await once(child, "close"))[0]).toBe(0);
-    },
-  );
+test(
+  "cairn dev runs both chains with one clock, and a pair's proofs count after an edit",
+  { timeout: TEST_MS },
+  async () => {
+    const [cwd, port] = [copyProject(), await reservePorts()];
+    const [url, pairUrl] = [1, 11].map((offset) => `http://127.0.0.1:${port + offset}`);
+    const child = spawn(process.execPath, [CAIRN, "dev", "--base-port", `${port}`], { cwd, detached: true });
+    onTestFinished(() => killProcessGroup(child));
+    let output = "";
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
+    await expect.poll(() => output, PATIENTLY).toMatch(/^done +south\/bob.*approve/m);
+    await cairn(cwd, "clock", "40d");
+    output = "";
+    appendFileSync(join(cwd, "src", "pair.ts"), "export const edited = true;\n");
+    await expect.poll(() => output, PATIENTLY).toContain(`north-south: listening ${pairUrl}`);
+    await cairn(cwd, "console", "month.ts", "--url", pairUrl);
+    const { header } = await new CairnClient(pairUrl).block("irreversible");
+    expect(header.time).toBeGreaterThan(Date.now() + 39 * 86_400_000);
+    const args = ["relay.ts", "north-ann.key", "north-south", ".cairn/chains/north-south/node0/genesis.json", pairUrl];
+    expect(await runNode(args, { CAIRN_URL: url }, cwd)).toBe("settled: 2026-01\n");
+    expect(await cairn(cwd, "query", "netting", '{"month": "2026-01"}', "--url", url)).toContain(`-${NET_CENTS}`);
+    child.kill("SIGTERM");
+    expect((await once(child, "close"))[0]).toBe(0);
+  },
+);
 
 test.each(["utf8", "hex", "base64", "base64url"] as const)("The search finds a value in compressed %s", (encoding) => {
   for (const before of ["", "a", "ab"]) {
