@@ -5,7 +5,9 @@ import { constants, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 
 /** Makes one frame with a checksum, at the default level. Higher levels gain little on hashes and signatures. */
 export function compress(bytes: Uint8Array): Buffer {
-  return zstdCompressSync(bytes, { params: { [constants.ZSTD_c_checksumFlag]: 1 } });
+  // Freed large chunks return to the system. Small ones would leave a node tens of megabytes larger after a snapshot.
+  const chunkSize = Math.max(constants.Z_DEFAULT_CHUNK, Math.ceil(bytes.length / 4));
+  return zstdCompressSync(bytes, { chunkSize, params: { [constants.ZSTD_c_checksumFlag]: 1 } });
 }
 
 /**
