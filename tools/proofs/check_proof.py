@@ -24,6 +24,7 @@ import struct
 import sys
 import time
 from datetime import datetime, timedelta, timezone
+from decimal import Decimal
 
 # Ed25519 (RFC 8032), verification only, in extended coordinates.
 
@@ -1288,7 +1289,16 @@ def selection_asked(question):
 def key_in(text):
     """An argument as JSON if it is JSON, and otherwise as text."""
     key = attempt(parse_json, text)
-    return text if key is None else key
+    return text if key is None or (type(key) in (int, float) and not is_exact(text)) else key
+
+
+def is_exact(number):
+    """Whether a double keeps the digits of this text. Other numbers, such as long ids, can only be keys as text."""
+    value = float(number)
+    if not can_show(value):
+        return False
+    digits = len(Decimal(number).as_tuple().digits)
+    return Decimal(number) in (Decimal(repr(value)), Decimal(f"{value:.{digits - 1}e}"))
 
 
 def time_in(text):
@@ -1358,8 +1368,14 @@ def read_json(path):
     return next(read_values(path))
 
 
-def parse_json(text):
-    return json.loads(text, parse_float=number_in, parse_constant=number_in)
+def parse_json(text, make_object=None):
+    return json.loads(text, parse_float=number_in, parse_constant=number_in, object_pairs_hook=make_object)
+
+
+def unique_members(pairs):
+    """Refuses a repeated name, of which another reader could take the value that was not checked."""
+    demand(len(dict(pairs)) == len(pairs), "a name is repeated")
+    return dict(pairs)
 
 
 def is_collection(value):
@@ -1378,9 +1394,10 @@ def read_values(path):
             first = next(lines, "")
             head = attempt(parse_json, first)
             yield head if is_collection(head) else parse_json(first + text.read())
+            parse_json(first, unique_members)
             for line in lines:
-                page = attempt(parse_json, line)
-                demand(page is not None, "a line is not JSON: the file is cut short or reformatted")
+                page = attempt(parse_json, line, unique_members)
+                demand(page is not None, "a line is not JSON, or repeats a name: the file is cut short or edited")
                 yield page
     except (OSError, ValueError, RecursionError) as error:
         print(f"{path}: {error}", file=sys.stderr)

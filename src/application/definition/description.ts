@@ -62,6 +62,7 @@ export function describeApplication(definition: VersionDefinition, version: numb
     failures: earlier?.failures ?? [...definition.codes],
     collections,
     ...(removed.length > 0 && { removed }),
+    ...(earlier && { upcoming: collections.filter((name) => earlier.collections?.includes(name) === false) }),
     keyNames,
     ...(versionedNow.length > 0 && { versioned: versionedNow }),
     ...(definition.previous && { conversions: listConversions(definition) }),

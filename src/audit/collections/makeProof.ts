@@ -24,7 +24,7 @@ import {
 } from "./checkProof.ts";
 import type { ChainHistory, ReportProgress } from "./nodeHistory.ts";
 import type { ProvenCollection } from "./proofFile.ts";
-import { type Selection, toEntryKey } from "./selection.ts";
+import { findKeyTypeMismatch, type Selection, toEntryKey } from "./selection.ts";
 
 /** A page ends with the entry that takes it to this size. */
 const PAGE_BYTES = 1024 * 1024;
@@ -63,6 +63,8 @@ export async function writeCollectionProof(
         "refused",
         `an upgrade has removed ${selection.collection} by block ${height}: name an earlier block, or the collection that took its place`,
       );
+    const mistake = findKeyTypeMismatch(selection, state);
+    if (mistake !== undefined) throw new Failure("invalid", mistake);
     await write(first);
     let entries = 0;
     for (let { start } = head; start < head.end;) {
@@ -127,7 +129,8 @@ async function requireProvable(
     const others = toPrintable(names.filter((each) => !each.endsWith("()")).join(", ")) || "none";
     throw new Failure("invalid", `at block ${height}, the application has no ${kind} ${name}; it has ${others}`);
   };
-  requireName("collection", collection, described?.collections);
+  const collections = described?.collections?.filter((name) => !described.upcoming?.includes(name));
+  requireName("collection", collection, collections);
   if (index !== undefined) requireName("index", `${collection}.${index}`, described?.indexes);
   return { isRemoved: described?.removed?.includes(collection) === true };
 }

@@ -1,8 +1,9 @@
 /** The entries that a proof of a collection is about, and their place in the state. */
 import { err, ok, type Result } from "../../../base/result.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
 import { toIndexPrefix } from "../../application/indexes.ts";
-import { encodeKeyParts, encodeTextPrefix, type Key } from "../../application/key.ts";
+import { decodeKey, encodeKeyParts, encodeTextPrefix, type Key } from "../../application/key.ts";
 import { stringifyEscaped } from "../../client/light/readableState.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 
@@ -34,7 +35,7 @@ export function computeBounds({ collection, index, value, prefix, from, before }
   if (index !== undefined && [prefix, from, before].some((bound) => bound !== undefined))
     return err("give either an index or a range of keys");
   try {
-    const all = index === undefined ? toCollectionPrefix(collection) : toIndexPrefix(collection, index);
+    const all = toRowPrefix({ collection, index });
     const within =
       all + encodeBound(value) + (typeof prefix === "string" ? encodeTextPrefix(prefix) : encodeBound(prefix));
     // In an encoded key, the byte after a prefix is never 0xff.
@@ -45,6 +46,30 @@ export function computeBounds({ collection, index, value, prefix, from, before }
   } catch (error) {
     return err(getErrorMessage(error));
   }
+}
+
+function toRowPrefix({ collection, index }: Selection): string {
+  return index === undefined ? toCollectionPrefix(collection) : toIndexPrefix(collection, index);
+}
+
+/**
+ * Explains a bound whose type no stored key has. Keys sort by their type first, so it would select all entries or none.
+ * A list is not checked, because its JSON states the types.
+ */
+export function findKeyTypeMismatch(selection: Selection, state: StateView): string | undefined {
+  const all = toRowPrefix(selection);
+  const [first, last] = [false, true]
+    .flatMap((reverse) => state.range(all, `${all}\xff`, 1, reverse))
+    .map(({ key }) => typeof [decodeKey(key.slice(all.length))].flat()[0]);
+  if (first === undefined || first !== last) return undefined;
+  for (const name of SELECTION_FILTERS) {
+    const bound = selection[name];
+    if (name === "index" || bound === undefined || typeof bound === "object" || typeof bound === first) continue;
+    const json = stringifyEscaped(bound);
+    const remedy = first === "string" ? `write '"${json}"'` : `give a ${first}${name === "prefix" ? " in a list" : ""}`;
+    return `--${name} ${json} is a ${typeof bound}, but all keys of ${all.slice(0, -1)} begin with a ${first}: ${remedy}, or '[${json}]' if you mean the ${typeof bound}`;
+  }
+  return undefined;
 }
 
 function encodeBound(bound: Key | undefined): string {

@@ -81,7 +81,9 @@ export function printProvenCollection(
   return printResult(flags, { ...toVerdictJson(verdict, genesis), kind: "collection", ...facts }, () => {
     const fields = Object.entries({
       entries:
-        entries === 0 ? "0; a collection or index that did not exist at this block has none either" : `${entries}`,
+        entries === 0
+          ? "0; a name that did not exist at this block gives none either, nor does a number in place of a text"
+          : `${entries}`,
       "as of": time === undefined ? "" : formatUtcTime(time),
       after: `block ${height} of ${formatUtcTime(header.time)}, ${id}${next ? "" : "; they may have changed since"}`,
       until: next ? `block ${next.height} of ${formatUtcTime(next.header.time)}` : "",

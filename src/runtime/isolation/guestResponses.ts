@@ -39,6 +39,7 @@ const RESPONSE_SCHEMAS = {
     failures: z.array(textSchema).max(NAMES_MAX).default([]),
     collections: z.array(nameSchema).max(NAMES_MAX),
     removed: z.array(nameSchema).max(NAMES_MAX).optional(),
+    upcoming: z.array(nameSchema).max(NAMES_MAX).optional(),
     keyNames: z.record(nameSchema, z.array(textSchema).max(NAMES_MAX)),
     versioned: z.array(nameSchema).max(NAMES_MAX).optional(),
     conversions: z.array(z.object({ version: z.int().positive(), collections: z.array(nameSchema) })).optional(),

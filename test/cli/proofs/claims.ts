@@ -1,4 +1,4 @@
-/** An application whose second version converts its claims, and removes a collection. */
+/** An application whose second version converts its claims, removes a collection, and adds one. */
 import { z } from "zod";
 import { application, collection, type Key } from "../../../src/application/index.ts";
 
@@ -21,4 +21,5 @@ const first = application("claims", {
 export default application("claims", {
   claims: collection<{ insurer: string; isNew?: true }, number>().index("insurer", ({ insurer }) => insurer),
   notes: collection<unknown, Key>().versioned(),
-}).upgradeFrom(first, { claims: (claim) => ({ ...claim, isNew: true as const }), drafts: "removed" });
+  letters: collection<string>().versioned(),
+}).upgradeFrom(first, { claims: (claim) => ({ ...claim, isNew: true as const }), drafts: "removed", letters: "empty" });

@@ -154,6 +154,8 @@ test.each([
   ["short", "notes --prefix alba", NOTES.map(({ key }) => key)],
   ["full", "notes_history --prefix clock --height 1", [["clock", 1]]],
   ["pruned", "drafts", []],
+  ["full", "claims --index insurer --value [7]", []],
+  ["full", "notes --from 12345678901234567890 --before 12e4567", []],
   ["full", "claims --index insurer --value alb", []],
 ])("The source %s proves exactly the keys of %s", async (source, words, keys) => {
   await prove(`${source} ${words}`);
@@ -194,6 +196,11 @@ test.each([
   ["all", `--time ${timeOf(3, -1)}`],
   ["all", `--time ${timeOf(4)}`],
 ])("The valid proof %s is no answer to %s", (file, flags) => refuse(file, "the proof is of", flags));
+
+test.each(["selection", "entryValues"])("A line that has the field %s twice is refused", (name) => {
+  writeFileSync(at("twice"), readFileSync(at("alba"), "utf8").replace(`"${name}"`, '$&:["MQ"],$&'));
+  return refuse("twice", name);
+});
 
 test("A file that was saved again holds, or the message names the cause", async () => {
   await prove("full notes --prefix alba");
@@ -237,6 +244,11 @@ test("A small sample has the columns of all entries", () => {
 
 test.each([
   ["full claim", 2, "no collection claim;"],
+  ["full letters", 2, "no collection letters;"],
+  ["full letters_history", 2, "no collection letters_history;"],
+  ["full notes --before 2041", 2, `write '"2041"'`],
+  ["full claims --index insurer --value 7", 2, `write '"7"'`],
+  ["full claims --prefix 7", 2, "begin with a number"],
   ["full claims --index owner --value a", 2, "it has claims.insurer"],
   ["full claims --from 5 --before 5", 2, "no key can be"],
   ["full claims --time 2026-01-01", 2, "that day ends at"],
