@@ -94,7 +94,8 @@ const DOCUMENT_OPERATION_CODES = {
 
 const CHAIN_OPERATION_CODES = {
   ALREADY_ACCEPTED: "The fact has counted before, so nothing is left to do.",
-  CHAIN_EXISTS: "A member has registered this chain, or the one that it continues, under another name. Use that name.",
+  CHAIN_EXISTS:
+    "A member has registered this chain, or the one that it continues, under another name: use that name. Or the name belongs to other members: choose another.",
   NO_CHAIN: "No chain is registered under this name.",
   NO_FACT:
     "The proof is valid, but it shows neither the expected event nor exactly one entry of the expected collection.",

@@ -1,7 +1,7 @@
 /** Accepts the entries and events that a registered chain proves, each once. */
 import { type Key, type Schema, sha256, type StateOf } from "../../application/index.ts";
 import type { SuccessReceipt } from "../../application/json.ts";
-import { decodeKey } from "../../application/key.ts";
+import { decodeKey, isEncodedKey } from "../../application/key.ts";
 import { object } from "../v1/shapes.ts";
 import {
   anyObjectShape,
@@ -46,9 +46,10 @@ export function acceptEntry<V = unknown, K extends Key = Key>(
   const { members, anchor } = requireSafeChain(state, chain);
   const { height, time, entries } = requireVerified(verifyEntries(anchor, proof), chain);
   const [entry] = entries;
-  if (entries.length !== 1 || entry?.value === undefined || !entry.key.startsWith(`${collection}\0`))
+  const encodedKey = entry?.key.startsWith(`${collection}\0`) ? entry.key.slice(collection.length + 1) : "";
+  if (entries.length !== 1 || entry?.value === undefined || encodedKey === "" || !isEncodedKey(encodedKey))
     failOperation("NO_FACT", `the proof must show exactly one entry of ${collection}`);
-  const key = decodeKey(entry.key.slice(collection.length + 1)) as K;
+  const key = decodeKey(encodedKey) as K;
   recordFact(state, chain, ["entry", collection, key], height);
   return { chain, members, height, time, key, value: entry.value as V };
 }
@@ -65,7 +66,8 @@ export function acceptEvents<T = unknown>(
 ): Fact & { readonly transaction: string; readonly events: readonly T[] } {
   const { members, anchor } = requireSafeChain(state, chain);
   const { height, time, id, receipt } = requireVerified(verifyTransaction(anchor, proof), chain);
-  const { ok, events: emitted = [] } = Object(receipt) as Partial<SuccessReceipt>;
+  const { ok, events: listed } = Object(receipt) as Partial<SuccessReceipt>;
+  const emitted = Array.isArray(listed) ? listed.map((each) => Object(each) as Record<string, unknown>) : [];
   const events = emitted.filter((each) => Object.hasOwn(each, event)).map((each) => each[event] as T);
   if (ok !== true || events.length === 0)
     failOperation("NO_FACT", `the transaction has failed, or has not emitted ${event}`);

@@ -43,13 +43,19 @@ export function checkRegistration({ chain, genesis, members, changes = [] }: Cha
   }
   const { chainId } = anchor;
   const before = state.registeredChains.get(chain);
+  // Otherwise a member could use up the name's keys with a stranger, and its partner's true facts would never count.
+  if (before !== undefined && before.members.filter((member) => members.includes(member)).length < 2)
+    failOperation(
+      "CHAIN_EXISTS",
+      `${chain} belongs to ${before.members.join(", ")}; keep two of them, or choose another name`,
+    );
   const goesBack =
     before?.chainId === chainId
       ? getLastChangeHeight(anchor) < before.changedAt
       : members.some((member) => state.chainNames.has([chainId, member]));
   if (goesBack)
     failOperation("WRONG_CHAIN", `these producers of ${chain} are retired; give its newest genesis and changes`);
-  // The approvers check only the present keys, so the requester may have made up the block that names them.
+  // The requester may have made up the block of the last change. It proves no fact, even if the approvers overlook that.
   return { ...anchor, known: undefined };
 }
 
@@ -88,7 +94,8 @@ function storeChain(state: State, chain: string, members: readonly string[], anc
   const { chainId, application } = anchor;
   const { producers, code = anchor.code } = getPresentSet(anchor);
   const [changedAt, suspended] = [getLastChangeHeight(anchor), findWeakness(anchor, members.length)];
-  const registered = { chainId, members, application, code, producers, changedAt, suspended };
+  const changeId = anchor.changes.at(-1)?.id ?? null;
+  const registered = { chainId, members, application, code, producers, changedAt, changeId, suspended };
   state.registeredChains.set(chain, registered);
   state.chainAnchors.set(chain, anchor);
   return registered;

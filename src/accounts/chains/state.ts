@@ -31,6 +31,8 @@ export interface RegisteredChain {
   readonly producers: readonly string[];
   /** Height of its last known change of producers, or 0. */
   readonly changedAt: number;
+  /** Id of the block at `changedAt`; null without a change. The approvers of a registration vouch for it. */
+  readonly changeId: string | null;
   /** Why its proofs are refused since that change; null while they are accepted. */
   readonly suspended: string | null;
 }

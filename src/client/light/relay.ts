@@ -110,7 +110,11 @@ export class Relay<A extends TypedApplication> {
   async #submit(proof: unknown): Promise<Refusal | undefined> {
     const operation = { [this.#operation]: { chain: this.#chain, proof } };
     // The dry run keeps known and refused facts out of the blocks, however often a relay starts again.
-    const trial = await this.#to.dryRun(operation);
+    const trial = await this.#to.dryRun(operation).catch((error: unknown) => {
+      // A proof that is too large is the fault of one fact, while other errors would repeat for all of them.
+      if (!(error instanceof ClientError) || error.details.httpStatus !== 413) throw error;
+      return { ok: false, error: { code: error.details.nodeCode ?? error.code, message: error.message } } as const;
+    });
     if (!trial.ok) return trial.error;
     if (trial.waiting !== undefined)
       throw new ClientError("INVALID_ARGUMENT", `${this.#operation} needs approvals, which a relay cannot give`);

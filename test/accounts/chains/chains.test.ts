@@ -260,7 +260,46 @@ it("Strangers can neither block a genesis nor take over a name", () => {
   const [common, pair] = [new CommonChain(), new OtherChain()];
   expect(common.register(pair, { chain: "theirs", members: ["east", "west"] })).toBe("executed");
   expect(common.register(pair)).toBe("executed");
-  expect(common.register(new OtherChain({}, [0, 3]), { members: ["north", "east"] })).toBe("waiting");
+  expect(common.register(new OtherChain({}, [0, 3]), { members: ["north", "east"] })).toBe("CHAIN_EXISTS");
+});
+
+it("A member and a stranger cannot use up the keys of a name, and then hand it to the partner", () => {
+  const [common, decoy] = [new CommonChain(), new OtherChain({}, [0, 3])];
+  common.register(decoy, { members: ["north", "west"] });
+  common.accept(decoy.proveEntry("may", 0));
+  expect(common.register(new OtherChain())).toBe("CHAIN_EXISTS");
+});
+
+it("A chain can gain a member, and loses one only with its approval", () => {
+  const [common, pair] = open();
+  const changes = [pair.change([0, 1, 2])];
+  expect(common.register(pair, { changes, members: [...PAIR, "east"] })).toBe("executed");
+  expect(common.register(pair, { changes })).toBe("waiting");
+});
+
+it("Approvers can tell a made-up change from the true one with the same keys and height", () => {
+  const [honest, forged] = [
+    [0, 1],
+    [0, 3],
+  ].map((signers) => {
+    const [common, pair] = [new CommonChain(), new OtherChain()];
+    const changes = [pair.change(signers), pair.change([0, 1], { private: signers[1] === 1 })];
+    const { request } = common.call({
+      registerChain: { chain: "pair", genesis: pair.genesis, members: PAIR, changes },
+    });
+    const { result } = ["north/b", "south/a", "south/b"].map((by) => common.call({ approve: { request } }, by))[2];
+    return { result, id: sha256Hex(Buffer.from(changes[1]!.header, "base64url")) };
+  });
+  expect(forged.result).not.toEqual(honest.result);
+  expect(honest.result.changeId).toBe(honest.id);
+});
+
+it("Signed receipts and keys that no application could have written show no fact", () => {
+  const [common, pair] = open();
+  for (const events of [null, 5, "closed", {}, [null]])
+    expect(common.accept(pair.proveTransaction("a", { ok: true, events }), "closed")).toBe("NO_FACT");
+  for (const key of ["", "\x02may", "\x02\xc0\0", "\x21a", "\x99"])
+    expect(common.accept(pair.proveStored(`nets\0${key}`, utf8("5")))).toBe("NO_FACT");
 });
 
 it("A proof from a large and old chain takes less than two million steps", () => {
@@ -291,6 +330,6 @@ it("Receipts and state never change", () => {
   common.follow([pair.change([0])]);
   common.accept(entry);
   expect(keyOf([...common.receipts, ...common.dump(0)].join())).toMatchInlineSnapshot(
-    `"975ad6b6a97eca5d1f1214bddd8495bd719525dcd5a47cc51cd4f3024c60269d"`,
+    `"f9aff0051535d93cdd27ed787f3db9af189600ffd1da34fc473cddc242ed60f0"`,
   );
 });

@@ -39,9 +39,12 @@ export class OtherChain {
     ({ chainId: this.chainId, configuration: this.set } = trustedGenesis(this.genesis));
   }
 
-  /** The tree has 36 omitted subtrees, about as many as in a state of a million entries. */
   proveEntry(key: Key, value: unknown, collection = "nets") {
-    const [stored, bytes] = [`${collection}\0${encodeKey(key)}`, utf8(JSON.stringify(value))];
+    return this.proveStored(`${collection}\0${encodeKey(key)}`, utf8(JSON.stringify(value)));
+  }
+
+  /** The tree has 36 omitted subtrees, about as many as in a state of a million entries. */
+  proveStored(stored: string, bytes: Uint8Array) {
     const omitted = Array.from({ length: 4 }, () => concatBytes(Uint8Array.of(2), SOME_HASH));
     let tree = encodeProofEntry(stored, bytes);
     for (let level = 0; level < 9; level++) tree = concatBytes(Uint8Array.of(1, 5), tree, ...omitted);

@@ -1,5 +1,6 @@
 /** The relay against scripted chains. `test/e2e/applications/claims.test.ts` runs it on real nodes. */
 import { expect, test, vi } from "vitest";
+import { ClientError } from "../../../src/client/errors.ts";
 import { Relay } from "../../../src/client/light/index.ts";
 
 const refusal = (code: string) => ({ code: "TRANSACTION_FAILED", applicationCode: code, message: code });
@@ -36,6 +37,15 @@ test("A refused entry is reported and holds up no later one, and only new entrie
     details: { applicationCode: "TOO_MUCH" },
   });
   expect(listSubmitted()).toEqual(["c"]);
+});
+
+test("An entry that is too large for a request holds up no later one, but a refused token ends the call", async () => {
+  const { relay, to, listSubmitted } = startRelay();
+  to.dryRun.mockRejectedValueOnce(new ClientError("REFUSED", "too large", { httpStatus: 413 }));
+  await expect(relay.carryEntries("nets")).rejects.toThrow('nets "a" of pair is not accepted: too large');
+  to.dryRun.mockRejectedValueOnce(new ClientError("REFUSED", "no token", { httpStatus: 401 }));
+  await expect(relay.carryEntries("nets")).rejects.toMatchObject({ code: "REFUSED" });
+  expect(listSubmitted()).toEqual(["b", "c"]);
 });
 
 test("A relay that loses the race for a fact succeeds, and one whose transaction expires fails", async () => {
