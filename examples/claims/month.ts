@@ -8,7 +8,7 @@ export default (async ({ as, query }) => {
     [first, second, "HAIL-2026-0417", 84_731_259],
     [second, first, "FIRE-2026-0093", 77_817_681],
   ] as const) {
-    const { result: id } = await as(`${claimant}-ann`).file({ number, cents });
+    const { result: id } = await as(`${claimant}-ann`).file({ number, cents, salt: crypto.randomUUID() });
     const { result } = await as(`${respondent}-ann`).accept({ id });
     await as(`${respondent}-bob`).approve({ request: result.request });
   }

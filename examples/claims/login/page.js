@@ -52,7 +52,11 @@ async function showClaimForm() {
   app.live.accountOfKey({ key: signer.publicKey }, showAccount, { onError: (error) => say(error.message) });
   find("claim").onsubmit = async (event) => {
     event.preventDefault();
-    const { result } = await app.submit.file({ number: find("number").value, cents: find("cents").valueAsNumber });
+    const { result } = await app.submit.file({
+      number: find("number").value,
+      cents: find("cents").valueAsNumber,
+      salt: crypto.randomUUID(),
+    });
     say(`The claim ${result} is filed.`);
   };
 }

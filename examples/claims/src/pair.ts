@@ -7,6 +7,8 @@ import { z } from "zod";
 interface Claim {
   respondent: string;
   cents: number;
+  /** A random value. A statement's proof shows hashes of other entries, against which a rival could try every amount. */
+  salt: string;
   status: "open" | "accepted";
   /** The id of the document with the evidence. */
   evidence?: string;
@@ -22,6 +24,7 @@ export interface Statement {
 const newClaim = z.object({
   number: z.string().min(1).max(64),
   cents: z.int().positive().max(1e11),
+  salt: z.string().min(32).max(64),
   evidence: z.custom<DocumentReference>(isDocument).optional(),
 });
 const byId = z.object({ id: z.string().max(129) });
@@ -35,19 +38,19 @@ function findPartner(organisations: { keys(): Iterable<string> }, own: string): 
 export default application("claims", {
   claims: collection<Claim>({ key: "id" }),
   /** The cents that each organisation has accepted since the last statement. */
-  debts: collection<number>({ key: "organisation" }),
+  debts: collection<{ cents: number; salt: string }>({ key: "organisation" }),
   statements: collection<Statement>({ key: "month" }),
 })
   .strict()
   .use(accounts({ roles: ["clerk", "approver"], protectedRoles: ["approver"], inbox: true, logins: true }))
   .use(documents())
 
-  .operation("file", newClaim, allow("clerk"), ({ number, cents, evidence }, state, { caller }) => {
+  .operation("file", newClaim, allow("clerk"), ({ number, cents, salt, evidence }, state, { caller }) => {
     const id = `${caller.organisation}/${number}`;
     const respondent = findPartner(state.organisations, caller.organisation);
     if (state.claims.has(id)) fail("EXISTS", `the claim ${id} exists`);
     if (evidence) attachDocument(state, evidence, { by: caller.organisation, about: id, to: [respondent] });
-    state.claims.set(id, { respondent, cents, status: "open", evidence: evidence?.id });
+    state.claims.set(id, { respondent, cents, salt, status: "open", evidence: evidence?.id });
     return id;
   })
   .operation(
@@ -63,10 +66,10 @@ export default application("claims", {
     }),
     ({ id }, { claims, debts }) => {
       const claim = claims.get(id)!;
-      const debt = (debts.get(claim.respondent) ?? 0) + claim.cents;
+      const debt = (debts.get(claim.respondent)?.cents ?? 0) + claim.cents;
       if (debt > 1e13) fail("TOO_MUCH", "the debt is too large for one statement: close a month first");
       claims.set(id, { ...claim, status: "accepted" });
-      debts.set(claim.respondent, debt);
+      debts.set(claim.respondent, { cents: debt, salt: claim.salt });
     },
   )
   .operation(
@@ -77,7 +80,7 @@ export default application("claims", {
       return [{ role: "approver" }, { organisation: findPartner(organisations, organisation), role: "approver" }];
     }),
     ({ month }, { debts, statements, organisations }) => {
-      const owedBy = (name: string) => debts.get(name) ?? 0;
+      const owedBy = (name: string) => debts.get(name)?.cents ?? 0;
       const [creditor, debtor] = [...organisations.keys()].sort((a, b) => owedBy(a) - owedBy(b));
       statements.set(month, { debtor, creditor, cents: owedBy(debtor) - owedBy(creditor) });
       for (const name of [creditor, debtor]) debts.delete(name);

@@ -26,7 +26,7 @@ function startPair(common: ReturnType<typeof startCommon>, debtor: string, credi
     for (const admin of ["ann", "bob"])
       pair.as(`${name}-${admin}`).setRoles({ account: `${name}/bob`, roles: ["admin", "approver"] });
   }
-  const id = pair.as(`${creditor}-ann`).file({ number: "1", cents }).result;
+  const id = pair.as(`${creditor}-ann`).file({ number: "1", cents, salt: crypto.randomUUID() }).result;
   pair.as(`${debtor}-bob`).approve({ request: pair.as(`${debtor}-ann`).accept({ id }).result.request });
   pair.as(`${creditor}-bob`).approve({ request: pair.as(`${debtor}-bob`).closeMonth({ month }).result.request });
   const settle = () => common.as(`${creditor}-ann`).settle({ chain, proof: pair.proveEntry("statements", month) });
@@ -40,6 +40,14 @@ test("The common chain nets the statements of all pairs, and counts each once", 
     assert.throws(settle, { code: "ALREADY_ACCEPTED" });
   }
   assert.deepEqual(common.query.netting({ month }).positions, { north: -500, south: 200, west: 300 });
+});
+
+test("Each entry with a secret amount has a salt, so that its hash confirms no guess", () => {
+  const { pair } = startPair(startCommon(), "north", "south", 500);
+  const salt = crypto.randomUUID();
+  const id = pair.as("south-ann").file({ number: "2", cents: 7, salt }).result;
+  pair.as("north-bob").approve({ request: pair.as("north-ann").accept({ id }).result.request });
+  assert.deepEqual([pair.state.claims.get(id)?.salt, pair.state.debts.get("north")?.salt], [salt, salt]);
 });
 
 test("A pair cannot put a third insurer into debt", () => {

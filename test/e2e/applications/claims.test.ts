@@ -54,7 +54,7 @@ const runNode = (args: readonly string[], env = {}, cwd = project) =>
 test("The example compiles, and passes its tests", { timeout: TEST_MS }, async () => {
   await runProgram(join(PACKAGE, "node_modules", ".bin", "tsc"), ["-p", project], { withinMs: TEST_MS });
   const printed = await runNode(["test/netting.test.ts"]);
-  expect(printed).toMatch(/pass 2\n.*fail 0\n/);
+  expect(printed).toMatch(/pass 3\n.*fail 0\n/);
   expect(printed).not.toContain("is not isolated");
 });
 
@@ -162,7 +162,7 @@ step("The pair files claims, one of them with a document, and closes a month", a
     signer: readKey(locate(pair, 0, "ann.key")),
   });
   const evidence = await documents.attach(Buffer.from("a photo"), { about: "node0/STORM-2026-0008", to: ["node1"] });
-  await connect(pair, 0).submit.file({ number: "STORM-2026-0008", cents: 1, evidence });
+  await connect(pair, 0).submit.file({ number: "STORM-2026-0008", cents: 1, salt: crypto.randomUUID(), evidence });
   await documents.waitForCopy(evidence, { timeoutMs: PATIENTLY.timeout });
   evidenceId = evidence.id;
 });
@@ -193,7 +193,9 @@ step("A relay that is told to carry the claims themselves names each refusal", a
 step("When the partner stops signing, the pair's chain halts, and its last statement still settles", async () => {
   await closeMonth("2026-03");
   await pair.nodes[1].stop("SIGKILL");
-  await expect(connect(pair, 0).submit.file({ number: "late", cents: 1 }, { timeoutMs: 2_000 })).rejects.toThrow();
+  await expect(
+    connect(pair, 0).submit.file({ number: "late", cents: 1, salt: crypto.randomUUID() }, { timeoutMs: 2_000 }),
+  ).rejects.toThrow();
   expect(await runRelay()).toBe("settled: 2026-03\n");
   expect((await readNetting("2026-03")).pairs).toEqual(["node0/node1"]);
   expect(await connect(pair, 0).query.claim({ id: "node0/late" })).toBeNull();
