@@ -215,17 +215,22 @@ export class Submission<T extends SubmissionItem> {
     if (answer.kind !== "lost" || answer.wasNotSent !== true) for (const item of open) item.wasSent = true;
     if (answer.kind === "lines") return this.#onReplies(node, answer.lines, open);
     if (answer.kind === "answer" && answer.status === 413 && open.length > 1)
-      return this.#splitBatchAndSend(node, open);
+      return this.#splitBatchAndSend(node, open, asked);
     return this.#onRequestFailure(node, answer, open);
   }
 
-  /** Sends a batch that is too large for the node in two halves. */
-  async #splitBatchAndSend(node: PooledNode, open: readonly T[]): Promise<boolean> {
+  /** Sends a batch that is too large for the node in two halves. Each gets one attempt, so neither starves the other. */
+  async #splitBatchAndSend(node: PooledNode, open: readonly T[], asked: number): Promise<boolean> {
     this.#caller.nodes.onSuccess(node);
     const half = Math.ceil(open.length / 2);
-    await this.run(open.slice(0, half));
-    await this.run(open.slice(half));
-    return true;
+    let hasOutcome = false;
+    for (const part of [open.slice(0, half), open.slice(half)]) {
+      const { deadline, signal } = this.#target;
+      if (signal?.aborted || this.#caller.platform.now() >= deadline || !node.tryAcquire()) break;
+      if (await this.#sendToNode(node, part, asked)) hasOutcome = true;
+      this.#reportSettledTransactions(part);
+    }
+    return hasOutcome;
   }
 
   /** Handles a failure of the whole request. */
@@ -268,6 +273,8 @@ export class Submission<T extends SubmissionItem> {
    * @returns whether any transaction has an outcome
    */
   async #lookUpInconclusiveOutcomes(node: PooledNode, open: readonly T[]): Promise<boolean> {
+    // The others may belong to other calls, which must not wait for these lookups.
+    this.#reportSettledTransactions(open.filter(hasCompleteOutcome));
     const unproven = open.filter((item) => item.settled === undefined && item.refusal !== undefined);
     await runInParallel(unproven, PARALLEL_LOOKUPS, (item) => this.#lookUpRefusedTransaction(node, item));
     await runInParallel(this.#listRemainingTransactions(open).filter(lacksReceipt), PARALLEL_LOOKUPS, (item) =>
