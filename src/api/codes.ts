@@ -175,7 +175,7 @@ export const PROBLEMS = {
   CERTIFICATE_EXPIRED: defineCriticalProblem("The [TLS certificate](../guides/operate.md#tls) has expired."),
   CERTIFICATE_EXPIRES: defineWarningProblem("The TLS certificate expires soon."),
   CERTIFICATE_NOT_RENEWED: defineWarningProblem("The files of the TLS certificate cannot be reloaded."),
-  MEMORY_HIGH: defineWarningProblem(
+  MEMORY_HIGH: defineNoticeProblem(
     "The node has exceeded `node.memoryMegabytes` for a minute. [What to do](../guides/monitoring.md#memory-is-high).",
   ),
   DISK_NEARLY_FULL: defineWarningProblem(`The disk is nearly full. ${DISK_GUIDE_LINK}`),

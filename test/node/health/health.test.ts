@@ -68,6 +68,14 @@ function look(changes: Partial<HealthFacts> = {}) {
   return { ...health, codes: health.problems.map(({ code }) => code) };
 }
 
+test("A node above its memory setting stays healthy, because its operator may never have chosen that setting", () => {
+  expect(look({ memory: { residentBytes: 2 ** 30, budgetBytes: 2 ** 29 } })).toMatchObject({
+    codes: ["MEMORY_HIGH"],
+    summary: { state: "healthy" },
+    notReadyBecause: undefined,
+  });
+});
+
 test("A producer that sees all others and commits with them has no problem", () => {
   const { problems, notReadyBecause, stalledBecause, notVotingBecause, quorum } = look();
   expect([problems, notReadyBecause, stalledBecause, notVotingBecause]).toEqual([[], undefined, undefined, undefined]);
