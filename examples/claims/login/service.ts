@@ -102,7 +102,7 @@ const FILES = new Map([
   ["/client.js", readFileSync(new URL("dist/browser/client.js", import.meta.resolve("cairn-ledger/package.json")))],
 ]);
 
-createServer(async (request, response) => {
+createServer((request, response) => {
   // Every script of this origin can sign with a clerk's key.
   response.setHeader("content-security-policy", "script-src 'self'; frame-ancestors 'none'");
   const [path] = request.url!.split("?");
@@ -110,6 +110,9 @@ createServer(async (request, response) => {
     response.writeHead(200, { "content-type": path === "/" ? "text/html" : "text/javascript" }).end(FILES.get(path));
     return;
   }
-  const [status, body] = await answer(request).catch(explainFailure);
-  response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
+  void answer(request)
+    .catch(explainFailure)
+    .then(([status, body]) =>
+      response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body)),
+    );
 }).listen(settings.PORT, "127.0.0.1", () => console.log(`ready ${page.href}`));

@@ -22,7 +22,7 @@ export default application("netting", {
     const fact = acceptEntry(state, input, "statements");
     // A pair can run any code on its own chain, so its statement is checked like any input.
     const { key: month, value } = entry.safeParse(fact).data ?? fail("WRONG_STATEMENT", "this is no statement");
-    const parties = [value.debtor, value.creditor].sort();
+    const parties = [value.debtor, value.creditor].sort((a, b) => (a < b ? -1 : 1));
     if (!parties.every((name) => fact.members.includes(name)))
       fail("NOT_A_MEMBER", "a chain can only state the debts of its own members");
     const pair = parties.join("/");

@@ -69,7 +69,7 @@ async function startProvider(): Promise<string[]> {
   const tokens: string[] = [];
   provider.on("grant.success", ({ body }) => tokens.push(body.id_token));
   const serve = provider.callback();
-  const server = createServer(async (request, response) => {
+  const respond = async (request, response) => {
     const { pathname, searchParams } = new URL(request.url, ISSUER);
     if (!pathname.startsWith("/interaction/")) return serve(request, response);
     const accountId = searchParams.get("person");
@@ -81,7 +81,11 @@ async function startProvider(): Promise<string[]> {
       login: { accountId },
       consent: { grantId: await grant.save() },
     });
-  }).listen(BASE_PORT + 6, "127.0.0.1");
+  };
+  const server = createServer((request, response) => void respond(request, response)).listen(
+    BASE_PORT + 6,
+    "127.0.0.1",
+  );
   server.keepAliveTimeout = WAIT_MS;
   onTestFinished(() => void server.close());
   await once(server, "listening");
