@@ -1,4 +1,4 @@
-/** What follows from `node.memoryMegabytes`, in the launcher and in the node. */
+/** The sizes that follow from `node.memoryMegabytes`, in the launcher and in the node. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
