@@ -121,7 +121,8 @@ it("Jobs visit an entry that moves behind their cursors within their range", () 
 
 it("A node lists a job and checks it against a version, and nothing of it stays in the state", () => {
   const state = new State({ get: () => undefined, range: () => [] }, 0);
-  const chain = new TestChain(ledger, { state, height: 0, blockTime: 5, transactionBytes: 999, trusted: true }, 5);
+  const shared = { state, height: 0, blockTime: 5, transactionBytes: 999, trusted: true, transactions: new WeakMap() };
+  const chain = new TestChain(ledger, shared, 5);
   for (let key = 0; key < 4; key++) chain.state.items.set(key, { rank: key, reads: 900 });
   for (const id of "ab") chain.as().start({ job: "byRank", id });
   chain.runPieces(2);
