@@ -92,7 +92,9 @@ export function* runLongFault(simulation: Simulation, core: readonly SimulatedNo
     const taking = core.filter((node) => node.isUp && node.replica.isTimeKnown);
     if (taking.length > 0) simulation.workload.submitLongLivedTransaction(random.pick(taking));
     yield* simulation.sleep(Math.min(leftMs, WRITE_EVERY_MS));
-    if (isMesh && lastedMs >= SETTLED_MS) assertNoBacklogGrowth(core, (settled ??= core.map(countUncommittedBlocks)));
+    if (!isMesh || lastedMs < SETTLED_MS) continue;
+    const counts = core.map((node) => countUncommittedBlocks(node, simulation.settings.windowBlocks));
+    assertNoBacklogGrowth(core, (settled ??= counts), counts);
   }
   simulation.logEvent("the long fault ends");
   end();
@@ -112,21 +114,30 @@ function* beginProducerChange(
   }
 }
 
-function countUncommittedBlocks(node: SimulatedNode): number {
+function countUncommittedBlocks(node: SimulatedNode, windowBlocks: number): number {
   if (!node.isUp) return 0;
   const { ledger } = node.replica;
   // Under BFT, count only the uncommitted blocks on the head's branch, because each view that commits nothing leaves
   // another branch (docs/limits.md).
   if (node.engine === "bft") return ledger.head.height - ledger.committed.height;
-  return [...ledger.listNodes()].filter(({ height }) => height > ledger.committed.height).length;
+  // Views last longer and longer, so a leader's window can fill at any time. Count the blocks that it does not bound:
+  // the first of each view, and all above it.
+  return [...ledger.listNodes()].filter(({ height, view, parent }) => {
+    const depth = height - ledger.committed.height;
+    return depth > windowBlocks || (depth > 0 && view !== parent?.view);
+  }).length;
 }
 
-function assertNoBacklogGrowth(nodes: readonly SimulatedNode[], before: readonly number[]): void {
+function assertNoBacklogGrowth(
+  nodes: readonly SimulatedNode[],
+  before: readonly number[],
+  counts: readonly number[],
+): void {
   // Allow some growth: each leader may still start a few views on its own branch, and a follower may receive all
   // branches.
   const gainMax = (nodes.length + 1) * UNCOMMITTED_VIEWS_MAX;
   for (const [at, node] of nodes.entries()) {
-    const [first, now] = [before[at] as number, countUncommittedBlocks(node)];
+    const [first, now] = [before[at] as number, counts[at] as number];
     if (now <= first + gainMax) continue;
     const detail = `${first} uncommitted blocks have become ${now}`;
     throw new RuleBroken("bounds", "nothing grows for as long as a fault lasts", detail, [node.index]);
