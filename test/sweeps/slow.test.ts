@@ -23,3 +23,9 @@ it.each([
   expect(violation).toBeUndefined();
   expect(slow.failedViews[1]).toBe(0);
 });
+
+it("BFT voters remember that a megabyte takes long at 1 Mbit/s", () => {
+  const plan = drawSlowPlan(323, "bft");
+  expect([plan.bytesPerMs, plan.clients.at(-1)?.bytes]).toEqual([125, 1_000_000]);
+  expect(runSlow(plan).violation).toBeUndefined();
+});

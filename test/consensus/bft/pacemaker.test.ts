@@ -28,17 +28,22 @@ function open({ isMetered = true, slowness = 1, rules = 8, isRequested = false, 
     pacemaker.update(view, producers[view % 7]);
     pacemaker.onStepEnd(true);
   };
+  const deliver = (blockView: number, bytes: number, ageMs: number): void => {
+    const header = { view: blockView, producer: producers[blockView % 7], closing: true };
+    const parts = { headerBytes: [], signature: [], body: { length: bytes } };
+    pacemaker.onBlockArrived({ header, ...parts, transactions: { count: 1 } }, ageMs);
+  };
   /** Runs the next turn, whose leader closes it after this time unless it expires first. @returns the time allowed */
-  const turn = (takesMs = Infinity): number => {
+  const turn = (takesMs = Infinity, bytes = 0): number => {
     view++;
     pass(0);
     const allowedMs = pacemaker.isExpired ? 0 : pacemaker.wakeAt - now;
     pass(Math.min(takesMs, allowedMs));
-    const header = { view, producer: producers[view % 7], closing: true };
-    if (takesMs <= allowedMs) pacemaker.onBlockArrived({ header, transactions: { count: 1 } });
+    if (takesMs <= allowedMs) deliver(view, bytes, 0);
     return allowedMs;
   };
-  return { pacemaker, host, pass, turn, round: (takesMs?: number) => producers.map(() => turn(takesMs)) };
+  const round = (takesMs?: number, bytes?: number): number[] => producers.map(() => turn(takesMs, bytes));
+  return { pacemaker, host, pass, deliver, turn, round };
 }
 
 it.each([
@@ -101,6 +106,42 @@ it("The deadline grows until turns of a minute meet it, and one round of timely 
   expect(Math.min(...round(60_000), ...round(60_000))).toBeGreaterThan(60_000);
   round(2_000);
   expect(turn()).toBe(3_000);
+});
+
+it("Delayed megabytes of more than f other leaders raise the deadline until large blocks are prompt", () => {
+  const { round, deliver } = open();
+  round(2_000);
+  for (const view of [0, 1]) deliver(view, 1_000_000, 7_000);
+  expect(new Set(round(2_000))).toEqual(new Set([3_000]));
+  deliver(9, 1_000_000, 7_000);
+  round(2_000, 400_000);
+  expect(round(2_000)).toEqual([3_000, 3_000, 3_000, 18_000, 18_000, 18_000, 18_000]);
+  round(2_000, 600_000);
+  expect(new Set(round(2_000))).toEqual(new Set([3_000]));
+});
+
+it("Old large blocks do not move the deadline of a node that catches up", () => {
+  const { round, turn, deliver } = open();
+  for (let view = 0; view < 14; view++) {
+    turn(10);
+    deliver(view, 1_000_000, 60_000);
+  }
+  round(2_000);
+  for (let view = 0; view < 6; view++) deliver(view, 1_000_000, 60_000);
+  expect(new Set(round(2_000))).toEqual(new Set([3_000]));
+});
+
+it.each([
+  [0, 18_000],
+  [1_000, 3_000],
+])("A node's own late turn with a large block and a step of %i ms leaves a deadline of %i ms", (stepMs, ms) => {
+  const { host, round, pass, deliver } = open();
+  round(2_000, 1_000_000);
+  for (const view of [0, 1]) deliver(view, 1_000_000, 7_000);
+  host.stepTime.lastedMs = stepMs;
+  pass(1_000);
+  host.stepTime.lastedMs = 0;
+  expect(round(2_000)[3]).toBe(ms);
 });
 
 it("After a long outage the deadline is about a minute", () => {
