@@ -78,7 +78,7 @@ export function* runLongFault(simulation: Simulation, core: readonly SimulatedNo
   const endMs = began + durationMs;
   const lastStep = simulation.oracles.steps + STEPS_MAX;
   // Check the backlog only in a full mesh, because a leader learns only from direct neighbours that they lack its
-  // blocks (docs/limits.md).
+  // blocks (docs/design/guarantees.md).
   const isMesh = core.every((a) => core.every((b) => a === b || simulation.network.isLinkAllowed(a.index, b.index)));
   let settled: readonly number[] | undefined;
   while (simulation.nowMs < endMs - 1) {
@@ -118,7 +118,7 @@ function countUncommittedBlocks(node: SimulatedNode, windowBlocks: number): numb
   if (!node.isUp) return 0;
   const { ledger } = node.replica;
   // Under BFT, count only the uncommitted blocks on the head's branch, because each view that commits nothing leaves
-  // another branch (docs/limits.md).
+  // another branch (docs/design/guarantees.md).
   if (node.engine === "bft") return ledger.head.height - ledger.committed.height;
   // Views last longer and longer, so a leader's window can fill at any time. Count the blocks that it does not bound:
   // the first of each view, and all above it.
