@@ -18,10 +18,8 @@ export function findPayer(
   countDebt: (payer: string) => number = () => 0,
 ): string {
   const members = listMembersOwningPeer(core, peer);
-  return members.reduce(
-    (least, each) => (countDebt(each) < countDebt(least) ? each : least),
-    members[0] ?? ANONYMOUS_PAYER,
-  );
+  if (members.length === 0) return ANONYMOUS_PAYER;
+  return members.reduce((least, each) => (countDebt(each) < countDebt(least) ? each : least));
 }
 
 /** Placeholder source of a relayed message whose origin the relay cannot confirm. No node has this key. */

@@ -7,7 +7,7 @@
  */
 import { TIME_MAX_MS } from "../../chain/constants.ts";
 import type { Ledger } from "../../chain/ledger.ts";
-import { listConfigurations, makeSingleSet } from "../../chain/producers/producerSets.ts";
+import { listConfigurations, makeSingleSet, type ProducerSets } from "../../chain/producers/producerSets.ts";
 import type { ClockReading } from "../messages/clockReading.ts";
 import type { EngineAdapter } from "../engines/engineAdapters.ts";
 import type { PeerKey } from "../../base/key.ts";
@@ -62,6 +62,8 @@ export class CommonTime {
   #offsetMs: number | undefined;
   /** Time at which the common time's offset was computed, ms; undefined if a clock reading has arrived since. */
   #computedAt: number | undefined;
+  /** The other inputs of that computation: the producers, the own clock's offset, and the first expiry of a reading. */
+  #computedFrom: { readonly sets: ProducerSets; readonly ownMs: number; readonly until: number } | undefined;
   /** Whether the log currently warns that this machine's clock is wrong. */
   #isSkewed = false;
   /** Time since which the clock's skew status has differed from the logged one, ms; undefined if they agree. */
@@ -140,7 +142,7 @@ export class CommonTime {
   /** The median time of the producers' clocks, ms; undefined until a quorum's clock readings have arrived. */
   get agreed(): number | undefined {
     const now = this.#clocks.now();
-    if (this.#computedAt !== now) this.#computeOffset(now);
+    if (this.#computedAt !== now && !this.#isOffsetCurrent(now)) this.#computeOffset(now);
     return this.#offsetMs === undefined ? undefined : now + this.#offsetMs;
   }
 
@@ -204,19 +206,35 @@ export class CommonTime {
     return known !== undefined && now < known.heardAt + CLOCK_READING_TTL_MS ? known : undefined;
   }
 
+  /** Whether computing the offset again would give the same result. */
+  #isOffsetCurrent(now: number): boolean {
+    return (
+      this.#computedAt !== undefined &&
+      this.#offsetMs !== undefined &&
+      this.#computedFrom?.sets === this.#ledger.head.setsAfter &&
+      this.#computedFrom.ownMs === this.#clocks.getWallTime() - now &&
+      now < this.#computedFrom.until &&
+      this.#chainTime <= now + this.#offsetMs
+    );
+  }
+
   #computeOffset(now: number): void {
     this.#computedAt = now;
     const sets = this.#ledger.head.setsAfter;
     const clocks = new Map<PeerKey, number>();
+    const ownMs = this.#clocks.getWallTime() - now;
+    let until = Number.POSITIVE_INFINITY;
     let ahead = Math.max(this.#offsetMs ?? Number.NEGATIVE_INFINITY, this.#chainTime - now);
     for (const producer of sets.members) {
-      if (producer === this.#options.self) clocks.set(producer, this.#clocks.getWallTime() - now);
+      if (producer === this.#options.self) clocks.set(producer, ownMs);
       const known = this.#getProducerClock(producer, now);
       if (known === undefined) continue;
       const { clock, time } = getMaxOffset(known.best, known.before);
       clocks.set(producer, clock);
       ahead = Math.max(ahead, time);
+      until = Math.min(until, known.heardAt + CLOCK_READING_TTL_MS);
     }
+    this.#computedFrom = { sets, ownMs, until };
     // A quorum of one set is enough, because during a key rotation only one of a producer's two keys sends clock
     // readings.
     const heard = listConfigurations(sets).filter((set) =>
