@@ -34,6 +34,10 @@ export class DocumentCopyFinder {
     this.#exchange = exchange;
   }
 
+  get isIdle(): boolean {
+    return this.#searches.size === 0;
+  }
+
   find(request: number, id: string): void {
     const { options, now, effects } = this.#core;
     const entitlement = this.#storage.isCurrent ? this.#storage.findEntitlement(id) : undefined;

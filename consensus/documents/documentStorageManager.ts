@@ -15,7 +15,7 @@ import type { DocumentContext } from "./context.ts";
 /** Maximum number of rows of an organisation's document change feed that one storage task applies. */
 const FEED_ROWS_MAX = 64;
 /** Time for which a node may be out of sync and still serve documents, ms. On a busy chain every node lags briefly. */
-const LAG_MAX_MS = 1_000;
+export const LAG_MAX_MS = 1_000;
 /** Pause after a task that has failed, ms. */
 export const DISK_RETRY_MS = 1_000;
 /** Number of open storage tasks at which a node refuses to read file chunks for peers. */
@@ -135,8 +135,15 @@ export class DocumentStorageManager implements DocumentsView {
     onDone?.(ok, data);
   }
 
-  tick(): void {
-    this.#confirmStateIsCurrent();
+  /** Whether a tick has just found this node in sync, with all feeds applied. */
+  get isIdle(): boolean {
+    const { ledger, now } = this.#core;
+    return this.#phase === "caughtUp" && this.#syncedAt === now() && this.#drainedHeight === ledger.irreversible.height;
+  }
+
+  /** @param graceMs is added to LAG_MAX_MS for this tick */
+  tick(graceMs: number): void {
+    this.#confirmStateIsCurrent(graceMs);
     const { ledger, now } = this.#core;
     if (now() < this.#applyAt || this.#drainedHeight === ledger.irreversible.height) return;
     const unapplied = this.#listFeedsWithNewChanges();
@@ -175,10 +182,10 @@ export class DocumentStorageManager implements DocumentsView {
    * Starts a linearizable read when the node is in sync again. Its success proves that the state has all earlier
    * erasures.
    */
-  #confirmStateIsCurrent(): void {
+  #confirmStateIsCurrent(graceMs: number): void {
     const now = this.#core.now();
     if (!this.#parts.isSynced()) {
-      if (this.#phase === "caughtUp" && now > this.#syncedAt + LAG_MAX_MS) this.#phase = "behind";
+      if (this.#phase === "caughtUp" && now > this.#syncedAt + LAG_MAX_MS + graceMs) this.#phase = "behind";
       return;
     }
     this.#syncedAt = now;

@@ -100,6 +100,10 @@ export class DocumentFetcher {
     return this.#transfers.size;
   }
 
+  get isIdle(): boolean {
+    return this.#transfers.size === 0 && this.#storage.options.index.listPayersOfMissingFiles().length === 0;
+  }
+
   tick(): void {
     this.#requests.tick();
     for (const { pieces } of this.#transfers)

@@ -71,6 +71,16 @@ function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined)
   };
 }
 
+test("A holder without work needs no timer beside those of an idle BFT producer", () => {
+  const { cluster, attach, settle } = open();
+  attach(["south"]);
+  settle();
+  let ticks = 0;
+  cluster.simulation.listeners.push({ onStep: (_, { kind }) => void (ticks += Number(kind === "tick")) });
+  cluster.advance(5_000);
+  expect(ticks / 4 / 5).toBeLessThan(3);
+});
+
 /** Replaces the frames about documents that a node sends. */
 function tamper(cluster: Cluster, index: number, change): void {
   cluster.interceptFrames(index, (lane, parts) => {
