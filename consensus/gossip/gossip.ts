@@ -3,6 +3,7 @@
  * "Gossip"). They affect no vote, so they keep running in a halted replica, which can thus report its halt and fetch
  * missing code.
  */
+import { findNextPeriod } from "../../base/schedule.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { getCodeHash } from "../../chain/execution/codeSelection.ts";
 import type { BlockNode } from "../../chain/forkDatabase.ts";
@@ -56,11 +57,12 @@ export class Gossip {
   readonly #core: GossipContext;
   readonly #around: GossipDependencies;
   readonly #submitter: ProducerChangeSubmitter;
-  #tickAt = 0;
+  #tickAt: number;
 
   constructor(core: GossipContext, around: GossipDependencies) {
     this.#core = core;
     this.#around = around;
+    this.#tickAt = core.now();
     this.#submitter = new ProducerChangeSubmitter(core, around.intake);
     const { options, effects, ledger, now, getCommonTime } = core;
     const { self, verify } = options;
@@ -79,6 +81,9 @@ export class Gossip {
       getCommonTime,
       getChainHeight: () => this.#getChainHeight(),
       isProducer: (key) => isMember(ledger.head.setsAfter, key),
+      // The routes of a halted node are out of date.
+      hasDirectRoute: (peer, producer) =>
+        effects.halted === undefined && around.transport.hasDirectRoute(peer, producer),
     });
     this.proposals = new OpenProposals(
       {
@@ -140,7 +145,7 @@ export class Gossip {
   tick(): void {
     const now = this.#core.now();
     if (now < this.deadline) return;
-    this.#tickAt = now + GOSSIP_TICK_MS;
+    this.#tickAt = findNextPeriod(this.#tickAt, GOSSIP_TICK_MS, now);
     for (const exchange of this.#exchanges.values()) exchange.tick?.();
   }
 

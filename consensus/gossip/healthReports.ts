@@ -51,6 +51,8 @@ export interface ReportsHost extends GossipHost {
   /** Height of the newest irreversible block that this node has or knows of. */
   readonly getChainHeight: () => number;
   readonly isProducer: (key: PeerKey) => boolean;
+  /** Whether a neighbour has a link to a producer, over which it gets that producer's reports. */
+  readonly hasDirectRoute: (neighbour: PeerKey, producer: PeerKey) => boolean;
 }
 
 interface StoredReport {
@@ -129,7 +131,7 @@ export class HealthReports {
     const content = utf8(JSON.stringify({ ...mine, at: this.#lastAt }));
     const signature = sign(computeSigningDigest("nodeReport", chainId, content));
     this.#ownReportFrame = encodeGossip({ kind: "report", signer: self, content, signature });
-    this.#broadcast(this.#ownReportFrame);
+    for (const peer of this.#peers) this.#host.send(peer, this.#ownReportFrame);
     this.#expireOld();
   }
 
@@ -152,7 +154,7 @@ export class HealthReports {
     const isTrue = lag === 0 || getCommonTime() - report.at <= HEIGHT_FRESH_MS;
     this.#held.delete(signer); // Deleting first keeps the map in order of arrival.
     this.#held.set(signer, { report, frame, heardAt: now(), lag: isTrue ? lag : undefined });
-    if (isProducer(signer)) this.#broadcast(frame, from, signer);
+    if (isProducer(signer)) this.#relay(frame, from, signer);
     this.#evictOldest();
   }
 
@@ -186,8 +188,9 @@ export class HealthReports {
     this.#host.reportFault(peer, what, detail);
   }
 
-  #broadcast(frame: GossipFrame, ...except: readonly PeerKey[]): void {
-    for (const peer of this.#peers) if (!except.includes(peer)) this.#host.send(peer, frame);
+  #relay(frame: GossipFrame, from: PeerKey, signer: PeerKey): void {
+    for (const peer of this.#peers)
+      if (peer !== from && peer !== signer && !this.#host.hasDirectRoute(peer, signer)) this.#host.send(peer, frame);
   }
 
   #listFollowerReports(): [PeerKey, StoredReport][] {

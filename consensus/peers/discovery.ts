@@ -3,6 +3,7 @@
  * neighbours, which relay some of the addresses that they know. `net/transport` decides which addresses are trusted,
  * stored and dialed. This module decides when they are sent, and how many are verified.
  */
+import { findNextPeriod } from "../../base/schedule.ts";
 import { computeSigningDigest } from "../../chain/block/signing.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { type Random, createSeededRandom } from "../../base/random.ts";
@@ -195,7 +196,7 @@ export class Discovery {
     const now = this.#core.now();
     if (this.#own !== undefined && !this.#isOwnRecordFresh(this.#own)) this.#announce(this.#own.addresses, 0);
     if (now >= this.#choosesAt) {
-      this.#choosesAt = now + DIAL_INTERVAL_MS;
+      this.#choosesAt = findNextPeriod(this.#choosesAt, DIAL_INTERVAL_MS, now);
       this.#outbound.chooseDialTargets();
       this.#followers.evictSurplus();
     }

@@ -3,6 +3,8 @@
  * three seconds, and counts as faulty after ten seconds without a signed message, until the next arrives. A producer
  * that announced its stop is stopped, not faulty. Time in which this node had no links or was suspended does not count.
  */
+import { findNextPeriod } from "../../base/schedule.ts";
+import { DIRECT_PRESENCE_RULES } from "../../chain/versions.ts";
 import { type Notice, type NoticeKind, encodeLivenessNotice } from "./messages.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { PeerKey } from "../../base/key.ts";
@@ -92,7 +94,11 @@ export class ProducerMonitor {
   }
 
   get deadline(): number {
-    return this.#watched.size === 0 ? Number.POSITIVE_INFINITY : this.#lookedAt + SILENCE_CHECK_INTERVAL_MS;
+    return this.#watched.size === 0 ? Number.POSITIVE_INFINITY : this.#looksAt;
+  }
+
+  get #looksAt(): number {
+    return findNextPeriod(this.#startedAt, SILENCE_CHECK_INTERVAL_MS, this.#lookedAt);
   }
 
   /** States of all other producers. */
@@ -123,7 +129,7 @@ export class ProducerMonitor {
   tick(): void {
     const now = this.#core.now();
     const sleptMs = now - this.#lookedAt;
-    if (sleptMs < SILENCE_CHECK_INTERVAL_MS) return;
+    if (now < this.#looksAt) return;
     this.#lookedAt = now;
     const isBlind = sleptMs > 2 * SILENCE_CHECK_INTERVAL_MS || this.#sync.getConnections().size === 0;
     for (const [key, watched] of this.#watched) {
@@ -132,7 +138,7 @@ export class ProducerMonitor {
       else if (now >= watched.heardAt + SILENT_AFTER_MS) this.#markFaulty(key, watched, undefined);
     }
     if (!this.#announces || this.#isStopping || now < this.#presenceAt) return;
-    this.#presenceAt = now + PRESENCE_INTERVAL_MS;
+    this.#presenceAt = this.#looksAt - SILENCE_CHECK_INTERVAL_MS + PRESENCE_INTERVAL_MS;
     this.#broadcastLivenessNotice("nodePresence");
   }
 
@@ -194,6 +200,15 @@ export class ProducerMonitor {
     this.#isStopping = true;
   }
 
+  /**
+   * Sends or relays a notice. A start or stop is not repeated, and comes while links change, so it takes every path of
+   * the broadcast tree.
+   */
+  broadcast({ kind, signer }: Notice, payload: Uint8Array, from?: PeerKey): void {
+    const isDirect = kind === "nodePresence" && this.#core.ledger.nextVersions.rules >= DIRECT_PRESENCE_RULES;
+    this.#transport.broadcast("urgent", payload, from, isDirect ? signer : undefined);
+  }
+
   #broadcastLivenessNotice(kind: NoticeKind): void {
     const { options, commonTime } = this.#core;
     const time = commonTime.now;
@@ -201,7 +216,7 @@ export class ProducerMonitor {
     const isBelieved = this.#lastAt <= time + NOTICE_SKEW_MAX_MS;
     this.#lastAt = isBelieved ? Math.max(this.#lastAt + 1, time) : time;
     const notice = { kind, signer: options.self, at: this.#lastAt, clock: commonTime.reading };
-    this.#transport.broadcast("urgent", encodeLivenessNotice(options.genesis.chainId, notice, options.sign));
+    this.broadcast(notice, encodeLivenessNotice(options.genesis.chainId, notice, options.sign));
   }
 
   #markFaulty(producer: PeerKey, watched: MonitoredProducer, evidence: string | undefined): void {

@@ -25,14 +25,14 @@ export interface PeerParts {
 export const PEERS_PROTOCOL: Protocol<typeof PEER_MESSAGES, Core & PeerParts> = {
   messages: PEER_MESSAGES,
   createHandlers(parts) {
-    const { producerMonitor, commonTime, transport, discovery } = parts;
+    const { producerMonitor, commonTime, discovery } = parts;
     return {
       notice({ notice, claim }, { payload }) {
         const isNews = producerMonitor.isFreshLivenessNotice(notice) || commonTime.hasNewerClockReading(notice);
         const take = (source: PeerKey): void => {
           // Relay the notice even if its timestamp is far from this node's time, because other nodes need the clock reading.
           const tellsTime = commonTime.onLivenessNotice(notice);
-          if (producerMonitor.onLivenessNotice(notice) || tellsTime) transport.broadcast("urgent", payload, source);
+          if (producerMonitor.onLivenessNotice(notice) || tellsTime) producerMonitor.broadcast(notice, payload, source);
         };
         return isNews ? { claims: [claim], take } : "drop";
       },

@@ -86,15 +86,19 @@ export class BroadcastTree {
     return earliest;
   }
 
-  /** Sends or relays a broadcast to all neighbours except `except`. */
-  broadcast(lane: Lane, payload: Uint8Array, except?: PeerKey): void {
+  /**
+   * Sends or relays a broadcast.
+   * @param isServed whether a neighbour gets the message from another node
+   * @param isEager whether backup links carry the complete message, too
+   */
+  broadcast(lane: Lane, payload: Uint8Array, isServed: (peer: PeerKey) => boolean, isEager: boolean): void {
     const { links } = this.#host;
     const id = sha256Hex(payload);
     links.onOwnMessage(id);
     this.#cacheMessage(id, lane, payload);
     for (const [peer, { state }] of links.listLinks()) {
-      if (peer === except) continue;
-      if (state === "active") this.#host.send(peer, lane, payload);
+      if (isServed(peer)) continue;
+      if (isEager || state === "active") this.#host.send(peer, lane, payload);
       else this.#queueAnnouncement(peer, id);
     }
   }

@@ -108,7 +108,7 @@ export class PlumtreeLinks {
 
   /**
    * Records the arrival of a complete message.
-   * @param shapes whether a duplicate may prune the link; true only for messages from the leader
+   * @param shapes whether the message may prune or activate the link; true only for messages from the leader
    * @returns whether it was the first copy
    */
   onBlockArrived(id: string, from: PeerKey, shapes = true): boolean {
@@ -122,7 +122,7 @@ export class PlumtreeLinks {
     if (first === undefined) {
       // A full message on a backup link means that the peer treats the link as active. Mark it active too, unless the
       // message may have been sent before this node's prune arrived.
-      if (link.state === "backup" && !this.#isInPruneGrace(link)) this.#setState(from, link, "active");
+      if (shapes && link.state === "backup" && !this.#isInPruneGrace(link)) this.#setState(from, link, "active");
     } else if (shapes && first !== from && this.#isLinkRedundant(first)) this.#prune(from, link, id);
     return first === undefined;
   }

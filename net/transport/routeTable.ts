@@ -138,6 +138,17 @@ export class RouteTable {
     return via === undefined ? undefined : this.#getRouteVia(producer, via);
   }
 
+  /** Returns the neighbour of the selected route to a producer. */
+  getNextHop(producer: PeerKey): PeerKey | undefined {
+    const via = this.#selected.get(producer);
+    return via !== undefined && this.#entries.get(producer)?.has(via) === true ? via : undefined;
+  }
+
+  /** Whether a neighbour announces a metric for a producer that is too small for a route of two links. */
+  hasDirectRoute(neighbour: PeerKey, producer: PeerKey): boolean {
+    return (this.#entries.get(producer)?.get(neighbour)?.metric ?? INFINITE_METRIC) < 2 * HOP_COST_MS;
+  }
+
   /** Lists all known routes to a producer, including those that fail the loop-freedom (feasibility) condition. */
   listRoutes(producer: PeerKey): Route[] {
     const peers = this.#entries.get(producer)?.keys() ?? [];

@@ -188,8 +188,19 @@ export class RoutedTransport implements Transport {
     send(detours, DETOUR_HOPS);
   }
 
-  broadcast(lane: Lane, payload: Uint8Array, except?: PeerKey): void {
-    this.#tree.broadcast(lane, payload, except);
+  broadcast(lane: Lane, payload: Uint8Array, except?: PeerKey, origin?: PeerKey): void {
+    const isOwn = origin === this.#host.self;
+    const isServed = (peer: PeerKey): boolean =>
+      peer === except || (origin !== undefined && this.hasDirectRoute(peer, origin));
+    this.#tree.broadcast(lane, payload, isServed, isOwn);
+  }
+
+  hasDirectRoute(neighbour: PeerKey, producer: PeerKey): boolean {
+    return this.#routing.hasDirectRoute(neighbour, producer);
+  }
+
+  getMetric(producer: PeerKey): number | undefined {
+    return this.#routing.getRoute(producer)?.total;
   }
 
   onFrame(from: PeerKey, frame: Uint8Array): Delivery | "duplicate" | "taken" | "undecodable" {

@@ -6,6 +6,7 @@
  * last feasible route requests a newer seqno, and includes the signed seqno that it knows; the producer then goes above
  * it. So a producer whose clock was set back still exceeds its earlier seqnos, and nobody else can make the seqno jump.
  */
+import { findNextPeriod } from "../../base/schedule.ts";
 import { Backoff } from "../../base/backoff.ts";
 import type { PeerKey } from "../types.ts";
 import {
@@ -140,7 +141,11 @@ export class Routing {
 
   /** Neighbour that leads to `destination`; undefined if no route is known. */
   findNextHop(destination: PeerKey): PeerKey | undefined {
-    return this.#table.getRoute(destination)?.via ?? (this.#table.isNeighbour(destination) ? destination : undefined);
+    return this.#table.getNextHop(destination) ?? (this.#table.isNeighbour(destination) ? destination : undefined);
+  }
+
+  hasDirectRoute(neighbour: PeerKey, producer: PeerKey): boolean {
+    return this.#table.hasDirectRoute(neighbour, producer);
   }
 
   getRoute(producer: PeerKey): Route | undefined {
@@ -251,7 +256,7 @@ export class Routing {
   }
 
   #advertiseAllRoutes(now: number): void {
-    this.#tellAllAt = now + ROUTE_UPDATE_INTERVAL_MS;
+    this.#tellAllAt = findNextPeriod(this.#tellAllAt, ROUTE_UPDATE_INTERVAL_MS, now);
     if (this.#isProducer) this.#changedRoutes.add(this.#host.self);
     for (const [producer, told] of this.#told) {
       if ("until" in told && told.until <= now) this.#told.delete(producer);

@@ -67,6 +67,13 @@ export interface Transport {
   canReach(destination: PeerKey): boolean;
   /** Finds the neighbour over which the route to a node leads. */
   findNextHop(destination: PeerKey): PeerKey | undefined;
+  /** Returns the metric of the route in use to a producer, ms. */
+  getMetric(producer: PeerKey): number | undefined;
+  /**
+   * Whether a neighbour's routes show that it has a working link of its own to a producer. Only the neighbour's word
+   * counts, so no other node can keep a relayed message from it.
+   */
+  hasDirectRoute(neighbour: PeerKey, producer: PeerKey): boolean;
   /** Sends a message to one node. @returns false if no route is known, in which case the message is dropped */
   unicast(destination: PeerKey, lane: Lane, payload: Uint8Array, options: SendOptions): boolean;
   /** Sends a message to a neighbour over its own link, regardless of routes. */
@@ -77,8 +84,10 @@ export interface Transport {
   multicastFromKey(source: PeerKey, destinations: readonly PeerKey[], payload: Uint8Array, options: SendOptions): void;
   /**
    * Sends a message to all nodes except `except`: complete over active links, and as an announcement over backup links.
+   * @param origin is given for a message that this producer sends complete over all its links. Relays then leave out
+   * the producer's neighbours.
    */
-  broadcast(lane: Lane, payload: Uint8Array, except?: PeerKey): void;
+  broadcast(lane: Lane, payload: Uint8Array, except?: PeerKey, origin?: PeerKey): void;
   /**
    * Decodes a frame from a neighbour.
    * @returns a message for this node or for others; "taken" if it was for the transport itself; an error for a frame

@@ -90,7 +90,7 @@ export const PROPOSALS: readonly MutationSpec[] = [
     ...SWEPT,
     name: "a node reports on itself to nobody",
     file: `${GOSSIP}/healthReports.ts`,
-    find: "this.#broadcast(this.#ownReportFrame);",
+    find: "for (const peer of this.#peers) this.#host.send(peer, this.#ownReportFrame);",
     replace: "",
   },
   {

@@ -32,6 +32,7 @@ function makeLine({ isLastLinked = true } = {}) {
         getCommonTime: () => NOW + clock.ms + (i === 0 ? clock.firstIsAheadMs : 0),
         getChainHeight: () => own[i].height,
         isProducer: (peer) => keys.indexOf(peer) < 3,
+        hasDirectRoute: () => false,
         reportFault: (peer, what) => void faults.push(`n${keys.indexOf(peer)} ${what}`),
         send: (to, frame) => {
           sent.push(decoded(frame));

@@ -63,7 +63,7 @@ function makeNode(
     effects: { diskMs: 0, add: ({ outcomes }) => void told.push(...outcomes) },
   };
   const transport = {
-    listRoutes: () => [],
+    getMetric: () => undefined,
     canReach: () => world.reachable,
     unicast: (to, _, payload) => {
       const decoded = decodePayload(CHAIN_ID, payload);
@@ -583,7 +583,7 @@ describe("The block producer and the mempool", () => {
           commonTime: { agreed: START_TIME, computeBlockTimeAheadMs: () => 0 },
           stepTime: new StepTimer(core.now),
         },
-        { listRoutes: () => [], links: { onOwnMessage: nothing, activateAll: nothing } },
+        { getMetric: () => undefined, links: { onOwnMessage: nothing, activateAll: nothing } },
         { onBlockAdded: nothing },
         { markForImmediateBroadcast: nothing, onProduced: nothing },
         { getConnections: () => new Map() },

@@ -43,7 +43,7 @@ class Node {
         options: { self, genesis: { chainId: CHAIN_ID }, sign: fakeSignature },
         now: () => this.time.passed,
         commonTime: this.time,
-        ledger: { head: { setsAfter: this.sets } },
+        ledger: { head: { setsAfter: this.sets }, nextVersions: { rules: 8 } },
         effects: {
           add: ({ peer }) => void this.redialed.push(peer),
           log: (_, __, message) => void this.logged.push(message),

@@ -1,14 +1,17 @@
 /** An idle replica does only the periodic work that docs/design/idle.md lists. */
 import { expect, test } from "vitest";
+import { NOTICES } from "../../../consensus/peers/messages.ts";
+import { decodeEnvelope } from "../../../net/transport/envelope.ts";
+import { encodePrune } from "../../../net/transport/plumtreeMessages.ts";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
 
 /** This time spans the periods of all messages between replicas. */
 const SECONDS = 30;
 
 test.each([
-  { engine: "raft", producers: 3, steps: 13, ticks: 4.2, messages: 7.6 },
-  { engine: "vsr", producers: 3, steps: 13, ticks: 4.2, messages: 7.6 },
-  { engine: "bft", producers: 4, steps: 14, ticks: 4.2, messages: 8.6 },
+  { engine: "raft", producers: 3, steps: 10.2, ticks: 2.5, messages: 6.5 },
+  { engine: "vsr", producers: 3, steps: 10.2, ticks: 2.5, messages: 6.5 },
+  { engine: "bft", producers: 4, steps: 9.7, ticks: 2.5, messages: 5.9 },
 ] as const)(
   "An idle $engine producer averages at most $steps steps and $messages messages a second, and writes nothing",
   ({ engine, producers, ...bounds }) => {
@@ -30,3 +33,25 @@ test.each([
       expect(counts[name] / producers / SECONDS, name).toBeLessThanOrEqual(bounds[name]);
   },
 );
+
+// Release 0.5.0 activates a backup link that delivers a whole notice, and then gets blocks twice.
+test.each([
+  { rules: 7, crosses: false },
+  { rules: 8, crosses: true },
+])("A presence leaves a backup link as it is under rules $rules (crosses it: $crosses)", ({ rules, crosses }) => {
+  const cluster = Cluster.open(3, { rules });
+  cluster.growChain(cluster.leader, 10);
+  cluster.advance(1_000);
+  const [one, other] = cluster.listOtherNodes(cluster.leader).map((index) => cluster.node(index));
+  const kinds = new Set<number>();
+  cluster.simulation.listeners.push({
+    onStep: (node, input) => {
+      if (node !== one || input.kind !== "received" || input.from !== other.key) return;
+      if (input.lane === "urgent") kinds.add(decodeEnvelope(input.frame)?.payload[0]);
+    },
+  });
+  cluster.advance(4_000);
+  cluster.growChain(cluster.leader, 3);
+  expect(kinds.has(NOTICES.nodePresence.number)).toBe(crosses);
+  expect(kinds).not.toContain(encodePrune("00".repeat(32))[0]);
+});

@@ -59,6 +59,18 @@ describe("no producer is faulty", () => {
     }
   });
 
+  it("Two producers whose link goes silent get each other's notices and reports through a third", () => {
+    const cluster = Cluster.open(3, { gossip: true });
+    const [one, other] = cluster.listOtherNodes(cluster.leader) as [number, number];
+    cluster.advance(6_000);
+    cluster.part([one], [other]);
+    for (let second = 0; second < 35; second++) {
+      cluster.advance(1_000);
+      expect(views(cluster, one)).toEqual(["active", "active"]);
+      expect(cluster.node(other).replica.reports.current).toHaveLength(2);
+    }
+  });
+
   it("A producer that stopped as planned counts as stopped, and as active after its next start", () => {
     const cluster = Cluster.open(4, { followers: 1 });
     const victim = cluster.listOtherNodes(cluster.leader)[0] as number;
