@@ -81,6 +81,8 @@ export class ApplicationCodeManager implements CodeStore {
   readonly #referenced: ReferencedCodeHashes;
   readonly #preloader = new CodePreloader();
   #state: CodeState = { kind: "running" };
+  /** The number of hashes that the chain referenced at the last refresh. */
+  #referencedCount = 0;
   /** The last logged state of the awaited code. */
   #lastLoggedState: MissingCode["state"] | undefined;
   /** The file that the chain needs next, and since when this node has lacked it. */
@@ -157,9 +159,18 @@ export class ApplicationCodeManager implements CodeStore {
     return this.#installed?.findFile(code) ?? findCode(this.#options.dir, code);
   }
 
+  /**
+   * Records newly referenced code before the node reports its block. A start reads that record before it opens the
+   * chain, and without it needs the earlier code.
+   */
+  onIrreversible(): void {
+    if (this.#installed !== undefined && this.#referenced.size !== this.#referencedCount) this.refresh();
+  }
+
   /** Rescans the code folders, and installs or uninstalls files according to the chain and the proposals. */
   refresh(): void {
     try {
+      this.#referencedCount = this.#referenced.size;
       this.#scanReceivedFiles();
       this.#installReferencedCode();
       this.#uninstallAbandonedCode();
@@ -208,20 +219,19 @@ export class ApplicationCodeManager implements CodeStore {
   }
 
   /**
-   * Saves the hashes of the installed files that the chain references or enough producers run. Only these files may run
-   * in place of a missing code file.
+   * Saves the hashes that the chain references, and those of the installed files that enough producers run. Only these
+   * files may run in place of a missing code file. A referenced file can be installed while the node is stopped.
    * @returns whether the list changed
    */
   #saveReferencedCodeHashes(): boolean {
     const codes = this.#installed?.codes ?? [];
-    if (codes.length === 0) return false;
     const { dir } = this.#options;
     const [known, reported] = [readCodeHashList(dir, "named"), this.#host.listCodeHashesRunByPeers()];
     const named = codes.filter((code) => this.isReferenced(code) || reported.includes(code));
-    const noted = new Set(known);
-    const added = named.filter((code) => !noted.has(code));
-    if (added.length === 0 && (known !== undefined || !this.#beganUnpacked)) return false;
-    writeCodeHashList(dir, "named", [...(known ?? []), ...added]);
+    if (known === undefined && named.length === 0 && (codes.length === 0 || !this.#beganUnpacked)) return false;
+    const all = new Set([...(known ?? []), ...named, ...this.#referenced.list()]);
+    if (all.size === known?.length) return false;
+    writeCodeHashList(dir, "named", [...all]);
     return true;
   }
 

@@ -25,6 +25,14 @@ export class ReferencedCodeHashes {
     return this.#update().has(code);
   }
 
+  get size(): number {
+    return this.#update().size;
+  }
+
+  list(): string[] {
+    return [...this.#update().keys()];
+  }
+
   /** Lists the hashes of code that was active under a rules version that allows sandboxed code, newest first. */
   listFetchable(): string[] {
     return [...this.#update()].flatMap(([code, mayBeIsolated]) => (mayBeIsolated ? code : [])).reverse();

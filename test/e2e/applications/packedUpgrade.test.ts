@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "nod
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test, vi } from "vitest";
-import { listCodeHashesByAge, readCodeHashList } from "../../../src/directory/codeFiles.ts";
+import { listCodeHashesByAge } from "../../../src/directory/codeFiles.ts";
 import { answerOfBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { start } from "./builtNode.ts";
@@ -74,8 +74,6 @@ test(
     await until(() => c.api.code?.(first.code)?.isInstalled === false);
     await cairn(`code install net/node2 ${first.code}`);
     await hasCaughtUp(c);
-    // A node records the chain's code once a second, and needs the source files at a start until then.
-    await until(() => readCodeHashList(dirOf(2), "named")?.includes(first.code) === true);
     await c.stop();
 
     const refused = await run(`producers propose net/node0 --application ${faulty.file}`);

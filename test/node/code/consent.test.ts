@@ -16,6 +16,8 @@ import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { openInstalledCode } from "../../../src/directory/findApplication.ts";
 import { findCodeConcerns } from "../../../src/governance/codeChecks.ts";
 import { SILENT, startNode } from "../../../src/index.ts";
+import { ApplicationCodeManager } from "../../../src/node/code/applicationCodeManager.ts";
+import { start as startServing } from "../../e2e/applications/startedNode.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 import { packedToy } from "./packedToy.ts";
@@ -100,6 +102,24 @@ test("once the chain has named an installed file, a file that it has not named s
   const installed = openInstalledCode("toy", undefined, dir);
   expect(errorOf(installed.loadByHash(SECOND.code, 2))).toContain(`cairn code install ${dir} ${SECOND.code}`);
   expect(installed.loadNewest()).toMatchObject({ value: { code: FIRST.code } });
+});
+
+test("A node that stops right after the move to packed code needs no source files for its first blocks", async () => {
+  const tick = vi.spyOn(ApplicationCodeManager.prototype, "tick").mockReturnValue();
+  onTestFinished(() => tick.mockRestore());
+  const root = scratchDirectory();
+  const dir = join(root, "a");
+  writeFileSync(join(root, "toy.mjs"), FIRST.modules[0]!.text);
+  await answerOf(`init a --application ./toy.mjs --listen ${ADDRESS} --http 127.0.0.1:0`.split(" "), root);
+  writeCode(dir, "installed", FIRST);
+  writeFileSync(join(root, "FIRST"), FIRST.bytes);
+  const node = await startServing(dir);
+  const moved = await answerOf(`producers propose a --application ./FIRST --url ${node.url}`.split(" "), root);
+  expect(moved, moved.err).toMatchObject({ status: 0 });
+  await node.stop();
+  expect(openInstalledCode("toy", undefined, dir).loadByHash(undefined, 1)).toMatchObject({
+    value: { code: FIRST.code },
+  });
 });
 
 test("the end of a proposal ends the consent to its file, but not a consent that was given afterwards", async () => {
