@@ -232,7 +232,7 @@ function* otherMethods(contract: ContractDocument, bindings: Bindings): Generato
       operation,
       isElsewhere: true,
       what: "OPTIONS",
-      expected: [path.startsWith("/health/") ? 200 : 204],
+      expected: [204],
       request: { method: "OPTIONS", path: at },
     };
     if (methods.includes("GET"))
