@@ -39,6 +39,15 @@ test("GET /v1/changes names collection and key of each change, and its value unl
   expect(node.asked).toEqual([{ kind: "changes", above: 5 }]);
 });
 
+test("GET /v1/changes names no conversion that the code does not describe, so that SQL columns stay", async () => {
+  const node = makeNode();
+  node.changesPage = { ...node.changesPage!, version: 2 };
+  const app = await appOf(node);
+  expect((await app.inject("/v1/changes")).json().convertedBy).toEqual({});
+  node.description = TICKETS.nextVersion({}, { byId: (ticket) => ticket }).describe();
+  expect((await app.inject("/v1/changes")).json().convertedBy).toEqual({ byId: 2 });
+});
+
 test("GET /v1/changes continues after a cursor of its own chain, and refuses that of another", async () => {
   const node = makeNode();
   const app = await appOf(node);
