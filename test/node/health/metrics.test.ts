@@ -164,10 +164,10 @@ test("a blocked event loop shows in the metrics of its delay, and an idle one ha
   const { metrics } = make();
   const longest = async () =>
     Number((await metrics.registry.metrics()).match(/^cairn_nodejs_eventloop_lag_max_seconds (.*)$/m)?.[1]);
-  await sleep(150);
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
+  await sleep(1_100);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_200);
   await sleep(20);
-  expect(await longest(), "Nothing is sampled before the first scrape.").toBe(0);
+  expect(await longest(), "The first scrape has samples, too.").toBeGreaterThan(0.1);
   await sleep(150);
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000);
   await sleep(20);
