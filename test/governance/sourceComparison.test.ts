@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { encodePackedFile, type Packed } from "../../src/runtime/loading/packedFile.ts";
 import { toJavaScript } from "../../src/runtime/packing/guestLibrary.ts";
 import { arrangeForReview, TYPES_MODULE } from "../../src/runtime/packing/reviewLayout.ts";
+import { readTypedSources } from "../../src/runtime/packing/typedSources.ts";
 import { writeCode } from "../../src/directory/codeFiles.ts";
 import { computeCodeChange } from "../../src/governance/codeChange.ts";
 import { compareSources } from "../../src/governance/sourceComparison.ts";
@@ -24,7 +25,7 @@ async function pack(version: number, files: Files, imports: Files = {}): Promise
     writeFileSync(join(dir, path), text);
   }
   const entry = own[0]!.path;
-  const modules = await arrangeForReview(join(dir, entry), own);
+  const modules = arrangeForReview(join(dir, entry), await readTypedSources(join(dir, entry)), own);
   return unwrapOrFail(encodePackedFile({ name: "shop", version, isIsolated: false, entry, modules }), "invalid");
 }
 

@@ -8,16 +8,20 @@ import { ANY_MEMBER, ANY_STUB, countStubAccess, createCollectionStub, createStat
 
 export type Fields = Record<string, unknown>;
 export type AnyMigration = Converters | ((state: never) => Iterator<unknown>);
+/** For each call of `nextVersion`, oldest first, the paths of the optional fields, such as `orders.lines.*.note`. */
+export type OptionalFields = readonly (readonly string[])[];
 
 /** The changes to one object within an entry. */
 export interface ObjectChange {
   readonly version: number;
   /** The names that lead from the entry to the object. */
   readonly path: readonly string[];
-  /** The fields that the migration reads and leaves out. */
+  /** The fields that the migration reads and leaves out, unless they stay optional. */
   readonly removed: readonly string[];
   /** The fields that the migration sets without reading them. */
   readonly added: readonly string[];
+  /** The added fields that are not optional. */
+  readonly demanded: readonly string[];
   /** Whether the migration moves all fields that it does not name into an added object. */
   readonly movesRest: boolean;
   /** Whether the object takes the place of a value without fields, such as a number. */
@@ -28,6 +32,8 @@ export interface ObjectChange {
 export class CollectionMigration {
   readonly collection: string;
   readonly version: number;
+  /** The fields that an entry may have or lack. Only packed code knows them. */
+  optionalFields: readonly string[] = [];
   readonly #migration: AnyMigration;
   #changes: readonly ObjectChange[] | undefined;
 
@@ -39,6 +45,11 @@ export class CollectionMigration {
 
   get isGenerator(): boolean {
     return typeof this.#migration === "function";
+  }
+
+  /** Lets inherited code run without the checks for this migration. */
+  ignoreChanges(): void {
+    this.#changes = [];
   }
 
   listChanges(): readonly ObjectChange[] {
@@ -70,9 +81,11 @@ export class CollectionMigration {
       this.#compare(fields.get(ANY_MEMBER) as Reads, result[0], [...path, ANY_MEMBER], changes);
     if (isList || !isObject(result) || Array.isArray(result)) return;
     const removed: string[] = [];
+    const isChecked = (name: string): boolean =>
+      !name.includes(ANY_MEMBER) && !this.optionalFields.includes(formatField(this.collection, [...path, name]));
     fields.forEach((field, name) => {
       if (name in result) this.#compare(field, result[name], [...path, name], changes);
-      else if (!name.includes(ANY_MEMBER)) removed.push(name);
+      else if (isChecked(name)) removed.push(name);
     });
     const added = Object.keys(result).filter(
       (name) => !fields.has(name) && !name.includes(ANY_MEMBER) && result[name] !== undefined,
@@ -80,8 +93,20 @@ export class CollectionMigration {
     const movesRest =
       fields.has(ANY_MEMBER) && !(ANY_MEMBER in result) && added.some((name) => hasField(result[name], ANY_MEMBER));
     if (removed.length + added.length > 0)
-      changes.push({ version: this.version, path, removed, added, movesRest, isNew: fields.size === 0 });
+      changes.push({
+        version: this.version,
+        path,
+        removed,
+        added,
+        demanded: added.filter(isChecked),
+        movesRest,
+        isNew: fields.size === 0,
+      });
   }
+}
+
+export function formatField(collection: string, path: readonly string[]): string {
+  return [collection, ...path].join(".").replaceAll(ANY_MEMBER, "*");
 }
 
 export function isObject(value: unknown): value is Fields {

@@ -4,7 +4,14 @@
  */
 import type { Collection } from "../collection.ts";
 import { failTransaction } from "../running/operations.ts";
-import { type CollectionMigration, type Fields, hasField, isObject, type ObjectChange } from "./formChange.ts";
+import {
+  type CollectionMigration,
+  type Fields,
+  formatField,
+  hasField,
+  isObject,
+  type ObjectChange,
+} from "./formChange.ts";
 import { ANY_MEMBER, ANY_STUB, tryOnStubs } from "./stubs.ts";
 
 type Method = (...given: unknown[]) => never;
@@ -109,7 +116,7 @@ export class FormCheck {
   }
 
   #checkWrite(entries: Collection<unknown>, key: string, entry: unknown): void {
-    this.#listChanges().forEach(({ version, path, removed, added }) => {
+    this.#listChanges().forEach(({ version, path, removed, demanded }) => {
       // The stored entry has the present form, so whatever the written one shares with it is right.
       const differs = (test: (object: unknown) => boolean): boolean =>
         someAt(entry, path, test) && !someAt(entries.get(key), path, test);
@@ -118,7 +125,7 @@ export class FormCheck {
         if (differs(has) && !someAt(this.#convert(entry, key), path, has))
           this.#fail("writes", [...path, name], `${version} removes`);
       });
-      added.forEach((name) => {
+      demanded.forEach((name) => {
         const lacks = (object: unknown): boolean => !hasField(object, name);
         if (!differs(lacks)) return;
         const converted = this.#convert(entry, key);
@@ -138,7 +145,7 @@ export class FormCheck {
   }
 
   #fail(use: string, path: readonly string[], change: string): never {
-    const field = [this.#collection, ...path].join(".").replaceAll(ANY_MEMBER, "*");
+    const field = formatField(this.#collection, path);
     const remedy = this.#title === "admit" ? "make it handle both forms" : "define it again in the newest version";
     return failTransaction(
       "OLD_FORM",

@@ -6,7 +6,7 @@ import { INHERITANCE_RULES } from "../../../chain/versions.ts";
 import type { Query, VersionDefinition } from "../definition/versionDefinition.ts";
 import { type DefinedJob, listJobParts } from "../jobs/definition.ts";
 import type { Operation, TransactionScope } from "../running/operations.ts";
-import { type AnyMigration, CollectionMigration } from "./formChange.ts";
+import { type AnyMigration, CollectionMigration, type OptionalFields } from "./formChange.ts";
 import { FormCheck } from "./formCheck.ts";
 
 type CheckState = <State>(state: State) => State;
@@ -19,7 +19,24 @@ export function toOriginal<T extends object | undefined>(code: T): T {
   return (origins.get(code as object)?.code ?? code) as T;
 }
 
+/** The versions that `nextVersion` has made. */
+const heirs = new WeakSet<VersionDefinition>();
+
+/**
+ * Tells the checks which fields are optional, before any call. A list that does not match the versions is ignored.
+ * @param fields undefined for a file that release 0.5.0 or earlier has packed, which keeps its results
+ */
+export function setOptionalFields(newest: VersionDefinition, fields: OptionalFields | undefined): void {
+  const versions = newest.listVersions().filter((each) => heirs.has(each));
+  versions.forEach(({ migrations }, index) => {
+    for (const migration of migrations)
+      if (fields === undefined) migration.ignoreChanges();
+      else if (fields.length === versions.length) migration.optionalFields = fields[index] ?? [];
+  });
+}
+
 export function inheritCode(earlier: VersionDefinition, next: VersionDefinition, migration: AnyMigration = {}): void {
+  heirs.add(next);
   next.migrations = Object.keys(earlier.parts)
     .filter((name) => earlier.parts[name] !== next.parts[name] && next.parts[name]?.kind === "collection")
     .filter((name) => typeof migration === "function" || Object.hasOwn(migration, name))

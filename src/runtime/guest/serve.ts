@@ -15,6 +15,7 @@ import type {
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { DefinedApplication } from "../../application/define.ts";
 import { PLAIN_SUCCESS } from "../../application/json.ts";
+import type { OptionalFields } from "../../application/inheritance/formChange.ts";
 import { stubSandbox } from "../../application/inheritance/stubs.ts";
 import { readFixedTime } from "../../application/running/fixedClock.ts";
 import { isApplicationFrame, listCallers } from "./callers.ts";
@@ -237,9 +238,10 @@ function stringifyError(error: unknown): string {
 }
 
 /** Installs `cairnGuest`, the entry point through which the node calls an application. */
-export function serve(application: unknown, zods: readonly Zod[]): void {
+export function serve(application: unknown, zods: readonly Zod[], optionalFields: OptionalFields): void {
   if (!(application instanceof DefinedApplication) || !application.isAllDefined)
     throw new TypeError("every version of isolated code is made by application() of cairn-ledger/application");
+  application.setOptionalFields(optionalFields);
   const calls = createCallHandlers(application as ServedApplication, zods);
   if (fatalRefusal.error) throw fatalRefusal.error;
   let runningKind = "";

@@ -17,6 +17,7 @@ import { type Examination, examineBundle } from "./examination.ts";
 import { findImports, simplifyIsolated } from "./findImports.ts";
 import { buildIsolatedContent } from "./guestLibrary.ts";
 import { findTimeDependentValue } from "./loadTimeClockCheck.ts";
+import { listOptionalFields } from "./optionalFields.ts";
 import type { PackFailure, PackResponse, PackRequest, PackResult } from "./packIsolated.ts";
 import { enableParsedPackageCache } from "./parsedPackages.ts";
 import { PackageChangeDetector, enableResultCache } from "./packCache.ts";
@@ -30,6 +31,7 @@ import {
   isInProject,
   drainRecordedFiles,
 } from "./sourceFiles.ts";
+import { readTypedSources } from "./typedSources.ts";
 
 /** Maximum number of times that an application is loaded to discover the exports of its CommonJS packages. */
 const ROUNDS_MAX = 3;
@@ -77,13 +79,14 @@ async function packExamined(
   const timed = findsOldForm === true && examination.hasReadClock ? await findTimeDependentValue(bundle) : undefined;
   if (timed !== undefined) return err({ code: "invalid", message: `${toPrintable(timed)} ${TIME_DEPENDENT_MESSAGE}` });
   const { entry, modules, packages, outside } = bundle;
-  const content = await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported);
-  const arranged = await arrangeForReview(file, content.modules).catch((error: unknown) => {
+  const sources = await readTypedSources(file).catch((error: unknown) => {
     // Only `cairn pack` fails for a syntax error in a file from which nothing but types is imported.
     if (findsOldForm === true) throw error;
-    return content.modules;
+    return [];
   });
-  const packed = encodePackedFile({ ...content, modules: arranged });
+  const optionalFields = version > 1 ? listOptionalFields(sources) : [];
+  const content = await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported, optionalFields);
+  const packed = encodePackedFile({ ...content, modules: arrangeForReview(file, sources, content.modules) });
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
   const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
   // Cache a snapshot of the loaded application's memory for the caller, because this process has already compiled the

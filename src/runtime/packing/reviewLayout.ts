@@ -4,7 +4,7 @@ import type { PackedModule } from "../loading/packedFile.ts";
 import { FROZEN_FOLDER } from "./frozenVersions.ts";
 import { findProjectFolder } from "./sourceFiles.ts";
 import { readStoredTypes } from "./storedTypes.ts";
-import { readTypedSources } from "./typedSources.ts";
+import type { TypedSource } from "./typedSources.ts";
 
 /** The module with the types of a version's collections. Nothing imports it, so no node loads it. */
 export const TYPES_MODULE = "cairn-stored-types.json";
@@ -23,8 +23,12 @@ export function toFrozenPath(version: number, path: string): string {
  * Adds the types of the collections, and moves frozen versions behind the packages. Otherwise `diff` would match the
  * earlier files with their copies, and show today's files as new.
  */
-export async function arrangeForReview(entry: string, modules: readonly PackedModule[]): Promise<PackedModule[]> {
-  const [folder, sources] = [findProjectFolder(entry), await readTypedSources(entry)];
+export function arrangeForReview(
+  entry: string,
+  sources: readonly TypedSource[],
+  modules: readonly PackedModule[],
+): PackedModule[] {
+  const folder = findProjectFolder(entry);
   const versions = Map.groupBy(sources, ({ file }) => getFrozenVersion(relative(folder, file).replaceAll(sep, "/")));
   const added = [...versions].flatMap(([version, files]) => {
     const text = JSON.stringify(readStoredTypes(files, sources), null, 2);

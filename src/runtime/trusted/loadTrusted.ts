@@ -7,6 +7,7 @@ import { join, resolve, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { runInThisContext } from "node:vm";
 import type { Application } from "../../../chain/execution/application.ts";
+import { z } from "zod";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Packed } from "../loading/packedFile.ts";
 import { loadTypedModule, resolveMissedImport } from "../packing/importHooks.ts";
@@ -27,6 +28,8 @@ import {
   toCairnSpecifier,
 } from "../packing/sourceFiles.ts";
 import { byRules, withStepLimit } from "./sandbox.ts";
+import type { OptionalFields } from "../../application/inheritance/formChange.ts";
+import { parseStrictJson } from "../../application/parseJson.ts";
 import { installEarlierGlobals } from "./legacy/globals.ts";
 import { instrumentEarlier } from "./legacy/instrument.ts";
 import { installGlobals } from "./globals.ts";
@@ -36,6 +39,10 @@ import { makeDeterministic } from "./deterministic.ts";
 import { digestOf, filesFrom, noteImport } from "./importGraph.ts";
 import { shallow } from "./steps.ts";
 import { mount, packedText, packedUrl } from "./packedModules.ts";
+
+/** The module in which a packed upgrade lists its {@link OptionalFields}. Releases up to 0.5.0 neither write nor read it. */
+export const OPTIONAL_FIELDS_MODULE = "node_modules/cairn-optional-fields.json";
+const optionalFieldsSchema = z.array(z.array(z.string()));
 
 /** Folders of loaded applications, each with a separator at its end. */
 const folders = new Set<string>();
@@ -47,14 +54,18 @@ const sources = new Map<string, string>();
 const newerUses = new Map<string, readonly NewerUse[]>();
 
 export function loadTrustedSource(file: string): Result<Application, string> {
-  return evaluate(file, findProjectFolder(file), () => digestOf(file, isOwnFile));
+  return evaluate(file, findProjectFolder(file), () => digestOf(file, isOwnFile), []);
 }
 
 export function loadTrustedPacked(packed: Packed): Result<Application, string> {
   const { code, name, version } = packed;
   const refuse = (why: string): Result<never, string> => err(`application code ${code}: ${why}`);
+  const listed = packed.modules.find(({ path }) => path === OPTIONAL_FIELDS_MODULE);
+  const json = listed && parseStrictJson(listed.text);
+  const optionalFields = json?.ok === true ? optionalFieldsSchema.safeParse(json.value).data : undefined;
+  if (listed && !optionalFields) return refuse(`${OPTIONAL_FIELDS_MODULE} is no list of fields`);
   const { file, folder } = mount(packed);
-  const application = evaluate(file, folder, () => code);
+  const application = evaluate(file, folder, () => code, optionalFields);
   if (!application.ok) return refuse(application.error);
   const { value } = application;
   if (value.name === name && value.version === version) return application;
@@ -70,7 +81,12 @@ function isOwnFile(file: string): boolean {
  * Loads an application into the sandbox, and caches it by file.
  * @param folder the folder of the application's own files, with a trailing separator
  */
-function evaluate(file: string, folder: string, codeOf: () => string): Result<Application, string> {
+function evaluate(
+  file: string,
+  folder: string,
+  codeOf: () => string,
+  optionalFields: OptionalFields | undefined,
+): Result<Application, string> {
   const known = loaded.get(file);
   if (known !== undefined) return ok(known);
   const edition = (copy: Copy): Result<Application, string> => {
@@ -78,6 +94,7 @@ function evaluate(file: string, folder: string, codeOf: () => string): Result<Ap
     if (!exports.ok) return exports;
     const exported = exports.value["default"];
     if (!isApplication(exported)) return err(NOT_AN_APPLICATION);
+    (exported as { setOptionalFields?(fields: OptionalFields | undefined): void }).setOptionalFields?.(optionalFields);
     return ok(withStepLimit(exported, copy === "earlier" ? "earlier" : "present"));
   };
   const present = edition("present");

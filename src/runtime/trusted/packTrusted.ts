@@ -7,10 +7,12 @@ import type { Lineage } from "../../application/definition/description.ts";
 import { encodePackedFile } from "../loading/packedFile.ts";
 import { findRemovedFieldUses, type RemovedFieldUse } from "../../application/inheritance/removedFields.ts";
 import { bundleApplication, type PackedApplication } from "../packing/bundle.ts";
+import { listOptionalFields } from "../packing/optionalFields.ts";
 import { arrangeForReview } from "../packing/reviewLayout.ts";
 import { findProjectFolder, isInProject } from "../packing/sourceFiles.ts";
+import { readTypedSources } from "../packing/typedSources.ts";
 import { filesFrom } from "./importGraph.ts";
-import { loadForTest, loadTrustedSource, simplifyTrusted } from "./loadTrusted.ts";
+import { loadForTest, loadTrustedSource, OPTIONAL_FIELDS_MODULE, simplifyTrusted } from "./loadTrusted.ts";
 import { counted } from "./steps.ts";
 
 /**
@@ -42,12 +44,17 @@ async function loadAndPack(file: string): Promise<Result<PackedApplication, stri
     simplify: simplifyTrusted,
     listMembers,
   });
+  const sources = await readTypedSources(file);
+  const added =
+    version > 1
+      ? [{ path: OPTIONAL_FIELDS_MODULE, imports: {}, text: JSON.stringify(listOptionalFields(sources)) }]
+      : [];
   const packed = encodePackedFile({
     name,
     version,
     isIsolated: false,
     entry,
-    modules: await arrangeForReview(file, modules),
+    modules: arrangeForReview(file, sources, [...modules, ...added]),
   });
   return packed.ok
     ? ok({ packed: packed.value, packages, outside, oldForm: version > 1 ? tryInherited(file) : [] })

@@ -1,0 +1,80 @@
+/** Packed files tell the checks of inherited code which fields are optional. Trusted ones import the built library. */
+import { realpathSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
+import { encodePayload } from "../../../src/application/json.ts";
+import { loadPackedApplication } from "../../../src/runtime/loading/loadApplication.ts";
+import { encodePackedFile, type Packed } from "../../../src/runtime/loading/packedFile.ts";
+import { listOptionalFields } from "../../../src/runtime/packing/optionalFields.ts";
+import { packIsolated } from "../../../src/runtime/packing/packIsolated.ts";
+import { readTypedSources } from "../../../src/runtime/packing/typedSources.ts";
+import { OPTIONAL_FIELDS_MODULE } from "../../../src/runtime/trusted/loadTrusted.ts";
+import { packTrusted } from "../../../src/runtime/trusted/packTrusted.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
+import { BLOCK, HEAD, newState } from "../../runtime/isolation/guests.ts";
+import { write } from "../../runtime/sandbox/written.ts";
+
+function writeUpgrade(upgrade: string): string {
+  const dir = write(realpathSync(scratchDirectory()), {
+    "package.json": '{"type":"module"}',
+    "first.ts": `${HEAD}export default application("odd", { rows: collection<{ cents: number; note?: string; tag?: string }>() })
+      .genesis(any, (_, { rows }) => rows.set("a", { cents: 5 }))
+      .operation("read", any, (field, { rows }) => rows.get("a")[field] ?? null)
+      .operation("write", any, (row, { rows }) => rows.set("b", row));`,
+    "main.ts": `${HEAD}import first from "./first.ts"; export default ${upgrade};`,
+  });
+  return join(dir, "main.ts");
+}
+
+test.each([
+  ["first.nextVersion({ rows: collection<{ cents?: 1; lines: { kg?: 1 }[] }>() })", [["rows.lines.*.kg"]]],
+  [
+    "first.nextVersion({ rows: collection<{ a?: 1 }>() }).nextVersion({ rows: collection<{ a: 1 }>() })",
+    [["rows.a"], []],
+  ],
+  ["first.nextVersion().nextVersion({ rows: collection() })", [[], []]],
+  ["(() => first.nextVersion({ rows: collection<{ a?: 1 }>() }))()", []],
+])("The upgrade %s has the optional fields %j", async (upgrade, fields) => {
+  expect(listOptionalFields(await readTypedSources(writeUpgrade(upgrade)))).toEqual(fields);
+});
+
+describe("A migration sets and drops both optional and required fields", () => {
+  async function pack(kind: string): Promise<Packed> {
+    const file = writeUpgrade(`first.nextVersion(
+      { rows: collection<{ cents?: number; note?: string; isOld?: true; currency: string }>() },
+      { rows: ({ cents, note, tag, ...row }) => ({ ...row, isOld: true, currency: "EUR" }) })`);
+    const made = kind === "trusted" ? await packTrusted(file) : packIsolated({ file });
+    return made.ok ? made.value.packed : expect.fail(JSON.stringify(made.error));
+  }
+
+  function start(packed: Packed): (json: object) => () => unknown {
+    const loaded = loadPackedApplication(packed);
+    const [code, state] = [loaded.ok ? loaded.value : expect.fail(loaded.error), newState()];
+    code.initialize(null, state, 2);
+    return (json) => () => code.execute(encodePayload(json), state, { ...BLOCK, version: 2 });
+  }
+
+  test.each(["isolated", "trusted"])(
+    "Packed %s code may use the fields that are optional in both forms",
+    async (kind) => {
+      const call = start(await pack(kind));
+      expect(call({ read: "cents" })).toThrow("reads rows.cents");
+      expect(call({ read: "tag" })).toThrow("reads rows.tag");
+      expect(call({ write: {} })).toThrow("without rows.currency");
+      expect(call({ read: "note" })).not.toThrow();
+      expect(call({ write: { currency: "EUR", note: "a" } })).not.toThrow();
+    },
+  );
+
+  test("A trusted file without the list of optional fields, as of release 0.5.0, keeps its results", async () => {
+    const { name, version, entry, modules } = await pack("trusted");
+    const earlier = encodePackedFile({
+      name,
+      version,
+      entry,
+      isIsolated: false,
+      modules: modules.filter(({ path }) => path !== OPTIONAL_FIELDS_MODULE),
+    });
+    expect(start(earlier.ok ? earlier.value : expect.fail(earlier.error))({ write: {} })).not.toThrow();
+  });
+});
