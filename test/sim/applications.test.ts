@@ -124,8 +124,8 @@ it("A TypeError in an operation fails the run, with its place", () => {
   expect(warn.mock.calls).toEqual([[expect.stringMatching(`refuse NEVER SUCCEEDED.*failed ${transactions} times`)]]);
 });
 
-it("The template accounts neither loses nor creates money", async () => {
-  const { default: accounts } = await import("../../templates/accounts/src/application.ts");
+it("The template payments neither loses nor creates money", async () => {
+  const { default: accounts } = await import("../../templates/payments/src/application.ts");
   const report = simulate(accounts as never, {
     seeds: 2,
     durationMs: 2_000,

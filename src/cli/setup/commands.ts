@@ -20,7 +20,7 @@ export function addCommands(program: Command) {
     .command("new")
     .description("create a project for your own application, in TypeScript")
     .argument("<dir>", "a new or empty directory; also the name of the project")
-    .option("--template <name>", "tickets, accounts (payments between accounts) or web (with a web page)", "tickets")
+    .option("--template <name>", "tickets, payments (also called accounts) or web (with a web page)", "tickets")
     .option(
       "--package <what>",
       "where npm gets Cairn from: a tarball, a git address or a version (default: this installation)",

@@ -58,7 +58,7 @@ test(
     mkdirSync(join(project, "node_modules"), { recursive: true });
     symlinkSync(REPOSITORY, join(project, "node_modules", "cairn-ledger"));
     symlinkSync(join(REPOSITORY, "node_modules", "zod"), join(project, "node_modules", "zod"));
-    cpSync(join(REPOSITORY, "templates", "accounts", "src"), src, { recursive: true });
+    cpSync(join(REPOSITORY, "templates", "payments", "src"), src, { recursive: true });
     const file = join(src, "application.ts");
     writeFileSync(join(project, "package.json"), '{"type":"module","cairn":{"application":"./src/application.ts"}}');
     const shape = ["--producers", "3", "--followers", "1", "--base-port", `${BASE_PORT}`];

@@ -1,4 +1,4 @@
-/** Signed transfers between accounts, in the application of `templates/accounts`. */
+/** Signed transfers between accounts, in the application of `templates/payments`. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateNodeKey, type NodeKey } from "../../../src/directory/keys.ts";
@@ -12,7 +12,7 @@ const EXTRA_IN_FLIGHT_MAX = 4;
 export const TRANSFER_BYTES = 350;
 
 export function readAccountsTemplateSource(): string {
-  return readFileSync(join(PACKAGE, "templates", "accounts", "src", "application.ts"), "utf8");
+  return readFileSync(join(PACKAGE, "templates", "payments", "src", "application.ts"), "utf8");
 }
 
 interface Owner {

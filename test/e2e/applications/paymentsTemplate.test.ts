@@ -1,9 +1,9 @@
-/** The template `accounts`. It imports this package by its name, and therefore needs the build. */
+/** The template `payments`. It imports this package by its name, and therefore needs the build. */
 import { expect, it } from "vitest";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 
-it("The template accounts issues no more money than numbers can count, so what one sends the other gets", async () => {
-  const { default: accounts } = await import("../../../templates/accounts/src/application.ts");
+it("The template payments issues no more money than numbers can count, so what one sends the other gets", async () => {
+  const { default: accounts } = await import("../../../templates/payments/src/application.ts");
   const [issuer, friend] = [keyOf("issuer"), keyOf("friend")];
   const chain = testChain(accounts as never as Parameters<typeof testChain>[0]);
   const as = (author: string) => chain.as(author) as Record<string, (input: object) => unknown>;
