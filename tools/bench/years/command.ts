@@ -1,6 +1,6 @@
 /**
  * `cairn bench years`: measures restarts, backups, restores and joins on five-year-old chains (method:
- * docs/performance.md).
+ * docs/design/benchmarks.md).
  */
 import { join, resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
