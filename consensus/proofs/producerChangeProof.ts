@@ -1,6 +1,6 @@
 /**
  * Proof of the changes of a chain's producers, for somebody who knows the genesis and perhaps some changes
- * (docs/proofs.md). Without it, a certificate of later producers proves nothing. The proof is checked here except for
+ * (docs/design/proofs.md). Without it, a certificate of later producers proves nothing. The proof is checked here except for
  * its signatures.
  */
 import { toBase64Url } from "../../base/base64url.ts";

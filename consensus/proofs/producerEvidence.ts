@@ -1,5 +1,5 @@
 /**
- * Evidence against a producer, as JSON that anybody with the genesis can verify (docs/proofs.md). The `evidence` field
+ * Evidence against a producer, as JSON that anybody with the genesis can verify (docs/design/proofs.md). The `evidence` field
  * is complete by itself. The other fields repeat its content in readable form, and must agree with it.
  */
 import { isProducer as isOfSet } from "../../chain/producers/configuration.ts";

@@ -1,5 +1,5 @@
 /**
- * Proofs in JSON for somebody who knows only the genesis (docs/proofs.md): that a block is irreversible, that a
+ * Proofs in JSON for somebody who knows only the genesis (docs/design/proofs.md): that a block is irreversible, that a
  * transaction is in the chain, and that one irreversible block descends from another.
  *
  * All of them contain the chain id, a block's header, a certificate of this block or of a later one, and the Merkle path

@@ -1,5 +1,5 @@
 /**
- * Derives producer sets without the chain, from the genesis and from verified producer changes (docs/proofs.md).
+ * Derives producer sets without the chain, from the genesis and from verified producer changes (docs/design/proofs.md).
  *
  * The height at which a change ended is unknown, and not needed. Once the block that began it is irreversible, both
  * sets commit together, and later the new set alone. The old set never commits alone again.

@@ -84,7 +84,7 @@ export const evidenceRoute = route({
   summary: "Evidence of Byzantine producers: two conflicting messages that one producer signed",
   description:
     "This node found the evidence or received it from peers, verified it, and keeps it across restarts. " +
-    "Each piece can be verified alone, as docs/proofs.md describes. Raft and VSR have no evidence: they " +
+    "Each piece can be verified alone, as docs/design/proofs.md describes. Raft and VSR have no evidence: they " +
     "trust their producers.",
   answer: evidenceSchema.extend({ producers: attachedProducersSchema }),
   example: EXAMPLE_EVIDENCE,

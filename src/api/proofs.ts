@@ -1,4 +1,4 @@
-/** Routes for proofs, and the proofs that other answers carry. docs/proofs.md specifies the formats. */
+/** Routes for proofs, and the proofs that other answers carry. docs/design/proofs.md specifies the formats. */
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
 import { PRODUCERS_PROOF_FORMAT } from "../../consensus/proofs/producerChangeProof.ts";
@@ -95,7 +95,7 @@ const withProducersParam = flag.default(false).meta({
 /** Schema of the optional state proof in a response. */
 export const attachedProofSchema = stateProofSchema
   .optional()
-  .describe("with proof=true; docs/proofs.md says how it is checked");
+  .describe("with proof=true; docs/design/proofs.md says how it is checked");
 
 const EXAMPLE_STATE_PROOF = {
   format: "cairn-state-proof-1" as const,
@@ -117,7 +117,7 @@ export const blockProofRoute = route({
   operationId: "blockProof",
   tag: "chain",
   summary: "Proof that a block is irreversible, verifiable with the genesis alone",
-  description: "docs/proofs.md says how it is checked. The first proof after a start reads the ids of all blocks.",
+  description: "docs/design/proofs.md says how it is checked. The first proof after a start reads the ids of all blocks.",
   params: blockParams,
   query: z.strictObject({ producers: withProducersParam }),
   answer: blockProofSchema.extend({ producers: attachedProducersSchema }),
@@ -132,7 +132,7 @@ export const producersProofRoute = route({
   operationId: "producersProof",
   tag: "chain",
   summary: "Proof of at most 32 changes of the producers that began above a height (default: 0)",
-  description: "The list is empty if there is no later change. docs/proofs.md says how it is checked.",
+  description: "The list is empty if there is no later change. docs/design/proofs.md says how it is checked.",
   query: z.strictObject({
     above: wholeNumber(0, Number.MAX_SAFE_INTEGER).default(0).meta({ example: "0" }),
   }),
@@ -163,7 +163,7 @@ export const stateProofRoute = route({
   description:
     "The range can end earlier than asked: after limit entries, or 8 MiB. With end = start and a zero " +
     "byte, it proves the value of one key, or its absence. The chain needs version 3 of the rules. " +
-    "docs/proofs.md says how it is checked.",
+    "docs/design/proofs.md says how it is checked.",
   query: z.strictObject({
     start: z.string().default("").meta({ description: "base64url", example: "Z3JlZXRpbmc" }),
     end: z.string().optional().meta({ description: "base64url; absent: no upper bound", example: "Z3JlZXRpbmcA" }),
@@ -182,7 +182,7 @@ export const headProofRoute = route({
   operationId: "headProof",
   tag: "chain",
   summary: "Proof that the newest certified block descends from the block at height from (default: block 0)",
-  description: "docs/proofs.md says how it is checked.",
+  description: "docs/design/proofs.md says how it is checked.",
   query: z.strictObject({
     from: wholeNumber(0, Number.MAX_SAFE_INTEGER).default(0).meta({ example: "2" }),
     producers: withProducersParam,

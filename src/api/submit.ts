@@ -64,7 +64,7 @@ export const submitRoute = route({
   description:
     "JSON holds operations of the chain's application: one, an array (all or none), or {operations}. With " +
     "nonce and expiresAt the request is idempotent: the transaction is executed once, however often it " +
-    "is sent. Bytes are a whole encoded transaction, which can be signed as docs/proofs.md says. Only the " +
+    "is sent. Bytes are a whole encoded transaction, which can be signed as docs/design/proofs.md says. Only the " +
     "status irreversible is final.",
   query: submitQuery,
   bodyBytes: SINGLE_BODY_BYTES,

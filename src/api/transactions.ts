@@ -63,7 +63,7 @@ const transactionStateSchema = z.object({
   authorProof: attachedProofSchema.describe(
     "with proof=true: proof of authorName, if the chain has proofs of its state",
   ),
-  proof: proofSchema.optional().describe("with proof=true; docs/proofs.md says how it is checked"),
+  proof: proofSchema.optional().describe("with proof=true; docs/design/proofs.md says how it is checked"),
   producers: attachedProducersSchema,
 });
 

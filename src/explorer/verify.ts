@@ -1,5 +1,5 @@
 /**
- * Verifies transactions and values in the browser (docs/proofs.md). The light client's root of trust is the genesis,
+ * Verifies transactions and values in the browser (docs/design/proofs.md). The light client's root of trust is the genesis,
  * whose hash is the chain id. This file reports which of the client's checks passed.
  */
 import { toBase64Url } from "../../base/base64url.ts";

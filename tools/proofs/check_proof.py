@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks proofs of a Cairn chain, and evidence, with nothing but Python's standard library (docs/proofs.md).
+"""Checks proofs of a Cairn chain, and evidence, with nothing but Python's standard library (docs/design/proofs.md).
 
     check_proof.py --genesis genesis.json proof.json          a proof, or what a page or a node saved; - is standard input
     check_proof.py --genesis genesis.json --producers p.json proof.json    with changes of the producers that it lacks
@@ -90,7 +90,7 @@ def has_small_order(point):
 
 @functools.lru_cache(maxsize=4096)  # Proofs of one chain repeat the signatures of its changes.
 def verify_signature(key, digest, signature):
-    """As strict as every node: see "Signatures" in docs/proofs.md."""
+    """As strict as every node: see "Signatures" in docs/design/proofs.md."""
     a, r = point_decompress(key), point_decompress(signature[:32])
     s = int.from_bytes(signature[32:], "little")
     if a is None or r is None or s >= L or has_small_order(a) or has_small_order(r):
@@ -1455,7 +1455,7 @@ def longer(*chains):
 
 
 def main():
-    parser = argparse.ArgumentParser(description="Checks proofs of a Cairn chain (docs/proofs.md).")
+    parser = argparse.ArgumentParser(description="Checks proofs of a Cairn chain (docs/design/proofs.md).")
     parser.add_argument("proof", nargs="?", help="a file with a proof or evidence in JSON, - for standard input")
     parser.add_argument("--genesis", help="the chain's genesis.json")
     parser.add_argument("--producers", action="append", default=[], help="proofs of the changes of the producer set")

@@ -1,5 +1,5 @@
 /**
- * Proofs of the state: a pruned copy of the tree in `stateTree.ts` (docs/proofs.md). It shows some neighbouring entries,
+ * Proofs of the state: a pruned copy of the tree in `stateTree.ts` (docs/design/proofs.md). It shows some neighbouring entries,
  * and has a hash in the place of each subtree that it leaves out. Whoever checks it needs no knowledge of how the tree is
  * balanced: it only has to lead to the root, and entries without anything between them are neighbours.
  *

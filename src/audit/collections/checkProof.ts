@@ -1,4 +1,4 @@
-/** Checks the proof of a collection (docs/proofs.md), one line at a time. Every check throws InvalidProof. */
+/** Checks the proof of a collection (docs/design/proofs.md), one line at a time. Every check throws InvalidProof. */
 import { fromBase64Url } from "../../../base/base64url.ts";
 import { equalBytes, fromBinaryString, toBinaryString, utf8 } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";

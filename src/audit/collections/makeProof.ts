@@ -1,4 +1,4 @@
-/** Writes the proof of a collection (docs/proofs.md). Each line passes the verifier before it is written. */
+/** Writes the proof of a collection (docs/design/proofs.md). Each line passes the verifier before it is written. */
 import { toBase64Url } from "../../../base/base64url.ts";
 import { EMPTY_BYTES, fromBinaryString } from "../../../base/bytes.ts";
 import { resolveApplication } from "../../../chain/execution/codeSelection.ts";

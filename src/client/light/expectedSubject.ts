@@ -1,4 +1,4 @@
-/** Checks that a saved proof is about the expected transaction, key or height (docs/proofs.md, "The question"). */
+/** Checks that a saved proof is about the expected transaction, key or height (docs/design/proofs.md, "The question"). */
 import { equalBytes, toBinaryString } from "../../../base/bytes.ts";
 import type { StateRange } from "../../../consensus/proofs/stateProof.ts";
 import type { Key } from "../../application/key.ts";

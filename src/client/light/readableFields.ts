@@ -1,5 +1,5 @@
 /**
- * Checks the human-readable fields of a saved file against its proof (docs/proofs.md, "Saved files"). People and
+ * Checks the human-readable fields of a saved file against its proof (docs/design/proofs.md, "Saved files"). People and
  * scripts rely on these fields, but no signature covers them.
  */
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";

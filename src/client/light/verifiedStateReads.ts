@@ -19,7 +19,7 @@ import { ClientError } from "../errors.ts";
 
 /**
  * Proof fields of every verified answer. Saved as JSON, the answer can be verified by anyone with the genesis
- * (docs/proofs.md).
+ * (docs/design/proofs.md).
  */
 export interface WithProof<P> {
   readonly proof: P;

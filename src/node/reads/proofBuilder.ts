@@ -1,4 +1,4 @@
-/** Makes proofs (docs/proofs.md) from the blocks, receipts and certificates of a node, and the ids of all blocks. */
+/** Makes proofs (docs/design/proofs.md) from the blocks, receipts and certificates of a node, and the ids of all blocks. */
 import { setImmediate as eventLoop } from "node:timers/promises";
 import type { Block } from "../../../chain/block/block.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";

@@ -1,4 +1,4 @@
-/** The light client with honest nodes, and with every forgery that docs/proofs.md mentions. */
+/** The light client with honest nodes, and with every forgery that docs/design/proofs.md mentions. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { createProvenSetLookup } from "../../../consensus/proofs/provenProducerSets.ts";

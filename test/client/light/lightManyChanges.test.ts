@@ -1,4 +1,4 @@
-/** Cost for a light client of following a chain whose producers have changed often (docs/proofs.md). */
+/** Cost for a light client of following a chain whose producers have changed often (docs/design/proofs.md). */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";

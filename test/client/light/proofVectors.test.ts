@@ -1,4 +1,4 @@
-/** Test vectors of docs/proofs.md. They are current, and this implementation and the one in Python agree on them. */
+/** Test vectors of docs/design/proofs.md. They are current, and this implementation and the one in Python agree on them. */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";

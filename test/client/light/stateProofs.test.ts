@@ -1,4 +1,4 @@
-/** Values that the light client accepts, and every forgery of the state that docs/proofs.md mentions. */
+/** Values that the light client accepts, and every forgery of the state that docs/design/proofs.md mentions. */
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
