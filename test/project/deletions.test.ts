@@ -1,4 +1,4 @@
-/** Keeps the table "What Cairn deletes or replaces" of docs/reference/directory.md complete. */
+/** Keeps the table "What Cairn deletes or replaces" of docs/design/storage.md complete. */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -69,7 +69,7 @@ test("Every module that deletes or replaces data belongs to a row of the manual,
 });
 
 test("The manual has exactly these rows", () => {
-  const section = read("docs/reference/directory.md")
+  const section = read("docs/design/storage.md")
     .split("\n## ")
     .find((each) => each.startsWith("What Cairn deletes"))!;
   const rows = section.split("\n").filter((line) => line.startsWith("| "));

@@ -48,12 +48,15 @@ export async function producersOf({ url }: NodeProcess): Promise<Producers> {
   return (await (await fetch(`${url}/v1/producers`)).json()) as Producers;
 }
 
-/** Returns the commands of the guide, and of the two sections to which it leads. Throws if no soak types one of them. */
+/** Returns the commands of the guide, and of the three sections to which it leads. Throws if no soak types one of them. */
 export function readCommands() {
   const linked = blocksOf(readGuide("producers")).filter(({ heading }) =>
     ["Add governance keys", "Make the chain private"].includes(heading),
   );
-  const blocks = [...blocksOf(readGuide("upgrade")), ...linked]
+  const isolation = blocksOf(readGuide("../reference/earlier-releases")).filter(
+    ({ heading }) => heading === "Move to isolated code",
+  );
+  const blocks = [...blocksOf(readGuide("upgrade")), ...isolation, ...linked]
     .map((block) => commandsOf(block).map(({ line }) => line))
     .filter((lines) => lines.length > 0);
   const [restart, propose, approve, isolate, generate, govern, admit, close, ...others] = blocks;

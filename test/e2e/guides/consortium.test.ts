@@ -70,7 +70,12 @@ step("All nodes change to the second version of the application", async () => {
 });
 
 step("A producer votes with its new key", async () => {
-  const [, key] = /^new key +(\w+)/m.exec(await guide.follow("Rotate a key")) ?? [];
+  await organisations.type("# west:");
+  const said = await organisations.type("cairn keys rotate node --key governance");
+  const [, key] = /^new key +(\w+)/m.exec(said) ?? [];
+  const [, id] = /producers approve ([0-9a-f]+) /.exec(said) ?? [];
+  await organisations.type("# north, south:");
+  expect(await organisations.type(`cairn producers approve ${id} node --key governance`)).toContain("new set active");
   await of("west").type("cairn wait --until votes");
   expect((await of("west").status())?.node).toMatchObject({ key, role: "producer" });
 });
@@ -81,7 +86,7 @@ step("A removed member and an outsider get no block, and have no link", async ()
   await outsider.type("cairn member node --name $ME --address $ADDRESS");
   await outsider.type("cairn join node genesis.json --application registry-2.cairn --follower");
   await outsider.type("cairn start node 2>>cairn.log &");
-  await guide.follow("Remove a member");
+  await guide.follow("Remove an organisation");
   await suspend(false);
   expect(await of("auditor").type(`cairn query certificate '{"id": "south/1"}' --linearizable`)).toMatch(
     /"status": "valid"/,

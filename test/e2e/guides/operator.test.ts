@@ -66,7 +66,11 @@ step("The history of a key names its author, and a proof shows that author to ou
   const author = inspect.values.get("AUTHOR")?.slice(0, 12) ?? "no key";
   expect(await inspect.follow("Find who changed a key")).toContain(author);
   expect(await inspect.follow("Prove a change")).toContain(author);
-  expect(await inspect.follow("Show a block and its signers")).toMatch(/signed by +node\d/);
+  const show = (words: string) => terminal.type(`cairn inspect net/node0 ${words}`);
+  expect(await show("")).toContain("raft, application kv");
+  expect(await show("blocks --limit 2")).toContain("irreversible");
+  expect(await show(`block ${inspect.values.get("HEIGHT")}`)).toMatch(/signed by +node\d/);
+  expect(await show(`tx ${inspect.values.get("TRANSACTION")}`)).toMatch(/status +irreversible/);
   expect(await inspect.follow("Find a transaction")).toContain("invoice/117");
   await terminal.type("! cairn kv put invoice/117 void --if-version 0");
   const [, refused] = /^\d+ +(\w+) .*no effect/m.exec(
@@ -75,7 +79,7 @@ step("The history of a key names its author, and a proof shows that author to ou
   await expect(terminal.type(`cairn tx show ${refused}`)).rejects.toThrow(`cairn inspect URL tx ${refused} shows`);
   await terminal.type(`cairn inspect $CAIRN_URL proof tx ${refused} --out refused.json`);
   expect(await terminal.type("cairn tx verify refused.json --genesis genesis.json")).toContain("changed nothing");
-  await inspect.follow("Forks and lost blocks");
+  await show("forks");
   await inspect.follow("Verify a node's data");
   await inspect.follow("Continue an audit");
 });
@@ -102,6 +106,7 @@ step("A follower from a snapshot serves HTTPS, and asks for a token", async () =
 step("The cluster is healthy", async () => {
   await settled(PRODUCER_PORTS);
   expect(await monitoring.follow("Check the status")).toContain("survives 1 more failure");
+  expect(await terminal.type("cairn peers")).toMatch(/^node1 +\w+ +producer/m);
   await monitoring.follow("Health checks");
 });
 
@@ -109,12 +114,14 @@ step("An operator reads the settings, passes the lead, bans a peer and rejects a
   expect(await operate.follow("Configuration")).toContain("http.listen");
   const statuses = await Promise.all(PRODUCER_PORTS.map(statusOf));
   const leader = PRODUCER_PORTS[statuses.findIndex(({ consensus }) => consensus.status === "leader")] as number;
-  operate.values.set("LEADER_URL", urlOf(leader));
-  await operate.follow("Start and stop");
-  await operate.follow("Ban a peer");
+  expect(await terminal.type(`cairn producers pass-lead --url ${urlOf(leader)}`)).toMatch(/node\d leads/);
+  expect(await terminal.type("cairn peers off $(cairn keys show follower)")).toContain("is banned");
+  expect(await terminal.type("cairn peers on $(cairn keys show follower)")).toContain("is not banned");
+  expect(await terminal.type("cairn inspect net/node0 forks --json")).toContain('"id":');
   // A healthy chain has no pending block that stays long enough.
-  operate.values.set("BLOCK", "ab".repeat(32));
-  expect(await operate.follow("Reject a block")).toContain("rejected abab");
+  const block = "ab".repeat(32);
+  expect(await terminal.type(`cairn blocks reject ${block}`)).toContain("rejected abab");
+  await terminal.type(`cairn blocks accept ${block}`);
   await terminal.stop("start follower");
 });
 
@@ -123,13 +130,16 @@ step("A backup and an export become nodes", async () => {
   await backup.follow("Make a backup");
   expect(await backup.follow("Keep an encrypted copy elsewhere")).toContain("everything checked is right");
   await backup.follow("Restore a node");
-  await backup.follow("Export and import blocks");
+  expect(await terminal.type("cairn inspect net/node0 export --out blocks.jsonl")).toContain("blocks in blocks.jsonl");
+  expect(await terminal.type("cairn import blocks.jsonl imported --genesis genesis.json")).toContain("made imported");
 });
 
 step("A fourth producer joins, and the chain changes to BFT", async () => {
   expect(await producers.follow("Add a producer")).toContain("new set active from block");
   await settled([...PRODUCER_PORTS, 26631]);
-  await producers.follow("Withdraw a proposal");
+  const proposed = await terminal.type("cairn producers propose net/node0 --remove node3");
+  const [, id] = /producers approve ([0-9a-f]+) /.exec(proposed) ?? [];
+  expect(await terminal.type(`cairn producers withdraw ${id} net/node0`)).toContain("withdrawn by its proposer");
   await producers.follow("Change the engine");
   expect(await producers.follow("Approve with an offline key")).toContain("under bft");
   await settled([...PRODUCER_PORTS, 26631]);
