@@ -117,7 +117,8 @@ export const blockProofRoute = route({
   operationId: "blockProof",
   tag: "chain",
   summary: "Proof that a block is irreversible, verifiable with the genesis alone",
-  description: "docs/design/proofs.md says how it is checked. The first proof after a start reads the ids of all blocks.",
+  description:
+    "docs/design/proofs.md says how it is checked. The first proof after a start reads the ids of all blocks.",
   params: blockParams,
   query: z.strictObject({ producers: withProducersParam }),
   answer: blockProofSchema.extend({ producers: attachedProducersSchema }),

@@ -63,6 +63,7 @@ step("A reader makes a project, and calls it from the command line, a seed and a
   expect(await guide.follow("Create a project")).toContain("It leaks");
   write("seed.ts", sampleOf("applications", "Initial state, seeds and key names"));
   await terminal.type("cairn console seed.ts");
+  await terminal.type("cairn keys generate server.key");
   write("program.ts", sampleOf("client", "Call your application"));
   expect(await terminal.type("node program.ts")).toMatch(/It drips[^]*\nNO_TICKET\n$/);
   await terminal.stop("cairn dev");

@@ -6,6 +6,7 @@ import { POSTGRES, PostgresServer } from "../../fixtures/postgres.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { story } from "../../fixtures/story.ts";
 import { Guide } from "./guide.ts";
+import { blocksOf, readGuide } from "./page.ts";
 import { Programmer, sampleOf } from "./project.ts";
 import { Terminal } from "./terminal.ts";
 
@@ -50,11 +51,12 @@ step("The requests of the HTTP reference succeed", async () => {
 });
 
 step("The samples of the client write, read, and embed a node", async () => {
-  const headings = ["Use the TypeScript client", "Retry safely", "Submit again after a crash", "Compare-and-set"];
+  const headings = ["Submit transactions", "Retry safely", "Submit again after a crash"];
   programmer.write("hello.mjs", headings.map((each) => sampleOf("client", each)).join(""));
-  expect(await client.follow("Use the TypeScript client")).toMatch(/^irreversible \d+\nhello\ntrue\ntrue\ntrue\n$/);
+  expect(await client.follow("Submit transactions")).toMatch(/^irreversible \d+\nhello\ntrue\ntrue\n$/);
   await terminal.stop("devnet");
   await terminal.type("mv devnet/node0 node");
-  programmer.write("embed.mjs", sampleOf("client", "Embed a node in your program"));
-  expect(await terminal.type("node embed.mjs")).toMatch(/^http:\/\/127\.0\.0\.1:\d+ \d+$/m);
+  const reference = blocksOf(readGuide("../reference/typescript/node"));
+  programmer.write("embed.mjs", reference.findLast(({ heading }) => heading === "function startNode")!.text);
+  expect(await terminal.type("node embed.mjs")).toMatch(/^\d+ http:\/\/127\.0\.0\.1:\d+$/m);
 });
