@@ -140,8 +140,10 @@ test.each(pages)("%s", (file) => {
   expect(faultsOf(file, readRepository)).toEqual([]);
 });
 
+type Replacements = readonly (readonly [RegExp, string])[];
+
 /** Words that readers would have to translate, each with what to write instead. */
-const AVOIDED: readonly (readonly [RegExp, string])[] = [
+const AVOIDED: Replacements = [
   [/\bprocessors?\b/i, "CPU"],
   [/\bdear(?:er|est)?\b/i, "expensive"],
   [/\bmend(?:s|ed|ing)?\b/i, "fix"],
@@ -152,11 +154,11 @@ const AVOIDED: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Finds avoided words outside of code and link targets, also across line breaks. */
-function avoidedWords(page: string): readonly string[] {
+function avoidedWords(page: string, avoided = AVOIDED): readonly string[] {
   const lines = linesOf(page).map(({ text, isCode }) => (isCode ? "" : text));
-  const prose = lines.join(" ").replace(/`[^`]*`|\]\([^)]*\)/g, "_");
+  const prose = lines.join(" ").replace(/`[^`]*`|\]\([^)]*\)/g, " _ ");
   const words = prose.replace(/\s+/g, " ");
-  return AVOIDED.flatMap(([pattern, usual]) => pattern.exec(words)?.map((word) => `"${word}": write ${usual}`) ?? []);
+  return avoided.flatMap(([pattern, usual]) => pattern.exec(words)?.map((word) => `"${word}": write ${usual}`) ?? []);
 }
 
 test("the manual uses the field's usual terms", () => {
@@ -171,6 +173,33 @@ test.each([
   ["nowhere in code, link targets or longer words", "`liar`, [a](b.md#liar), amend\n```\nliar\n```", []],
 ])("avoided words are found %s", (_, page, faults) => {
   expect(avoidedWords(page)).toEqual(faults);
+});
+
+/** A pattern cannot tell a company from the other meanings of these words, so user pages avoid those meanings, too. */
+const COMPANY_SYNONYMS: Replacements = [
+  [/\bmembers?\b/i, "organisation, or field"],
+  [/(?<!\bthird[ -])\bpart(?:y|ies)\b/i, "organisation, or approver"],
+  [/\bschedulers?\b/i, "organisation"],
+];
+
+test("Hand-written user pages call a company an organisation", () => {
+  const userPages = pages.filter((file) => /^(?:README|docs\/(?!design\/|reference\/typescript))/.test(file));
+  expect(userPages).toEqual(
+    expect.arrayContaining(["README.md", "docs/glossary.md", "docs/guides/accounts.md", "docs/reference/genesis.md"]),
+  );
+  const faults = userPages.flatMap((file) =>
+    avoidedWords(readRepository(file) as string, COMPANY_SYNONYMS).map((fault) => `${file}: ${fault}`),
+  );
+  expect(faults).toEqual([]);
+});
+
+test.each([
+  ["## Members", 1],
+  ["A member's node tells [both parties](a.md) and the *scheduler*.", 3],
+  ["| a party | schedulers |", 2],
+  ["Remember `cairn member`, [a cap](a.md#member), a third\nparty and third-party code.", 0],
+])("The text %j has %i other words for an organisation", (page, count) => {
+  expect(avoidedWords(page, COMPANY_SYNONYMS)).toHaveLength(count);
 });
 
 test("pages, sections and headings that sources name are there", () => {
