@@ -5,7 +5,7 @@
 /** Newest rules under which release 0.2.0 could commit a wrong state hash. No release can replay a chain past such a block. */
 const WRONG_HASH_RULES = 4;
 
-const GUIDE_REFERENCE = '"Check for a wrong state hash" in docs/reference/compatibility.md';
+const GUIDE_REFERENCE = '"Check for a wrong state hash" in docs/reference/earlier-releases.md';
 
 /**
  * Advises a rebuild of state.db, with a check before it if the chain may have a wrong state hash.

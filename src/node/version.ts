@@ -20,7 +20,7 @@ export function describeOutdatedPeer({ name, features }: Pick<Init, "name" | "fe
   if (parseVersionFeatures(features).rules >= rules) return undefined;
   return (
     `"${name}" runs release ${before}, and the other node links only with ${release} and later: install ${release} or ` +
-    `later on "${name}" and restart it, which keeps its data (docs/reference/compatibility.md, "Upgrade from 0.2.0")`
+    `later on "${name}" and restart it, which keeps its data (docs/reference/earlier-releases.md, "Upgrade from 0.2.0")`
   );
 }
 

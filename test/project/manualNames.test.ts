@@ -16,9 +16,12 @@ const read = (file: string): string => readFileSync(join(REPOSITORY, file), "utf
 const PAGES = [
   "README.md",
   "CONTRIBUTING.md",
-  ...globSync("docs/reference/{backups,compatibility,directory,governance,http,migrations,readers,trusted-code}.md", {
-    cwd: REPOSITORY,
-  }),
+  ...globSync(
+    "docs/reference/{backups,compatibility,directory,earlier-releases,governance,http,migrations,readers,trusted-code}.md",
+    {
+      cwd: REPOSITORY,
+    },
+  ),
   ...globSync("docs/{.,guides,design}/*.md", { cwd: REPOSITORY }),
 ].map((file) => ({ file, text: read(file) }));
 

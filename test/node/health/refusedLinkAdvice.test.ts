@@ -110,7 +110,9 @@ test("A peer of 0.2.0 is refused and told how to upgrade, although it has the ru
   const old = await peerWith(1, "old", ["rules/4", "application/9", "reports/1"]);
   const previous = await peerWith(2, "previous", ["rules/5", "application/9"]);
   for (const { links } of [old, previous]) links.setDialTarget(address);
-  const detail = expect.stringMatching(/^"old" runs release 0\.2\.0.*install 0\.3\.0 or later.*compatibility\.md.*\)$/);
+  const detail = expect.stringMatching(
+    /^"old" runs release 0\.2\.0.*install 0\.3\.0 or later.*earlier-releases\.md.*\)$/,
+  );
   const refusal = { reason: "wrongVersion", detail };
   await expect
     .poll(() => old.links.listConnectFailures(), { timeout: 20_000 })
