@@ -1,5 +1,6 @@
 /** Checks Ed25519 signatures: a few on the calling thread, and many on other threads, so that the event loop stays free. */
 import { availableParallelism } from "node:os";
+import { TokenBucket } from "../../base/tokenBucket.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import { packSignatureClaims, verifySignature } from "./signatureCheck.ts";
 import { locateWorker, Thread } from "./thread.ts";
@@ -10,12 +11,12 @@ const WORKER = locateWorker("./signatureWorker.js", import.meta.url);
 const WORKER_LIMITS = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 32 };
 
 /**
- * Maximum number of signatures verified on the calling thread. They take 0.5 ms, as long as a round trip to a worker
- * thread on a busy machine.
+ * Number of signatures that are always verified on the calling thread. They take 0.5 ms, as long as a round trip to a
+ * worker thread on a busy machine.
  */
 export const INLINE_VERIFY_MAX = 12;
 /** Number of signatures sent to a thread in one batch. Longer lists are spread over the threads. */
-const BATCH_SIGNATURES = 128;
+export const BATCH_SIGNATURES = 128;
 /**
  * Maximum number of verifier threads. One keeps up with transaction execution; only verifying a stored chain needs
  * more.
@@ -23,10 +24,25 @@ const BATCH_SIGNATURES = 128;
 const THREADS_MAX = Math.max(1, Math.min(4, availableParallelism() - 1));
 /** Time after which an idle thread ends and gives its memory back. */
 const IDLE_MS = 10_000;
+/**
+ * Number of signatures that take about as long to verify as a thread takes to start. With fewer of them in
+ * {@link IDLE_MS}, a thread would cost more than it saves, and a block would wait for its start.
+ */
+const THREAD_START_SIGNATURES = 1_000;
+
+const inlineBudget = new TokenBucket(
+  THREAD_START_SIGNATURES,
+  () => performance.now(),
+  IDLE_MS / THREAD_START_SIGNATURES,
+);
 
 /** Verifies all signatures, and returns the results in the same order. */
 export async function verifySignatures(claims: readonly SignatureClaim[]): Promise<boolean[]> {
   if (claims.length <= INLINE_VERIFY_MAX) return claims.map(verifySignature);
+  if (threads.size === 0 && claims.length <= BATCH_SIGNATURES && inlineBudget.hasToken) {
+    inlineBudget.charge(claims.length);
+    return claims.map(verifySignature);
+  }
   const batches: Promise<boolean[]>[] = [];
   for (let at = 0; at < claims.length; at += BATCH_SIGNATURES)
     batches.push(pickLeastBusyThread().check(claims.slice(at, at + BATCH_SIGNATURES)));

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import { StateReadError } from "../../chain/state/tree/leafCache.ts";
 import { createEventLoopShell } from "../../src/system/eventLoopShell.ts";
-import { INLINE_VERIFY_MAX } from "../../src/system/signatureThreadPool.ts";
+import { BATCH_SIGNATURES } from "../../src/system/signatureThreadPool.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { ReplicaDriver, type Shell } from "../../consensus/replica/driver.ts";
 import type { Effect, Input } from "../../consensus/replica/types.ts";
@@ -150,16 +150,16 @@ describe("Signature checks", () => {
   });
 
   it("Many signatures are checked on other threads", async () => {
-    const { driver, inputs } = makeDriver(check(wrong, ...Array(INLINE_VERIFY_MAX).fill(claim)));
+    const { driver, inputs } = makeDriver(check(wrong, ...Array(BATCH_SIGNATURES).fill(claim)));
     driver.step(peerUp);
     expect(kinds(inputs)).toEqual(["peerUp"]);
-    const valid = [false, ...Array(INLINE_VERIFY_MAX).fill(true)];
+    const valid = [false, ...Array(BATCH_SIGNATURES).fill(true)];
     await vi.waitFor(() => expect(inputs.at(-1)).toEqual({ kind: "signaturesChecked", batch: 7, valid }));
   });
 
   it("A failed check is reported as a bug", async () => {
     const broken = { ...claim, digest: undefined as unknown as Uint8Array };
-    const { driver, errors } = makeDriver(check(...Array(INLINE_VERIFY_MAX + 1).fill(broken)));
+    const { driver, errors } = makeDriver(check(...Array(BATCH_SIGNATURES + 1).fill(broken)));
     driver.step(peerUp);
     await vi.waitFor(() =>
       expect(errors.map(({ message }) => message)).toEqual([expect.stringContaining("a bug: TypeError")]),

@@ -9,7 +9,7 @@ import { sha256 } from "../../../base/hash.ts";
 import { areSignaturesValid } from "../../../src/client/light/signatures.ts";
 import { loadBestLibrary, NODE_CRYPTO } from "../../../src/system/ed25519Libraries.ts";
 import { verifyWithLibrary } from "../../../src/system/signatureCheck.ts";
-import { verifySignature, verifySignatures } from "../../../src/system/signatureThreadPool.ts";
+import { BATCH_SIGNATURES, verifySignature, verifySignatures } from "../../../src/system/signatureThreadPool.ts";
 import { signatureVectors } from "../../vectors/signatures.ts";
 
 const { Point } = ed25519;
@@ -19,11 +19,16 @@ const scalarOf = (bytes: Uint8Array): bigint => Point.Fn.create(bytesToNumberLE(
 
 afterEach(() => vi.unstubAllGlobals());
 
+/** Pads the list, because a short one may be verified on the calling thread. */
+async function verifyOnThreads(claims: readonly SignatureClaim[]): Promise<boolean[]> {
+  return (await verifySignatures([...claims, ...Array(BATCH_SIGNATURES).fill(claims[0])])).slice(0, claims.length);
+}
+
 /** Returns the verdicts of a node, after checking that all other verifiers give the same. */
 async function agreedVerdicts(claims: readonly SignatureClaim[]): Promise<boolean[]> {
   const ofNode = claims.map(verifySignature);
   expect(claims.map((claim) => verifyWithLibrary(NODE_CRYPTO, claim))).toEqual(ofNode);
-  expect(await verifySignatures([...claims, ...claims, ...claims])).toEqual([...ofNode, ...ofNode, ...ofNode]);
+  expect(await verifyOnThreads(claims)).toEqual(ofNode);
   expect(await Promise.all(claims.map((claim) => areSignaturesValid([claim])))).toEqual(ofNode);
   vi.stubGlobal("crypto", {});
   expect(await Promise.all(claims.map((claim) => areSignaturesValid([claim])))).toEqual(ofNode);
@@ -103,5 +108,5 @@ it("Verifier threads refuse keys and signatures of a wrong length, and continue 
   const valid = mixedOrderClaims()[0];
   const wrong = [{ key: "" }, { key: `${valid.key}00` }, { key: "ä".repeat(64) }, { signature: new Uint8Array(65) }];
   const claims = [...wrong, ...wrong].flatMap((part) => [{ ...valid, ...part }, valid]);
-  expect(await verifySignatures(claims)).toEqual(claims.map((claim) => claim === valid));
+  expect(await verifyOnThreads(claims)).toEqual(claims.map((claim) => claim === valid));
 });
