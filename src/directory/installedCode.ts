@@ -2,6 +2,7 @@
  * Looks up application code by the hash that the chain references, and decides whether it may run. Files are loaded
  * when a block needs them, so upgrades need no restart and earlier versions use no memory.
  */
+import { BoundedMap } from "../../base/boundedMap.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Application, ApplicationDescription, ApplicationRefusal } from "../../chain/execution/application.ts";
 import { findIsolatedCallHandle, ISOLATE } from "../runtime/isolation/isolatedApplication.ts";
@@ -42,8 +43,8 @@ export class InstalledCode {
   #lastUsed: string | undefined;
   /** Hashes of all files that were ever loaded. */
   readonly #evaluated = new Set<string>();
-  /** Cached lookups of received files, which {@link refresh} clears. */
-  readonly #received = new Map<string, Packed | undefined>();
+  /** Cached lookups of received files, because decoding one takes long. {@link refresh} forgets the failed ones. */
+  readonly #received = new BoundedMap<string, Packed | undefined>(LOADED_MAX);
   /** Files that a command has fetched from a node. */
   readonly #fetched = new Map<string, Packed>();
   /** Hashes that a block referenced while no runnable file was available. */
@@ -135,7 +136,7 @@ export class InstalledCode {
    */
   refresh(): void {
     const codes = new Set(this.#source.listCodeHashes());
-    this.#received.clear();
+    for (const [code, file] of this.#received) if (file === undefined || codes.has(code)) this.#received.delete(code);
     for (const code of this.#files.keys()) if (!codes.has(code) && !this.#loaded.has(code)) this.#files.delete(code);
     for (const code of codes) {
       const known = this.#files.get(code);

@@ -80,6 +80,20 @@ test("an idle node reads each file and each change once", () => {
   expect(looks.count).toBe(FILES.length);
 });
 
+test("a node that awaits an upgrade notices the received file, and decodes it once", () => {
+  const dir = scratchDirectory();
+  const source = openNodeCodeSource(dir, undefined);
+  const installed = new InstalledCode("toy", source);
+  expect(installed.canRun(SECOND.code)).toBe(false);
+  writeCode(dir, "received", SECOND);
+  const find = vi.spyOn(source, "findUnapprovedFile");
+  for (let second = 0; second < 3; second++) {
+    installed.refresh();
+    expect(installed.canRun(SECOND.code)).toBe(true);
+  }
+  expect(find).toHaveBeenCalledTimes(1);
+});
+
 test("the producers of an old block are found without a walk over the later changes", () => {
   const { history, looks } = openNode(installFiles());
   looks.count = 0;
