@@ -223,11 +223,17 @@ export class ProducerMonitor {
     watched.evidence = evidence;
     this.#setState(watched, "faulty");
     const silentMs = Math.round(this.#core.now() - watched.heardAt);
-    this.#core.effects.log("warn", "consensus", "a producer is faulty", {
-      producer,
-      because: evidence ?? "silent",
-      silentMs,
-    });
+    // Silence proves no fault, because an honest producer may be short of CPU.
+    this.#core.effects.log(
+      "warn",
+      "consensus",
+      evidence === undefined ? "a producer is silent" : "a producer is faulty",
+      {
+        producer,
+        because: evidence ?? "silent",
+        silentMs,
+      },
+    );
   }
 
   #markActive(producer: PeerKey, watched: MonitoredProducer): void {

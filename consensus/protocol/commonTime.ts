@@ -23,6 +23,8 @@ export const CLOCK_READING_TTL_MS = 12_000;
 export const CLOCK_SAMPLE_WINDOW_MS = 4_000;
 /** Time for which a clock must be wrong, or right again, before that is reported, ms. */
 export const CLOCK_SKEW_DEBOUNCE_MS = 5_000;
+/** Time for which prompt readings prove that this machine's clock is not ahead, ms. Clocks drift by a few ms in it. */
+const PEAK_WINDOW_MS = 60_000;
 
 export interface Clocks {
   /** Monotonic time in ms, from an arbitrary origin. */
@@ -66,6 +68,8 @@ export class CommonTime {
   #computedFrom: { readonly sets: ProducerSets; readonly ownMs: number; readonly until: number } | undefined;
   /** Whether the log currently warns that this machine's clock is wrong. */
   #isSkewed = false;
+  /** Greatest offsets of the common time in the window that ends at `until`, and in the one before, ms. */
+  #peakOffset = { ms: -Infinity, beforeMs: -Infinity, until: -Infinity };
   /** Time since which the clock's skew status has differed from the logged one, ms; undefined if they agree. */
   #skewChangedAt: number | undefined;
 
@@ -160,12 +164,18 @@ export class CommonTime {
     return Math.max(0, time - this.now - this.#ledger.nextLimits.clockToleranceMs);
   }
 
-  /** This machine's clock minus the common time, ms; undefined while no other clock is known. */
+  /**
+   * This machine's clock minus the common time, ms; undefined while no other clock is known. A busy node reads all
+   * messages late, which makes its clock seem ahead. So a lead counts only as far as the promptest readings confirm it.
+   */
   get clockAheadMs(): number | undefined {
     const { agreed } = this;
     const now = this.#clocks.now();
     const hasOthers = [...this.#known.keys()].some((producer) => this.#getProducerClock(producer, now) !== undefined);
-    return agreed === undefined || !hasOthers ? undefined : this.#clocks.getWallTime() - agreed;
+    if (agreed === undefined || !hasOthers) return undefined;
+    const wallTime = this.#clocks.getWallTime();
+    const latest = now + Math.max(this.#peakOffset.ms, this.#peakOffset.beforeMs);
+    return Math.min(wallTime - agreed, Math.max(0, wallTime - latest));
   }
 
   /**
@@ -182,8 +192,15 @@ export class CommonTime {
     return this.#ledger.irreversible.block.header.time;
   }
 
+  #recordPeakOffset(): void {
+    const [peak, now, { agreed = Number.NEGATIVE_INFINITY }] = [this.#peakOffset, this.#clocks.now(), this];
+    if (now < peak.until) peak.ms = Math.max(peak.ms, agreed - now);
+    else this.#peakOffset = { ms: agreed - now, beforeMs: peak.ms, until: now + PEAK_WINDOW_MS };
+  }
+
   /** Logs when this machine's clock starts or ceases to differ from the common time. */
   #logClockSkew(): void {
+    this.#recordPeakOffset();
     const aheadMs = this.clockAheadMs;
     if (aheadMs === undefined) return;
     const isOff = Math.abs(aheadMs) >= CLOCK_SKEW_WARN_MS;

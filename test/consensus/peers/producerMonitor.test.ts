@@ -91,7 +91,7 @@ describe("The state of a producer", () => {
     node.pass(2 * SILENT_AFTER_MS, [B]);
     node.watch.onSignedMessage(A);
     expect(node.state(A)).toBe("active");
-    expect(node.logged).toEqual(["faulty", "back", "faulty", "back"].map((word) => `a producer is ${word}`));
+    expect(node.logged).toEqual(["silent", "back", "silent", "back"].map((word) => `a producer is ${word}`));
   });
 
   it("Producers of an idle chain stay active by their presence notices", () => {

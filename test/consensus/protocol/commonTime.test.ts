@@ -224,6 +224,20 @@ describe("The report of a wrong clock", () => {
     ]);
   });
 
+  it("A node that reads all messages late for a minute does not blame its clock", () => {
+    const nodes = new Nodes([0, 0, 0]);
+    expect(logged(nodes, 0, 50_000)).toEqual([]);
+    for (let i = 0; i < 15; i++) for (const from of [1, 2]) nodes.tell(from, 0, 2_000);
+    expect(nodes.logged).toEqual([]);
+  });
+
+  it("A clock is reported within a few minutes after the other clocks were set back", () => {
+    const nodes = new Nodes([HOUR_MS, HOUR_MS, HOUR_MS]);
+    expect(logged(nodes, HOUR_MS, 10_000)).toEqual([]);
+    nodes.off.fill(0, 1);
+    expect(logged(nodes, HOUR_MS, 140_000)).toEqual([expect.stringContaining("3600.0 s ahead")]);
+  });
+
   it("A clock that is wrong for a moment is not reported", () => {
     const nodes = new Nodes([0, 0, 0]);
     for (let i = 0; i < 10; i++) {
