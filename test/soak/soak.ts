@@ -70,7 +70,7 @@ const SOAKS = {
   },
   everything: {
     about: "gives a consortium imports, jobs, upgrades, documents, pruning, backups and kills at once, for an hour",
-    defaults: { seconds: 3_600, transactions: 10, entries: 5_000 },
+    defaults: { seconds: 3_600, transactions: 10, entries: 5_000, cpu: 0 },
     run: async (options) => (await import("./everything/everything.ts")).runEverything(options),
   },
   "grow-shrink": {
@@ -178,6 +178,7 @@ const NOTHING: Omit<SoakOptions, "port"> = {
   blocks: 0,
   transactions: 0,
   entries: 0,
+  cpu: 0,
   dir: "",
   isLight: false,
   note: () => undefined,
@@ -222,6 +223,7 @@ async function main(): Promise<number> {
       "--dir <dir>",
       "a stopped node, which is only read, in place of a new chain (kill-history, migration: a cache of chains)",
     )
+    .option("--cpu <percent>", "share of one core that each producer gets, or 0 for no limit (Linux)", integer(0, 100))
     .option("--names", "prints the names of all soaks")
     .option("--port <n>", "first of the ports that the nodes listen on (default: free ones)", integer(1_024, 60_000))
     .addHelpText("after", () => helpText())

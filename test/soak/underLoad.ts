@@ -29,6 +29,8 @@ export interface SoakOptions {
   readonly transactions: number;
   /** Size of the collection that is migrated or netted. */
   readonly entries: number;
+  /** Percentage of one core that each producer gets; 0 for no limit. */
+  readonly cpu: number;
   /** Directory of a stopped node, whose chain is used in place of a new one. */
   readonly dir: string;
   /** The first of the ports that the nodes listen on. */

@@ -10,6 +10,7 @@ import { type Consortium, withConsortium } from "../../../tools/consortium/conso
 import { startNodesWithDocumentStorage } from "../../../tools/consortium/documents.ts";
 import { hashState, readStoppedNode } from "../../../tools/network/compareStoppedNodes.ts";
 import { readResidentMegabytes } from "../../../tools/network/resourceUsage.ts";
+import { limitCpu } from "../cpuQuota.ts";
 import { readRows } from "../migration/finalState.ts";
 import { listMemoryFaults } from "../memoryCheck.ts";
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
@@ -24,6 +25,8 @@ const CATCH_UP_TIMEOUT_MS = 900_000;
 const ROUNDS = 12;
 /** A run that is too short for all rounds has fewer of them. */
 const ROUND_MIN_SECONDS = 150;
+/** An import has this many signed orders without an outcome. The client's own window shrinks to 16 on a slow chain. */
+const IMPORT_WINDOW = { usual: 250, starved: 16 };
 
 export async function runEverything(options: SoakOptions): Promise<SoakReport> {
   options.note("  founding the chain");
@@ -36,9 +39,16 @@ async function runAndCheck(consortium: Consortium, options: SoakOptions): Promis
   await startNodesWithDocumentStorage(consortium, chooseFlags);
   const buyers = await OrderWorkload.register(consortium);
   const members = new Members(consortium, buyers);
+  const liftLimit = options.cpu > 0 ? limitCpu(nodes, options.cpu) : undefined;
   const { counts, faults, megabytes } = await keepBusy(consortium, members, options);
+  const shares = await liftLimit?.();
 
   const figures: SoakReport["figures"] = { ...counts, orders: members.acknowledged.length };
+  figures["orders never accepted"] = members.refused;
+  figures["accepted orders that expired"] = members.expired.length;
+  if (members.expired.length > 0)
+    faults.push(`accepted orders have expired: ${members.expired.slice(0, 5).join("; ")}`);
+  if (shares !== undefined) figures["% of a core used"] = shares.map((share) => share.toFixed(1)).join(" ");
   figures["most MB"] = nodes.map((_, index) => Math.max(...megabytes.map((sample) => sample[index]))).join(" ");
   faults.push(...listMemoryFaults(megabytes));
   // A restart frees memory, so only the producers that are never killed count.
@@ -86,6 +96,7 @@ async function keepBusy({ nodes }: Consortium, members: Members, options: SoakOp
     faults.push(fault);
     print(`FAULT ${fault}`);
   };
+  const inFlight = options.cpu > 0 ? IMPORT_WINDOW.starved : IMPORT_WINDOW.usual;
   const roundSeconds = Math.max(seconds / ROUNDS, ROUND_MIN_SECONDS);
   const repeat = async (name: string, everySeconds: number, work: (turn: number) => Promise<void>): Promise<void> => {
     counts[name] = 0;
@@ -97,7 +108,7 @@ async function keepBusy({ nodes }: Consortium, members: Members, options: SoakOp
     }
   };
   const works: [name: string, everySeconds: number, work: (turn: number) => Promise<void>][] = [
-    ["imports", roundSeconds, (turn) => members.importOrders(entries, turn)],
+    ["imports", roundSeconds, (turn) => members.importOrders(entries, inFlight, turn)],
     ["jobs", roundSeconds, (turn) => members.runJob(turn)],
     ["upgrades", roundSeconds, (turn) => members.upgrade(turn)],
     ["documents", 10, (turn) => members.sendDocument(turn)],
@@ -109,7 +120,11 @@ async function keepBusy({ nodes }: Consortium, members: Members, options: SoakOp
   let [writes, longestMs] = [0, 0];
   const write = (): void => {
     const at = performance.now();
-    const ordered = members.order(writes++).catch((error) => onFault("an order", error));
+    // Only nodes that are short of CPU may refuse a single order for its whole lifetime.
+    const ordered = members
+      .order(writes++)
+      .then((isPlaced) => assert.ok(isPlaced || options.cpu > 0, "it has expired"))
+      .catch((error) => onFault("an order", error));
     pending.add(ordered);
     void ordered.then(() => {
       pending.delete(ordered);

@@ -20,7 +20,6 @@ const timeoutMs = 900_000;
 /** The longest command executes the whole backup again. */
 const COMMAND_TIMEOUT_MS = 1_800_000;
 const ASK_EVERY_MS = 500;
-const BATCH_ORDERS = 250;
 /** A smaller collection migrates in one step. */
 const BACKGROUND_ORDERS = 501;
 const DOCUMENT_BYTES = 100_000;
@@ -31,12 +30,18 @@ const PRUNING = [...SNAPSHOTS, "--set", "storage.keepBlocks=512"];
 export class Members {
   /** The ids of the transactions with acknowledged orders. */
   readonly acknowledged: string[] = [];
+  /** The number of orders that no node has accepted within their lifetime. */
+  refused = 0;
+  /** A description of each order that a node has accepted, and that has expired. */
+  readonly expired: string[] = [];
   /** The last job that has ended, and the number of orders that were acknowledged before its start. */
   lastAudit = { id: "", orders: 0 };
   /** The first producer keeps all blocks, and the others prune. Only the last two are killed. */
   readonly #nodes: readonly NodeProcess[];
   readonly #buyers: OrderWorkload;
   readonly #clients: readonly CairnClient[];
+  /** These clients wait for accepted orders, which must not queue behind refused ones. */
+  readonly #watchers: readonly CairnClient[];
   readonly #home = scratchDirectory();
   readonly #documents: { id: string; content: Buffer | undefined; recipient: NodeProcess }[] = [];
 
@@ -44,18 +49,24 @@ export class Members {
     this.#nodes = nodes;
     this.#buyers = buyers;
     this.#clients = nodes.map((_, index) => this.#createClient(index));
+    this.#watchers = nodes.map((_, index) => this.#createClient(index));
   }
 
-  order(turn: number): Promise<unknown> {
-    return this.#submitOrders(this.#clients[turn % this.#clients.length], 1);
+  /** @returns whether the order is in the chain */
+  order(turn: number): Promise<boolean> {
+    const index = turn % this.#nodes.length;
+    return this.#placeOrder(this.#clients[index], index);
   }
 
   /** An import has a client of its own, so that other orders do not wait behind it before they reach a node. */
-  async importOrders(count: number, turn: number): Promise<void> {
-    const client = this.#createClient(turn % this.#nodes.length);
-    // It signs as many orders at once as the nodes have taken of the last batch.
-    for (let left = count, placed = BATCH_ORDERS; left > 0; left -= placed)
-      placed = await this.#submitOrders(client, Math.min(left, placed));
+  async importOrders(count: number, inFlight: number, turn: number): Promise<void> {
+    const index = turn % this.#nodes.length;
+    const client = this.#createClient(index);
+    let left = count;
+    const work = async (): Promise<void> => {
+      while (left-- > 0) await waitUntil("an imported order", () => this.#placeOrder(client, index));
+    };
+    await Promise.all(Array.from({ length: inFlight }, work));
   }
 
   async runJob(turn: number): Promise<void> {
@@ -145,17 +156,27 @@ export class Members {
     return new CairnClient([...urls.slice(index), ...urls.slice(0, index)]);
   }
 
-  /** @returns the number of orders that are placed */
-  async #submitOrders(client: CairnClient, count: number): Promise<number> {
-    const orders = Array.from({ length: count }, () => this.#buyers.signOrder());
-    const outcomes = await client.submitMany(orders, { timeoutMs });
-    const placed = outcomes.filter((each) => each.status === "irreversible" && each.receipt?.ok);
-    this.acknowledged.push(...placed.map(({ id }) => id));
-    // On slow machines, an import's orders can expire before a node has room for them. Those are signed again.
-    const late = outcomes.filter((each) => placed.length > 0 && each.refusal?.code === "TRANSACTION_EXPIRED");
-    const lost = outcomes.filter((each) => !placed.includes(each) && !late.includes(each));
-    assert.equal(lost.length, 0, JSON.stringify(lost[0]));
-    return placed.length;
+  /**
+   * Submits an order until a node accepts it, and then waits for its outcome.
+   * @returns whether the order is in the chain
+   */
+  async #placeOrder(client: CairnClient, index: number): Promise<boolean> {
+    const order = this.#buyers.signOrder();
+    const [answer] = await client.submitMany([order], { wait: "accepted", timeoutMs });
+    if (answer.status === "expired" || answer.code === "TRANSACTION_EXPIRED") {
+      this.refused++;
+      return false;
+    }
+    assert.ok(answer.status !== "invalid" && answer.status !== "unknown", JSON.stringify(answer));
+    const acceptedAt = Date.now();
+    const [outcome] = await this.#watchers[index].submitMany([order], { timeoutMs });
+    if (outcome.status === "expired") {
+      this.expired.push(`accepted at ${new Date(acceptedAt).toJSON()} with ${order.expiresAt - acceptedAt} ms left`);
+      return false;
+    }
+    assert.ok(outcome.status === "irreversible" && outcome.receipt?.ok, JSON.stringify(outcome));
+    this.acknowledged.push(order.id);
+    return true;
   }
 
   #awaitOrders(): Promise<unknown> {
