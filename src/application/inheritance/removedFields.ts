@@ -5,7 +5,7 @@
 import type { Lineage } from "../definition/description.ts";
 import { getIndexDefinitions } from "../parts.ts";
 import { toJsonSchema } from "../schema.ts";
-import type { ObjectChange } from "./formChange.ts";
+import type { ObjectChange, OptionalFields } from "./formChange.ts";
 import { ANY_STUB, countStubAccess, createCollectionStub, createStateStub, tryOnStubs } from "./stubs.ts";
 
 export interface RemovedFieldUse {
@@ -20,6 +20,14 @@ export interface RemovedFieldUse {
 
 type RemovedField = Omit<RemovedFieldUse, "call">;
 type Attempt = (run: () => void) => void;
+
+/** Tries an exported application with the optional fields that its packed file lists. */
+export function tryInheritedCode(exported: unknown, fields: OptionalFields, limited: Attempt): RemovedFieldUse[] {
+  const application = exported as { readonly lineage?: Lineage; setOptionalFields?(fields: OptionalFields): void };
+  application.setOptionalFields?.(fields);
+  const { lineage } = application;
+  return lineage === undefined ? [] : findRemovedFieldUses(lineage, limited);
+}
 
 /** @param limited runs code of the application, and throws if that takes too long */
 export function findRemovedFieldUses(newest: Lineage, limited: Attempt): RemovedFieldUse[] {

@@ -4,7 +4,8 @@
  */
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Lineage } from "../../application/definition/description.ts";
-import { findRemovedFieldUses } from "../../application/inheritance/removedFields.ts";
+import type { OptionalFields } from "../../application/inheritance/formChange.ts";
+import { tryInheritedCode } from "../../application/inheritance/removedFields.ts";
 import { isPromise, type Schema } from "../../application/schema.ts";
 import { isApplicationFrame, listCallers } from "./callers.ts";
 import { clock } from "./clock.ts";
@@ -54,7 +55,8 @@ export async function examine(loadApplication: Loader, loadPackages: readonly Lo
     },
   };
   defineGlobals({
-    cairnGuest: (kind: keyof typeof calls, exported: string): string => JSON.stringify(calls[kind](exports[exported])),
+    cairnGuest: (kind: keyof typeof calls, exported: string, input: string): string =>
+      JSON.stringify(calls[kind](exports[exported], input)),
   });
 }
 
@@ -101,10 +103,8 @@ function listApplications(exports: Exports): object[] {
  * Probes inherited operations for uses of removed fields. A probe that aborts the runtime cannot be caught, so the host
  * says which probes to skip.
  */
-function probeInheritedHandlers(application: unknown): unknown {
-  const { lineage } = application as { readonly lineage?: Lineage };
-  if (lineage === undefined) return [];
-  return findRemovedFieldUses(lineage, (run) => {
+function probeInheritedHandlers(application: unknown, optionalFields: string): unknown {
+  return tryInheritedCode(application, JSON.parse(optionalFields) as OptionalFields, (run) => {
     if (host.get("attempt") !== undefined) run();
   });
 }

@@ -88,7 +88,7 @@ async function packExamined(
   const content = await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported, optionalFields);
   const packed = encodePackedFile({ ...content, modules: arrangeForReview(file, sources, content.modules) });
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
-  const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
+  const oldForm = findsOldForm === true ? findOldForm(exported, optionalFields) : undefined;
   // Cache a snapshot of the loaded application's memory for the caller, because this process has already compiled the
   // runtime.
   cacheImage(packed.value);

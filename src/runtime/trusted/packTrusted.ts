@@ -3,9 +3,9 @@ import { createRequire } from "node:module";
 import { types } from "node:util";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
-import type { Lineage } from "../../application/definition/description.ts";
+import type { OptionalFields } from "../../application/inheritance/formChange.ts";
 import { encodePackedFile } from "../loading/packedFile.ts";
-import { findRemovedFieldUses, type RemovedFieldUse } from "../../application/inheritance/removedFields.ts";
+import { type RemovedFieldUse, tryInheritedCode } from "../../application/inheritance/removedFields.ts";
 import { bundleApplication, type PackedApplication } from "../packing/bundle.ts";
 import { listOptionalFields } from "../packing/optionalFields.ts";
 import { arrangeForReview } from "../packing/reviewLayout.ts";
@@ -45,10 +45,8 @@ async function loadAndPack(file: string): Promise<Result<PackedApplication, stri
     listMembers,
   });
   const sources = await readTypedSources(file);
-  const added =
-    version > 1
-      ? [{ path: OPTIONAL_FIELDS_MODULE, imports: {}, text: JSON.stringify(listOptionalFields(sources)) }]
-      : [];
+  const fields = listOptionalFields(sources);
+  const added = version > 1 ? [{ path: OPTIONAL_FIELDS_MODULE, imports: {}, text: JSON.stringify(fields) }] : [];
   const packed = encodePackedFile({
     name,
     version,
@@ -57,7 +55,7 @@ async function loadAndPack(file: string): Promise<Result<PackedApplication, stri
     modules: arrangeForReview(file, sources, [...modules, ...added]),
   });
   return packed.ok
-    ? ok({ packed: packed.value, packages, outside, oldForm: version > 1 ? tryInherited(file) : [] })
+    ? ok({ packed: packed.value, packages, outside, oldForm: version > 1 ? tryInherited(file, fields) : [] })
     : packed;
 }
 
@@ -67,9 +65,8 @@ function listMembers(file: string): string[] | undefined {
   return types.isModuleNamespaceObject(exported) ? undefined : Object.keys(Object(exported) as object);
 }
 
-function tryInherited(file: string): RemovedFieldUse[] {
+function tryInherited(file: string, fields: OptionalFields): RemovedFieldUse[] {
   const exports = loadForTest(file);
   if (!exports.ok) throw new Error(exports.error);
-  const { lineage } = exports.value["default"] as { readonly lineage?: Lineage };
-  return lineage === undefined ? [] : findRemovedFieldUses(lineage, counted);
+  return tryInheritedCode(exports.value["default"], fields, counted);
 }
