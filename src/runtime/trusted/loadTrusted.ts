@@ -72,6 +72,12 @@ export function loadTrustedPacked(packed: Packed): Result<Application, string> {
   return refuse(`it has version ${value.version} of ${value.name}, and its first line says ${version} of ${name}`);
 }
 
+/** Evaluates a separate copy of a packed file that, like source files, knows no optional fields. */
+export function loadTrustedAsSource(packed: Packed): Result<Application, string> {
+  const { file, folder } = mount({ ...packed, code: `${packed.code}-source` });
+  return evaluate(file, folder, () => packed.code, []);
+}
+
 /** Whether a file is a loaded application's own source, as opposed to a package's or Cairn's. */
 function isOwnFile(file: string): boolean {
   return [...folders].some((folder) => isInProject(file, folder));

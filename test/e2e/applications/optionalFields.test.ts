@@ -2,9 +2,11 @@
 import { realpathSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
+import { ok } from "../../../base/result.ts";
 import { encodePayload } from "../../../src/application/json.ts";
-import { loadPackedApplication } from "../../../src/runtime/loading/loadApplication.ts";
-import { encodePackedFile, type Packed } from "../../../src/runtime/loading/packedFile.ts";
+import { InstalledCode } from "../../../src/directory/installedCode.ts";
+import { loadApplication, loadPackedApplication } from "../../../src/runtime/loading/loadApplication.ts";
+import { encodePackedFile } from "../../../src/runtime/loading/packedFile.ts";
 import { listOptionalFields } from "../../../src/runtime/packing/optionalFields.ts";
 import { packIsolated } from "../../../src/runtime/packing/packIsolated.ts";
 import { readTypedSources } from "../../../src/runtime/packing/typedSources.ts";
@@ -20,6 +22,7 @@ function writeUpgrade(upgrade: string): string {
     "first.ts": `${HEAD}export default application("odd", { rows: collection<{ cents: number; note?: string; tag?: string }>() })
       .genesis(any, (_, { rows }) => rows.set("a", { cents: 5 }))
       .operation("read", any, (field, { rows }) => rows.get("a")[field] ?? null)
+      .query("texts", any, (_, { rows }) => [rows.get("a").note, rows.get("a").tag])
       .operation("write", any, (row, { rows }) => rows.set("b", row));`,
     "main.ts": `${HEAD}import first from "./first.ts"; export default ${upgrade};`,
   });
@@ -39,16 +42,15 @@ test.each([
 });
 
 describe("A migration sets and drops both optional and required fields", () => {
-  async function pack(kind: string): Promise<Packed> {
+  async function pack(kind: string) {
     const file = writeUpgrade(`first.nextVersion(
       { rows: collection<{ cents?: number; note?: string; isOld?: true; currency: string }>() },
       { rows: ({ cents, note, tag, ...row }) => ({ ...row, isOld: true, currency: "EUR" }) })`);
-    const made = kind === "trusted" ? await packTrusted(file) : packIsolated({ file });
-    return made.ok ? made.value.packed : expect.fail(JSON.stringify(made.error));
+    const made = kind === "trusted" ? await packTrusted(file) : packIsolated({ file, findsOldForm: true });
+    return made.ok ? { ...made.value, file } : expect.fail(JSON.stringify(made.error));
   }
 
-  function start(packed: Packed): (json: object) => () => unknown {
-    const loaded = loadPackedApplication(packed);
+  function start(loaded: ReturnType<typeof loadApplication>): (json: object) => () => unknown {
     const [code, state] = [loaded.ok ? loaded.value : expect.fail(loaded.error), newState()];
     code.initialize(null, state, 2);
     return (json) => () => code.execute(encodePayload(json), state, { ...BLOCK, version: 2 });
@@ -57,7 +59,9 @@ describe("A migration sets and drops both optional and required fields", () => {
   test.each(["isolated", "trusted"])(
     "Packed %s code may use the fields that are optional in both forms",
     async (kind) => {
-      const call = start(await pack(kind));
+      const { packed, oldForm } = await pack(kind);
+      expect(oldForm).toMatchObject([{ call: "query texts", name: "tag" }]);
+      const call = start(loadPackedApplication(packed));
       expect(call({ read: "cents" })).toThrow("reads rows.cents");
       expect(call({ read: "tag" })).toThrow("reads rows.tag");
       expect(call({ write: {} })).toThrow("without rows.currency");
@@ -66,8 +70,21 @@ describe("A migration sets and drops both optional and required fields", () => {
     },
   );
 
+  test("A trusted file gives the results of the source files in blocks that name no code", async () => {
+    const { packed, file } = await pack("trusted");
+    const installed = new InstalledCode("odd", {
+      listCodeHashes: () => [packed.code],
+      read: () => ok(packed),
+      canReplaceEarlierVersion: () => true,
+      formatMissingFileAdvice: () => "",
+    });
+    for (const loaded of [loadApplication(file, "."), installed.loadByHash(undefined, 2)])
+      expect(start(loaded)({ read: "note" })).toThrow("reads rows.note");
+    expect(start(installed.loadByHash(packed.code, 2))({ read: "note" })).not.toThrow();
+  });
+
   test("A trusted file without the list of optional fields, as of release 0.5.0, keeps its results", async () => {
-    const { name, version, entry, modules } = await pack("trusted");
+    const { name, version, entry, modules } = (await pack("trusted")).packed;
     const earlier = encodePackedFile({
       name,
       version,
@@ -75,6 +92,6 @@ describe("A migration sets and drops both optional and required fields", () => {
       isIsolated: false,
       modules: modules.filter(({ path }) => path !== OPTIONAL_FIELDS_MODULE),
     });
-    expect(start(earlier.ok ? earlier.value : expect.fail(earlier.error))({ write: {} })).not.toThrow();
+    expect(start(earlier.ok ? loadPackedApplication(earlier.value) : earlier)({ write: {} })).not.toThrow();
   });
 });
