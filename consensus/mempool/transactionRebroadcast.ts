@@ -18,7 +18,7 @@ import { FORWARD_MAX_BYTES, FORWARD_RETRY_MS, ANONYMOUS_PAYER } from "../constan
 import type { Engine } from "../engine.ts";
 import type { PoolEntry } from "./mempool.ts";
 import { REMINDER_IDS_MAX, type TransactionIds, MEMPOOL_MESSAGES } from "./messages.ts";
-import { computeCrossingMs } from "../peers/linkCapacity.ts";
+import { computeCrossingMs } from "../linkCapacity.ts";
 import type { BlockSync } from "../sync/stream/blockSync.ts";
 import type { CatchUp } from "../sync/catchUp/catchUp.ts";
 import { encodeForwardedBatch } from "./payerVouchers.ts";

@@ -7,7 +7,8 @@ import type { Transport } from "../../net/transport/types.ts";
 import { UNCERTIFIED_BYTES_MAX } from "../bft/guarantees.ts";
 import { FORWARD_MAX_BYTES } from "../constants.ts";
 import { BLOCK_BUDGET_MS } from "../protocol/stepTimer.ts";
-import { estimateRoundTripMs, LINK_WINDOW } from "../peers/linkCapacity.ts";
+import { LINK_WINDOW } from "../linkCapacity.ts";
+import { estimateRoundTripMs } from "../peers/roundTrip.ts";
 import type { Core } from "../protocol/context.ts";
 
 /** Steps that weigh as much as a byte, so that the smallest window also holds about one full block of execution. */

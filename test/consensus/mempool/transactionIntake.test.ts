@@ -9,7 +9,7 @@ import { CONSENSUS_DEFAULTS, FORWARD_RETRY_MS, FORWARD_MAX_BYTES } from "../../.
 import { Mempool, type PoolEntry } from "../../../consensus/mempool/mempool.ts";
 import { decodePayload, type Payload } from "../../../consensus/replica/protocols.ts";
 import { BlockProducer } from "../../../consensus/production/blockProducer.ts";
-import { LINK_WINDOW } from "../../../consensus/peers/linkCapacity.ts";
+import { LINK_WINDOW } from "../../../consensus/linkCapacity.ts";
 import { TransactionIntake } from "../../../consensus/mempool/transactionIntake.ts";
 import { pushNextTransaction } from "../../../consensus/mempool/nextTransaction.ts";
 import { BATCH_STEPS_MAX } from "../../../consensus/mempool/admissionWindow.ts";
