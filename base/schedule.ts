@@ -3,5 +3,7 @@
  * the same origin thus share their wake-ups, however late a timer fires.
  */
 export function findNextPeriod(origin: number, intervalMs: number, now: number): number {
-  return origin + intervalMs * (Math.floor((now - origin) / intervalMs) + 1);
+  // With a fractional origin, a rounding error could return `now` itself.
+  const start = Math.floor(origin);
+  return start + intervalMs * (Math.floor((now - start) / intervalMs) + 1);
 }
