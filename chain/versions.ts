@@ -88,7 +88,7 @@ export const MISSED_RUN_RULES = 8;
 /** From this version, a reminder names transactions by their ids. */
 export const REMINDER_RULES = 8;
 
-/** First rules version in which a producer sends its presence to all its neighbours, and nobody relays it to them. */
+/** First rules version in which a producer's neighbours get its presence and reports from it, and from no relay. */
 export const DIRECT_PRESENCE_RULES = 8;
 
 /** First rules version in which raising or removing a cap resumes the calls that it has held back [M3]. */

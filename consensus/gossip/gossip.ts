@@ -14,6 +14,7 @@ import {
   getPendingConfiguration,
 } from "../../chain/producers/producerChange.ts";
 import { isMember, computeQuorumSize, hasQuorumInEachSet } from "../../chain/producers/producerSets.ts";
+import { DIRECT_PRESENCE_RULES } from "../../chain/versions.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import { getMaxFaults } from "../bft/safetyRules.ts";
 import type { Engine } from "../engine.ts";
@@ -81,9 +82,11 @@ export class Gossip {
       getCommonTime,
       getChainHeight: () => this.#getChainHeight(),
       isProducer: (key) => isMember(ledger.head.setsAfter, key),
-      // The routes of a halted node are out of date.
+      // The routes of a halted node are out of date, and a lying relay can make those of release 0.5.0 seem direct.
       hasDirectRoute: (peer, producer) =>
-        effects.halted === undefined && around.transport.hasDirectRoute(peer, producer),
+        effects.halted === undefined &&
+        ledger.nextVersions.rules >= DIRECT_PRESENCE_RULES &&
+        around.transport.hasDirectRoute(peer, producer),
     });
     this.proposals = new OpenProposals(
       {

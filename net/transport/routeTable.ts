@@ -207,7 +207,9 @@ export class RouteTable {
     const cost = this.#costs.get(via);
     if (entry === undefined || cost === undefined) return undefined;
     const { seqno, metric, signature } = entry;
-    const total = metric + cost + (this.#isVoter(via) ? 0 : FOLLOWER_COST_MS);
+    // A relay is at least a link from the producer. A smaller claim would make this node's route seem direct.
+    const beyond = via === producer ? metric : Math.max(metric, HOP_COST_MS);
+    const total = beyond + cost + (this.#isVoter(via) ? 0 : FOLLOWER_COST_MS);
     return { seqno, metric, signature, via, total: Math.min(INFINITE_METRIC, total) };
   }
 }

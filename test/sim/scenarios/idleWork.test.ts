@@ -1,5 +1,5 @@
 /** An idle replica does only the periodic work that docs/design/idle.md lists. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { NOTICES } from "../../../consensus/peers/messages.ts";
 import { decodeEnvelope } from "../../../net/transport/envelope.ts";
 import { encodePrune } from "../../../net/transport/plumtreeMessages.ts";
@@ -54,4 +54,17 @@ test.each([
   cluster.growChain(cluster.leader, 3);
   expect(kinds.has(NOTICES.nodePresence.number)).toBe(crosses);
   expect(kinds).not.toContain(encodePrune("00".repeat(32))[0]);
+});
+
+// A lying relay can make a node of release 0.5.0 announce a direct route that it does not have.
+test.each([
+  { rules: 7, senders: 2 },
+  { rules: 8, senders: 1 },
+])("A report reaches a producer over $senders of its two links under rules $rules", ({ rules, senders }) => {
+  const cluster = Cluster.open(3, { rules, gossip: true });
+  cluster.advance(6_000);
+  const onReport = vi.spyOn(cluster.node(0).replica.reports, "onReport");
+  cluster.advance(11_000);
+  const copies = onReport.mock.calls.filter(([, { signer }]) => signer === cluster.node(1).key);
+  expect(new Set(copies.map(([from]) => from)).size).toBe(senders);
 });
