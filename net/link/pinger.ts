@@ -135,7 +135,7 @@ export class Pinger {
     if (this.#stopped) return false;
     this.#send();
     return new Promise<boolean>((resolve) => {
-      const timer = setTimeout(() => resolve(false), timeoutMs);
+      const timer = setTimeoutAfterReads(timeoutMs, () => resolve(false));
       this.#waiting.push((lives) => {
         clearTimeout(timer);
         resolve(lives);

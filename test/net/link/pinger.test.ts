@@ -171,3 +171,14 @@ describe("a probe", () => {
     expect(await bench.pinger.probe(100)).toBe(false);
   });
 });
+
+test("A probe counts an answer that is still unread when its time is up", async () => {
+  const bench = new Bench();
+  vi.stubGlobal("setImmediate", (then: () => void) => {
+    if (bench.now >= 2_000) bench.answer(1);
+    then();
+  });
+  const lives = bench.pinger.probe(2_000);
+  vi.advanceTimersByTime(2_000);
+  expect(await lives).toBe(true);
+});
