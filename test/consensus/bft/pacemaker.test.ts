@@ -13,7 +13,7 @@ function open({ isMetered = true, slowness = 1, rules = 8, isRequested = false, 
     isSelf: (key) => key === "g",
     canReach: (key) => !down.includes(key),
     settings: { ...CONSENSUS_DEFAULTS, ...settings },
-    ledger: { nextVersions: { rules } },
+    ledger: { nextVersions: { rules }, nextLimits: { clockToleranceMs: 1_000 } },
     stepTime: { lastedMs: 0, slowness },
     now: () => now,
     isApplicationMetered: () => isMetered,
@@ -118,6 +118,14 @@ it("Delayed megabytes of more than f other leaders raise the deadline until larg
   expect(round(2_000)).toEqual([3_000, 3_000, 3_000, 18_000, 18_000, 18_000, 18_000]);
   round(2_000, 600_000);
   expect(new Set(round(2_000))).toEqual(new Set([3_000]));
+});
+
+it("Megabytes that were delayed by 2.3 s raise the deadline only by that delay", () => {
+  const { round, deliver } = open();
+  round(2_000);
+  for (const view of [0, 1, 2]) deliver(view, 1_000_000, 1_300);
+  round(2_000, 400_000);
+  expect(Math.max(...round(2_000))).toBe(2_000 + 2 * 2_300);
 });
 
 it("Old large blocks do not move the deadline of a node that catches up", () => {
