@@ -224,16 +224,8 @@ export class ProducerMonitor {
     this.#setState(watched, "faulty");
     const silentMs = Math.round(this.#core.now() - watched.heardAt);
     // Silence proves no fault, because an honest producer may be short of CPU.
-    this.#core.effects.log(
-      "warn",
-      "consensus",
-      evidence === undefined ? "a producer is silent" : "a producer is faulty",
-      {
-        producer,
-        because: evidence ?? "silent",
-        silentMs,
-      },
-    );
+    const message = evidence === undefined ? "a producer is silent" : "a producer is faulty";
+    this.#core.effects.log("warn", "consensus", message, { producer, because: evidence ?? "silent", silentMs });
   }
 
   #markActive(producer: PeerKey, watched: MonitoredProducer): void {
