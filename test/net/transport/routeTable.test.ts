@@ -13,7 +13,7 @@ function hear(neighbour: string, metric: number): RouteTable {
 
 it.each([
   ["producer", true],
-  ["liar", false],
+  ["byzantine", false],
 ])("A node that hears the metric 0 from the %s announces a direct route: %s", (via, isDirect) => {
   const { total } = hear(via, 0).select("producer");
   expect(hear("node", total).hasDirectRoute("node", "producer")).toBe(isDirect);

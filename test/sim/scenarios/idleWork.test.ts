@@ -56,7 +56,7 @@ test.each([
   expect(kinds).not.toContain(encodePrune("00".repeat(32))[0]);
 });
 
-// A lying relay can make a node of release 0.5.0 announce a direct route that it does not have.
+// A Byzantine relay can make a node of release 0.5.0 announce a direct route that it does not have.
 test.each([
   { rules: 7, senders: 2 },
   { rules: 8, senders: 1 },
