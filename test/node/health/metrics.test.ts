@@ -181,7 +181,7 @@ test("all metrics of the alarm rules, the dashboard and the manual exist", async
   const queries = [...alertQueries(), ...dashboardQueries()];
   expect(queries.length).toBeGreaterThan(20);
   const manual = globSync("docs/{.,guides,design}/*.md").flatMap(
-    (page) => readFileSync(page, "utf8").match(/cairn_(?!position|outcomes|calls)\w+/g) ?? [], // these are names in SQL
+    (page) => readFileSync(page, "utf8").match(/cairn_(?!position|outcomes|calls|collections)\w+/g) ?? [], // these are names in SQL
   );
   expect(manual.length).toBeGreaterThan(10);
   const asked = [...queries.flatMap(({ query }) => query.match(/cairn_\w+/g) ?? []), ...manual];

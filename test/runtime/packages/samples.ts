@@ -100,7 +100,7 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
       name: "yup",
       head: 'import * as yup from "yup";',
       use: '[yup.object({ on: yup.date(), count: yup.number() }).validateSync({ on: "2026-01-31", count: "2" }), yup.string().email().isValidSync("a@")]',
-      lacks: ['yup.string()["~standard"].validate("a")', "as the schema of a call; use `validateSync`"],
+      lacks: ['yup.string()["~standard"].validate("a")', "as an input schema; use `validateSync`"],
     },
   ],
   ids: [
