@@ -72,6 +72,7 @@ const AFTER_ATTACK_MS = 3_000;
 
 /** Runs an attack. The result is deterministic: it depends only on `attack`. */
 export function runAttack(attack: Attack, print?: (line: string) => void): AttackResult {
+  let executedMs = 0;
   const simulation = new Simulation({
     seed: attack.seed,
     engine: "bft",
@@ -79,7 +80,11 @@ export function runAttack(attack: Attack, print?: (line: string) => void): Attac
     followers: attack.program.role === "producer" ? 1 : 2,
     faults: TIMELY_NETWORK,
     workload: NO_WORKLOAD,
-    heavy: getExecutionUs,
+    heavy: (payload) => {
+      const us = getExecutionUs(payload);
+      executedMs += us / 1_000;
+      return us;
+    },
     limits: HARD_LIMITS,
     ...(print && { print }),
   });
@@ -87,7 +92,7 @@ export function runAttack(attack: Attack, print?: (line: string) => void): Attac
   const measured = { rateLost: 0, recoveryMs: 0 };
   let violation: Violation | undefined;
   try {
-    simulation.run(runPhases(simulation, attack, monitor, measured));
+    simulation.run(runPhases(simulation, attack, monitor, measured, () => executedMs));
   } catch (error) {
     violation = toViolation(error);
   }
@@ -102,11 +107,13 @@ export function runAttack(attack: Attack, print?: (line: string) => void): Attac
   };
 }
 
+/** @param getExecutedMs returns the time that all nodes together have spent on slow transactions */
 function* runPhases(
   simulation: Simulation,
   { seed, program, durationMs }: Attack,
   monitor: GuaranteeMonitor,
   measured: { rateLost: number; recoveryMs: number },
+  getExecutedMs: () => number,
 ): Coroutine<void> {
   const random = SeededRandom.createNamedStream(seed, "attack");
   simulation.startAll();
@@ -139,6 +146,6 @@ function* runPhases(
   yield* clients.awaitAllWrites();
   monitor.isTimely = monitor.forbidsViewChanges = false;
   const leftAtMs = simulation.nowMs;
-  yield* checkNoLastingDamage(simulation);
+  yield* checkNoLastingDamage(simulation, getExecutedMs() / honest.length);
   measured.recoveryMs = Math.round(simulation.nowMs - leftAtMs);
 }

@@ -36,8 +36,9 @@ export function assertNoHonestLinkClosed(
 /**
  * Checks that the honest nodes recover once the Byzantine nodes are gone: without a restart, after all have restarted,
  * and after the followers have lost their disks.
+ * @param replayMs the time that executing the whole chain takes, which a new follower gets in addition
  */
-export function* checkNoLastingDamage(simulation: Simulation): Coroutine<void> {
+export function* checkNoLastingDamage(simulation: Simulation, replayMs = 0): Coroutine<void> {
   const { honest, oracles } = simulation;
   yield* awaitRecovery(simulation, "without the Byzantine nodes");
   for (const { index } of honest) simulation.crash(index);
@@ -49,11 +50,11 @@ export function* checkNoLastingDamage(simulation: Simulation): Coroutine<void> {
     oracles.onDiskDamage(node, "disk");
     simulation.start(node.index);
   }
-  yield* awaitRecovery(simulation, "with a new follower");
+  yield* awaitRecovery(simulation, "with a new follower", replayMs);
   assertStatesMatchModel(simulation);
 }
 
-function* awaitRecovery(simulation: Simulation, when: string): Coroutine<void> {
+function* awaitRecovery(simulation: Simulation, when: string, replayMs = 0): Coroutine<void> {
   const { honest, oracles, workload, random } = simulation;
   const { height } = oracles.finality;
   for (let waitedMs = WRITE_EVERY_MS; ; waitedMs += WRITE_EVERY_MS) {
@@ -62,7 +63,7 @@ function* awaitRecovery(simulation: Simulation, when: string): Coroutine<void> {
     yield* simulation.sleep(WRITE_EVERY_MS);
     const unsound = honest.find((node) => explainNotRecovered(simulation, node, height) !== undefined);
     if (unsound === undefined) return;
-    if (waitedMs < RECOVERY_TIMEOUT_MS) continue;
+    if (waitedMs < RECOVERY_TIMEOUT_MS + replayMs) continue;
     const detail = `${when}, node ${unsound.index} ${explainNotRecovered(simulation, unsound, height)}`;
     throw new RuleBroken("liveness", RULE, detail, [unsound.index]);
   }
