@@ -118,12 +118,13 @@ export class PlumtreeLinks {
       if (shapes) this.#source = from;
     }
     const link = this.#links.get(from);
-    if (link === undefined) return first === undefined;
+    if (link === undefined || !shapes) return first === undefined;
     if (first === undefined) {
-      // A full message on a backup link means that the peer treats the link as active. Mark it active too, unless the
-      // message may have been sent before this node's prune arrived.
-      if (shapes && link.state === "backup" && !this.#isInPruneGrace(link)) this.#setState(from, link, "active");
-    } else if (shapes && first !== from && this.#isLinkRedundant(first)) this.#prune(from, link, id);
+      // The link of a first copy must be active at both ends, because the relayed copies make neighbours prune their own
+      // sources. The peer treats it as active, unless this node's prune was still under way.
+      if (link.state === "backup" && this.#isInPruneGrace(link)) this.graft(from);
+      else this.#setState(from, link, "active");
+    } else if (first !== from && this.#isLinkRedundant(first)) this.#prune(from, link, id);
     return first === undefined;
   }
 
