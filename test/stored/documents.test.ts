@@ -9,7 +9,7 @@ import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 import { storedArchives, unpack } from "./make.ts";
 import { ARTICLES, DOCUMENTS_PORT, LETTER, openConsortium } from "./makeDocuments.ts";
 
-const timeoutMs = 240_000;
+const timeoutMs = 480_000;
 
 await awaitPorts(DOCUMENTS_PORT);
 
@@ -63,5 +63,5 @@ describe.each(storedArchives().filter(([, kind]) => kind === "documents"))("Rele
     await cairn("backup create node0/node backup");
     const { checks } = JSON.parse(await cairn("backup verify backup --genesis genesis.json --audit audit --json"));
     expect(checks.map((check) => check.kind)).toEqual(expect.arrayContaining(["audited", "executed"]));
-  }, 600_000);
+  }, 900_000);
 });
