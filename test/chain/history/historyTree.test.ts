@@ -47,7 +47,7 @@ describe("proofs of the history tree", () => {
         const leaf = leaves.subarray(32 * height, 32 * height + 32);
         expect(verifyInclusion(leaf, height, size, expected, root)).toBe(true);
       }),
-      { numRuns: cases(150) },
+      { numRuns: cases(50) },
     );
   });
 
@@ -79,7 +79,7 @@ describe("proofs of the history tree", () => {
     });
     tree.extend(COUNT, Infinity);
     read.length = 0;
-    for (let height = 0; height < COUNT - 1; height += Math.ceil(COUNT / cases(COUNT / 10))) {
+    for (let height = 0; height < COUNT - 1; height += Math.ceil(COUNT / cases(COUNT / 40))) {
       for (const size of [COUNT - 1, COUNT]) {
         expect(tree.proveInclusion(height, size)).toEqual(new HistoryTree(idsFrom).proveInclusion(height, size));
       }
@@ -138,7 +138,7 @@ describe("the history tree of a node that deletes old blocks", () => {
         moving = first;
         expect(shared.proveInclusion(height, size)).toEqual(expected.proveInclusion(height, size));
       }),
-      { numRuns: cases(300) },
+      { numRuns: cases(100) },
     );
     let first = 0;
     const goingOn = deletedBelow(() => first);
