@@ -50,6 +50,11 @@ const AFTER_FURTHER_BLOCKS = COLUMNS.filter(
   ({ question }) => /proof/.test(question) || !/\{old|verify --(against|genesis|to)/.test(question),
 );
 
+/** A node that lacks the same things as before only has to prove its new blocks and state, and to pass a verification. */
+const OF_NEWEST_BLOCK = COLUMNS.filter(({ question }) =>
+  /proof tx|proofs\/head|--verify|DIR verify --json/.test(question),
+);
+
 const rows = ROWS.map((row, index) => ({ ...row, name: `row${index}` }));
 const ANY_PORT = "--listen 127.0.0.1:0";
 
@@ -163,7 +168,8 @@ test.for(rows.map((row) => [row.kind, row] as const))(
       await vi.waitFor(() => cairn(`inspect ${name} proof block ${HEIGHTS.later}`), 20_000);
       await checkCells(later, name, "directory", [], AFTER_FURTHER_BLOCKS);
     }
-    await checkAndStop(later, name, lacks, AFTER_FURTHER_BLOCKS);
+    const isReadInFull = row === rows[0] || lacksWhileIdle.length > 0;
+    await checkAndStop(later, name, lacks, isReadInFull ? AFTER_FURTHER_BLOCKS : OF_NEWEST_BLOCK);
   },
 );
 
