@@ -100,7 +100,10 @@ describe.each(ENGINE_NAMES)("Under %s, while votes arrive and blocks do not,", (
     expectToGoOn(cluster, engine);
   });
 
-  it.each(ENGINE_NAMES)("a change to other producers under %s waits with few blocks, and ends afterwards", (to) => {
+  // Raft and VSR lead by the same code, so these pairs stand for all nine.
+  const targets = ({ raft: ["raft", "bft"], vsr: ["raft"], bft: ["vsr", "bft"] } as const)[engine];
+
+  it.each(targets)("a change to other producers under %s waits with few blocks, and ends afterwards", (to) => {
     const cluster = withDeafNewcomers(engine, to);
     cluster.advance(LONG_MS);
     expect(blocksHeld(cluster)).toBeLessThanOrEqual(UNCOMMITTED_VIEWS_MAX + 3);

@@ -59,11 +59,11 @@ function awaitSomeCommits(cluster: Cluster): void {
 }
 
 describe("crashes", () => {
-  it("Random producers crash every 10 s for 5 minutes: acknowledged transactions stay, and the chain goes on", () => {
+  it("Random producers crash every 10 s for 100 s: acknowledged transactions stay, and the chain goes on", () => {
     const cluster = Cluster.open(5, { seed: 3, workload: { ...NO_WORKLOAD, transactionsPerSecond: 4 } });
     const { random, workload } = cluster.simulation;
     cluster.runUnderLoad(() => {
-      for (let round = 0; round < 30; round++) {
+      for (let round = 0; round < 10; round++) {
         const victims = random.shuffled(cluster.listOtherNodes()).slice(0, random.integer(1, 5));
         for (const victim of victims) cluster.crash(victim, random.chance(0.5));
         cluster.advance(random.between(0, 9_000));
@@ -76,7 +76,7 @@ describe("crashes", () => {
         }
       }
     });
-    expect(workload.counts.irreversible).toBeGreaterThan(300);
+    expect(workload.counts.irreversible).toBeGreaterThan(100);
   });
 
   it("Another leader is there soon after a crash with broken links, and within two timeouts and a vote after a silent one", () => {

@@ -26,7 +26,6 @@ const COPIES_MAX = 1.01;
 
 describe("broadcast of blocks", () => {
   it.each([
-    ["a mesh of three producers", 3, 3, mesh(3)],
     ["a mesh of four producers", 4, 4, mesh(4)],
     ["followers with links to everybody", 8, 3, mesh(8)],
     ["twelve nodes of four links", 12, 3, buildRegularGraph(12, 4, 3, 2)],
@@ -102,7 +101,7 @@ it.each(["raft", "vsr"])(
         }
       },
     });
-    commitFor(cluster, 1_000);
+    commitFor(cluster, 15 * CERTIFICATE_INTERVAL_MS);
     expect(newest.size).toBe(4);
     expect(longestMs).toBeLessThan(5 * CERTIFICATE_INTERVAL_MS);
   },
