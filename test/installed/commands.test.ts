@@ -64,7 +64,7 @@ test(`npx ${underOldest} makes a project that has a copy of the same tarball`, l
 });
 
 test(`A global install ${underOldest} makes a project that works without the tarball`, limit, async () => {
-  await expectWorkingProject(await openProject("tickets"), "cairn");
+  await expectWorkingProject(await openProject("tickets"));
 });
 
 test("The project's own installation runs its seed and its programs, and takes changed code", limit, async () =>

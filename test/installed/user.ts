@@ -180,11 +180,14 @@ async function makeTarball(): Promise<string> {
   return join(dir, said.trim().split("\n").at(-1) as string);
 }
 
-/** Commits the files of the checkout, as they are, to a new repository. Returns its address for npm. */
-export async function makeGitAddress(): Promise<string> {
+/** Commits the files of a folder, as they are, to a new repository. Returns its address for npm. */
+export async function makeGitAddress(sources: string): Promise<string> {
   const dir = join(scratchDirectory(), "cairn.git");
   const git = `git --git-dir='${dir}' --work-tree=. -c user.name=test -c user.email= -c commit.gpgsign=false`;
-  await new Shell(REPOSITORY).run(`git init -q --bare '${dir}'; ${git} add -A; ${git} commit -qnm sources`);
+  // npm clones several times, and git would compress all files for each clone.
+  await new Shell(sources).run(`git init -q --bare '${dir}'
+    ${git} config core.compression 0; ${git} config pack.window 0
+    ${git} add -A; ${git} commit -qnm sources`);
   return `git+${pathToFileURL(dir).href}`;
 }
 
@@ -202,16 +205,14 @@ export async function installGlobally(address: string, prefix = installDirectory
  * Checks a project that `cairn new` has made: its package did not come from the registry, a devnet with its application
  * takes a write, and its tests pass.
  */
-export async function expectWorkingProject(project: Shell, cairn: "cairn" | "npx cairn"): Promise<void> {
+export async function expectWorkingProject(project: Shell): Promise<void> {
   const lock = JSON.parse(readFileSync(join(project.dir, "package-lock.json"), "utf8"));
   expect(lock.packages["node_modules/cairn-ledger"].resolved).toMatch(/^file:cairn-ledger-/);
   const basePort = await reservePorts();
-  const devnet = project.start(`${cairn} devnet --producers 1 --followers 0 --base-port ${basePort}`);
+  const devnet = project.start(`cairn devnet --producers 1 --followers 0 --base-port ${basePort}`);
   await devnet.says("ready http");
-  await project.run(`${cairn} keys generate writer.key`);
-  const written = await project
-    .asking(basePort)
-    .run(`${cairn} call open '{"id": "w", "title": "Written"}' --key writer`);
+  await project.run("cairn keys generate writer.key");
+  const written = await project.asking(basePort).run(`cairn call open '{"id": "w", "title": "Written"}' --key writer`);
   expect(written).toContain("irreversible at height");
   await devnet.stop();
   expect(await project.run("npm test")).toMatch(/pass 1\n.*fail 0\n/);
