@@ -3,7 +3,8 @@ import { cpSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { CAIRN, NetworkProcesses, NodeProcess, runProgram } from "../../tools/network/processes.ts";
+import { CAIRN, NetworkProcesses, NodeProcess } from "../../tools/network/processes.ts";
+import { runBuilt } from "../fixtures/builtPackage.ts";
 import { awaitPorts, reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
 import { storedArchives, unpack } from "./make.ts";
 import { APPLICATION_PORT, linkPackage } from "./makeApplication.ts";
@@ -23,7 +24,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
   const network = NetworkProcesses.openDirectory(join(dir, "net"), APPLICATION_PORT);
   const [first] = network.nodes as [NodeProcess];
   const env = { CAIRN_URL: first.url, CAIRN_KEY: "author.key" };
-  const cairn = (line: string) => runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir, env });
+  const cairn = (line: string) => runBuilt(line.split(" "), dir, env);
   const stored: unknown = JSON.parse(readFileSync(join(dir, "list.json"), "utf8"));
   const listAt = async (url: string): Promise<unknown> => JSON.parse(await cairn(`query list --url ${url}`));
 

@@ -6,16 +6,31 @@ import { toBase64Url } from "../../base/base64url.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { LightClient } from "../../src/client/light/index.ts";
-import type { NodeProcess } from "../../tools/network/processes.ts";
+import type { NetworkProcesses, NodeProcess } from "../../tools/network/processes.ts";
 import { changeProducers, entryOf } from "../soak/producerChanges.ts";
 import { BASE_PORT, readAnswers, storedArchives, unpackStored } from "./make.ts";
-import { answerOf } from "../fixtures/commandLine.ts";
+import { answerOfBuilt } from "../fixtures/builtPackage.ts";
 import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 
 await awaitPorts(BASE_PORT);
 
+/** All chains have the newest rules by then, so only the oldest of each engine and the newest of BFT change their engine. */
+const CHANGING_ENGINE = ["0.1.0 raft", "0.1.0 vsr", "0.1.0 bft", "0.5.0 bft"];
+
+/** Makes the follower a producer under another engine, which has to commit a write. */
+async function changeEngine(network: NetworkProcesses, client: CairnClient, engine: string): Promise<void> {
+  const producers = network.nodes.filter(({ node }) => node.role === "producer");
+  const [follower] = network.nodes.filter(({ node }) => node.role === "follower") as [NodeProcess];
+  await changeProducers(producers, network.nodes, ["--add", entryOf(follower), "--engine", engine], () => undefined);
+  const after = await client.submit({ put: { key: "key-last", value: engine } }, { timeoutMs: 60_000 });
+  expect(after.status).toBe("irreversible");
+  await network.awaitConvergence();
+  for (const node of network.nodes)
+    expect(await node.fetchStatus()).toMatchObject({ node: { role: "producer" }, consensus: { engine } });
+}
+
 test.each(storedArchives().filter(([, kind]) => ["raft", "vsr", "bft", "killed"].includes(kind)))(
-  "Release %s, %s: the nodes agree, answer as before, take a transaction, get the newest rules, change their engine, and verify",
+  "Release %s, %s: the nodes agree, answer as before, take a transaction, get the newest rules, and verify",
   async (release, kind) => {
     const dir = scratchDirectory();
     const network = unpackStored(release, kind, dir);
@@ -36,7 +51,7 @@ test.each(storedArchives().filter(([, kind]) => ["raft", "vsr", "bft", "killed"]
       const url = network.nodes[0]?.url ?? "";
       const genesis = JSON.parse(readFileSync(join(dir, "genesis.json"), "utf8"));
       if (genesis.rules !== RULES_VERSION) {
-        const proposed = await answerOf(["producers", "propose", ...approving, "--upgrade", "--url", url], dir);
+        const proposed = await answerOfBuilt(["producers", "propose", ...approving, "--upgrade", "--url", url], dir);
         // On a busy machine the command also says that it waits. Warnings begin with its name.
         expect([proposed.status, proposed.err]).toEqual([0, expect.not.stringContaining("cairn:")]);
       }
@@ -47,19 +62,12 @@ test.each(storedArchives().filter(([, kind]) => ["raft", "vsr", "bft", "killed"]
       const { key, value } = entries.at(-1) as { key: string; value: string };
       expect(toBase64Url((await light.get(key)).value as Uint8Array)).toBe(value);
 
-      const producers = network.nodes.filter(({ node }) => node.role === "producer");
-      const [follower] = network.nodes.filter(({ node }) => node.role === "follower") as [NodeProcess];
-      const engine = kind === "bft" ? "raft" : "bft";
-      const flags = ["--add", entryOf(follower), "--engine", engine];
-      await changeProducers(producers, network.nodes, flags, () => undefined);
-      const after = await client.submit({ put: { key: "key-last", value: engine } }, { timeoutMs: 60_000 });
-      expect(after.status).toBe("irreversible");
-      await network.awaitConvergence();
-      for (const node of network.nodes)
-        expect(await node.fetchStatus()).toMatchObject({ node: { role: "producer" }, consensus: { engine } });
+      if (CHANGING_ENGINE.includes(`${release} ${kind}`))
+        await changeEngine(network, client, kind === "bft" ? "raft" : "bft");
+      else await network.awaitConvergence();
       await network.stopAll();
       for (const { node } of network.nodes) {
-        const { status, out } = await answerOf(["inspect", node.dir, "verify"], dir);
+        const { status, out } = await answerOfBuilt(["inspect", node.dir, "verify"], dir);
         expect([status, out]).toEqual([0, expect.stringContaining("ok: everything checked is right")]);
       }
     } finally {
