@@ -177,7 +177,8 @@ test("an application computes the same state in every time zone and language, an
     { TZ: "Asia/Tokyo", LC_ALL: "sv_SE.UTF-8" },
     { TZ: "America/New_York", LC_ALL: "tr_TR.UTF-8" },
   ];
-  for (const [index, program] of [process.execPath, process.execPath, ...programs].entries()) {
+  const verifiers = programs.length > 0 ? programs : places.map(() => process.execPath);
+  for (const [index, program] of verifiers.entries()) {
     const said = cairn(program, places[index % places.length] as object, "inspect", node.node.dir, "verify");
     expect(said, program).toMatch(/^ok:/m);
   }
