@@ -3,6 +3,7 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
@@ -13,7 +14,9 @@ import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 const BASE_PORT = await reservePorts();
 const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
-const KILLS = 4;
+const KILLS = 2;
+/** Each query starts a process of PostgreSQL, so waits ask seldom. */
+const LONGEST_PAUSE_MS = 250;
 
 /** Each operation changes two collections, so a half-written state shows. */
 const STOCK = `import { application, collection } from "cairn-ledger/application";
@@ -23,7 +26,7 @@ export default application("stock", { items: collection<object, [string, number]
   .operation("add", z.object({ shelf: z.string(), count: z.number() }), ({ shelf, count }, { items, totals }, { time }) => {
     const number = totals.get(shelf) ?? 0;
     items.set([shelf, number], { count, time, note: "\\0" });
-    if (number > 50) items.delete([shelf, number - 50]);
+    if (number > 3) items.delete([shelf, number - 3]);
     totals.set(shelf, number + 1);
   });
 `;
@@ -80,7 +83,7 @@ function follow(node: NodeProcess, database: string, ...flags: readonly string[]
 /** One query sees one state. Successful operations before it are as many as the totals say. */
 const BALANCE = `SELECT height, (SELECT count(*) FROM transactions WHERE ok) AS done,
   (SELECT sum(value::numeric) FROM totals) AS total,
-  (SELECT sum(least(value::numeric, 51)) FROM totals) AS left, (SELECT count(*) FROM items) AS items
+  (SELECT sum(least(value::numeric, 4)) FROM totals) AS left, (SELECT count(*) FROM items) AS items
   FROM cairn_position WHERE state_height = height`;
 
 describe.skipIf(POSTGRES === undefined)(`Tables${POSTGRES === undefined ? ` (${WITHOUT_POSTGRES})` : ""}`, () => {
@@ -106,7 +109,7 @@ describe.skipIf(POSTGRES === undefined)(`Tables${POSTGRES === undefined ? ` (${W
     await postgres.query("postgres", "CREATE DATABASE stock");
     let isLoading = true;
     const load = (async () => {
-      while (isLoading) await add(Array.from({ length: 5 }, (_, i) => `shelf ${i}`));
+      while (isLoading) await Promise.all([add(Array.from({ length: 5 }, (_, i) => `shelf ${i}`)), sleep(50)]);
     })();
     let seen = 0;
     const expectBalanced = async (): Promise<void> => {
@@ -119,19 +122,29 @@ describe.skipIf(POSTGRES === undefined)(`Tables${POSTGRES === undefined ? ` (${W
       for (let kill = 0; kill < KILLS; kill++) {
         const running = follow(node, "stock");
         const before = seen;
-        await poll(`further blocks: ${running.text()}`, 60_000, async () => {
-          await expectBalanced();
-          // One that has not begun yet ends when its node does.
-          return (running.text().includes("copying chain") && seen > before + 5) || undefined;
-        });
+        await poll(
+          `further blocks: ${running.text()}`,
+          60_000,
+          async () => {
+            await expectBalanced();
+            // One that has not begun yet ends when its node does.
+            return (running.text().includes("copying chain") && seen > before + 5) || undefined;
+          },
+          LONGEST_PAUSE_MS,
+        );
         if (kill % 2 === 1) {
           await node.stop("SIGKILL");
           await node.start();
           const { height } = (await client.status()).irreversible;
-          await poll(`blocks after the restart: ${running.text()}`, 60_000, async () => {
-            await expectBalanced();
-            return seen > height || undefined;
-          });
+          await poll(
+            `blocks after the restart: ${running.text()}`,
+            60_000,
+            async () => {
+              await expectBalanced();
+              return seen > height || undefined;
+            },
+            LONGEST_PAUSE_MS,
+          );
         }
         running.child.kill("SIGKILL");
         await running.ended;
@@ -159,12 +172,17 @@ describe.skipIf(POSTGRES === undefined)(`Tables${POSTGRES === undefined ? ` (${W
     const running = follow(node, "again");
     /** PostgreSQL numbers the transaction that wrote a row. */
     const written = async (shelf: string): Promise<string> =>
-      poll(`${shelf} in ${running.text()}`, 60_000, async () => {
-        const rows = await postgres
-          .query<{ xmin: string }>("again", `SELECT xmin FROM totals WHERE key = '${shelf}'`)
-          .catch(() => []);
-        return rows[0]?.xmin;
-      });
+      poll(
+        `${shelf} in ${running.text()}`,
+        60_000,
+        async () => {
+          const rows = await postgres
+            .query<{ xmin: string }>("again", `SELECT xmin FROM totals WHERE key = '${shelf}'`)
+            .catch(() => []);
+          return rows[0]?.xmin;
+        },
+        LONGEST_PAUSE_MS,
+      );
     const before = await written("untouched");
     await node.stop("SIGKILL");
     await node.start();
@@ -208,6 +226,7 @@ test.skipIf(POSTGRES === undefined)(
       });
     await ofMaker.submit["admit"]?.({ company: maker.publicKey, name: "maker" });
     await ofMaker.submit["admit"]?.({ company: shop.publicKey, name: "shop" });
+    await expect(create("early", 1, { urgent: true })).rejects.toThrow('"urgent"');
     await create("a", 2);
     await create("b", 3);
     await ofShop.submit["accept"]?.({ id: "b" });

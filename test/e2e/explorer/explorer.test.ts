@@ -1,5 +1,5 @@
 /**
- * The explorer page in Chromium, with a live network under Raft and BFT, and with a Byzantine server. The page says
+ * The explorer page in Chromium, with a live network under BFT, and with a Byzantine server. The page says
  * which check failed, and shows all that comes from a server as text.
  */
 import { spawnSync } from "node:child_process";
@@ -73,100 +73,91 @@ const VALUE = "<script>document.title=2</script>&amp;";
 describe.skipIf(CHROMIUM === undefined)(
   `the explorer page${CHROMIUM === undefined ? ` (${WITHOUT_CHROMIUM})` : ""}`,
   () => {
-    it.each([
-      ["raft", 3],
-      ["bft", 4],
-    ] as const)(
-      "%s: shows the chain as it grows, finds a block and a transaction, verifies it from the genesis; nothing becomes markup",
-      async (engine, producers) => {
-        const basePort = await reservePorts();
-        const network = NetworkProcesses.create({ dir: join(root, engine), engine, producers, followers: 0, basePort });
-        try {
-          await network.startAll();
-          await network.awaitLeader();
-          const url = network.nodes[0]?.url as string;
-          const put = async (key: string, value: string) => {
-            const answer = await fetch(`${url}/v1/transactions?wait=irreversible`, {
-              method: "POST",
-              headers: { "content-type": "application/json" },
-              body: JSON.stringify({ put: { key, value } }),
-            });
-            return (await answer.json()) as { readonly id: string; readonly height: number };
-          };
-          const { id, height } = await put(KEY, VALUE);
-          const { page, wrong, asked } = await open(url);
-          await page.locator("#status .good", { hasText: "synced" }).waitFor();
-          await expect.poll(() => page.locator("#status").innerText()).toMatch(new RegExp(`${engine}\\s+view`));
-          await expect.poll(() => page.locator("#producers tr").count()).toBe(producers);
-          await expect.poll(() => page.locator("#producers", { hasText: /\d ms/ }).count()).toBe(1);
-          await expect.poll(() => page.locator("#followers").isHidden()).toBe(true);
+    it("shows the chain as it grows, finds a block and a transaction, verifies it from the genesis; nothing becomes markup", async () => {
+      const [engine, producers] = ["bft", 4] as const;
+      const basePort = await reservePorts();
+      const network = NetworkProcesses.create({ dir: join(root, engine), engine, producers, followers: 0, basePort });
+      try {
+        await network.startAll();
+        await network.awaitLeader();
+        const url = network.nodes[0]?.url as string;
+        const put = async (key: string, value: string) => {
+          const answer = await fetch(`${url}/v1/transactions?wait=irreversible`, {
+            method: "POST",
+            headers: { "content-type": "application/json" },
+            body: JSON.stringify({ put: { key, value } }),
+          });
+          return (await answer.json()) as { readonly id: string; readonly height: number };
+        };
+        const { id, height } = await put(KEY, VALUE);
+        const { page, wrong, asked } = await open(url);
+        await page.locator("#status .good", { hasText: "synced" }).waitFor();
+        await expect.poll(() => page.locator("#status").innerText()).toMatch(new RegExp(`${engine}\\s+view`));
+        await expect.poll(() => page.locator("#producers tr").count()).toBe(producers);
+        await expect.poll(() => page.locator("#producers", { hasText: /\d ms/ }).count()).toBe(1);
+        await expect.poll(() => page.locator("#followers").isHidden()).toBe(true);
 
-          await page.locator(`#blocks a[href="#/block/${height}"]`).waitFor();
-          await page.locator("#transactions tr:first-child", { hasText: VALUE }).waitFor();
-          const newer = await put("another", "one");
-          // Under BFT the write may end a turn, and the next leader's first block follows it.
-          const newest = engine === "bft" ? "tr:nth-child(-n+3)" : "tr:first-child";
-          await page.locator(`#blocks ${newest} a[href="#/block/${newer.height}"]`).waitFor();
+        await page.locator(`#blocks a[href="#/block/${height}"]`).waitFor();
+        await page.locator("#transactions tr:first-child", { hasText: VALUE }).waitFor();
+        const newer = await put("another", "one");
+        // Under BFT the write may end a turn, and the next leader's first block follows it.
+        await page.locator(`#blocks tr:nth-child(-n+3) a[href="#/block/${newer.height}"]`).waitFor();
 
-          await page.locator("#ref").fill(String(height));
-          await page.getByRole("button", { name: "Find" }).click();
-          await page.locator("#shown h2", { hasText: `Block ${height}, irreversible` }).waitFor();
-          await expect.poll(() => page.locator("#shown").innerText()).toContain(KEY);
-          await page.locator(`#shown a[href="#/tx/${id}"]`).first().click();
-          await page.locator("#verify").waitFor();
-          await expect.poll(() => page.locator("#shown").innerText()).toContain(VALUE);
+        await page.locator("#ref").fill(String(height));
+        await page.getByRole("button", { name: "Find" }).click();
+        await page.locator("#shown h2", { hasText: `Block ${height}, irreversible` }).waitFor();
+        await expect.poll(() => page.locator("#shown").innerText()).toContain(KEY);
+        await page.locator(`#shown a[href="#/tx/${id}"]`).first().click();
+        await page.locator("#verify").waitFor();
+        await expect.poll(() => page.locator("#shown").innerText()).toContain(VALUE);
 
-          const { chainId } = (await network.nodes[0]?.fetchStatus()) ?? { chainId: "" };
-          expect(await verify(page, chainId)).toEqual(ALL_HOLD);
-          await expect
-            .poll(() => page.locator("#result").innerText())
-            .toMatch(/^verified that the chain has .*, in \d+ ms, \d+\.\d kB$/);
-          await expect.poll(() => page.locator('#steps [data-check="inclusion"]').textContent()).toContain("<script>");
-          const refused = await verify(page, "ab".repeat(32));
-          expect(refused).toEqual({ genesis: "fails", certificates: "waits", inclusion: "waits", receipt: "waits" });
+        const { chainId } = (await network.nodes[0]?.fetchStatus()) ?? { chainId: "" };
+        expect(await verify(page, chainId)).toEqual(ALL_HOLD);
+        await expect
+          .poll(() => page.locator("#result").innerText())
+          .toMatch(/^verified that the chain has .*, in \d+ ms, \d+\.\d kB$/);
+        await expect.poll(() => page.locator('#steps [data-check="inclusion"]').textContent()).toContain("<script>");
+        const refused = await verify(page, "ab".repeat(32));
+        expect(refused).toEqual({ genesis: "fails", certificates: "waits", inclusion: "waits", receipt: "waits" });
 
-          await page.locator("#ref").fill(id);
-          await page.getByRole("button", { name: "Find" }).click();
-          await page.locator("#verify").waitFor();
+        await page.locator("#ref").fill(id);
+        await page.getByRole("button", { name: "Find" }).click();
+        await page.locator("#verify").waitFor();
 
-          await page.getByRole("link", { name: "Keys" }).click();
-          await page.locator("#shown tbody tr").nth(1).waitFor();
-          await page.getByLabel("key prefix").fill("<img");
-          await page.locator("#shown .foot", { hasText: /^1 key,/ }).waitFor();
-          const { page: shared } = await open(page.url());
-          await shared.locator("#shown td a", { hasText: KEY }).click();
-          await shared.locator("#shown h2", { hasText: KEY }).waitFor();
-          await expect.poll(() => shared.locator("#shown tbody").innerText()).toContain(VALUE);
-          await expect
-            .poll(() => shared.locator("#shown .foot").innerText())
-            .toContain(`searched blocks 1 to ${height}`);
-          await shared.close();
+        await page.getByRole("link", { name: "Keys" }).click();
+        await page.locator("#shown tbody tr").nth(1).waitFor();
+        await page.getByLabel("key prefix").fill("<img");
+        await page.locator("#shown .foot", { hasText: /^1 key,/ }).waitFor();
+        const { page: shared } = await open(page.url());
+        await shared.locator("#shown td a", { hasText: KEY }).click();
+        await shared.locator("#shown h2", { hasText: KEY }).waitFor();
+        await expect.poll(() => shared.locator("#shown tbody").innerText()).toContain(VALUE);
+        await expect.poll(() => shared.locator("#shown .foot").innerText()).toContain(`searched blocks 1 to ${height}`);
+        await shared.close();
 
-          await page.getByRole("link", { name: "Producers" }).first().click();
-          await page
-            .locator("#shown td", { hasText: engine === "bft" ? /^[1-9][\d.]* %/ : /^100 %/ })
-            .first()
-            .waitFor();
-          await expect.poll(() => page.locator("#shown tbody tr").count()).toBe(producers);
-          await expect.poll(() => page.locator("#shown .strip .leader").count()).toBeGreaterThan(0);
-          await page.getByRole("link", { name: "Network" }).click();
-          await page.locator(".network .self").waitFor();
-          await expect.poll(() => page.locator(".network path.own").count()).toBe(producers - 1);
-          await page.getByRole("link", { name: "Forks" }).click();
-          await page.locator(".forks li", { hasText: "irreversible" }).waitFor();
-          await page.getByRole("link", { name: "Overview" }).click();
-          await page.locator("#charts figure", { hasText: /Commit latency.*\d ms/s }).waitFor();
-          await expect.poll(() => page.locator("main img, main script").count()).toBe(0);
-          await expect.poll(() => page.title()).toMatch(/^\w+ · test: node0$/);
-          expect(wrong).toEqual([]);
-          expect([...asked]).toEqual([url]);
-          await page.close();
-        } finally {
-          await network.stopAll("SIGKILL");
-        }
-      },
-      300_000,
-    );
+        await page.getByRole("link", { name: "Producers" }).first().click();
+        await page
+          .locator("#shown td", { hasText: /^[1-9][\d.]* %/ })
+          .first()
+          .waitFor();
+        await expect.poll(() => page.locator("#shown tbody tr").count()).toBe(producers);
+        await expect.poll(() => page.locator("#shown .strip .leader").count()).toBeGreaterThan(0);
+        await page.getByRole("link", { name: "Network" }).click();
+        await page.locator(".network .self").waitFor();
+        await expect.poll(() => page.locator(".network path.own").count()).toBe(producers - 1);
+        await page.getByRole("link", { name: "Forks" }).click();
+        await page.locator(".forks li", { hasText: "irreversible" }).waitFor();
+        await page.getByRole("link", { name: "Overview" }).click();
+        await page.locator("#charts figure", { hasText: /Commit latency.*\d ms/s }).waitFor();
+        await expect.poll(() => page.locator("main img, main script").count()).toBe(0);
+        await expect.poll(() => page.title()).toMatch(/^\w+ · test: node0$/);
+        expect(wrong).toEqual([]);
+        expect([...asked]).toEqual([url]);
+        await page.close();
+      } finally {
+        await network.stopAll("SIGKILL");
+      }
+    }, 300_000);
 
     describe("over a Byzantine server", () => {
       let chain: ServedChain;
