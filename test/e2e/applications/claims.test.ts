@@ -12,10 +12,10 @@ import { compress } from "../../../src/system/zstd.ts";
 import { PACKAGE } from "../../../tools/bench/project.ts";
 import { Consortium, readKey } from "../../../tools/consortium/consortium.ts";
 import { CAIRN, killProcessGroup, runProgram } from "../../../tools/network/processes.ts";
-import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { holdsValue } from "../../fixtures/storedValues.ts";
 import { story } from "../../fixtures/story.ts";
+import { runQueued as cairn } from "../queuedCommands.ts";
 
 const PORT = await reservePorts();
 const TEST_MS = 600_000;
@@ -39,14 +39,6 @@ function copyProject(): string {
 }
 
 const project = copyProject();
-let lastCommand: Promise<unknown> = Promise.resolve();
-
-/** Runs commands in this process, one after the other. */
-function cairn(cwd: string, ...words: string[]): Promise<string> {
-  const answer = lastCommand.then(() => answerOf(words, cwd));
-  lastCommand = answer;
-  return answer.then(({ status, out, err }) => (expect(status, out + err).toBe(0), out));
-}
 
 const runNode = (args: readonly string[], env = {}, cwd = project) =>
   runProgram(process.execPath, args, { cwd, env, withinMs: TEST_MS });

@@ -14,6 +14,7 @@ import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { type OnStepFinished, story } from "../../fixtures/story.ts";
+import { runQueued } from "../queuedCommands.ts";
 import { copyInvoicesProject, foundCompanies } from "./invoicesProject.ts";
 
 const PORT = await reservePorts();
@@ -87,13 +88,11 @@ test(
   TEST_MS,
 );
 
-describe("On four nodes", () => {
+describe("On three nodes", () => {
   beforeAll(async () => {
     writeFileSync(join(project, "invoice.pdf"), PDF);
-    consortium = await foundCompanies(project, PORT);
-    for (const { node } of consortium.nodes) {
-      await run(process.execPath, [CAIRN, "keys", "generate", `${node.name}-erp.key`]);
-    }
+    consortium = await foundCompanies(project, PORT, undefined, { producers: 3, run: runQueued });
+    for (const { node } of consortium.nodes) await runQueued(project, "keys", "generate", `${node.name}-erp.key`);
     await startNodes();
     await run(process.execPath, [CAIRN, "console", "seed.ts", "--url", consortium.nodes[0].url]);
     for (const [index, { node }] of consortium.nodes.entries()) {
@@ -141,7 +140,7 @@ describe("On four nodes", () => {
         ["node0/2", 200_000],
       ]);
       // The sender may also have an upload that the kill has left behind.
-      expect(countPdfs()).toEqual([expect.toBeOneOf([5, 6]), 5, 0, 0]);
+      expect(countPdfs()).toEqual([expect.toBeOneOf([5, 6]), 5, 0]);
     },
   );
 
@@ -170,24 +169,25 @@ describe("On four nodes", () => {
       await bob.getByText("Approved 2 of 2.").waitFor();
       await ann.getByText("No invoice is open.").waitFor();
 
+      const [heldByOther] = countPdfs();
       for (const [label, text] of Object.entries({ Number: "A-1", Debtor: "node2", Euros: "19.99" }))
         await ann.getByLabel(label).fill(text);
       await ann.getByLabel("PDF").setInputFiles(join(project, "invoice.pdf"));
       await ann.getByRole("button", { name: "Issue" }).click();
       await ann.getByText("node2 has received node1/A-1.").waitFor();
       expect(await connect(1, "ann").query.invoice({ id: "node1/A-1" })).toMatchObject({ cents: 1_999 });
-      expect(countPdfs().slice(1)).toEqual([6, 1, 0]);
+      expect(countPdfs()).toEqual([expect.toBeOneOf([5, heldByOther]), 6, 1]);
     });
 
   step("Ten years later, the chain nets the accepted invoices, and the nodes erase the PDFs", async () => {
     await consortium.stopAll();
     vi.stubEnv("NODE_OPTIONS", TEN_YEARS_AHEAD);
     await startNodes().finally(() => vi.unstubAllEnvs());
-    const { query } = connect(3, "ann");
+    const { query } = connect(2, "ann");
     // If a month has ended during the tests, the invoices are in two statements.
     const sumPositions = async (): Promise<number> =>
       (await query.statements({})).reduce((sum, [, { positions }]) => sum + Number(positions.node0 ?? 0), 0);
     await expect.poll(sumPositions, PATIENTLY).toBe(CHROMIUM === undefined ? 300_000 : 1_000_000);
-    await expect.poll(countPdfs, PATIENTLY).toEqual([0, 0, 0, 0]);
+    await expect.poll(countPdfs, PATIENTLY).toEqual([0, 0, 0]);
   });
 });

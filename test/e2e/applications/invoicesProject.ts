@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { PACKAGE } from "../../../tools/bench/project.ts";
-import { Consortium } from "../../../tools/consortium/consortium.ts";
+import { Consortium, type ConsortiumOptions } from "../../../tools/consortium/consortium.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 export function copyInvoicesProject(): string {
@@ -15,11 +15,12 @@ export function copyInvoicesProject(): string {
   return project;
 }
 
-/** Founds the companies node0 to node3, and copies their administrators' keys into the project. */
+/** Founds companies, by default node0 to node3, and copies their administrators' keys into the project. */
 export async function foundCompanies(
   project: string,
   basePort: number,
   initialStateFile?: string,
+  options: Partial<Pick<ConsortiumOptions, "producers" | "run">> = {},
 ): Promise<Consortium> {
   const [dir, module] = [scratchDirectory(), join(project, "src", "application.ts")];
   const consortium = await Consortium.bootstrap({
@@ -29,6 +30,7 @@ export async function foundCompanies(
     basePort,
     module,
     initialStateFile,
+    ...options,
   });
   for (const { node } of consortium.nodes)
     for (const person of ["ann", "bob"])

@@ -15,6 +15,7 @@ import { type NodeProcess, poll } from "../../../tools/network/processes.ts";
 import { answerOfBuilt, runBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { createDocumentClient } from "../../soak/everything/documentClient.ts";
+import { runQueued } from "../queuedCommands.ts";
 
 const SOURCE = `import { accounts, allow, approvedBy } from "cairn-ledger/accounts/v2";
 import { application } from "cairn-ledger/application";
@@ -52,6 +53,7 @@ async function fillChain(holder: NodeProcess): Promise<void> {
     "the upgrade",
     timeoutMs,
     async () => (await (await fetch(`${holder.url}/v1/producers`)).json()).versions.application === 2 || undefined,
+    250,
   );
 
   const { submit } = new CairnClient(holder.url).for("papers", { signer: readAdminKey(holder.node.dir) });
@@ -62,16 +64,21 @@ async function fillChain(holder: NodeProcess): Promise<void> {
   await submitWithAdminApproval(holder, { erase: { id: erased.id } });
   const { height } = (await holder.fetchStatus()).irreversible;
   // An idle chain makes no snapshot.
-  await poll("a signed snapshot", timeoutMs, async () => {
-    await submitWithAdminApproval(holder, { ping: {} });
-    const { snapshot, documents } = await holder.fetchStatus();
-    return ((snapshot?.height ?? 0) > height && documents?.current) || undefined;
-  });
+  await poll(
+    "a signed snapshot",
+    timeoutMs,
+    async () => {
+      await submitWithAdminApproval(holder, { ping: {} });
+      const { snapshot, documents } = await holder.fetchStatus();
+      return ((snapshot?.height ?? 0) > height && documents?.current) || undefined;
+    },
+    500,
+  );
 }
 
 beforeAll(async () => {
   const shape = { producers: 2, followers: 0, basePort: await reservePorts() };
-  const consortium = await Consortium.bootstrap({ ...shape, dir: root, source: SOURCE });
+  const consortium = await Consortium.bootstrap({ ...shape, dir: root, source: SOURCE, run: runQueued });
   writeFileSync(at("application.ts"), `${SOURCE}.nextVersion({})`);
   await run("pack application.ts --out second.cairn");
   try {
@@ -148,6 +155,8 @@ test.each(Object.keys(DAMAGES))(
       (name) => isFile(at("backup", name)) || (damage === "deleted" && name.split("/").length <= 2),
     );
     for (const [index, name] of names.entries()) {
+      // An empty file has nothing to cut or change.
+      if ((damage === "cut" || damage === "changed") && statSync(at("backup", name)).size === 0) continue;
       copyBackup();
       DAMAGES[damage]!(at("copy", name), at("copy", names.at(index - 1)!));
       // The nightly form reads least, so it is tried except where it may leave something out: inside old parts.
