@@ -3,10 +3,9 @@ import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { listCodeHashesByAge } from "../../../src/directory/codeFiles.ts";
-import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { packedToy } from "../../node/code/packedToy.ts";
-import { start } from "./startedNode.ts";
+import { answerOf, start } from "./builtOrMutated.ts";
 
 const FILES = { one: packedToy(1, 1), two: packedToy(2, 2), three: packedToy(3, 2), draft: packedToy(4, 2) };
 const { one, two, three, draft } = FILES;

@@ -5,11 +5,13 @@ import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { loadApplication } from "../../../src/runtime/loading/loadApplication.ts";
+import type * as Loading from "../../../src/runtime/loading/loadApplication.ts";
 import { HEAD } from "../../runtime/isolation/guests.ts";
-import { answerOf } from "../../fixtures/commandLine.ts";
+import { answerOfBuilt, importBuilt } from "../../fixtures/builtPackage.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
+// A process has room for one sandbox of trusted code, so the test loads with the same build as the commands.
+const { loadApplication } = await importBuilt<typeof Loading>("runtime/loading/loadApplication");
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
 
 const SOURCES = {
@@ -57,7 +59,7 @@ function project(files: Readonly<Record<string, string>>, lineEnd = "\n"): strin
 const FLAT = { ...SOURCES, ...common("node_modules/common"), ...spinner("node_modules/spinner") };
 
 async function pack(root: string, environment = {}): Promise<{ code: string; packages: string[] }> {
-  const { out, err } = await answerOf(["pack", "--json"], root, environment);
+  const { out, err } = await answerOfBuilt(["pack", "--json"], root, environment);
   expect(err).toBe("");
   return JSON.parse(out) as never;
 }
@@ -103,13 +105,13 @@ test("pack warns of a trusted file outside the project, which runs without the s
     "ledger/src/count.ts": 'export { count } from "../../stamp.mjs";\n',
     "stamp.mjs": "export const count = () => Date.now();\n",
   });
-  const { status, err } = await answerOf(["pack", "--trusted"], join(root, "ledger"));
+  const { status, err } = await answerOfBuilt(["pack", "--trusted"], join(root, "ledger"));
   expect([status, err]).toEqual([0, expect.stringContaining("../stamp.mjs lies outside the project")]);
 });
 
 test("a trusted file needs no packages, and runs out of steps exactly where the unpacked application does", async () => {
   const root = project({ ...FLAT, "src/rounds.json": '{"factor": 1}' });
-  expect(await answerOf(["pack", "--trusted", "--out", "first.cairn"], root)).toMatchObject({ status: 0 });
+  expect(await answerOfBuilt(["pack", "--trusted", "--out", "first.cairn"], root)).toMatchObject({ status: 0 });
   const unpacked = load("./src/application.ts", root);
   rmSync(join(root, "node_modules"), { recursive: true });
   const packed = load("./first.cairn", root);
@@ -135,9 +137,9 @@ test("a trusted file needs no packages, and runs out of steps exactly where the 
 });
 
 test("a missing package is named with the remedy, and pack overwrites only packed files", async () => {
-  const missing = await answerOf(["pack"], project({ ...SOURCES, ...common("node_modules/common") }));
+  const missing = await answerOfBuilt(["pack"], project({ ...SOURCES, ...common("node_modules/common") }));
   expect(missing.err).toMatch(/Cannot find package 'spinner'.*npm install/);
-  const { status, err } = await answerOf(["pack", "--out", "src/count.ts"], project(FLAT));
+  const { status, err } = await answerOfBuilt(["pack", "--out", "src/count.ts"], project(FLAT));
   expect([status, err]).toEqual([2, expect.stringContaining("is not a packed application")]);
 });
 
@@ -148,7 +150,7 @@ test("the runtime finds the members of a CommonJS package that Node.js finds, al
   });
   const chunks = [];
   for (const flags of [[], ["--trusted"]]) {
-    expect(await answerOf(["pack", ...flags], root)).toMatchObject({ status: 0 });
+    expect(await answerOfBuilt(["pack", ...flags], root)).toMatchObject({ status: 0 });
     const sections = readFileSync(join(root, "work-1.cairn"), "utf8").split("//// cairn file ");
     chunks.push(sections.find((each) => each.startsWith('"node_modules/1-common.js"')));
   }
@@ -165,7 +167,7 @@ test.each([
   ["const start = Date.now();", /Date\.now\(\) differs among nodes.*count\.ts:2:/],
 ])("pack refuses `%s`, and names its place", async (line, why) => {
   const root = project({ ...FLAT, "src/count.ts": `export const count = 1;\n${line}` });
-  expect(await answerOf(["pack"], root)).toMatchObject({ status: 2, err: expect.stringMatching(why) });
+  expect(await answerOfBuilt(["pack"], root)).toMatchObject({ status: 2, err: expect.stringMatching(why) });
 });
 
 test("pack finds an inherited use of a removed field, although the runtime stops the trial of another operation", async () => {
@@ -173,6 +175,6 @@ test("pack finds an inherited use of a removed field, although the runtime stops
     .operation("deep", any, function deep() { return deep() + 1; })
     .query("old", any, (id, { rows }) => rows.get(id).kg)
     .nextVersion({ rows: collection() }, { rows: ({ kg }) => ({ grams: 1000 * kg }) });`;
-  const { status, err } = await answerOf(["pack"], project({ ...FLAT, "src/application.ts": source }));
+  const { status, err } = await answerOfBuilt(["pack"], project({ ...FLAT, "src/application.ts": source }));
   expect([status, err]).toEqual([2, expect.stringContaining("the inherited query old uses the field kg of rows")]);
 });
