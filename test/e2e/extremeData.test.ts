@@ -22,6 +22,8 @@ import { at, cairn, root, running, start, stop } from "../readers/nodes.ts";
 const SEED = Number(process.env["PROPERTY_SEED"] ?? 1);
 /** Both chains have less than 3 MB. Encodings and escapes may make that ten times as much, but no more. */
 const OUTPUT_MAX = 30_000_000;
+/** The deep array in the last block of the notes exceeds this if a reader indents it. */
+const ARRAY_OUTPUT_MAX = 6_000_000;
 
 /** Runs the checker in Python for many files in one process. It prints a line of JSON for each proof that holds. */
 const CHECK_ALL = `
@@ -33,11 +35,11 @@ for file in files:
 `;
 
 /** Runs a command, whose output has to be harmless to a terminal. */
-async function read(line: string, expectedStatus = 0): Promise<string> {
+async function read(line: string, expectedStatus = 0, maxLength = OUTPUT_MAX): Promise<string> {
   const { status, out, err } = await answerOf(line.split(" "), root);
   expect(status, `${line}: ${err}`).toBe(expectedStatus);
   expect(/(?!\n)[\p{Cc}\p{Bidi_Control}]/u.exec(out)?.[0], line).toBeUndefined();
-  expect(out.length, line).toBeLessThan(OUTPUT_MAX);
+  expect(out.length, line).toBeLessThan(maxLength);
   return out;
 }
 
@@ -60,6 +62,7 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
     expect(response.status, path).toBe(200);
     return response.json();
   };
+  const getMaxLength = (height: number) => (!isKv && height === heights.at(-1) ? ARRAY_OUTPUT_MAX : OUTPUT_MAX);
   const getBlocks = () => Promise.all(heights.map((height) => get(`/v1/blocks/${height}`)));
   const statePath = `${isKv ? "/v1/kv" : "/v1/collections/notes"}?limit=1000`;
   const getEntries = async () => {
@@ -181,14 +184,15 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
   });
 
   test("commands show transactions and their proofs", async () => {
-    for (const { id } of sent.filter(({ height }) => height >= heights.length - 1)) {
-      const saved = await read(`tx show ${id} --proof --url ${url}`);
+    for (const { id, height } of sent.filter((each) => each.height >= heights.length - 1)) {
+      const maxLength = getMaxLength(height);
+      const saved = await read(`tx show ${id} --proof --url ${url}`, 0, maxLength);
       writeFileSync(at("proof.json"), saved);
-      await read(`tx verify proof.json --genesis ${name}.json`);
+      await read(`tx verify proof.json --genesis ${name}.json`, 0, maxLength);
       const { receipt, transaction } = JSON.parse(saved);
       const texts = [
-        await read(`tx show ${id} --url ${url}`, receipt.ok ? 0 : 1),
-        await read(`inspect ${url} tx ${id}`),
+        await read(`tx show ${id} --url ${url}`, receipt.ok ? 0 : 1, maxLength),
+        await read(`inspect ${url} tx ${id}`, 0, maxLength),
       ];
       for (const text of texts) expect(text).toContain(transaction.undecoded ?? id);
     }
@@ -199,22 +203,22 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
     const browser = await openBrowser();
     onTestFinished(() => browser.close());
     const page = await browser.newPage();
-    const show = async (address: string): Promise<string> => {
+    const show = async (address: string, maxLength = OUTPUT_MAX): Promise<string> => {
       await page.evaluate(
         `document.getElementById("shown").replaceChildren(); location.hash = ${JSON.stringify(address)}`,
       );
       await page.waitForSelector("#shown > *", { state: "attached" });
       const text = (await page.textContent("#shown"))!;
       expect(/the explorer failed.{0,200}/.exec(text)?.[0], address).toBeUndefined();
-      expect(text.length, address).toBeLessThan(OUTPUT_MAX);
+      expect(text.length, address).toBeLessThan(maxLength);
       return text;
     };
     await page.goto(url);
     await page.waitForSelector("#chain:not(:empty)", { state: "attached" });
     for (const { height, transactions } of await getBlocks()) {
-      expect(await show(`#/block/${height}`)).toContain(`Block ${height}`);
+      expect(await show(`#/block/${height}`, getMaxLength(height))).toContain(`Block ${height}`);
       for (const { id, undecoded = id } of transactions.slice(0, 2))
-        expect(await show(`#/tx/${id}`)).toContain(undecoded);
+        expect(await show(`#/tx/${id}`, getMaxLength(height))).toContain(undecoded);
     }
     for (const view of isKv ? ["keys"] : ["collections/notes", "requests"]) await show(`#/${view}`);
     await show("#/transactions");
@@ -225,7 +229,7 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
 
   test("inspect shows, verifies and exports the directory of the stopped node", async () => {
     await stop(name);
-    for (const height of heights) await read(`inspect ${name} block ${height}`);
+    for (const height of heights) await read(`inspect ${name} block ${height}`, 0, getMaxLength(height));
     await read(`inspect ${name} transactions --limit 1000`);
     const { transactions } = JSON.parse(await read(`inspect ${name} transactions --limit 1000 --json`));
     expect(transactions.length).toBeGreaterThanOrEqual(sent.length);

@@ -148,8 +148,11 @@ function drawChange(dice: SeededRandom): Uint8Array {
   return encodeProducerChange({ proposal, approvals: [] }).slice(0, dice.chance(0.3) ? -1 : undefined);
 }
 
-/** Makes a payload of the largest size, which grows most when it is escaped or indented. */
+/**
+ * Makes a payload that grows most when it is escaped or indented. The value has the largest size. The array has a fifth of
+ * that, because each reader works on each of its numbers.
+ */
 function makeLargestPayload(name: string): Uint8Array {
   if (name === "kv") return encodeKvPayload([{ kind: "put", key: utf8(".."), value: new Uint8Array(LARGEST_BYTES) }]);
-  return utf8(`{"echo":${"[".repeat(90)}${"1e20,".repeat(LARGEST_BYTES / 5)}0${"]".repeat(90)}}`);
+  return utf8(`{"echo":${"[".repeat(90)}${"1e20,".repeat(LARGEST_BYTES / 25)}0${"]".repeat(90)}}`);
 }
