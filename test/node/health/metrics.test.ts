@@ -174,6 +174,11 @@ test("a blocked event loop shows in the metrics of its delay, and an idle one ha
   const delay = await longest();
   expect(delay).toBeGreaterThan(0.7);
   expect(await longest()).toBe(0);
+  metrics.stop();
+  await sleep(150);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+  await sleep(20);
+  expect(await longest(), "A stopped node takes no samples.").toBe(0);
 });
 
 test("all metrics of the alarm rules, the dashboard and the manual exist", async () => {
