@@ -13,6 +13,7 @@ import { INCLUSION_MAX_MS } from "../bft/guarantees.ts";
 import type { Admitted, LocalOutcome, PoolEntry } from "./mempool.ts";
 import { SLOW_STEPS } from "../constants.ts";
 import { BLOCK_STEPS_MIN } from "../protocol/stepTimer.ts";
+import { RefusedAuthors } from "./refusedAuthors.ts";
 import { TransactionCostEstimator } from "./transactionCostEstimator.ts";
 import type { MempoolContext } from "./context.ts";
 
@@ -33,6 +34,7 @@ export class AdmissionWindow {
   readonly #window: FlowWindow;
   #admittedCount = 0;
   readonly #amountByAuthor = new Map<string, number>();
+  readonly #refused = new RefusedAuthors();
   readonly #waiting = { steps: 0, bytes: 0 };
   /** The steps that operations have used; undefined unless the application counts steps. */
   readonly #estimates: TransactionCostEstimator | undefined;
@@ -71,6 +73,7 @@ export class AdmissionWindow {
     const own = known ?? this.#slowness * (fee + (this.#estimates?.estimate(payload) ?? 0));
     const authors = this.#amountByAuthor.size;
     if (2 * own * authors < inFlight || (known === undefined && authors === 1)) return 0;
+    if (known === undefined && this.#refused.askForTurn(author, own, expiresAt, this.#core.getCommonTime())) return 0;
     return RETRY_MS;
   }
 
@@ -96,6 +99,7 @@ export class AdmissionWindow {
       payload: this.#estimates && payload,
     };
     entry.admitted = admitted;
+    this.#refused.onAccepted(author, flight.amount);
     this.#count(entry, admitted, 1);
   }
 
@@ -121,7 +125,10 @@ export class AdmissionWindow {
       const used =
         steps === undefined ? flight.amount : slowness * (computeFee(entry.bytes) + Math.max(checkSteps, steps));
       if (status === "expired") this.#window.cancel(flight);
-      else this.#window.finish(flight, this.#core.now(), 0, used);
+      else {
+        this.#window.finish(flight, this.#core.now(), 0, used);
+        this.#refused.onFinished(used);
+      }
       if (steps !== undefined && admitted.payload !== undefined) this.#estimates?.addSample(admitted.payload, steps);
     }
   }

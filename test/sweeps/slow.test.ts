@@ -19,7 +19,7 @@ it.each([
   { slowness: [1, 10, 10, 1, 1], situation: "the first leader is ten times as fast as the others" },
 ])("Raft stops electing when $situation", ({ slowness }) => {
   const clients = [0, 0, 0, CALL_STEPS_MAX].map((execute) => ({ node: 0, count: 1, check: 0, execute }));
-  const { violation, slow } = runSlow({ ...drawSlowPlan(12, "raft"), seed: 13, producers: 3, slowness, clients });
+  const { violation, slow } = runSlow({ ...drawSlowPlan(12, "raft"), producers: 3, slowness, clients });
   expect(violation).toBeUndefined();
   expect(slow.failedViews[1]).toBe(0);
 });

@@ -105,6 +105,33 @@ it.each([40, 40_000])(
   },
 );
 
+it("Authors that retry after the others have taken all room are accepted in the order of their refusals", () => {
+  const { submit, fill, finish } = open();
+  let authors = 0;
+  const refill = () => fill(() => `author ${authors++}`);
+  finish(refill());
+  refill();
+  const late = ["first", "second", "third"];
+  expect(late.map((author) => submit(author) > 0)).toEqual([true, true, true]);
+  const accepted = [];
+  for (let commit = 0; commit < 12; commit++) {
+    finish(1, 10);
+    refill();
+    for (const author of late.toReversed()) if (submit(author) === 0) accepted.push(author);
+  }
+  expect(accepted).toEqual(late);
+});
+
+it("A thousand authors that keep retrying do not lengthen the wait of a slow chain", () => {
+  const { submit, finish } = open();
+  let waitedMs = 0;
+  for (let second = 0; second < 60; second++) {
+    for (let author = 0; author < 1_000; author++) submit(`author ${author}`);
+    waitedMs = finish(30);
+  }
+  expect(waitedMs).toBeLessThanOrEqual(5_000);
+});
+
 it("An operation counts as expensive towards a usage cap until it has run once", () => {
   const { workload, submit, finish } = open();
   submit();
