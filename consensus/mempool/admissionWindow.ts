@@ -30,7 +30,7 @@ const WAIT_SHARE_MAX = 1 / 8;
 const MIN_STEPS = 100 * STEPS_PER_MS;
 
 export class AdmissionWindow {
-  readonly #core: Pick<MempoolContext, "options" | "now" | "getCommonTime">;
+  readonly #core: Pick<MempoolContext, "options" | "ledger" | "now" | "getCommonTime">;
   readonly #window: FlowWindow;
   #admittedCount = 0;
   readonly #amountByAuthor = new Map<string, number>();
@@ -44,7 +44,7 @@ export class AdmissionWindow {
    */
   #slowness = 1;
 
-  constructor(core: Pick<MempoolContext, "options" | "now" | "getCommonTime">) {
+  constructor(core: Pick<MempoolContext, "options" | "ledger" | "now" | "getCommonTime">) {
     this.#core = core;
     this.#estimates = core.options.application.usedSteps && new TransactionCostEstimator();
     // Metered code begins with a fifth, because it is checked and executed several times, beside other members' work.
@@ -66,15 +66,18 @@ export class AdmissionWindow {
     // One transaction is no backlog, however large it is. Nor is one small block: on slow machines its votes alone make it
     // late, so a smaller window would leave the leaders idle.
     if (this.#admittedCount < 2 || inFlight < Math.max(MIN_STEPS, this.#slowness * BLOCK_STEPS_MIN)) return 0;
-    const room = size * Math.min(1, (WAIT_SHARE_MAX * (expiresAt - this.#core.getCommonTime())) / TARGET_MS);
+    const waitMs = WAIT_SHARE_MAX * (expiresAt - this.#core.getCommonTime());
+    const room = size * Math.min(1, waitMs / TARGET_MS);
     if (inFlight < room) return 0;
     // Accept an author with less than half the average backlog anyway, because leaders serve it ahead of the others.
     const known = this.#amountByAuthor.get(author);
     const own = known ?? this.#slowness * (fee + (this.#estimates?.estimate(payload) ?? 0));
     const authors = this.#amountByAuthor.size;
     if (2 * own * authors < inFlight || (known === undefined && authors === 1)) return 0;
-    if (known === undefined && this.#refused.askForTurn(author, own, expiresAt, this.#core.getCommonTime())) return 0;
-    return RETRY_MS;
+    if (known !== undefined) return RETRY_MS;
+    // The expiry is not validated yet, and a distant one would keep its turn for ever.
+    const limitMs = Math.min(waitMs, WAIT_SHARE_MAX * this.#core.ledger.nextLimits.expiryAheadMs);
+    return this.#refused.askForTurn(author, Math.ceil(own), limitMs, this.#core.now()) ? 0 : RETRY_MS;
   }
 
   /**

@@ -7,7 +7,12 @@ const STEPS = 60_000;
 function open() {
   const world = { now: 0 };
   const now = () => world.now;
-  const workload = new AdmissionWindow({ options: { application: { usedSteps: () => 0 } }, now, getCommonTime: now });
+  const workload = new AdmissionWindow({
+    options: { application: { usedSteps: () => 0 } },
+    ledger: { nextLimits: { expiryAheadMs: 60_000 } },
+    now,
+    getCommonTime: now,
+  });
   const waiting = [];
   /** @returns the time to retry */
   const submit = (author = "loop", bytes = 40, lifeMs = 30_000): number => {
@@ -114,7 +119,7 @@ it("Authors that retry after the others have taken all room are accepted in the 
   const late = ["first", "second", "third"];
   expect(late.map((author) => submit(author) > 0)).toEqual([true, true, true]);
   const accepted = [];
-  for (let commit = 0; commit < 12; commit++) {
+  for (let commit = 0; commit < 30; commit++) {
     finish(1, 10);
     refill();
     for (const author of late.toReversed()) if (submit(author) === 0) accepted.push(author);
@@ -122,14 +127,38 @@ it("Authors that retry after the others have taken all room are accepted in the 
   expect(accepted).toEqual(late);
 });
 
-it("A thousand authors that keep retrying do not lengthen the wait of a slow chain", () => {
-  const { submit, finish } = open();
-  let waitedMs = 0;
-  for (let second = 0; second < 60; second++) {
-    for (let author = 0; author < 1_000; author++) submit(`author ${author}`);
-    waitedMs = finish(30);
-  }
-  expect(waitedMs).toBeLessThanOrEqual(5_000);
+/** Opens a window that is kept full at 30 commits a second. */
+function openBusy() {
+  const { submit, fill, finish } = open();
+  let authors = 0;
+  const pass = (seconds: number): void => {
+    for (let second = 0; second < seconds; second++) {
+      finish(30);
+      fill(() => `busy ${authors++}`);
+    }
+  };
+  fill();
+  pass(20);
+  return { submit, pass };
+}
+
+const nameAuthors = (count: number) => Array.from({ length: count }, (_, index) => `author ${index}`);
+
+it("Each of a thousand refused authors that keep asking is accepted", () => {
+  const { submit, pass } = openBusy();
+  let refused = nameAuthors(1_000);
+  for (let second = 0; second < 90; second++, pass(1)) refused = refused.filter((author) => submit(author) > 0);
+  expect(refused).toEqual([]);
+});
+
+it("Refused authors that stay away delay nobody, and save no turns for their return", () => {
+  const { submit, pass } = openBusy();
+  for (const author of nameAuthors(5_000)) submit(author, 40, 1e12);
+  pass(25);
+  expect(submit("patient")).toBeGreaterThan(0);
+  pass(2);
+  expect(submit("patient")).toBe(0);
+  expect(nameAuthors(900).filter((author) => submit(author) === 0)).toEqual([]);
 });
 
 it("An operation counts as expensive towards a usage cap until it has run once", () => {
