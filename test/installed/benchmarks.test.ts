@@ -36,7 +36,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegEx
   snapshots: ["--keys 1 --bytes 1", /\d/],
   state: ["--keys 1 --bytes 1 --runs 1", /\d/],
   tables: ["--entries 500 --versions 500 --repeat 1 PORT", /as of a random time \| [\d.]+ \| \d/],
-  votes: ["--producers 4 --blocks 1 --together 1", /\d/],
+  votes: ["--producers 4 --blocks 1 --together 8", /\| 4 \| 8 \| [\d.]*[1-9]/],
   years: [
     "--blocks 2000 --sizes small --rows start,restore,join --seconds 1 PORT",
     /restore, until it has all history +\d.*join, until it has all history +\d/s,
