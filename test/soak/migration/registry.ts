@@ -1,6 +1,6 @@
 /** A consortium that runs version 1 of examples/registry, with many certificates in its first state. */
 import { hash } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { application, collection } from "../../../src/application/index.ts";
 import { loadPackedApplication } from "../../../src/runtime/loading/loadApplication.ts";
@@ -12,11 +12,12 @@ import { toGenesis } from "../../../src/directory/genesisFile.ts";
 import { importGenesisState } from "../../../src/node/disk/rebuildState.ts";
 import { GenesisStateBuilder } from "../../../src/snapshot/genesisStateBuilder.ts";
 import { FILE_MODES } from "../../../src/system/ownership.ts";
-import { PACKAGE } from "../../../tools/bench/project.ts";
+import { PACKAGE, writeProject } from "../../../tools/bench/project.ts";
 import { ensureCachedChain } from "../../../tools/bench/years/chainCache.ts";
 import { Consortium } from "../../../tools/consortium/consortium.ts";
 import { OfflineChainBuilder } from "../../../tools/network/offlineChainBuilder.ts";
 import { openDirectory } from "../../../tools/network/offlineChain.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 import type { SoakOptions } from "../underLoad.ts";
 
 export const PRODUCERS = 4;
@@ -47,13 +48,21 @@ export function provideRegistry(options: Pick<SoakOptions, "dir" | "entries" | "
       producers: PRODUCERS,
       followers: 0,
       basePort: options.port,
-      source: readFileSync(join(EXAMPLE, "frozen", "1", "src", "application.ts"), "utf8"),
+      module: writeFirstVersion(),
       onFounded: (genesisFile, packedFile) => addCertificates(genesisFile, packedFile, options),
     });
     options.note("  making state.db");
     await makeDatabases(nodes.map(({ node }) => node.dir));
     return nodes.map(({ node }) => node);
   });
+}
+
+/** Writes a project with the paths of the frozen copy, which a proposal compares with the code in force. */
+function writeFirstVersion(): string {
+  const project = scratchDirectory();
+  writeProject(project, "");
+  cpSync(join(EXAMPLE, "frozen", "1", "src"), join(project, "src"), { recursive: true });
+  return join(project, "src", "application.ts");
 }
 
 /** Makes state.db and an empty block. Without a block, every node would read the whole state at its start, to build the tree. */
