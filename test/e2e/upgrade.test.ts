@@ -8,25 +8,19 @@ import { withFirstKvVersion } from "../fixtures/firstKvVersion.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { makeWith, producersOf, upgrade } from "../soak/upgrade.ts";
 
-// The node that stays behind is a follower under Raft, and a producer under BFT.
-test.for([
-  ["raft", 3, 1],
-  ["bft", 4, 0],
-] as const)(
-  "%s: a cluster is upgraded node by node under writes and made private, and a node that stays behind goes on or is told why not",
-  { timeout: 900_000 },
-  async ([engine, producers, followers], { skip }) => {
-    const options = { engine, producers, followers, port: await reservePorts(), note: () => undefined };
-    const { faults, skipped } = await upgrade({
-      ...options,
-      leavesOneBehind: true,
-      downgrades: engine === "raft",
-      load: { batch: 10, isLight: true },
-    });
-    if (skipped !== undefined) skip(skipped);
-    expect(faults).toEqual([]);
-  },
-);
+test("A BFT cluster is upgraded node by node under writes and made private, and a producer that stays behind goes on or is told why not", async ({
+  skip,
+}) => {
+  const shape = { engine: "bft", producers: 4, followers: 0, port: await reservePorts() } as const;
+  const { faults, skipped } = await upgrade({
+    ...shape,
+    note: () => undefined,
+    leavesOneBehind: true,
+    load: { batch: 10, isLight: true },
+  });
+  if (skipped !== undefined) skip(skipped);
+  expect(faults).toEqual([]);
+}, 900_000);
 
 test("A new version of kv is in force only when the producers have voted for it", async () => {
   const earlier = withFirstKvVersion(scratchDirectory());

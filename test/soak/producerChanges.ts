@@ -26,7 +26,9 @@ export async function changeProducers(
   note(`  ${flags.join(" ").slice(0, 60)}: proposed at block ${height}, active from ${activeFrom}`);
   const isDone = async (node: NodeProcess): Promise<true | undefined> =>
     !node.running || (await node.fetchStatus().catch(() => undefined))?.node.role === "producer" || undefined;
-  await Promise.all(next.map((each) => poll(`${each.node.name} produces`, PRODUCES_WITHIN_MS, () => isDone(each))));
+  await Promise.all(
+    next.map((each) => poll(`${each.node.name} produces`, PRODUCES_WITHIN_MS, () => isDone(each), 250)),
+  );
   return next;
 }
 

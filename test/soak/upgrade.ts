@@ -18,8 +18,6 @@ type Shape = Pick<SoakOptions, "engine" | "producers" | "followers" | "port">;
 interface UpgradeOptions extends Shape, Pick<SoakOptions, "note"> {
   /** True: the last node keeps the previous release until after the vote, which is forced if that lacks the rules. */
   readonly leavesOneBehind?: boolean;
-  /** False saves the four restarts that try a downgrade before and after the vote. Default: true. */
-  readonly downgrades?: boolean;
   readonly load?: LoadOptions;
 }
 
@@ -135,7 +133,6 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
   const { restart, propose, approve, admit, close } = readCommands();
   const downgrade = restart.map((line) => line.replace(RELEASE, PREVIOUS_PACKAGE));
   const { network, load, figures } = scene;
-  const { downgrades = true } = options;
   const [first] = machines as [Machine];
   const behind = options.leavesOneBehind === true ? machines.at(-1) : undefined;
   const upgraded = machines.filter((machine) => machine !== behind);
@@ -158,12 +155,11 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
 
   await first.type(["cairn kv put old written"]);
   const before = (await producersOf(first.process)).versions;
-  if (downgrades)
-    await step("upgrade and downgrade of a node", async () => {
-      await first.type(restart);
-      await expectReleases(network, first);
-      await first.type(downgrade);
-    });
+  await step("upgrade and downgrade of a node", async () => {
+    await first.type(restart);
+    await expectReleases(network, first);
+    await first.type(downgrade);
+  });
   await step("rolling restart", async () => {
     const leader = await network.awaitLeader();
     const rank = ({ isProducer, process: node }: Machine): number => Number(isProducer) + Number(node === leader);
@@ -186,12 +182,11 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
     await step("late upgrade", () => behind.type(restart.slice(1)));
   }
 
-  if (downgrades)
-    await step("downgrade after the vote", async () => {
-      if (HAS_NEW_RULES) await assert.rejects(first.type(downgrade), new RegExp(LACKS));
-      else await first.type([...downgrade, ...restart.slice(0, 1)]);
-      await first.type(restart.slice(1));
-    });
+  await step("downgrade after the vote", async () => {
+    if (HAS_NEW_RULES) await assert.rejects(first.type(downgrade), new RegExp(LACKS));
+    else await first.type([...downgrade, ...restart.slice(0, 1)]);
+    await first.type(restart.slice(1));
+  });
 
   await step("making it private", async () => {
     for (const follower of machines.filter(({ isProducer }) => !isProducer)) {
