@@ -58,29 +58,31 @@ shown_step() {
   step "$@" && indent <"$work/log"
 }
 
-# begin_beside NAME COMMAND...: begins one shown step in the background, in a process group of its own.
+# begin_beside COMMAND...: begins steps in the background, in a process group of its own. They get only idle CPU time.
 begin_beside() {
   mkdir "$work/beside"
   set -m
   (
-    work=$work/beside cpu=0
-    shown_step "$@"
-    status=$?
-    echo "$cpu" >"$work/cpu"
-    exit $status
+    renice -n 19 -p "$BASHPID" >/dev/null
+    work=$work/beside passed=0 failed=0 cpu=0
+    "$@"
+    echo "$passed $failed $cpu" >"$work/counts"
   ) >"$work/beside/shown" 2>&1 &
   beside=$!
   set +m
 }
 
-# Waits for the step in the background, if there is one, and shows and counts it.
+# Waits for the steps in the background, if there are any, and shows and counts them.
 end_beside() {
   [ -n "$beside" ] || return 0
-  if wait "$beside"; then passed=$((passed + 1)); else failed=$((failed + 1)); fi
+  local p f c
+  wait "$beside"
   beside=
+  read -r p f c <"$work/beside/counts" || p=0 f=1 c=0
+  passed=$((passed + p)) failed=$((failed + f)) cpu=$((cpu + c))
   cat "$work/beside/shown"
   [ -f "$work/beside/failures" ] && cat "$work/beside/failures" >>"$work/failures"
-  [ -f "$work/beside/cpu" ] && cpu=$((cpu + $(<"$work/beside/cpu")))
+  rm -r "$work/beside"
 }
 
 indent() {

@@ -52,9 +52,9 @@ test("A whole run has every tier, and the shards of the workflow together do the
   expect(new Set(calls.replaceAll(/--shard \S+ /g, "").split("\n"))).toEqual(new Set(whole.calls.split("\n")));
 });
 
-test("Seeds that fail beside the other steps are named, and fail the run", () => {
-  const { status, stdout, lastLine } = runCi([], { failing: "seeds" });
-  expect(stdout.match(/^FAILED +seeds/gm)).toHaveLength(2);
+test.each(["seeds", "lint"])("A failure of the step %s in the background is named, and fails the run", (failing) => {
+  const { status, stdout, lastLine } = runCi([], { failing });
+  expect(stdout.match(new RegExp(`^FAILED +${failing}`, "gm"))).toHaveLength(2);
   expect([status, lastLine]).toEqual([1, "11 passed, 1 failed"]);
 });
 
