@@ -142,7 +142,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     name: "a producer suspects the leader for a transaction that the application has come to refuse",
     file: "consensus/mempool/mempoolRecheck.ts",
     find: "!this.#isRefused(first)",
-    replace: "refused.length === 0",
+    replace: "refused === 0",
     tests: SCREENING,
   },
   {
