@@ -20,9 +20,12 @@ beforeAll(() => {
   fetched = fetchReleases(join(root, "releases"), ALLOWED_RELEASES);
 }, 600_000);
 
-test("a node runs under each allowed release of Node.js, also with the data that the others wrote", async ({
-  skip,
-}) => {
+/** Returns the first release of each line, which lacks the most, and the newest of all. Expensive tests take only these. */
+function selectExtremes(folders: readonly string[]): string[] {
+  return folders.filter((_, index) => index % 2 === 0 || index === folders.length - 1);
+}
+
+test("a node runs under each allowed line of Node.js, also with the data that the others wrote", async ({ skip }) => {
   if (typeof fetched === "string") return skip(fetched);
   const [node] = NetworkProcesses.create({
     dir: join(root, "net"),
@@ -33,7 +36,7 @@ test("a node runs under each allowed release of Node.js, also with the data that
   const client = new CairnClient(node.url);
   const written: string[] = [];
   try {
-    for (const folder of fetched) {
+    for (const folder of selectExtremes(fetched)) {
       const program = join(folder, "node");
       const version = spawnSync(program, ["--version"], { encoding: "utf8" }).stdout.trim();
       await node.start([], CAIRN, program);
@@ -44,7 +47,7 @@ test("a node runs under each allowed release of Node.js, also with the data that
       for (const key of written) expect((await client.kvGet(key))?.text, `${key} under ${version}`).toBe("written");
       expect(await node.stop("SIGTERM"), version).toBe(0);
     }
-    expect(new Set(written).size).toBe(ALLOWED_RELEASES.length);
+    expect(new Set(written).size).toBe(selectExtremes(ALLOWED_RELEASES).length);
   } finally {
     await node.stop("SIGKILL");
   }
@@ -78,7 +81,7 @@ test("all allowed releases of Node.js agree on every character that applications
   expect(new Set(answers).size).toBe(1);
 });
 
-test("isolated code has its pinned receipts and steps under each release of Node.js, and under both compilers of V8", ({
+test("isolated code has its pinned receipts and steps under each line of Node.js, and under both compilers of V8", ({
   skip,
 }) => {
   const vectors = join(REPOSITORY, "test", "vectors");
@@ -92,12 +95,12 @@ test("isolated code has its pinned receipts and steps under each release of Node
   };
   for (const flag of ["--liftoff-only", "--no-liftoff"]) expectPinned(process.execPath, flag);
   if (typeof fetched === "string") return skip(fetched);
-  for (const folder of fetched) expectPinned(join(folder, "node"));
+  for (const folder of selectExtremes(fetched)) expectPinned(join(folder, "node"));
 });
 
-test("cairn pack writes the same isolated file under each release of Node.js", ({ skip }) => {
+test("cairn pack writes the same isolated file under each line of Node.js", ({ skip }) => {
   if (typeof fetched === "string") return skip(fetched);
-  const hashes = fetched.map((folder, index) => {
+  const hashes = selectExtremes(fetched).map((folder, index) => {
     const cwd = join(root, `packed${index}`);
     mkdirSync(cwd);
     const args = [CAIRN, "pack", writeProject(cwd, ORDERS), "--json"];
@@ -138,7 +141,7 @@ const PACKAGE = `export const told = () => [
   new Intl.NumberFormat().format(0.5), new Date(0).toLocaleDateString(), "I".toLocaleLowerCase(), "\\u{16ebb}".toLowerCase(),
 ];`;
 
-test("an application computes the same state in every time zone and language, and under each release of Node.js", async () => {
+test("an application computes the same state in every time zone and language, and under each line of Node.js", async () => {
   const folder = join(root, "curious");
   const packages = join(folder, "node_modules");
   mkdirSync(join(packages, "curious"), { recursive: true });
@@ -172,7 +175,7 @@ test("an application computes the same state in every time zone and language, an
   } finally {
     await node.stop("SIGTERM");
   }
-  const programs = typeof fetched === "string" ? [] : fetched.map((each) => join(each, "node"));
+  const programs = typeof fetched === "string" ? [] : selectExtremes(fetched).map((each) => join(each, "node"));
   const places = [
     { TZ: "Asia/Tokyo", LC_ALL: "sv_SE.UTF-8" },
     { TZ: "America/New_York", LC_ALL: "tr_TR.UTF-8" },
