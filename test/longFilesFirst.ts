@@ -12,7 +12,6 @@ export const LONG_FILES = [
   "e2e/upgrade",
   "e2e/soaks",
   // By then the shared installation has filled npm's cache, so that two do not ask the registry for the same packages.
-  "installed/git",
   "installed/clonedProject",
   "e2e/crashes",
   "e2e/extremeData",

@@ -1,47 +1,48 @@
-/** The package from a git address, which npm clones and builds. */
-import { cpSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { expect, test } from "vitest";
+/**
+ * Installations from a git address, which npm clones and builds. The real build takes minutes, and `npm ci` has run it. So
+ * the package here has Cairn's script `prepare`, and a build of one file that needs a development dependency.
+ */
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { beforeAll, expect, test } from "vitest";
 import { CAIRN } from "../../tools/network/processes.ts";
-import { reservePorts } from "../fixtures/resources.ts";
-import {
-  installGlobally,
-  installDirectory,
-  INSTALLS_WITHIN_MS,
-  makeGitAddress,
-  OLDEST_NODE,
-  REPOSITORY,
-  Shell,
-} from "./user.ts";
+import { installGlobally, installDirectory, makeGitAddress, OLDEST_NODE, REPOSITORY, Shell } from "./user.ts";
 
-// A test has several installations. A command that hangs meets its own limit first, whose error has its output.
-const limit = { timeout: 2 * INSTALLS_WITHIN_MS };
+const read = (file: string): string => readFileSync(join(REPOSITORY, file), "utf8");
+const FILES = {
+  "package.json": JSON.stringify({
+    name: "cairn-ledger",
+    version: "1.0.0",
+    bin: { cairn: "cairn.js" },
+    scripts: { prepare: JSON.parse(read("package.json")).scripts.prepare },
+    devDependencies: { typescript: "file:compiler" },
+  }),
+  "cairn.js": '#!/usr/bin/env node\nrequire("./built.js");',
+  "compiler/package.json": '{"name": "typescript", "version": "1.0.0", "main": "index.js"}',
+  "compiler/index.js": `require("node:fs").writeFileSync("built.js", "console.log('built')");`,
+  "scripts/prepare.mjs": read("scripts/prepare.mjs"),
+  "scripts/build.mjs": 'import "typescript";',
+};
 
-// The same build as that of a tarball needs no second trial of its commands and projects (commands.test.ts).
-test(
-  `A global install from git under Node.js ${OLDEST_NODE.major} has the checkout's build, and runs a node`,
-  limit,
-  async () => {
-    const shell = await installGlobally(await makeGitAddress(REPOSITORY));
-    expect(await shell.run("cairn --version")).toBe(await shell.run(`'${process.execPath}' '${CAIRN}' --version`));
-    const basePort = await reservePorts();
-    const devnet = shell.start(`cairn devnet --producers 1 --followers 0 --base-port ${basePort}`);
-    await devnet.says("ready http");
-    expect(await shell.asking(basePort).run("cairn kv put a b")).toContain("irreversible at height");
-    await devnet.stop();
-  },
-);
-
-// The test above has the real build, which takes minutes. This package has Cairn's script `prepare` and a build of one file.
-test(`A project gets a built tarball from a git address under Node.js ${OLDEST_NODE.major}`, limit, async () => {
+let address: string;
+beforeAll(async () => {
   const sources = installDirectory();
-  const manifest = { name: "cairn-ledger", version: "1.0.0", scripts: { prepare: "node scripts/prepare.mjs" } };
-  writeFileSync(join(sources, "package.json"), JSON.stringify(manifest));
-  cpSync(join(REPOSITORY, "scripts", "prepare.mjs"), join(sources, "scripts", "prepare.mjs"));
-  writeFileSync(join(sources, "scripts", "build.mjs"), 'import fs from "node:fs"; fs.writeFileSync("built.js", "");');
+  for (const [name, text] of Object.entries(FILES)) {
+    mkdirSync(dirname(join(sources, name)), { recursive: true });
+    writeFileSync(join(sources, name), text);
+  }
+  await new Shell(sources).run("npm install --package-lock-only --ignore-scripts");
+  address = await makeGitAddress(sources);
+});
 
+test(`A global install from git under Node.js ${OLDEST_NODE.major} is built, and outlasts the clone`, async () => {
+  const shell = await installGlobally(address);
+  expect(await shell.run("cairn")).toBe("built\n");
+});
+
+test(`A project gets a built tarball from a git address under Node.js ${OLDEST_NODE.major}`, async () => {
   const shell = new Shell(installDirectory());
-  await shell.run(`node '${CAIRN}' new tickets --no-install --package '${await makeGitAddress(sources)}'`);
+  await shell.run(`node '${CAIRN}' new tickets --no-install --package '${address}'`);
   const { dependencies } = JSON.parse(await shell.run("cat tickets/package.json"));
   expect(dependencies["cairn-ledger"]).toBe("file:./cairn-ledger-1.0.0.tgz");
   expect(await shell.run("tar -tzf tickets/cairn-ledger-1.0.0.tgz")).toContain("package/built.js");

@@ -184,9 +184,7 @@ async function makeTarball(): Promise<string> {
 export async function makeGitAddress(sources: string): Promise<string> {
   const dir = join(scratchDirectory(), "cairn.git");
   const git = `git --git-dir='${dir}' --work-tree=. -c user.name=test -c user.email= -c commit.gpgsign=false`;
-  // npm clones several times, and git would compress all files for each clone.
   await new Shell(sources).run(`git init -q --bare '${dir}'
-    ${git} config core.compression 0; ${git} config pack.window 0
     ${git} add -A; ${git} commit -qnm sources`);
   return `git+${pathToFileURL(dir).href}`;
 }
