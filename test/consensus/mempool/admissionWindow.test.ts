@@ -161,6 +161,55 @@ it("Refused authors that stay away delay nobody, and save no turns for their ret
   expect(nameAuthors(900).filter((author) => submit(author) === 0)).toEqual([]);
 });
 
+/** Opens a window that is so overfull that only a turn gets a further author in. */
+function openOverfull() {
+  const { workload, submit } = open();
+  const payload = new Uint8Array(40);
+  const entries = nameAuthors(1_000).map((author) => {
+    const entry = { bytes: payload };
+    workload.add(entry, { author, payload });
+    return entry;
+  });
+  /** Ends the ten newest transactions. */
+  const end = (status: string): void =>
+    workload.onIrreversible(
+      {},
+      entries.splice(-10).map((entry) => ({ entry, status })),
+    );
+  return { submit, end };
+}
+
+it("An author gets no turn while a transaction of its own waits", () => {
+  const { submit, end } = openOverfull();
+  submit("author 0");
+  end("irreversible");
+  expect(submit("author 0")).toBeGreaterThan(0);
+});
+
+it("Only committed transactions bring a turn nearer, and expired ones do not", () => {
+  const { submit, end } = openOverfull();
+  submit("late");
+  end("expired");
+  expect(submit("late")).toBeGreaterThan(0);
+  end("irreversible");
+  expect(submit("late")).toBe(0);
+});
+
+it("An author that has used its turn waits again after its transaction commits", () => {
+  const { submit, pass } = openBusy();
+  submit("late");
+  pass(2);
+  expect(submit("late")).toBe(0);
+  pass(6);
+  expect(submit("late")).toBeGreaterThan(0);
+});
+
+it("A second author needs no turn, however large its transaction is", () => {
+  const { submit, fill } = open();
+  fill();
+  expect(submit("second", 40_000)).toBe(0);
+});
+
 it("An operation counts as expensive towards a usage cap until it has run once", () => {
   const { workload, submit, finish } = open();
   submit();
