@@ -163,7 +163,7 @@ it("Refused authors that stay away delay nobody, and save no turns for their ret
 
 /** Opens a window that is so overfull that only a turn gets a further author in. */
 function openOverfull() {
-  const { workload, submit } = open();
+  const { workload, submit, finish } = open();
   const payload = new Uint8Array(40);
   const entries = nameAuthors(1_000).map((author) => {
     const entry = { bytes: payload };
@@ -176,7 +176,7 @@ function openOverfull() {
       {},
       entries.splice(-10).map((entry) => ({ entry, status })),
     );
-  return { submit, end };
+  return { submit, finish, end };
 }
 
 it("An author gets no turn while a transaction of its own waits", () => {
@@ -196,12 +196,13 @@ it("Only committed transactions bring a turn nearer, and expired ones do not", (
 });
 
 it("An author that has used its turn waits again after its transaction commits", () => {
-  const { submit, pass } = openBusy();
+  const { submit, finish, end } = openOverfull();
   submit("late");
-  pass(2);
+  end("irreversible");
   expect(submit("late")).toBe(0);
-  pass(6);
-  expect(submit("late")).toBeGreaterThan(0);
+  finish(1);
+  // A size that has not run yet is too costly to get in without a turn.
+  expect(submit("late", 400)).toBeGreaterThan(0);
 });
 
 it("A second author needs no turn, however large its transaction is", () => {
