@@ -65,15 +65,18 @@ export class AdmissionWindow {
     const size = this.#window.getSize(this.#core.now());
     // One transaction is no backlog, however large it is. Nor is one small block: on slow machines its votes alone make it
     // late, so a smaller window would leave the leaders idle.
-    if (this.#admittedCount < 2 || inFlight < Math.max(MIN_STEPS, this.#slowness * BLOCK_STEPS_MIN)) return 0;
+    const smallBlock = Math.max(MIN_STEPS, this.#slowness * BLOCK_STEPS_MIN);
+    if (this.#admittedCount < 2 || inFlight < smallBlock) return 0;
     const waitMs = WAIT_SHARE_MAX * (expiresAt - this.#core.getCommonTime());
     const room = size * Math.min(1, waitMs / TARGET_MS);
     if (inFlight < room) return 0;
     // Accept an author with less than half the average backlog anyway, because leaders serve it ahead of the others.
+    // The author also stays below an equal share of the window, or one large transaction would make room for all others.
+    const shared = Math.min(inFlight / 2, Math.max(size, smallBlock));
     const known = this.#amountByAuthor.get(author);
     const own = known ?? this.#slowness * (fee + (this.#estimates?.estimate(payload) ?? 0));
     const authors = this.#amountByAuthor.size;
-    if (2 * own * authors < inFlight || (known === undefined && authors === 1)) return 0;
+    if (own * authors < shared || (known === undefined && authors === 1)) return 0;
     if (known !== undefined) return RETRY_MS;
     // The expiry is not validated yet, and a distant one would keep its turn for ever.
     const limitMs = Math.min(waitMs, WAIT_SHARE_MAX * this.#core.ledger.nextLimits.expiryAheadMs);

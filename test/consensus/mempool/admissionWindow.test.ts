@@ -60,6 +60,17 @@ it("A node with only one pending transaction accepts another, whatever the first
   expect([submit(), submit() > 0]).toEqual([0, true]);
 });
 
+it.each([4, Infinity])("The room for %d other authors does not grow with the cost of a huge transaction", (count) => {
+  const fillBeside = (steps: number): number => {
+    const { workload, fill } = open();
+    const payload = new Uint8Array(40);
+    workload.add({ bytes: payload }, { author: "large", payload }, steps);
+    let next = 0;
+    return fill(() => `author ${next++ % count}`);
+  };
+  expect(fillBeside(1e9)).toBe(fillBeside(2e8));
+});
+
 it("A node whose checks show that it is ten times slower accepts much less before the first block", () => {
   const slow = open();
   slow.workload.onAdmissionCheckTimed(40_000_000, 5_000);
