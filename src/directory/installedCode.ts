@@ -8,7 +8,6 @@ import type { Application, ApplicationDescription, ApplicationRefusal } from "..
 import { findIsolatedCallHandle, ISOLATE } from "../runtime/isolation/isolatedApplication.ts";
 import { loadPackedApplication } from "../runtime/loading/loadApplication.ts";
 import type { Packed } from "../runtime/loading/packedFile.ts";
-import { loadTrustedAsSource } from "../runtime/trusted/loadTrusted.ts";
 import type { CodeSource } from "./codeSources.ts";
 
 type LoadResult = Result<Application, string>;
@@ -52,7 +51,6 @@ export class InstalledCode {
   readonly #missed = new Set<string>();
   /** Hashes for which the code folder has already been rescanned once, in case the file had just been installed. */
   readonly #rescannedFor = new Set<string | undefined>();
-  readonly #sourceStandIns = new WeakMap<Application, LoadResult>();
   readonly #listeners: ((application: Application) => void)[] = [];
 
   /**
@@ -185,18 +183,7 @@ export class InstalledCode {
     const file = this.#module.ok
       ? undefined
       : this.#readFirstIntactFile(this.#listFallbackFiles().filter((each) => each.version >= version));
-    const found = file === undefined ? this.#module : this.#load(file);
-    return found.ok && version > 1 ? this.#toSourceStandIn(found.value) : found;
-  }
-
-  /** Makes a trusted file check inherited code as the source files do, with which other nodes run the same blocks. */
-  #toSourceStandIn(application: Application): LoadResult {
-    const known = this.#sourceStandIns.get(application);
-    if (known !== undefined) return known;
-    const file = this.findFile(application.code ?? "");
-    const found = file?.isIsolated === false ? this.#notifyListeners(loadTrustedAsSource(file)) : ok(application);
-    this.#sourceStandIns.set(application, found);
-    return found;
+    return file === undefined ? this.#module : this.#load(file);
   }
 
   /** Lists the files that may run in place of a missing earlier version, the lowest version first. */

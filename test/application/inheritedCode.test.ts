@@ -6,11 +6,10 @@ import { accounts, approvedBy } from "../../src/accounts/v2/index.ts";
 import { application, type Collection, collection } from "../../src/application/index.ts";
 import { loadIsolatedApplication } from "../../src/runtime/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../src/application/json.ts";
-import { loadApplication } from "../../src/runtime/loading/loadApplication.ts";
+import { encodePackedFile } from "../../src/runtime/loading/packedFile.ts";
+import { loadTrustedPacked, OPTIONAL_FIELDS_MODULE } from "../../src/runtime/trusted/loadTrusted.ts";
 import { keyOf, testChain } from "../../tools/sim/testChain.ts";
-import { scratchDirectory } from "../fixtures/resources.ts";
 import { BLOCK, HEAD, newState, packSource } from "../runtime/isolation/guests.ts";
-import { write } from "../runtime/sandbox/written.ts";
 
 type Row = z.output<z.ZodAny>;
 type Convert = (row: Row) => Row;
@@ -142,7 +141,12 @@ function loadTrusted(): Application {
     "cairn-ledger/application",
     new URL("../../src/application/index.ts", import.meta.url).href,
   );
-  const loaded = loadApplication("./main.js", write(scratchDirectory(), { "main.js": head + SOURCE }));
+  const modules = [
+    { path: "main.js", imports: {}, text: head + SOURCE },
+    { path: OPTIONAL_FIELDS_MODULE, imports: {}, text: "[]" },
+  ];
+  const packed = encodePackedFile({ name: "odd", version: 2, isIsolated: false, entry: "main.js", modules });
+  const loaded = packed.ok ? loadTrustedPacked(packed.value) : packed;
   return loaded.ok ? loaded.value : expect.fail(loaded.error);
 }
 

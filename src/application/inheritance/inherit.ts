@@ -24,7 +24,7 @@ const heirs = new WeakSet<VersionDefinition>();
 
 /**
  * Tells the checks which fields are optional, before any call. A list that does not match the versions is ignored.
- * @param fields undefined for a file that release 0.5.0 or earlier has packed, which keeps its results
+ * @param fields undefined turns the checks off, for source files and for files that releases up to 0.5.0 have packed
  */
 export function setOptionalFields(newest: VersionDefinition, fields: OptionalFields | undefined): void {
   const versions = newest.listVersions().filter((each) => heirs.has(each));
@@ -80,7 +80,8 @@ function createStateCheck(title: string, migrations: CollectionMigration[], heir
   });
   return (state) => {
     const scope = heir.states.scope as TransactionScope | undefined;
-    if (scope && scope.state === state && scope.context.rules < INHERITANCE_RULES) return state;
+    if (scope && scope.state === state && (scope.context.rules < INHERITANCE_RULES || scope.context.isCodeUnnamed))
+      return state;
     return (views.get(state as object) ?? createView(state as object)) as never;
   };
 }

@@ -69,6 +69,8 @@ function toMigrationContext([, rules, height, time, code]: CallParameters): Migr
   return { height, time, code, ...(runsCalls && { scheduler }) } as never;
 }
 
+let runningFacts: CallParameters = [0];
+
 class BlockContext implements ExecutionContext {
   version = 0;
   height = 0;
@@ -114,6 +116,10 @@ class BlockContext implements ExecutionContext {
 
   get isDryRun(): boolean {
     return host.fact("dryRun") === "true";
+  }
+
+  get isCodeUnnamed(): boolean {
+    return runningFacts[7] === true;
   }
 
   get producers(): ExecutionContext["producers"] {
@@ -245,7 +251,6 @@ export function serve(application: unknown, zods: readonly Zod[], optionalFields
   const calls = createCallHandlers(application as ServedApplication, zods);
   if (fatalRefusal.error) throw fatalRefusal.error;
   let runningKind = "";
-  let runningFacts: CallParameters = [0];
   stubSandbox.run = runWithCatchableRefusals;
   clock.read = () => readFixedTime() ?? readCallTime(runningKind, runningFacts);
   defineGlobals({

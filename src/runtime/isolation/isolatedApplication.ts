@@ -15,6 +15,7 @@ import {
 } from "../../../chain/execution/application.ts";
 import { CALL_STEPS_MAX, LOAD_STEPS_MAX, MIGRATION_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
+import { INHERITANCE_RULES } from "../../../chain/versions.ts";
 import { writeSlabs } from "../../application/indexes.ts";
 import { decodeJson, PLAIN_SUCCESS, readOperations } from "../../application/json.ts";
 import { findLossyJson } from "../../application/parseJson.ts";
@@ -299,6 +300,8 @@ class IsolatedApplication implements IsolatedCallHandle {
     if (operations?.ok === true) watcher?.begins(operations.value);
     try {
       const facts = [version, height, time, author, view, rules, isScheduled];
+      // A further fact takes steps, which old blocks must keep.
+      if (context.isCodeUnnamed && rules >= INHERITANCE_RULES) facts.push(true);
       const proposeProducers = this.#isolated.changesProducers ? context.proposeProducers.bind(context) : undefined;
       const reach = {
         read: state,

@@ -54,7 +54,7 @@ const sources = new Map<string, string>();
 const newerUses = new Map<string, readonly NewerUse[]>();
 
 export function loadTrustedSource(file: string): Result<Application, string> {
-  return evaluate(file, findProjectFolder(file), () => digestOf(file, isOwnFile), []);
+  return evaluate(file, findProjectFolder(file), () => digestOf(file, isOwnFile), undefined);
 }
 
 export function loadTrustedPacked(packed: Packed): Result<Application, string> {
@@ -70,12 +70,6 @@ export function loadTrustedPacked(packed: Packed): Result<Application, string> {
   const { value } = application;
   if (value.name === name && value.version === version) return application;
   return refuse(`it has version ${value.version} of ${value.name}, and its first line says ${version} of ${name}`);
-}
-
-/** Evaluates a separate copy of a packed file that, like source files, knows no optional fields. */
-export function loadTrustedAsSource(packed: Packed): Result<Application, string> {
-  const { file, folder } = mount({ ...packed, code: `${packed.code}-source` });
-  return evaluate(file, folder, () => packed.code, []);
 }
 
 /** Whether a file is a loaded application's own source, as opposed to a package's or Cairn's. */

@@ -2,9 +2,11 @@
 import { realpathSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { ok } from "../../../base/result.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
+import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
+import { BlockExecution } from "../../../chain/execution/execution.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { encodePayload } from "../../../src/application/json.ts";
-import { InstalledCode } from "../../../src/directory/installedCode.ts";
 import { loadApplication, loadPackedApplication } from "../../../src/runtime/loading/loadApplication.ts";
 import { encodePackedFile } from "../../../src/runtime/loading/packedFile.ts";
 import { listOptionalFields } from "../../../src/runtime/packing/optionalFields.ts";
@@ -12,9 +14,13 @@ import { packIsolated } from "../../../src/runtime/packing/packIsolated.ts";
 import { readTypedSources } from "../../../src/runtime/packing/typedSources.ts";
 import { OPTIONAL_FIELDS_MODULE } from "../../../src/runtime/trusted/loadTrusted.ts";
 import { packTrusted } from "../../../src/runtime/trusted/packTrusted.ts";
+import { makeSetting } from "../../fixtures/memoryLedger.ts";
+import { makeTransaction, testGenesis } from "../../fixtures/naiveChain.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { BLOCK, HEAD, newState } from "../../runtime/isolation/guests.ts";
 import { write } from "../../runtime/sandbox/written.ts";
+
+const SUCCESS = '{"ok":true}';
 
 function writeUpgrade(upgrade: string): string {
   const dir = write(realpathSync(scratchDirectory()), {
@@ -42,18 +48,38 @@ test.each([
 });
 
 describe("A migration sets and drops both optional and required fields", () => {
-  async function pack(kind: string) {
+  const packings: Record<string, ReturnType<typeof packAnew>> = {};
+  const pack = (kind: string) => (packings[kind] ??= packAnew(kind));
+
+  async function packAnew(kind: string) {
     const file = writeUpgrade(`first.nextVersion(
       { rows: collection<{ cents?: number; note?: string; isOld?: true; currency: string }>() },
       { rows: ({ cents, note, tag, ...row }) => ({ ...row, isOld: true, currency: "EUR" }) })`);
     const made = kind === "trusted" ? await packTrusted(file) : packIsolated({ file, findsOldForm: true });
-    return made.ok ? { ...made.value, file } : expect.fail(JSON.stringify(made.error));
+    return made.ok ? { ...made.value, source: loadApplication(file, ".") } : expect.fail(JSON.stringify(made.error));
   }
 
   function start(loaded: ReturnType<typeof loadApplication>): (json: object) => () => unknown {
     const [code, state] = [loaded.ok ? loaded.value : expect.fail(loaded.error), newState()];
     code.initialize(null, state, 2);
     return (json) => () => code.execute(encodePayload(json), state, { ...BLOCK, version: 2 });
+  }
+
+  /** Executes a block with a harmless and a harmful write, and returns their receipts. */
+  function executeBlock(loaded: ReturnType<typeof loadApplication>, code?: string): string[] {
+    const application = { ...(loaded.ok ? loaded.value : expect.fail(loaded.error)), prepare: undefined };
+    const { setting } = makeSetting(testGenesis());
+    const limits = { ...setting.limits, ...GENESIS_DEFAULTS };
+    const sets = makeSingleSet(testGenesis().configuration);
+    const block = new BlockExecution(
+      { ...setting, application, limits, versions: { rules: 8, application: 2 }, terms: { code }, isTrial: true },
+      { height: 1, parentTime: 0, time: 1, view: 1, sets, setsBefore: sets },
+    );
+    return [{ currency: "EUR" }, { cents: 1 }].map((row, index) => {
+      const bytes = makeTransaction(JSON.stringify({ write: row }), index, 1_000);
+      const receipt = block.apply(bytes, computeTransactionId(bytes), 0);
+      return receipt.ok ? new TextDecoder().decode(receipt.value) : expect.fail(JSON.stringify(receipt.error));
+    });
   }
 
   test.each(["isolated", "trusted"])(
@@ -70,17 +96,19 @@ describe("A migration sets and drops both optional and required fields", () => {
     },
   );
 
-  test("A trusted file gives the results of the source files in blocks that name no code", async () => {
-    const { packed, file } = await pack("trusted");
-    const installed = new InstalledCode("odd", {
-      listCodeHashes: () => [packed.code],
-      read: () => ok(packed),
-      canReplaceEarlierVersion: () => true,
-      formatMissingFileAdvice: () => "",
-    });
-    for (const loaded of [loadApplication(file, "."), installed.loadByHash(undefined, 2)])
-      expect(start(loaded)({ read: "note" })).toThrow("reads rows.note");
-    expect(start(installed.loadByHash(packed.code, 2))({ read: "note" })).not.toThrow();
+  test.each(["isolated", "trusted"])(
+    "Packed %s code gives the results of the source files in a block that names no code",
+    async (kind) => {
+      const { packed, source } = await pack(kind);
+      const loaded = loadPackedApplication(packed);
+      expect(executeBlock(loaded)).toEqual(executeBlock(source));
+      expect(executeBlock(loaded)).toEqual([SUCCESS, SUCCESS]);
+      expect(executeBlock(loaded, packed.code)).toEqual([SUCCESS, expect.stringContaining("OLD_FORM")]);
+    },
+  );
+
+  test("Trusted source files may use optional fields", async () => {
+    expect(start((await pack("trusted")).source)({ read: "note" })).not.toThrow();
   });
 
   test("A trusted file without the list of optional fields, as of release 0.5.0, keeps its results", async () => {
