@@ -114,14 +114,6 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tests: ["test/application/jobs/missedRuns.test.ts"],
   },
   {
-    tag: "Q9",
-    name: "code of 0.5.0 makes up for times before the scheduling",
-    file: "chain/execution/calls/callScheduler.ts",
-    find: "skipRunsBeforeScheduling(requestedAt, parent)",
-    replace: "requestedAt",
-    tests: ["test/application/jobs/missedRuns.test.ts"],
-  },
-  {
     tag: "M3",
     name: "a raised cap resumes no call",
     file: "chain/execution/execution.ts",

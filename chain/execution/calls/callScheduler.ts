@@ -112,7 +112,7 @@ export class CallScheduler {
     return { height, time, capWaitsMs, index: this.#caller.index, ordinal: this.#ordinal };
   }
 
-  #schedule(key: string, requestedAt: number, payload: string, terms: CallTerms): ApplicationRefusal | undefined {
+  #schedule(key: string, at: number, payload: string, terms: CallTerms): ApplicationRefusal | undefined {
     const { state, limits, charge, runsCalls, hasShares, rules, time, onWarning } = this.#setting;
     const { keyBytes, transactionCalls, stepsMin, stepsMax } = SCHEDULE_LIMITS;
     const { index, call: parent, author = "", account } = this.#caller;
@@ -120,7 +120,6 @@ export class CallScheduler {
     const inherited = index === MIGRATION_INDEX ? CHAIN_PARTY : parent?.party;
     const party = inherited ?? terms.party ?? author;
     const isRepetition = terms.repeats === true && key === parent?.key;
-    const at = isRepetition ? skipRunsBeforeScheduling(requestedAt, parent) : requestedAt;
     charge(OPERATIONS_PER_METHOD, key.length + payload.length);
     if (!runsCalls) return NOT_ISOLATED_REFUSAL;
     if (party !== "" && !isValidCallKey(party))
@@ -217,16 +216,6 @@ export class CallScheduler {
     this.#ordinal++;
     this.#isScheduleUnchanged = false;
   }
-}
-
-/**
- * Moves a repetition by whole intervals past the time at which the first run was scheduled [Q9]. The library does so
- * itself, except in code that release 0.5.0 has packed.
- */
-function skipRunsBeforeScheduling(at: number, { plannedAt = 0, scheduledAt }: WaitingCall): number {
-  if (scheduledAt === undefined || !(at <= scheduledAt)) return at;
-  const intervalMs = Math.max(1, Math.ceil(at) - plannedAt);
-  return scheduledAt - ((scheduledAt - plannedAt) % intervalMs) + intervalMs;
 }
 
 function isValidCallKey(key: string): boolean {

@@ -67,29 +67,25 @@ const firstTimes = fc.oneof(
 const outageEnds = fc.array(fc.integer({ min: START_TIME, max: START_TIME + 40 * DAY_MS }), { maxLength: 3 });
 
 it.each([
-  ["an interval", DAY_MS, false],
-  ["an interval in code of 0.5.0", DAY_MS, true],
-  ["a function", nextMonth, false],
-  ["a function that adds a day", addDay, false],
-  ["a function that adds a month", addMonth, false],
-  ["a function that adds a day from a fixed date on", addDayAfterTrial, false],
-])(
-  "With %s, the first time gets a run, and so does each time after the scheduling, and no other",
-  (_, every, isOld) => {
-    const step = typeof every === "number" ? (after: number) => after + every : every;
-    fc.assert(
-      fc.property(firstTimes, outageEnds, (first, ends) => {
-        const { runs, makeBlock, resumeAt, findNext } = openChain(repeating(every), { isOld });
-        makeBlock(START_TIME, { begin: first });
-        for (const end of [...ends, START_TIME + 40 * DAY_MS]) resumeAt(end);
-        const [expected, next] = [[first], findNext()];
-        for (let at = step(first); at <= next; at = step(at)) if (at > START_TIME) expected.push(at);
-        expect([...runs, next]).toEqual(expected);
-      }),
-      { numRuns: cases(40) },
-    );
-  },
-);
+  ["an interval", DAY_MS],
+  ["a function", nextMonth],
+  ["a function that adds a day", addDay],
+  ["a function that adds a month", addMonth],
+  ["a function that adds a day from a fixed date on", addDayAfterTrial],
+])("With %s, the first time gets a run, and so does each time after the scheduling, and no other", (_, every) => {
+  const step = typeof every === "number" ? (after: number) => after + every : every;
+  fc.assert(
+    fc.property(firstTimes, outageEnds, (first, ends) => {
+      const { runs, makeBlock, resumeAt, findNext } = openChain(repeating(every));
+      makeBlock(START_TIME, { begin: first });
+      for (const end of [...ends, START_TIME + 40 * DAY_MS]) resumeAt(end);
+      const [expected, next] = [[first], findNext()];
+      for (let at = step(first); at <= next; at = step(at)) if (at > START_TIME) expected.push(at);
+      expect([...runs, next]).toEqual(expected);
+    }),
+    { numRuns: cases(40) },
+  );
+});
 
 it("A function that has ended gets no further run, however many of its times are left out", () => {
   const { runs, makeBlock, resumeAt } = openChain(repeating((after) => (after < TRIAL_END ? addDay(after) : null)));
@@ -104,6 +100,13 @@ it("Under rules 7, every time since the first gets a run", () => {
   makeBlock(START_TIME, { begin: START_TIME - 3 * DAY_MS });
   resumeAt(START_TIME);
   expect(runs).toEqual([3, 2, 1, 0].map((days) => START_TIME - days * DAY_MS));
+});
+
+it("Code that release 0.5.0 has packed runs at the times of its function under rules 8, too", () => {
+  const { runs, makeBlock, resumeAt, findNext } = openChain(repeating(nextMonth), { isOld: true });
+  makeBlock(START_TIME, { begin: Date.UTC(2027, 10) });
+  resumeAt(START_TIME);
+  expect([...runs, findNext()]).toEqual([10, 11, 12, 13].map((month) => Date.UTC(2027, month)));
 });
 
 it("With skipMissed, one run stands for all that an outage has missed", () => {

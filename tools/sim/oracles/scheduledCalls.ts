@@ -14,7 +14,7 @@ import { isFailureReceipt } from "../../../chain/execution/failureReceipt.ts";
 import { CHAIN_PARTY, listFirstWaitingCalls } from "../../../chain/execution/schedule.ts";
 import { getUsageCaps } from "../../../chain/producers/usageCaps.ts";
 import type { ProducerSets } from "../../../chain/producers/producerSets.ts";
-import { MISSED_RUN_RULES, SHARE_RULES } from "../../../chain/versions.ts";
+import { SHARE_RULES } from "../../../chain/versions.ts";
 import { RuleBroken } from "../violation.ts";
 
 /** Maximum time after its block to which the chain may postpone a call that was scheduled by another call, ms. */
@@ -39,8 +39,6 @@ interface Call {
   readonly latestAt: number;
   /** The time that the application has requested for the call. */
   readonly plannedAt: number;
-  /** The time up to which the call's repetitions are left out [Q9]. */
-  readonly skipsUntil: number | undefined;
   /**
    * Hex suffix of the call's nonce: the block height, transaction index and ordinal at which the call was scheduled.
    */
@@ -75,7 +73,6 @@ export class ScheduledCallOracle {
   #migration: { readonly time: number; readonly actions: Action[] } | undefined;
   #height = 0;
   #hasKinds = false;
-  #skipsEarlierRuns = false;
   /**
    * True once any member has had a resource quota (cap). Call order is then not checked, because calls charged to
    * different quotas are unordered and the model does not know who is charged.
@@ -121,7 +118,6 @@ export class ScheduledCallOracle {
     const { height, time } = header;
     this.#height = height;
     this.#hasKinds = rules >= SHARE_RULES;
-    this.#skipsEarlierRuns = rules >= MISSED_RUN_RULES;
     this.#hadCaps ||= getUsageCaps(sets).size > 0;
     if (this.#migration !== undefined)
       this.#applySchedulerActions(this.#migration.actions, {
@@ -209,24 +205,15 @@ export class ScheduledCallOracle {
   }
 
   /** Returns the call that an action schedules or retries. */
-  #findTargetCall(
-    action: Action,
-    { party, author, call, time }: Caller,
-  ): Omit<Call, "latestAt" | "origin"> | undefined {
+  #findTargetCall(action: Action, { party, author }: Caller): Omit<Call, "latestAt" | "origin"> | undefined {
     if (action.does === "schedule") {
       const kind = (this.#hasKinds ? action.kind : undefined) ?? (party === undefined ? "deadline" : undefined);
-      const repeats = action.repeats === true && action.key === call?.key;
-      let at = Math.max(0, Math.ceil(action.at));
-      if (repeats && call.skipsUntil !== undefined && action.at <= call.skipsUntil) {
-        const intervalMs = Math.max(1, at - call.plannedAt);
-        at = call.plannedAt + intervalMs * Math.ceil((call.skipsUntil + 1 - call.plannedAt) / intervalMs);
-      }
+      const at = Math.max(0, Math.ceil(action.at));
       return {
         ...action,
         kind,
         at,
         plannedAt: at,
-        skipsUntil: this.#skipsEarlierRuns && kind === "flexible" && !repeats && at < time ? time : undefined,
         party: party ?? action.party ?? author ?? "",
       };
     }
