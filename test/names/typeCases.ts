@@ -89,9 +89,7 @@ new CairnClient("").for<typeof widened>("shop") satisfies ApplicationClient<type
 const keep = keepRequests(["order"]);
 const kept = shop.use(keepRequests(["order", "addAccount"])).use(keepRequests(texts)).use(keepRequests()).use(keep);
 true satisfies Equal<typeof kept, typeof shop>;
-shop.nextVersion().use(keepRequests(["close"])).operation("close", id, approvedBy({}), () => {});
-shop.nextVersion().use(keepRequests(["ordre"])); // error: Did you mean '"order"'
-shop.upgradeFrom(shop, {}).use(keepRequests(["ordre"])); // error: Did you mean '"order"'
+shop.nextVersion().use(keepRequests(["later"])).operation("later", id, approvedBy({}), () => {});
 
 const amounts = collection<{ amount: number }>();
 shop.nextVersion({ other: amounts, items: collection<{ cents: number; note?: string; tag?: string }>().counted() });

@@ -5,7 +5,6 @@
  */
 import { type CallContext, collection, type DefinedApplication, type Job } from "../../application/index.ts";
 import { markRetained } from "../../application/definition/changes.ts";
-import type { IfPassed } from "../../application/parts.ts";
 import { findOperation } from "../../application/running/operations.ts";
 import { object } from "../v1/shapes.ts";
 import { FORECAST_QUERY, type ForecastPage, type ForecastRequest } from "./upgradeForecast.ts";
@@ -29,10 +28,6 @@ import {
 } from "./state.ts";
 
 type AnyDefinedApplication = DefinedApplication<{}, {}, {}>;
-/** The names of an application's operations, or any text in a generic extension. */
-type KeepableName<A> = A extends { readonly types: { readonly operations: infer O } }
-  ? string & (keyof O | IfPassed<string extends keyof O ? "passed" : never>)
-  : string;
 
 const KEPT = { keptRequests: markRetained(collection<KeptRequests, number>({ key: "version" })) };
 /**
@@ -60,9 +55,7 @@ const keepDecisions = new WeakMap<object, KeptRequests>();
  *
  * export default members.upgradeFrom(previous, {}).use(keepRequests(["addOrganisation", "replaceKeys"]));
  */
-export function keepRequests<A = unknown, Name extends string = never>(
-  operations?: readonly (KeepableName<A> | (string extends Name ? Name : never))[],
-): unknown extends A ? <B>(application: B) => B : (application: A) => A {
+export function keepRequests(operations?: readonly string[]): <A>(application: A) => A {
   if (operations !== undefined && !Array.isArray(operations))
     throw new TypeError('keepRequests takes a list of operations, such as ["order"], or nothing for all');
   return ((application: AnyDefinedApplication) => {
