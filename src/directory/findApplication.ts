@@ -62,7 +62,7 @@ export function findApplication(
         "A chain that began with unpacked code needs that code for its first blocks, also after it has moved to isolated code",
     );
   }
-  const application = loadApplication(module, dir, kind, true);
+  const application = loadApplication(module, dir, kind);
   // A chain of `cairn dev` cannot name code that changes with each edit, but its producers all run the same.
   if (application.ok && application.value.usedSteps !== undefined && readSourceTrustMode(dir) === "isolated")
     Object.assign(application.value, { standsForIsolated: true });

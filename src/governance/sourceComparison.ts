@@ -62,6 +62,10 @@ function listDifferences(current: PackedContent, proposed: PackedContent, versio
   const optional = new Set([...originals.values()].flatMap((each) => each?.unusedImports ?? []));
   for (const target of optional)
     for (const each of originals.get(target.replace(/^file /, ""))?.imports ?? []) optional.add(each);
+  // An entry that only passes on the frozen version has no code of its own.
+  const entry = toFrozenPath(current.version, current.entry);
+  const isFrozenInForce = current.modules.some(({ path }) => getFrozenVersion(path) === current.version);
+  if (isFrozenInForce && originals.get(entry)?.isAlias) optional.add(`file ${entry}`);
   const isSame = (path: string): boolean => {
     const [original, copy] = [originals.get(path), copies.get(path)];
     if (!copies.has(path)) return optional.has(`file ${path}`);
@@ -90,6 +94,8 @@ interface Syntax {
   /** The targets of all imports, and of those whose names the module does not use. */
   readonly imports: readonly string[];
   readonly unusedImports: readonly string[];
+  /** Whether the module only exports what other modules export. */
+  readonly isAlias: boolean;
 }
 
 /** Returns undefined for a module with a syntax error. */
@@ -122,7 +128,8 @@ function readSyntax(module: PackedModule, isIsolated: boolean, locate: (path: st
       unusedImports.push(resolve(String(node.source.value)));
       return [];
     });
-    return { tree: JSON.stringify(body, normalize), imports, unusedImports };
+    const isAlias = body.every((node) => node.type === "ExportNamedDeclaration" && node.source);
+    return { tree: JSON.stringify(body, normalize), imports, unusedImports, isAlias };
   } catch {
     return undefined;
   }

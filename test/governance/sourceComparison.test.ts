@@ -128,6 +128,17 @@ test.each<[string, Files, Files, string]>([
     expect(listProblems(current, await packSecond(files, imports)).split(", in ")[1]).toBe(place);
 });
 
+test("A copy may lack an entry that only exports the frozen version, but none with code of its own", async () => {
+  const compare = async (entry: string) =>
+    listProblems(
+      await pack(1, { "first.ts": entry, "frozen/1/app.ts": "" }),
+      await pack(2, { "up.ts": "", "frozen/1/app.ts": "" }),
+    );
+  const alias = 'export { default } from "./frozen/1/app.ts";';
+  expect(await compare(alias)).toBe("");
+  expect(await compare(`${alias} export const more = change();`)).toContain("frozen/1/first.ts");
+});
+
 test("A copy may lack the imports of types that release 0.5.0 has packed, but no import for side effects", async () => {
   const others = { "types.ts": 'import "./more.ts";', "more.ts": "" };
   const packOriginal = (line: string) => pack(1, { "app.ts": `import { a, B } from "p"; ${line} a();`, ...others });

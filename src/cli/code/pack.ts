@@ -7,7 +7,7 @@ import { APPLICATION_NAMES } from "../../runtime/loading/applicationByName.ts";
 import { loadPackedApplication, resolveSource } from "../../runtime/loading/loadApplication.ts";
 import type { RemovedFieldUse } from "../../application/inheritance/removedFields.ts";
 import type { PackedApplication } from "../../runtime/packing/bundle.ts";
-import { findSupersededEntry, isWithin, listFrozenVersions } from "../../runtime/packing/frozenVersions.ts";
+import { isWithin, listFrozenVersions } from "../../runtime/packing/frozenVersions.ts";
 import { explainPackFailure, type PackFailure, packIsolated } from "../../runtime/packing/packIsolated.ts";
 import { packTrusted } from "../../runtime/trusted/packTrusted.ts";
 import { isPackedFile } from "../../runtime/loading/packedFile.ts";
@@ -69,8 +69,6 @@ export async function pack(
     new CliError(EXIT.usage, `application ${file}: ${typeof why === "string" ? why : explain(why)}`);
   const frozen = listFrozenVersions(file);
   assertUnedited(frozen);
-  const superseded = findSupersededEntry(file);
-  if (superseded !== undefined) throw refusal(superseded);
   if (frozen.length > 0 && !frozen.some((each) => isWithin(file, each))) assertTypesFit(file);
   const result = isIsolated ? packIsolated({ file, findsOldForm: true }) : await packTrusted(file);
   if (!result.ok) throw refusal(result.error);

@@ -8,7 +8,7 @@ import { getErrorMessage } from "../../system/systemError.ts";
 import { RuntimeCallCache } from "../isolation/runtimeCallCache.ts";
 import { loadIsolatedApplication } from "../isolation/isolatedApplication.ts";
 import { createConsolePrinter } from "../isolation/consolePrinter.ts";
-import { findSupersededEntry, followUpgrade } from "../packing/frozenVersions.ts";
+import { followUpgrade } from "../packing/frozenVersions.ts";
 import { explainPackFailure, type PackResponse } from "../packing/packIsolated.ts";
 import { removeRecordedFiles, recordFileHashes } from "../packing/sourceFiles.ts";
 import { loadTrustedPacked, loadTrustedSource } from "../trusted/loadTrusted.ts";
@@ -47,14 +47,8 @@ export function replaceIsolatedSource(source: PackedSource): void {
  * Loads an application.
  * @param name a path such as `./src/application.ts`, a package name, or a built-in application's name
  * @param from the folder from which the path or the package is resolved
- * @param isChainFounded true if the chain exists, so that its settings may name the entry from before `cairn freeze`
  */
-export function loadApplication(
-  name: string,
-  from: string,
-  kind: SourceKind = "trusted",
-  isChainFounded = false,
-): Result<Application, string> {
+export function loadApplication(name: string, from: string, kind: SourceKind = "trusted"): Result<Application, string> {
   const builtIn = applicationByName(name);
   if (builtIn !== undefined) return ok(builtIn);
   if (isPackedFile(resolve(from, name))) {
@@ -63,18 +57,16 @@ export function loadApplication(
   }
   const named = resolveSource(name, from);
   if (!named.ok) return named;
-  const file = isChainFounded ? followUpgrade(named.value) : named.value;
-  const superseded = findSupersededEntry(file);
-  if (superseded !== undefined) return err(`application ${name}: ${superseded}`);
+  const file = named.value;
   const loaded = kind === "trusted" && sourceListeners === undefined ? loadTrustedSource(file) : loadIsolatedFile(file);
   const why = loaded.ok ? findNameConflict(loaded.value.name) : loaded.error;
   return why === undefined ? loaded : err(`application ${name}: ${why}`);
 }
 
-/** Resolves a path or package name to a file, without running any code. */
+/** Resolves a path or package name to the application's entry, without running any code. */
 export function resolveSource(name: string, from: string): Result<string, string> {
   try {
-    return ok(realpathSync.native(createRequire(resolve(from, "noop.js")).resolve(name)));
+    return ok(followUpgrade(realpathSync.native(createRequire(resolve(from, "noop.js")).resolve(name))));
   } catch {
     recordFileHashes([[resolve(from, name), ""]]);
     const remedy = existsSync(join(from, name)) ? `; for the file, write ./${name}` : "";

@@ -74,16 +74,12 @@ export function listEditedFiles({ dir, seal }: FrozenVersion): string[] {
   });
 }
 
-/** Returns the module that has taken over from a project's entry at its first freeze; for any other file, that file. */
+/**
+ * Returns the module that has taken over from a project's entry at its first freeze; for any other file, that file.
+ * Without its upgrade, the entry would pass for version 1 with today's forms.
+ */
 export function followUpgrade(file: string): string {
   const { seal } = listFrozenVersions(file).at(-1) ?? {};
   const folder = findProjectFolder(file);
   return seal && join(folder, seal.application) === file ? join(folder, seal.upgrade) : file;
-}
-
-/** Says why a module must not run a chain: without its upgrade, it would pass for version 1 with today's forms. */
-export function findSupersededEntry(file: string): string | undefined {
-  const { version, seal } = listFrozenVersions(file).at(-1) ?? {};
-  if (seal === undefined || join(findProjectFolder(file), seal.application) !== file) return undefined;
-  return `version ${version} is frozen, and this file lacks the upgrade from it. Name ./${seal.upgrade} instead`;
 }

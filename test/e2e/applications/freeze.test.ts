@@ -62,9 +62,10 @@ step("The copy has each file that the application imports, also for types and by
   expect(read("frozen/1/src/shop.ts")).toContain('*/ import name from "../name.ts";');
 });
 
-step("The application cannot pass for version 1 without its upgrade", async () => {
-  expect(await cairn("pack", "src/shop.ts")).toEqual(refusal(/Name .\/src\/upgrade.ts/));
-  expect(await cairn("testnet", "net", "--application", "./src/shop.ts")).toEqual(refusal(/is frozen/));
+step("The earlier entry stands for the upgrade, so it cannot pass for version 1", async () => {
+  expect(await cairn("pack", "src/shop.ts")).toMatchObject({ out: expect.stringContaining("shop, version 2") });
+  expect(await cairn("testnet", "net", "--application", "./src/shop.ts")).toMatchObject({ status: 0 });
+  expect(JSON.parse(read("net/node0/genesis.json")).application.version).toBe(2);
 });
 
 step("An edited frozen file is refused, even if only a type differs", async () => {
