@@ -254,6 +254,10 @@ const changesSchema = z.object({
     .record(z.string(), z.int())
     .optional()
     .describe("after an upgrade: for each converted collection, the last version that may have changed its form"),
+  optionalFields: z
+    .record(z.string(), z.array(z.string()))
+    .optional()
+    .describe("after an upgrade of packed code: for each collection, the declared fields that an entry may lack"),
 });
 
 export const changesRoute = route({

@@ -12,7 +12,7 @@ import {
   type ColumnCheck,
   type ColumnType,
   computeColumns,
-  type ConvertedBy,
+  type StoredForms,
   defineTable,
   listColumnChecks,
 } from "./collectionTables.ts";
@@ -126,7 +126,7 @@ class PostgresCollections implements CollectionTables {
     }
   }
 
-  async commit(height: number, convertedBy?: ConvertedBy): Promise<void> {
+  async commit(height: number, forms?: StoredForms): Promise<void> {
     const plans: AlterationPlan[] = [];
     for (const table of this.#pendingDefinitions.values()) plans.push(await this.#planAlterTable(table));
     const changing = plans.filter(({ statements }) => statements.length > 0);
@@ -139,7 +139,7 @@ class PostgresCollections implements CollectionTables {
       for (const statement of statements) await this.#query(statement);
       await this.#saveTableDefinition(table);
     }
-    for (const check of listColumnChecks(this.#tables, convertedBy)) await this.#dropRemovedFields(check);
+    for (const check of listColumnChecks(this.#tables, forms)) await this.#dropRemovedFields(check);
     this.#pendingDefinitions.clear();
     this.#widenedKeys.clear();
     await this.#query("UPDATE cairn_position SET state_height = $1", [height]);

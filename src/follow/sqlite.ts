@@ -134,7 +134,7 @@ export async function openSqlite(file: string, chainId: string): Promise<TargetD
               await eventLoop();
               withTargetErrors(() => tables.put(changes));
             },
-            commit: async (height, convertedBy) => withTargetErrors(() => tables.commit(height, convertedBy)),
+            commit: async (height, forms) => withTargetErrors(() => tables.commit(height, forms)),
           };
         },
         close: async () => void connection.close(),

@@ -8,7 +8,7 @@ import {
   type Column,
   type ColumnCheck,
   computeColumns,
-  type ConvertedBy,
+  type StoredForms,
   defineTable,
   listColumnChecks,
 } from "./collectionTables.ts";
@@ -70,8 +70,8 @@ class SqliteCollections implements Synchronous<CollectionTables> {
     }
   }
 
-  commit(height: number, convertedBy?: ConvertedBy): void {
-    for (const check of listColumnChecks(this.#tables, convertedBy)) this.#dropRemovedFields(check);
+  commit(height: number, forms?: StoredForms): void {
+    for (const check of listColumnChecks(this.#tables, forms)) this.#dropRemovedFields(check);
     this.#connection.prepare("UPDATE cairn_position SET state_height = ?").run(height);
     this.#connection.exec("COMMIT");
     this.height = height;

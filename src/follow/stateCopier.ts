@@ -7,7 +7,7 @@ import { type ChangesAnswer, changesRoute, collectionsRoute } from "../api/colle
 import type { ClientParams } from "../api/route.ts";
 import { callRoute } from "../client/callRoute.ts";
 import { type CairnClient, ClientError } from "../client/index.ts";
-import { groupByCollection, type CollectionTables, type KeyNames } from "./collectionTables.ts";
+import { groupByCollection, type CollectionTables, type KeyNames, type StoredForms } from "./collectionTables.ts";
 
 /** Polling interval while the node has not written the requested state yet, which takes about 0.1 s. */
 const POLL_MS = 50;
@@ -37,7 +37,7 @@ export class StateCopier {
   readonly #knownCollections = new Set<string>();
   readonly #onEntries: (count: number) => void;
   #isOpen = false;
-  #convertedBy: ChangesAnswer["convertedBy"];
+  #forms: StoredForms = {};
 
   /** @param onEntries called after each page with the number of entries written */
   constructor(
@@ -98,8 +98,8 @@ export class StateCopier {
     }
   }
 
-  async #writePage({ entries, convertedBy }: ChangesAnswer, isFirst: boolean): Promise<void> {
-    this.#convertedBy = convertedBy;
+  async #writePage({ entries, convertedBy, optionalFields }: ChangesAnswer, isFirst: boolean): Promise<void> {
+    this.#forms = { convertedBy, optionalFields };
     const { size } = this.#knownCollections;
     for (const { collection } of entries) this.#knownCollections.add(collection);
     if (this.#knownCollections.size > size) this.#keyNames = (await this.#askKeyNames()) ?? {};
@@ -111,7 +111,7 @@ export class StateCopier {
   }
 
   async commit(height: number): Promise<void> {
-    await this.#tables.commit(height, this.#convertedBy);
+    await this.#tables.commit(height, this.#forms);
     this.#isOpen = false;
   }
 

@@ -1,10 +1,9 @@
 /** Compares the frozen copies and the stored types of a proposed file with the code in force, without running either. */
 import { posix } from "node:path";
 import type { AnyNode } from "acorn";
-import { z } from "zod";
 import type { PackedContent, PackedModule } from "../runtime/loading/packedFile.ts";
 import { toJavaScript } from "../runtime/packing/guestLibrary.ts";
-import { getFrozenVersion, toFrozenPath, TYPES_MODULE } from "../runtime/packing/reviewLayout.ts";
+import { getFrozenVersion, readTypes, toFrozenPath, TYPES_MODULE } from "../runtime/packing/reviewLayout.ts";
 import { isMembers, type Members, type StoredType, UNKNOWN } from "../runtime/packing/storedTypes.ts";
 import { createUseTest, parseModule } from "../runtime/packing/syntax.ts";
 
@@ -14,9 +13,6 @@ export interface SourceComparison {
   /** The problems quote names from the files, which are untrusted. */
   readonly mistakes: readonly { readonly problem: string; readonly remedy: string }[];
 }
-
-const typeSchema: z.ZodType<StoredType> = z.lazy(() => z.union([z.string(), z.array(typeSchema), membersSchema]));
-const membersSchema = z.record(z.string(), typeSchema);
 
 /**
  * Compares by the versions in the two files, because the chain can name a version that does not serve.
@@ -130,15 +126,6 @@ function readSyntax(module: PackedModule, isIsolated: boolean, locate: (path: st
     });
     const isAlias = body.every((node) => node.type === "ExportNamedDeclaration" && node.source);
     return { tree: JSON.stringify(body, normalize), imports, unusedImports, isAlias };
-  } catch {
-    return undefined;
-  }
-}
-
-function readTypes({ modules }: PackedContent, frozenVersion: number): Members | undefined {
-  const text = modules.find(({ path }) => path === toFrozenPath(frozenVersion, TYPES_MODULE))?.text;
-  try {
-    return membersSchema.parse(JSON.parse(text ?? ""));
   } catch {
     return undefined;
   }

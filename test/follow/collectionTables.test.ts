@@ -215,7 +215,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       const tables = await target.openCollections();
       await tables.begin();
       await tables.put(groupByCollection(entries, { months: ["month", "party"], clashes: ["id", "n".repeat(64)] }));
-      await tables.commit((tables.height ?? -1) + 1, convertedBy);
+      await tables.commit((tables.height ?? -1) + 1, { convertedBy, optionalFields: { items: ["tag"] } });
     } finally {
       await target.close();
     }
@@ -357,7 +357,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
         { items: version },
         ...["items", "others"].map((collection) => ({ collection, key: "a", value })),
       );
-    await put(1, { cents: 1, note: "a" });
+    await put(1, { cents: 1, note: "a", tag: "b" });
     await query("CREATE INDEX cheap ON items (cents)");
     await query("CREATE VIEW total AS SELECT sum(cents) FROM items");
     await expect(put(2, { amount: 1, note: null })).rejects.toThrow(/view total.* drop the view/);
@@ -366,7 +366,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     await expect(query("SELECT sum(cents) FROM items")).rejects.toThrow("cents");
     expect(await query("SELECT cents FROM others")).toEqual([{ cents: null }]);
     await put(2, { amount: 2 });
-    expect(await query("SELECT note FROM items")).toEqual([{ note: null }]);
+    expect(await query("SELECT note, tag FROM items")).toEqual([{ note: null, tag: null }]);
     await put(3);
     expect(await query("SELECT amount FROM items")).toEqual([]);
     await put(3, { cents: "again" });

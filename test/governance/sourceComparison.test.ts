@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { encodePackedFile, type Packed } from "../../src/runtime/loading/packedFile.ts";
 import { toJavaScript } from "../../src/runtime/packing/guestLibrary.ts";
-import { arrangeForReview, TYPES_MODULE } from "../../src/runtime/packing/reviewLayout.ts";
+import { arrangeForReview, listOmissibleFields, TYPES_MODULE } from "../../src/runtime/packing/reviewLayout.ts";
 import { readTypedSources } from "../../src/runtime/packing/typedSources.ts";
 import { writeCode } from "../../src/directory/codeFiles.ts";
 import { computeCodeChange } from "../../src/governance/codeChange.ts";
@@ -94,6 +94,16 @@ test("Files that all export each other, and nested generic types, give a bounded
     ...Object.fromEntries(names.map((name) => [name, exports])),
   });
   expect(modules.find(({ path }) => path === TYPES_MODULE)?.text.length).toBeLessThan(1 << 20);
+});
+
+test("A packed file tells which fields an entry may lack, without those that an upgrade has removed", async () => {
+  const packed = await pack(2, {
+    "app.ts": `import "./frozen/1/app.ts";
+      const parts = { a: collection<{ cents: 1 }>(), b: collection<{ kind: 1 } | { kind: 2; why: string }>() };
+      const next = { a: collection<{ amount: 1; note?: string }>() };`,
+    "frozen/1/app.ts": "const parts = { a: collection<{ tag?: string }>() };",
+  });
+  expect(listOmissibleFields(packed)).toEqual({ a: ["note"], b: ["why"] });
 });
 
 const APP = `import "zod"; import "./rate.json"; const f = () => { return 1; }, parts = { c: collection<number>() };`;

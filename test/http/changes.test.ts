@@ -46,6 +46,8 @@ test("GET /v1/changes names no conversion that the code does not describe, so th
   expect((await app.inject("/v1/changes")).json().convertedBy).toEqual({});
   node.description = TICKETS.nextVersion({}, { byId: (ticket) => ticket }).describe();
   expect((await app.inject("/v1/changes")).json().convertedBy).toEqual({ byId: 2 });
+  Object.assign(node, { listOptionalFields: () => ({ byId: ["note"] }) });
+  expect((await app.inject("/v1/changes")).json().optionalFields).toEqual({ byId: ["note"] });
 });
 
 test("GET /v1/changes continues after a cursor of its own chain, and refuses that of another", async () => {
