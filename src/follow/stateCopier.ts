@@ -98,7 +98,7 @@ export class StateCopier {
     }
   }
 
-  async #writePage({ entries, convertedBy, optionalFields }: ChangesAnswer, isFirst: boolean): Promise<void> {
+  async #writePage({ entries, convertedBy = {}, optionalFields = {} }: ChangesAnswer, isFirst: boolean): Promise<void> {
     this.#forms = { convertedBy, optionalFields };
     const { size } = this.#knownCollections;
     for (const { collection } of entries) this.#knownCollections.add(collection);

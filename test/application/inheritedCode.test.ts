@@ -6,10 +6,11 @@ import { accounts, approvedBy } from "../../src/accounts/v2/index.ts";
 import { application, type Collection, collection } from "../../src/application/index.ts";
 import { loadIsolatedApplication } from "../../src/runtime/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../src/application/json.ts";
-import { encodePackedFile } from "../../src/runtime/loading/packedFile.ts";
-import { loadTrustedPacked, OPTIONAL_FIELDS_MODULE } from "../../src/runtime/trusted/loadTrusted.ts";
+import { loadApplication } from "../../src/runtime/loading/loadApplication.ts";
 import { keyOf, testChain } from "../../tools/sim/testChain.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 import { BLOCK, HEAD, newState, packSource } from "../runtime/isolation/guests.ts";
+import { write } from "../runtime/sandbox/written.ts";
 
 type Row = z.output<z.ZodAny>;
 type Convert = (row: Row) => Row;
@@ -141,12 +142,9 @@ function loadTrusted(): Application {
     "cairn-ledger/application",
     new URL("../../src/application/index.ts", import.meta.url).href,
   );
-  const modules = [
-    { path: "main.js", imports: {}, text: head + SOURCE },
-    { path: OPTIONAL_FIELDS_MODULE, imports: {}, text: "[]" },
-  ];
-  const packed = encodePackedFile({ name: "odd", version: 2, isIsolated: false, entry: "main.js", modules });
-  const loaded = packed.ok ? loadTrustedPacked(packed.value) : packed;
+  // A packed file would need the built library, so this source keeps the loader from turning the checks off.
+  const main = 'import app from "./app.js"; export default Object.assign(app, { setOptionalFields: undefined });';
+  const loaded = loadApplication("./main.js", write(scratchDirectory(), { "main.js": main, "app.js": head + SOURCE }));
   return loaded.ok ? loaded.value : expect.fail(loaded.error);
 }
 

@@ -33,7 +33,6 @@ const LENIENT_FILES = {
     "cli/setup/project.ts",
     "client/documents/bodyEncryption.ts",
     "follow/sqliteCollections.ts",
-    "governance/sourceComparison.ts",
     "http/{applicationOpenApi,openapi,history/entryVersionReader,live/sharedLiveQuery,routes/searchRoutes}.ts",
     "inspect/source/chainSource.ts",
     "node/release.ts",
