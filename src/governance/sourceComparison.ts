@@ -58,10 +58,9 @@ function listDifferences(current: PackedContent, proposed: PackedContent, versio
   const optional = new Set([...originals.values()].flatMap((each) => each?.unusedImports ?? []));
   for (const target of optional)
     for (const each of originals.get(target.replace(/^file /, ""))?.imports ?? []) optional.add(each);
-  // An entry that only passes on the frozen version has no code of its own.
-  const entry = toFrozenPath(current.version, current.entry);
-  const isFrozenInForce = current.modules.some(({ path }) => getFrozenVersion(path) === current.version);
-  if (isFrozenInForce && originals.get(entry)?.isAlias) optional.add(`file ${entry}`);
+  // The code in force may be the frozen copy itself, behind a module that only exports it.
+  if (current.modules.some(({ path }) => getFrozenVersion(path) === current.version))
+    for (const [path, syntax] of originals) if (syntax?.isAlias) optional.add(`file ${path}`);
   const isSame = (path: string): boolean => {
     const [original, copy] = [originals.get(path), copies.get(path)];
     if (!copies.has(path)) return optional.has(`file ${path}`);

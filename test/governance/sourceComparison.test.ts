@@ -141,7 +141,7 @@ test.each<[string, Files, Files, string]>([
 test("A copy may lack an entry that only exports the frozen version, but none with code of its own", async () => {
   const compare = async (entry: string) =>
     listProblems(
-      await pack(1, { "first.ts": entry, "frozen/1/app.ts": "" }),
+      await pack(1, { "node_modules/serve.js": "", "first.ts": entry, "frozen/1/app.ts": "" }),
       await pack(2, { "up.ts": "", "frozen/1/app.ts": "" }),
     );
   const alias = 'export { default } from "./frozen/1/app.ts";';
