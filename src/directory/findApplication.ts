@@ -45,12 +45,14 @@ export function chooseSourceTrustMode(genesis: GenesisFile, dir?: string): Sourc
  * Returns the built-in application with this name, or else loads the application from `module`.
  * @param module the setting `application.module`
  * @param dir the node's directory, from which a path or a package is resolved
+ * @param chainDir the directory that holds the chain, if a command resolves the module from another one
  */
 export function findApplication(
   name: string,
   module: string | undefined,
   dir: string,
   kind = readSourceTrustMode(dir),
+  chainDir = dir,
 ): Result<Application, string> {
   const builtIn = applicationByName(name);
   if (builtIn !== undefined) return ok(builtIn);
@@ -64,7 +66,7 @@ export function findApplication(
   }
   const application = loadApplication(module, dir, kind);
   // A chain of `cairn dev` cannot name code that changes with each edit, but its producers all run the same.
-  if (application.ok && application.value.usedSteps !== undefined && readSourceTrustMode(dir) === "isolated")
+  if (application.ok && application.value.usedSteps !== undefined && readSourceTrustMode(chainDir) === "isolated")
     Object.assign(application.value, { standsForIsolated: true });
   if (!application.ok || application.value.name === name) return application;
   const found = JSON.stringify(application.value.name);
@@ -101,7 +103,7 @@ export function findApplicationFromArgument(
   const { name } = genesis.application;
   return given !== undefined && isNodeDirectory(given)
     ? findNodeApplication(name, given)
-    : findApplication(name, given, process.cwd(), chooseSourceTrustMode(genesis, dir));
+    : findApplication(name, given, process.cwd(), chooseSourceTrustMode(genesis, dir), dir);
 }
 
 /** Opens the code store of a node's directory, without evaluating any code. */

@@ -1,10 +1,14 @@
 /** `cairn dev` leaves others' data alone. `test/installed/changingProject.ts` tests its normal work. */
 import fs, { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { areCallResultsDeterministic } from "../../chain/execution/codeSelection.ts";
-import { findApplication, writeSourceTrustMode } from "../../src/directory/findApplication.ts";
+import {
+  findApplication,
+  findApplicationFromArgument,
+  writeSourceTrustMode,
+} from "../../src/directory/findApplication.ts";
 import { writeProject } from "../../tools/bench/project.ts";
 import { devCommand } from "../../src/cli/run/dev.ts";
 import { makeNetwork, parseNetworkPlan } from "../../src/cli/setup/init.ts";
@@ -93,6 +97,9 @@ it("Source files can schedule calls on two producers only in a directory of cair
     );
   expect(runsCalls()).toBe(false);
   writeSourceTrustMode(dir, "isolated");
+  // A replay with --application gets the node's mark. This comes first, because both share the loaded application.
+  const genesis = { application: { name: "a" }, terms: {} };
+  expect(findApplicationFromArgument(genesis, resolve(dir, module), dir).value.standsForIsolated).toBe(true);
   expect(runsCalls()).toBe(true);
 });
 
