@@ -16,6 +16,7 @@ import {
 import { CALL_STEPS_MAX, LOAD_STEPS_MAX, MIGRATION_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { INHERITANCE_RULES } from "../../../chain/versions.ts";
+import { addDocumentIdHint } from "../../application/documents/documentIdHint.ts";
 import { writeSlabs } from "../../application/indexes.ts";
 import { decodeJson, PLAIN_SUCCESS, readOperations } from "../../application/json.ts";
 import { findLossyJson } from "../../application/parseJson.ts";
@@ -336,7 +337,7 @@ class IsolatedApplication implements IsolatedCallHandle {
       const answer = this.#callGuest(kind, decodeSubmittedPayload(payload), facts, reach, steps);
       if (answer === PLAIN_SUCCESS) return ok(undefined);
       const checked = parseGuestResponse("checked", answer);
-      return checked.ok ? ok(checked.value) : checked;
+      return checked.ok ? ok(checked.value) : addDocumentIdHint(checked, payload);
     });
   }
 

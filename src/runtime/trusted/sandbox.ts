@@ -7,6 +7,7 @@ import type { Application, ApplicationRefusal, OperationWatcher } from "../../..
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { RULES_VERSION, SANDBOX_RULES } from "../../../chain/versions.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
+import { addDocumentIdHint } from "../../application/documents/documentIdHint.ts";
 import { stubSandbox } from "../../application/inheritance/stubs.ts";
 import { bindClock } from "./clock.ts";
 import { type Edition, inEdition } from "./hiding.ts";
@@ -47,7 +48,11 @@ export function withStepLimit(application: Application, edition: Edition = "pres
       withClock(
         rules,
         () => time,
-        () => checked(() => application.check(payload, state, version)),
+        () =>
+          addDocumentIdHint(
+            checked(() => application.check(payload, state, version)),
+            payload,
+          ),
       ),
     screen:
       screen &&
@@ -55,7 +60,11 @@ export function withStepLimit(application: Application, edition: Edition = "pres
         withClock(
           context.rules,
           () => context.time,
-          () => checked(() => screen(payload, state, context)),
+          () =>
+            addDocumentIdHint(
+              checked(() => screen(payload, state, context)),
+              payload,
+            ),
         )),
     trim: (payload, version, time = 0) => {
       const trimmed = withClock(
