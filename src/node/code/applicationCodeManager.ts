@@ -6,6 +6,7 @@ import type { Application } from "../../../chain/execution/application.ts";
 import { resolveApplication, getCodeHash } from "../../../chain/execution/codeSelection.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import { type ProducerSets, type SetsFrom } from "../../../chain/producers/producerSets.ts";
+import { evictMachines } from "../../runtime/isolation/loadMachine.ts";
 import { decodePackedFile, type Packed } from "../../runtime/loading/packedFile.ts";
 import {
   listCodeHashesByAge,
@@ -83,6 +84,8 @@ export class ApplicationCodeManager implements CodeStore {
   #state: CodeState = { kind: "running" };
   /** The number of hashes that the chain referenced at the last refresh. */
   #referencedCount = 0;
+  /** The code that was in force when the earlier code was last unloaded. */
+  #lastInForce: string | undefined;
   /** The last logged state of the awaited code. */
   #lastLoggedState: MissingCode["state"] | undefined;
   /** The file that the chain needs next, and since when this node has lacked it. */
@@ -249,6 +252,7 @@ export class ApplicationCodeManager implements CodeStore {
     if (this.#installed === undefined) return;
     this.refresh();
     this.#installed.verifyNextFile();
+    this.#unloadReplacedCode();
     this.#preloader.update(this.#host.listNearlyApprovedCodeHashes(), (code) =>
       this.has(code) ? this.findFile(code) : undefined,
     );
@@ -258,6 +262,14 @@ export class ApplicationCodeManager implements CodeStore {
     this.#options.log.write("info", "application", "continues with the installed code", { code });
     this.#state = { kind: "resuming", code };
     this.#host.restart();
+  }
+
+  /** Runs once for each upgrade, because readers of the irreversible state may need the earlier code a little longer. */
+  #unloadReplacedCode(): void {
+    const { inForce } = this;
+    if (inForce === undefined || inForce === this.#lastInForce || !this.isReferenced(inForce)) return;
+    this.#lastInForce = inForce;
+    evictMachines((code) => code !== inForce && this.isReferenced(code));
   }
 
   /**

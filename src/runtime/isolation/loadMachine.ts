@@ -52,6 +52,11 @@ export function getMachine(isolated: IsolatedCode): Machine {
   return machine;
 }
 
+/** Frees the memory of cached instances. Their code is loaded again if it is needed. */
+export function evictMachines(isUnused: (code: string) => boolean): void {
+  for (const code of machines.keys()) if (isUnused(code)) machines.delete(code);
+}
+
 /**
  * Restores the code's QuickJS instance from the disk cache, unless the in-memory cache is full.
  * @returns false if the disk cache is enabled and lacks the code

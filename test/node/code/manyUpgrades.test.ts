@@ -12,6 +12,7 @@ import {
   createFileCodeSource,
   openNodeCodeSource,
 } from "../../../src/directory/codeSources.ts";
+import { getMachine } from "../../../src/runtime/isolation/loadMachine.ts";
 import { InstalledCode, LOADED_MAX } from "../../../src/directory/installedCode.ts";
 import { SILENT } from "../../../src/index.ts";
 import { ApplicationCodeManager } from "../../../src/node/code/applicationCodeManager.ts";
@@ -129,6 +130,18 @@ test("only the applications that were used last stay loaded, and an earlier one 
   installed.onLoad(onLoad);
   expect(onLoad).toHaveBeenCalledTimes(LOADED_MAX);
   expect(installed.evaluated).toHaveLength(LOADED_MAX + 2);
+});
+
+test("a node frees the runtime of replaced code once, and keeps those of the code in force and of proposed code", () => {
+  const { node } = openNode(installFiles());
+  const files = [FIRST, LAST, isolatedToy(FILES.length + 1, 0)];
+  const listKeptByTick = (): boolean[] => {
+    const before = files.map(getMachine);
+    node.tick();
+    return files.map((file, index) => getMachine(file) === before[index]);
+  };
+  expect(listKeptByTick()).toEqual([false, true, true]);
+  expect(listKeptByTick()).toEqual([true, true, true]);
 });
 
 test("a command reads only the files that it needs from a folder, and refuses a damaged one", () => {
