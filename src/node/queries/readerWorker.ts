@@ -6,7 +6,7 @@ import {
   type Output,
   createOutputRecordingOptions,
 } from "../../runtime/isolation/isolatedApplication.ts";
-import type { IsolatedCode } from "../../runtime/isolation/loadMachine.ts";
+import { evictMachines, type IsolatedCode } from "../../runtime/isolation/loadMachine.ts";
 import { getStateDbPath, StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import { markOpen } from "../../storage/fileCheck.ts";
 import { type CallWithContext, type ReaderOutcome, runReadOnlyCall } from "./readOnlyCall.ts";
@@ -36,8 +36,10 @@ const output: Output[] = [];
 let application: Application;
 
 function runTask({ call, code, tracesStops, values }: ReaderTask): ReaderReport {
-  if (code !== undefined)
+  if (code !== undefined) {
+    evictMachines((hash) => hash !== code.code);
     application = loadIsolatedApplication(code, { tracesStops, ...createOutputRecordingOptions(output) });
+  }
   const state = overlayValues(toCoreStateReader(database), () => receiveMessageOnPort(values)?.message as ArrayBuffer);
   const countSteps = application.usedSteps as () => number;
   const before = countSteps();
