@@ -171,7 +171,8 @@ export class Members {
     const acceptedAt = Date.now();
     const [outcome] = await this.#watchers[index].submitMany([order], { timeoutMs });
     if (outcome.status === "expired") {
-      this.expired.push(`accepted at ${new Date(acceptedAt).toJSON()} with ${order.expiresAt - acceptedAt} ms left`);
+      const when = `at ${new Date(acceptedAt).toJSON()} with ${order.expiresAt - acceptedAt} ms left`;
+      this.expired.push(`an order of the client that prefers node${index} was accepted ${when}`);
       return false;
     }
     assert.ok(outcome.status === "irreversible" && outcome.receipt?.ok, JSON.stringify(outcome));
