@@ -29,6 +29,16 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
     await cairn("snapshot verify signed.snapshot --genesis genesis.json");
   });
 
+  if (!["0.4.0", "0.5.0"].includes(release))
+    test.each([
+      ["past", `--time ${read("past-time.txt")}`, "wall", "open"],
+      ["index", "--index state --value lapsed", "roof", "lapsed"],
+    ])("The saved file %s.proof proves its one order", async (name, selection, key, state) => {
+      const expected = `--genesis genesis.json --collection orders ${selection}`;
+      await cairn(`collections verify ${name}.proof ${expected} --out ${name}.jsonl`);
+      expect(JSON.parse(read(`${name}.jsonl`))).toMatchObject({ key, value: { state } });
+    });
+
   test("A node from the backup has the orders and the waiting call", async () => {
     await cairn(`backup restore backup auditor ${AS_AUDITOR}`);
     const auditor = nodeIn(dir, "auditor");

@@ -63,6 +63,11 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
       expect([report.firstHeight, report.firstReceiptHeight]).toEqual([undefined, undefined]);
     });
 
+  if (existsSync(join(dir, "project")))
+    test("The project with a frozen version is packed as version 2", async () => {
+      expect(await cairn("pack ./project/notes.js --out second.cairn")).toContain("version 2");
+    });
+
   describe("when its nodes run", () => {
     beforeAll(async () => {
       await network.startAll();

@@ -10,6 +10,7 @@ import { storedArchives, unpack } from "./make.ts";
 import { ARTICLES, DOCUMENTS_PORT, LETTER, openConsortium } from "./makeDocuments.ts";
 
 const timeoutMs = 480_000;
+const RULES_AND_FORMATS: Record<string, unknown> = { "0.5.0": [7, "cairn-backup/3"], "0.6.0": [8, "cairn-backup/4"] };
 
 await awaitPorts(DOCUMENTS_PORT);
 
@@ -24,6 +25,11 @@ describe.each(storedArchives().filter(([, kind]) => kind === "documents"))("Rele
 
   test("The pending upgrade has format 3 of packed files", () => {
     expect(readFileSync(join(dir, "second.cairn"), "utf8")).toMatch(/^\/{4} cairn packed 3 /);
+  });
+
+  test("The chain has the rules of its release, and the backup has that release's format", () => {
+    const read = (file: string) => JSON.parse(readFileSync(join(dir, file), "utf8"));
+    expect([read("genesis.json").rules, read("unchanged/backup.json").format]).toEqual(RULES_AND_FORMATS[release]);
   });
 
   test("The backup restores from its snapshot, with the document", async () => {

@@ -27,7 +27,7 @@ const both = ({ id, fee }) => {
   requireSealed(fee, { by: "north", about: id, to: ["south"] });
   return [{ organisation: "north" }, { organisation: "south" }];
 };
-export default application("orders", { orders: collection({ key: "id" }).versioned() })
+export default application("orders", { orders: collection({ key: "id" }).index("state", (order) => order.state).versioned() })
   .use(accounts())
   .operation("order", any, approvedBy(both, { withinMs: ${LONG_MS} }), ({ id, fee, termMs }, { orders }, { time, schedule }) => {
     orders.set(id, { fee, state: "open" });
@@ -128,12 +128,18 @@ export async function makeAgreements(checkout: string, dir: string): Promise<voi
     await cairn(`followers admit north ${JSON.parse(await cairn("keys show auditor --json")).key} --name auditor`);
     await auditor.start([], command);
     await cairn(`backup create ${auditor.url} backup`);
+    const { time } = (await north.fetchStatus()).irreversible;
     await approve("roof");
     await poll("the lapse", 60_000, async () => (await cairn("query histories")).includes("lapsed") || undefined);
     await auditor.awaitHeight((await north.fetchStatus()).head.height);
     await cairn(`backup create ${auditor.url} backup`);
 
     await cairn("inspect north proof key wall --collection orders --out value-proof.json");
+    if (/^ +collections /m.test(await cairn("--help"))) {
+      write("past-time.txt", new Date(time).toISOString());
+      await cairn(`collections prove north orders --time ${new Date(time).toISOString()} --out past.proof`);
+      await cairn("collections prove north orders --index state --value lapsed --out index.proof");
+    }
     write("histories.json", await cairn("query histories --json"));
     write("scheduled.json", await (await fetch(`${north.url}/v1/scheduled`)).text());
   } finally {

@@ -1,5 +1,5 @@
 /** Lets a release write a small chain with an application of its own, and all the files that users keep of a chain. */
-import { mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { NetworkProcesses, type NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
 import { entryOf } from "../soak/producerChanges.ts";
@@ -28,7 +28,7 @@ export function linkPackage(dir: string, checkout: string): void {
   symlinkSync(checkout, join(dir, "node_modules", "cairn-ledger"));
 }
 
-/** Writes the chain into `dir`. Packed code, private chains and backups are left out if the release lacks them. */
+/** Writes the chain into `dir`. Packed and frozen code, private chains and backups are left out if the release lacks them. */
 export async function makeApplication(checkout: string, dir: string): Promise<void> {
   const command = join(checkout, "bin", "cairn.js");
   const env = { CAIRN_URL: `http://127.0.0.1:${APPLICATION_PORT + 1}`, CAIRN_KEY: "author.key" };
@@ -39,7 +39,14 @@ export async function makeApplication(checkout: string, dir: string): Promise<vo
   linkPackage(dir, checkout);
   writeFileSync(join(dir, "package.json"), '{"type":"module"}');
   writeFileSync(join(dir, "notes.js"), SOURCE);
-  const canPack = /^ +pack /m.test(await cairn("--help"));
+  const help = await cairn("--help");
+  const canPack = /^ +pack /m.test(help);
+  if (/^ +freeze /m.test(help)) {
+    const project = join(dir, "project");
+    cpSync(join(dir, "notes.js"), join(project, "notes.js"));
+    writeFileSync(join(project, "package.json"), '{"type":"module","cairn":{"application":"./notes.js"}}');
+    await runProgram(process.execPath, [command, "freeze"], { cwd: project });
+  }
   if (canPack) await cairn("pack ./notes.js --out notes.cairn");
   const application = canPack ? "./notes.cairn" : "./notes.js";
   const flags = `--application ${application} --newest-rules --base-port ${APPLICATION_PORT}`;

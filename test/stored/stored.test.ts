@@ -15,7 +15,7 @@ import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 await awaitPorts(BASE_PORT);
 
 /** All chains have the newest rules by then, so only the oldest of each engine and the newest of BFT change their engine. */
-const CHANGING_ENGINE = ["0.1.0 raft", "0.1.0 vsr", "0.1.0 bft", "0.5.0 bft"];
+const CHANGING_ENGINE = ["0.1.0 raft", "0.1.0 vsr", "0.1.0 bft", "0.6.0 bft"];
 
 /** Makes the follower a producer under another engine, which has to commit a write. */
 async function changeEngine(network: NetworkProcesses, client: CairnClient, engine: string): Promise<void> {
