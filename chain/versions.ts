@@ -139,3 +139,6 @@ export function describeMissingVersion(who: string, { of, version }: MissingVers
 
 /** First rules version in which a BFT leader of metered code has a turn of two view timeouts [B12]. */
 export const LONG_TURN_RULES = 8;
+
+/** First rules version in which the library of every node knows the option `logins`, so that trusted code can use it. */
+export const TRUSTED_LOGIN_RULES = 8;

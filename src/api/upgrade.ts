@@ -84,7 +84,10 @@ const trialSchema = z.object({
   stopMs: count.optional().describe("estimated time for which all writes stop"),
   background: backgroundSchema.optional().describe("present if the migration goes on after the upgrade's block"),
   stalls: z.boolean().optional().describe("true: it fails in the background, and would wait for corrected code"),
-  corrupts: z.boolean().optional().describe("true: it would convert entries twice or in two ways, or misread an index"),
+  corrupts: z
+    .boolean()
+    .optional()
+    .describe("true: it would convert entries twice, write them in two ways, or misread an index"),
   waitingCalls: checkedCallsSchema.optional().describe("scheduled calls, repeating calls and running jobs"),
   lateRepetitions: z
     .array(lateRepetitionSchema)

@@ -39,6 +39,11 @@ export function createGenesisFile(plan: ChainPlan): Result<GenesisFile, GenesisE
     const message = `${why}; leave --rules out, or pack the application with: cairn pack --trusted`;
     return err({ code: "GENESIS_INVALID", path: "rules", message });
   }
+  // Isolated code brings its own library, so it need not be loaded here.
+  const code = plan.application?.packed?.isIsolated === true ? undefined : plan.application?.application;
+  const conflict = code?.findRulesConflict?.({ rules: rules ?? 1, application: code.version });
+  if (conflict !== undefined)
+    return err({ code: "GENESIS_INVALID", path: "rules", message: `${conflict}; leave --rules out` });
   const { initialState: usual, ...application } = toGenesisApplication(plan.application);
   const { initialState = usual } = plan;
   return parseGenesis({

@@ -11,6 +11,7 @@ import { addDocumentIdHint } from "../../application/documents/documentIdHint.ts
 import { stubSandbox } from "../../application/inheritance/stubs.ts";
 import { bindClock } from "./clock.ts";
 import { type Edition, inEdition } from "./hiding.ts";
+import { findRulesConflict } from "./libraryRules.ts";
 import { counted, countedApart, MIGRATION_STEPS_MAX, shallow } from "./steps.ts";
 
 /** Wraps an application so that each transaction and query has a step limit. */
@@ -43,6 +44,7 @@ export function withStepLimit(application: Application, edition: Edition = "pres
   return {
     name: application.name,
     version: application.version,
+    findRulesConflict: (versions) => findRulesConflict(application, versions),
     initialize: (initialState, state, version) => unlimited(() => application.initialize(initialState, state, version)),
     check: (payload, state, version, rules, time = 0) =>
       withClock(
