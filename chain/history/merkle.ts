@@ -8,7 +8,7 @@
  */
 import { equalBytes } from "../../base/bytes.ts";
 import { type DecodeError, type Decoded, fixedBytes, message, repeated, uint } from "../../base/codec.ts";
-import { HASH_BYTES, sha256, sha256Into } from "../../base/hash.ts";
+import { HASH_BYTES, sha256, sha256Into, sha256Parts } from "../../base/hash.ts";
 import { ScratchBuffer } from "../../base/byteAllocators.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { isNonNegativeInteger } from "../../base/jsonGuards.ts";
@@ -31,6 +31,8 @@ const levelScratch = new ScratchBuffer();
 
 /** Hash of a leaf: SHA-256(0x00 || bytes). The id of a transaction is this hash. */
 export function hashLeaf(bytes: Uint8Array): Uint8Array {
+  // A large leaf, such as a part of a snapshot, is not copied.
+  if (bytes.length > LEAF_INPUT_BYTES) return new Uint8Array(sha256Parts([Uint8Array.of(LEAF_PREFIX), bytes]));
   const input = getLeafBuffer(bytes.length);
   input.set(bytes, 1);
   return sha256(input);

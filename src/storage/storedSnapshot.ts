@@ -31,6 +31,7 @@ import {
 import { utf8 } from "../../base/bytes.ts";
 import { HASH_BYTES } from "../../base/hash.ts";
 import { join } from "node:path";
+import { freeBytes } from "../system/freeBytes.ts";
 import { compress, decompress } from "../system/zstd.ts";
 
 const count = z.int().nonnegative();
@@ -84,6 +85,7 @@ export function writeStoredSnapshot(
       frames.push(stored.length);
       at += stored.length;
       bytes += part.length;
+      if (isCompressed) freeBytes(stored);
       if (bytes % SYNC_BYTES === 0) fdatasyncSync(descriptor);
     }
     return writeSnapshotFooter(descriptor, place, bytes, Buffer.concat(hashes), isCompressed ? frames : undefined);

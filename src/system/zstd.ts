@@ -5,8 +5,8 @@ import { constants, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 
 /** Makes one frame with a checksum, at the default level. Higher levels gain little on hashes and signatures. */
 export function compress(bytes: Uint8Array): Buffer {
-  // Freed large chunks return to the system. Small ones would leave a node tens of megabytes larger after a snapshot.
-  const chunkSize = Math.max(constants.Z_DEFAULT_CHUNK, Math.ceil(bytes.length / 4));
+  // The whole frame fits into one chunk, so that no further chunks are left to the garbage collector.
+  const chunkSize = bytes.length + constants.Z_DEFAULT_CHUNK;
   return zstdCompressSync(bytes, { chunkSize, params: { [constants.ZSTD_c_checksumFlag]: 1 } });
 }
 
