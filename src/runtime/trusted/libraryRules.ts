@@ -14,7 +14,7 @@ export function findRulesConflict(newest: Application, { rules, application }: V
   if (rules >= TRUSTED_LOGIN_RULES) return undefined;
   for (let each: Application | undefined = newest; isDefinedByLibrary(each); each = each.previous)
     if (each.version <= application && each.guardedBy(LOGIN_GUARD_SOURCE).length > 0)
-      return `trusted code with the option logins needs version ${TRUSTED_LOGIN_RULES} of the rules`;
+      return `trusted code with the option logins needs version ${TRUSTED_LOGIN_RULES} of the rules, because release 0.5.0 computes other results`;
   return undefined;
 }
 

@@ -17,7 +17,9 @@ const admins = { ann: "252d0d1030139b1124be6a018d246409ba59df2bb6e9d80de2b02a2d3
 const options = { inbox: true, adminApprovals: 1, organisations: { north: { title: "North", admins } } };
 export default application("toy", {}).use(accounts(options))`;
 const SECOND = `${FIRST}.nextVersion().use(accounts({ ...options, logins: true }))`;
-const REFUSAL = expect.stringContaining("logins needs version 8 of the rules");
+const REFUSAL = expect.stringContaining(
+  "logins needs version 8 of the rules, because release 0.5.0 computes other results",
+);
 const ADDRESS = await reserveAddress();
 
 function pack(version: number, text: string) {
