@@ -147,6 +147,12 @@ it("A transaction's events of one name count once, and leave its other events op
   expect(common.accept(pair.proveTransaction("b", CLOSED), "paid").events).toEqual([2]);
 });
 
+it("A receipt of more than 64 KiB proves its events", () => {
+  const [common, pair] = open();
+  const proof = pair.proveTransaction("a", { ...CLOSED, result: "x".repeat(70_000) });
+  expect(common.accept(proof, "paid").events).toEqual([2]);
+});
+
 it("A valid proof of a failure, of an empty range or of something else shows no fact", () => {
   const [common, pair] = open();
   for (const receipt of [utf8("\0cairn/failure/1\0"), { ...CLOSED, ok: false }, { ok: true, result: CLOSED }])
