@@ -6,6 +6,7 @@ import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { getSupportedVersions, type Versions } from "../../chain/versions.ts";
 import { decodeSyncMessage, isHello } from "../../consensus/sync/streamMessages.ts";
 import { LinkError } from "../../net/link/error.ts";
+import { DEFAULT_LIMITS } from "../../net/link/limits.ts";
 import { LinkLayer } from "../../net/link/linkLayer.ts";
 import type { Init, ProxyOptions, TargetInfo } from "../../net/link/types.ts";
 import type { CloseReason, PeerKey } from "../../net/types.ts";
@@ -31,6 +32,12 @@ export interface ProbedPeer {
   readonly reachedAt?: string | undefined;
 }
 
+export interface ProbeResult {
+  readonly answering: readonly ProbedPeer[];
+  /** Keys of the other producers, of the nodes in the address book, and of those found at configured addresses. */
+  readonly asked: readonly PeerKey[];
+}
+
 /** The stopped node on whose behalf the peers are probed, and its view of the chain. */
 export interface ProbeContext {
   readonly node: Pick<NodeDirectory, "dir" | "config" | "genesis" | "key">;
@@ -48,8 +55,8 @@ export interface ProbeContext {
 }
 
 const NO_HELLO_REASON = "it sends no hello";
-/** Timeout of the probe, long enough for a slow machine. */
-const PROBE_TIMEOUT_MS = 5_000;
+/** A recovery loses the blocks of a node that it misses, so it waits as long as a running node waits for a handshake. */
+export const PROBE_TIMEOUT_MS = DEFAULT_LIMITS.handshakeTimeoutMs;
 const POLL_INTERVAL_MS = 50;
 /** Number of failed dials after which an address is given up. */
 const DIAL_ATTEMPTS_MAX = 3;
@@ -64,10 +71,9 @@ export async function probePeers({
   irreversibleHeight,
   producers,
   expected,
-}: ProbeContext): Promise<ProbedPeer[]> {
+}: ProbeContext): Promise<ProbeResult> {
   const { dir, config, genesis, key } = node;
   const answering = new Map<PeerKey, ProbedPeer>();
-  const startedAt = Date.now();
   const features = toVersionFeatures(getSupportedVersions({ version }));
   const init = createHandshakeMessageFactory({
     chainId: genesis.chainId,
@@ -75,8 +81,6 @@ export async function probePeers({
     name: config.name,
     irreversibleHeight,
   });
-  const isProducer = (peer: PeerKey): boolean => producers.some((each) => each.key === peer);
-  let isDialed = (_: PeerKey): boolean => false;
   const start = (listen: string): Promise<LinkLayer> =>
     LinkLayer.start(
       {
@@ -84,19 +88,17 @@ export async function probePeers({
         listen,
         proxy: config.p2p.proxy,
         getInit: init,
-        maxPeers: config.p2p.maxPeers,
+        maxPeers: DEFAULT_LIMITS.maxTargets,
         log: () => undefined,
       },
       {
         onLinkUp: (peer, { name }, { direction, address }) => {
-          // Anybody can connect, so inbound links count only if they come from a producer.
-          if (direction === "inbound" && !isProducer(peer)) return;
           const reachedAt = direction === "outbound" ? address : answering.get(peer)?.reachedAt;
           answering.set(peer, { key: peer, name, last: undefined, why: NO_HELLO_REASON, reachedAt });
         },
         onRefused: (peer, reason, detail) => {
+          if (reason === "duplicateLink") return; // The peer answers on the other connection.
           if (peer === undefined || INCONCLUSIVE_REASONS.has(reason) || answering.has(peer)) return;
-          if (!isProducer(peer) && !isDialed(peer)) return;
           answering.set(peer, { key: peer, name: "", last: undefined, why: `${reason}: ${detail}` });
         },
         onLinkDown: () => undefined,
@@ -120,7 +122,6 @@ export async function probePeers({
     if (error instanceof LinkError) return start("127.0.0.1:0");
     throw error;
   });
-  isDialed = (peer) => link.listConnectFailures().some((each) => each.key === peer && each.direction === "outbound");
   try {
     const others = producers.filter((producer) => producer.key !== key.publicKey);
     for (const { key: producer, address } of others) dial(() => link.setDialTarget(address, producer));
@@ -128,9 +129,11 @@ export async function probePeers({
     const { found } = await KnownPeers.open(dir, genesis.chainId, SILENT);
     for (const { record, usable } of found)
       for (const address of usable) dial(() => link.addDiscoveredTarget(address, record.node));
-    const isDone = ({ peer, failures }: TargetInfo): boolean =>
-      failures >= DIAL_ATTEMPTS_MAX || (peer !== undefined && hasResponded(answering.get(peer)));
-    const end = startedAt + PROBE_TIMEOUT_MS;
+    const isDone = ({ peer, failures, breaker }: TargetInfo): boolean => {
+      const answer = peer === undefined ? undefined : answering.get(peer);
+      return answer === undefined ? failures >= DIAL_ATTEMPTS_MAX || breaker === "open" : hasResponded(answer);
+    };
+    const end = Date.now() + PROBE_TIMEOUT_MS;
     const areHeard = (): boolean => expected.every((peer) => hasResponded(answering.get(peer)));
     while (Date.now() < end && !(link.getStats().targets.every(isDone) && areHeard())) await sleep(POLL_INTERVAL_MS);
     // Fail if the proxy blocked a dial, because running nodes would otherwise be reported as unreachable.
@@ -140,7 +143,10 @@ export async function probePeers({
         "unavailable",
         `the other nodes cannot be asked: ${blocked.detail}; check the proxy and p2p.proxy`,
       );
-    return [...answering.values()];
+    // Anybody can connect, so only the nodes that were asked count. Either side may have dialed first.
+    const asked = new Set([...others.map((each) => each.key), ...found.map(({ record }) => record.node)]);
+    for (const { peer } of link.getStats().targets) if (peer !== undefined && answering.has(peer)) asked.add(peer);
+    return { answering: [...answering.values()].filter((each) => asked.has(each.key)), asked: [...asked] };
   } finally {
     await link.stop();
   }
@@ -198,7 +204,7 @@ export async function findReachableNodes(
   );
   try {
     for (const { key, address } of nodes) dial(() => link.setDialTarget(address, key));
-    const end = Date.now() + PROBE_TIMEOUT_MS;
+    const end = Date.now() + DEFAULT_LIMITS.firstDialTimeoutMs;
     const isDone = ({ peer, failures }: TargetInfo): boolean =>
       failures >= DIAL_ATTEMPTS_MAX || (peer !== undefined && found.has(peer));
     while (Date.now() < end && !link.getStats().targets.every(isDone)) await sleep(POLL_INTERVAL_MS);

@@ -8,7 +8,7 @@ import type { LastBlock } from "./lastBlock.ts";
 import { finishDatabaseSwap } from "../snapshot/swapDatabases.ts";
 import { replayJournal } from "../storage/chain/journalReplay.ts";
 import { acquireLock } from "../storage/lock.ts";
-import { type ProbedPeer, probePeers } from "../diagnosis/probePeers.ts";
+import { type ProbedPeer, probePeers, type ProbeResult } from "../diagnosis/probePeers.ts";
 import type { Recovery } from "./successorChain.ts";
 
 /** Why a recovery must not be made. */
@@ -72,7 +72,7 @@ export interface NodeSurvey {
 
 /** Asks the other nodes of the old chain for their last blocks. Rejects with a LinkError. */
 export async function probeOldChainNodes({ node, application, last, lost }: Recovery): Promise<NodeSurvey> {
-  const answering = await probePeers({
+  const probed = await probePeers({
     node,
     version: application.version,
     engine: last.sets.current.engine ?? node.genesis.engine,
@@ -81,8 +81,8 @@ export async function probeOldChainNodes({ node, application, last, lost }: Reco
     expected: last.producers.map(({ key }) => key).filter((key) => key !== node.key.publicKey && !lost.includes(key)),
   });
   return {
-    nodes: listProbedNodes(node, last, lost, answering),
-    refusal: checkProbeResults(node, last, lost, answering),
+    nodes: listProbedNodes(node, last, lost, probed),
+    refusal: checkProbeResults(node, last, lost, probed.answering),
   };
 }
 
@@ -128,15 +128,17 @@ function listProbedNodes(
   { key }: NodeDirectory,
   { height, producers }: LastBlock,
   lost: readonly string[],
-  answering: readonly ProbedPeer[],
+  { answering, asked }: ProbeResult,
 ): SurveyedNode[] {
-  const found = ({ key: of, name }: ProducerEntry | ProbedPeer, role: SurveyedNode["role"]): SurveyedNode => {
+  const found = ({ key: of, name }: NamedNode, role: SurveyedNode["role"]): SurveyedNode => {
     if (of === key.publicKey) return { name, key: of, role, state: "this directory", height };
     const answer = answering.find((each) => each.key === of);
     if (answer !== undefined)
       return { name, key: of, role, state: "answers", height: answer.last?.height, reachedAt: answer.reachedAt };
     return { name, key: of, role, state: lost.includes(of) ? "lost" : "no answer", height: undefined };
   };
-  const others = answering.filter((each) => producers.every((producer) => producer.key !== each.key));
+  const others = asked
+    .filter((each) => producers.every((producer) => producer.key !== each))
+    .map((each) => ({ key: each, name: answering.find((answer) => answer.key === each)?.name ?? "" }));
   return [...producers.map((each) => found(each, "producer")), ...others.map((each) => found(each, "follower"))];
 }

@@ -1,7 +1,9 @@
-/** `cairn recover` on the directories of five producers with one chain. The nodes that answer run in this process. */
+/** `cairn recover` on the directories of five producers and a follower. The nodes that answer run in this process. */
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import { join } from "node:path";
-import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { pipeline } from "node:stream";
+import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { buildRecoveryGenesis } from "../../src/recovery/successorChain.ts";
@@ -18,6 +20,7 @@ import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { writeStoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { chainGenesis, makeChain, PRODUCER_KEYS } from "../fixtures/makeChain.ts";
 import { OfflineChainBuilder } from "../../tools/network/offlineChainBuilder.ts";
+import { poll } from "../../tools/network/processes.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { withSettings } from "../../src/directory/config.ts";
@@ -63,13 +66,14 @@ beforeAll(async () => {
     rules: RULES_VERSION,
     engine: "raft",
     producers: 5,
-    followers: 0,
+    followers: 1,
     basePort: BASE_PORT,
     hosts: ["127.0.0.1"],
   };
   expect(createNetwork(join(root, "net"), { ...plan, engine: "raft", time: TIME })).toMatchObject({ ok: true });
   await fill("node3", 20, 0);
   await fill("node4", 20, 1);
+  await fill("node5", 22, 0);
   cpSync(join(root, "net"), join(root, "filled"), { recursive: true });
 });
 beforeEach(() => {
@@ -88,6 +92,11 @@ async function run(dir: string): Promise<RunningNode> {
   const node = await startNode({ ...directoryOf(dir), dir: join(root, dir), log: SILENT, onFatal });
   running.push(node);
   return node;
+}
+
+function configure(dir: string, settings: Parameters<typeof withSettings>[1]): void {
+  const file = join(root, dir, "config.toml");
+  writeFileSync(file, withSettings(readFileSync(file, "utf8"), settings));
 }
 
 const LOST = ["--lost", "node0", "--lost", "node1", "--lost", "node2"];
@@ -150,15 +159,84 @@ describe("cairn recover refuses after it has asked the other nodes", () => {
   });
 });
 
+describe("cairn recover and a follower that has a better last block", () => {
+  const flags = [...LOST, "--lost", "node4", "--producer", "node3", "--out", "never"];
+  const refusal = { status: 1, err: expect.stringContaining("has block 22 of view 1, net/node3 only block 20") };
+
+  /** Gives node3 a peer address. `route` returns the port to which a connection goes, or nothing to leave it hanging. */
+  function addPeerAddress(route: () => Promise<number | undefined>, at = BASE_PORT + 55): void {
+    const server = createServer((socket) => {
+      socket.on("error", () => undefined);
+      void route().then((port) => {
+        if (port === undefined) socket.resume();
+        else pipeline(socket, connect(port, "127.0.0.1"), socket, () => undefined);
+      });
+    }).listen(at, "127.0.0.1");
+    onTestFinished(() => void server.close());
+    configure("net/node3", { "p2p.peers": [`127.0.0.1:${at}`] });
+  }
+
+  /** Starts the follower at the first dial of recover, and lets dials through once the follower has its own link. */
+  function letFollowerDialFirst(port: number, at?: number): void {
+    let linked: Promise<number> | undefined;
+    const link = async (): Promise<number> => {
+      const { api } = await run("net/node5");
+      return poll("the follower's link", 60_000, async () => (api.peers().length > 0 ? port : undefined));
+    };
+    addPeerAddress(() => (linked ??= link()), at);
+  }
+
+  test("recover hears a follower that dials in before it is dialed", async () => {
+    letFollowerDialFirst(BASE_PORT + 50);
+    expect(await recover("node3", ...flags)).toMatchObject(refusal);
+  });
+
+  test("recover hears a follower that is too slow for the first dial", async () => {
+    let dials = 0;
+    addPeerAddress(async () => (dials++ === 0 ? undefined : BASE_PORT + 50));
+    configure("net/node3", { "p2p.listen": `127.0.0.1:${BASE_PORT + 35}` }); // The follower cannot dial in.
+    await run("net/node5");
+    expect(await recover("node3", ...flags)).toMatchObject(refusal);
+  });
+
+  test("recover warns of a known follower that is silent, and hears it if it can only dial in", async () => {
+    const { publicKey: key } = directoryOf("net/node5").key;
+    cpSync(join(root, "net/node3"), join(root, "net/copy"), { recursive: true });
+    await Promise.all([run("net/copy"), run("net/node5")]);
+    const addressBook = join(root, "net/copy/known-peers.json");
+    await expect.poll(() => readFileSync(addressBook, "utf8")).toContain(key);
+    for (const node of running.splice(0)) await node.stop();
+    cpSync(addressBook, join(root, "net/node3/known-peers.json"));
+
+    const silent = await recover("node3", ...flags, "--json");
+    expect(JSON.parse(silent.out).nodes.at(-1)).toMatchObject({ key, role: "follower", state: "no answer" });
+    expect([silent.status, silent.err]).toEqual([2, expect.stringContaining("not every follower answers")]);
+
+    configure("net/node5", { "p2p.listen": `127.0.0.1:${BASE_PORT + 57}` });
+    letFollowerDialFirst(BASE_PORT + 56, BASE_PORT + 50); // Its known address leads nowhere.
+    expect(await recover("node3", ...flags)).toMatchObject(refusal);
+  });
+
+  test("recover asks more nodes than p2p.maxPeers allows a running node", async () => {
+    // The other two nodes cannot find each other, so only the follower has block 22.
+    configure("net/node4", { "p2p.listen": `127.0.0.1:${BASE_PORT + 45}` });
+    configure("net/node3", { "p2p.maxPeers": 1, "p2p.peers": [45, 50].map((at) => `127.0.0.1:${BASE_PORT + at}`) });
+    await Promise.all([run("net/node4"), run("net/node5")]);
+    const { out } = await recover("node3", ...flags);
+    expect(out).toMatch(/node4 +producer +answers +21\nnode5 +follower +answers +22/);
+  });
+
+  test("A stranger that dials in cannot stop a recovery", async () => {
+    letFollowerDialFirst(BASE_PORT + 56); // Nobody listens there.
+    expect(await recover("node3", ...flags)).toMatchObject({ status: 2, out: expect.not.stringContaining("node5") });
+  });
+});
+
 test("recover finds a producer that has moved, gives it the address at which it answers, and reminds holders of their documents", async () => {
   for (const name of ["node3", "node4"])
     cpSync(join(root, "net", name), join(root, "moved", name), { recursive: true });
   const [old, moved] = [`127.0.0.1:${BASE_PORT + 30}`, `127.0.0.1:${BASE_PORT + 35}`];
-  const edit = (name: string, settings: Parameters<typeof withSettings>[1]): void => {
-    const file = join(root, "moved", name, "config.toml");
-    writeFileSync(file, withSettings(readFileSync(file, "utf8"), settings));
-  };
-  edit("node3", { "p2p.listen": moved });
+  configure("moved/node3", { "p2p.listen": moved });
   const flags = ["recover", "moved/node4", ...LOST, "--producer", "node3", "--producer", "node4", "--out", "moved/out"];
 
   // Nothing tells node4 the new address, so node3 is known only by dialing in.
@@ -169,7 +247,7 @@ test("recover finds a producer that has moved, gives it the address at which it 
   );
 
   await running.pop()?.stop();
-  edit("node4", { "p2p.peers": [moved], "p2p.listen": `127.0.0.1:${BASE_PORT + 45}` });
+  configure("moved/node4", { "p2p.peers": [moved], "p2p.listen": `127.0.0.1:${BASE_PORT + 45}` });
   await run("moved/node3");
   mkdirSync(join(root, "moved/node4/documents"));
   const made = await answerOf([...flags, "--confirm"], root);

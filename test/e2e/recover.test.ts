@@ -1,6 +1,6 @@
 /** Three of five real producers are lost with their disks, and a new chain continues where the old one ended. */
 import { spawnSync } from "node:child_process";
-import { copyFileSync, rmSync } from "node:fs";
+import { copyFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { CAIRN, NetworkProcesses, NodeProcess, poll } from "../../tools/network/processes.ts";
@@ -31,10 +31,14 @@ test("when three of five producers are lost, the others go on with a follower an
   const last = await network.awaitConvergence();
   const lost = network.nodes.slice(0, 3);
   const left = network.nodes.slice(3);
+  const [first, , oldFollower] = left as [NodeProcess, NodeProcess, NodeProcess];
+  // recover asks the followers whose addresses its node has stored.
+  await expect
+    .poll(() => readFileSync(join(first.node.dir, "known-peers.json"), "utf8"))
+    .toContain(oldFollower.node.key);
   await Promise.all(lost.map((node) => node.stop("SIGKILL")));
   for (const { node } of lost) rmSync(node.dir, { recursive: true });
 
-  const [first] = left as [NodeProcess];
   expect(await first.stop("SIGTERM")).toBe(0);
   const flags = [...lost.flatMap(({ node }) => ["--lost", node.name]), "--producer", "node3", "--producer", "node4"];
   const asked = cairn("recover", "net/node3", ...flags);

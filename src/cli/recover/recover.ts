@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BlockRank } from "../../../chain/block/header.ts";
 import { getClausesInForce } from "../../../chain/producers/clauses.ts";
+import { PROBE_TIMEOUT_MS } from "../../diagnosis/probePeers.ts";
 import {
   checkDirectoryEmpty,
   DECISION_LOGS,
@@ -34,6 +35,7 @@ import {
 } from "../../recovery/recoverySafetyChecks.ts";
 import { getDocumentsDir } from "../../storage/documents/folder.ts";
 import { formatNameOrKey, formatUtcTime, toPrintable } from "../../system/displayText.ts";
+import { withProgress } from "../backup/progressLine.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
 import { formatFields, print, printError, printJson, formatTable } from "../terminal.ts";
 import { updateProducerAddresses } from "../../recovery/addresses.ts";
@@ -73,7 +75,10 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
 
   const { height, id, time, uncommitted, unproven, damaged } = last;
   const { engine = genesis.engine } = last.sets.current;
-  const { nodes, refusal } = await probeOldChainNodes(recovery);
+  const { nodes, refusal } = await withProgress((show) => {
+    show(() => `asking the other nodes for their last blocks, for up to ${PROBE_TIMEOUT_MS / 1_000} s`);
+    return probeOldChainNodes(recovery);
+  });
   if (!json)
     print(
       `${formatRecoverySummary(node, last, nodes)}\n\nthe new chain: ${describeFaultTolerance(recovery.producers, engine)}`,
@@ -84,6 +89,8 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
     for (const { name, governanceKey } of governed)
       if (governanceKey !== undefined) print(`governance key of ${toPrintable(name)}: ${governanceKey}`);
   refuse(refusal);
+  if (nodes.some(({ state }) => state === "no answer"))
+    printError("warning: not every follower answers; if one has newer blocks, recover from its directory instead");
   const { producers, notes } = await updateProducerAddresses(recovery, typed, nodes);
   for (const note of notes) printError(`warning: ${note}`);
   if (!confirm) {
