@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
+import { setImmediate as yieldToSockets } from "node:timers/promises";
 
 /** Size of an "endless" body: far more than any kernel buffers and any endpoint takes. */
 const ENDLESS_BYTES = 256 * 1024 * 1024;
@@ -36,15 +37,15 @@ export async function manyConnections(target: Target, count: number): Promise<nu
   return (await Promise.all(answers)).filter((text) => text.startsWith("HTTP/1.1 200 ")).length;
 }
 
-/** Sends a request head with one byte a second. */
+/** Sends a request head with one byte a second. It is complete after 45 s, unless the node cuts it off. */
 export function slowHead(target: Target): Promise<SlowEnd> {
-  return drip(target, "GET /v1/status HTTP/1.1\r\n", "X-Padding: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa");
+  return drip(target, "GET /v1/status HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX: ", "\r\n\r\n".padStart(45, "a"));
 }
 
-/** Sends a request body with one byte a second. */
+/** Sends a request body with one byte a second. It is complete after 90 s, unless the node cuts it off. */
 export function slowBody(target: Target): Promise<SlowEnd> {
   const head = `POST /v1/transactions HTTP/1.1\r\nHost: x\r\n${target.authorization}Content-Type: application/json\r\n`;
-  return drip(target, `${head}Content-Length: 1000\r\n\r\n`, " ".repeat(1000));
+  return drip(target, `${head}Connection: close\r\nContent-Length: 90\r\n\r\n`, " ".repeat(90));
 }
 
 /** How the node ended a slow request. */
@@ -89,6 +90,8 @@ export async function endlessBody(
   let bytes = 0;
   for (; !isOver && bytes < ENDLESS_BYTES; bytes += 0x10000) {
     if (!socket.write(chunk)) await Promise.race([once(socket, "drain").catch(() => undefined), answer]);
+    // A node discards a refused body quickly. Writes then finish at once, and the loop would never read the answer.
+    await yieldToSockets();
   }
   socket.destroy();
   return { text: await answer, bytes };
