@@ -23,6 +23,8 @@ export default defineConfig(({ mode }) => ({
     // Other work on the machine must not fail a test, so limits are long.
     testTimeout: 300_000,
     hookTimeout: 300_000,
+    // The summary of CI shows only the message of a failure, so the message has to contain the values.
+    chaiConfig: { truncateThreshold: 20_000 },
     expect: { poll: { timeout: 60_000 } },
     projects: (Object.keys(TIERS) as Tier[]).map((tier, groupOrder) => ({
       extends: true,

@@ -18,7 +18,7 @@ for (const name of skipped) {
 }
 for (const [name, message] of failed) {
   const lines = message.split("\n").slice(0, 10);
-  console.error([`FAILED  ${name}`, ...lines.map((line) => `        ${line.slice(0, 200)}`)].join("\n"));
+  console.error([`FAILED  ${name}`, ...lines.map((line) => `        ${line.slice(0, 2_000)}`)].join("\n"));
 }
 console.log(passed.size, failed.size);
 
