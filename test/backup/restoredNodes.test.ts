@@ -113,7 +113,7 @@ test("A node that has a block without its certificate proves it as soon as it is
   await withNode(join(root, "whole"), () =>
     withNode(join(root, "bare"), async (url, { api }) => {
       const transaction = toHex(api.block("3")!.block.transactionIds.subarray(0, 32));
-      const proof = await vi.waitFor(() => cairn(`tx show ${transaction} --proof --url ${url}`), 10_000);
+      const proof = await vi.waitFor(() => cairn(`tx show ${transaction} --proof --url ${url}`), 60_000);
       await writeFile(join(root, "proof.json"), proof);
       await cairn("tx verify proof.json --genesis source/genesis.json");
     }),

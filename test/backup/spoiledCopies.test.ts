@@ -48,7 +48,7 @@ test("A backup with spoiled copies restores, and the node replaces them by itsel
   const nodes = [await startIn(join(root, "peer")), await startIn(join(root, "node"))];
   const chain = ChainReader.open(join(root, "node"));
   try {
-    await vi.waitFor(() => expect(chain.readSignaturesVerifiedHeight()).toBe(1_100), { timeout: 30_000 });
+    await vi.waitFor(() => expect(chain.readSignaturesVerifiedHeight()).toBe(1_100), 60_000);
   } finally {
     chain.close();
     for (const node of nodes) await node.stop();

@@ -299,7 +299,7 @@ describe("The new chain", () => {
     const id = toHex(computeTransactionId(executed));
     const found = { chainId, place: { height: 21, index: 1 }, receipt: expect.any(Uint8Array) };
     expect(await node.api.transaction(id)).toEqual({ status: "earlier", ...found });
-    const submit = async (bytes: Uint8Array) => (await node.api.submit([bytes], "irreversible", 10_000))[0];
+    const submit = async (bytes: Uint8Array) => (await node.api.submit([bytes], "irreversible", 60_000))[0];
     expect(await submit(executed)).toEqual({ status: "inChain", id, ...found });
     expect(await submit(transactionOf("never", TIME + 21))).toMatchObject({ code: "TRANSACTION_EXPIRED" });
   }

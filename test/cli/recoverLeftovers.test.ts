@@ -82,7 +82,7 @@ test("recover refuses a directory without its journal, which may be the only fil
     copy("a", `a-whole${++copies}`);
     return (await found(`a-whole${copies}`)).height;
   };
-  await expect.poll(whole, { timeout: 20_000 }).toBe(25);
+  await expect.poll(whole).toBe(25);
   copy("a", "a-killed");
   await filler.close();
   rmSync(join(root, "a-killed/chain.journal"));

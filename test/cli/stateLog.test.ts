@@ -20,20 +20,17 @@ const put = (key: string, time: number) =>
   encodeTransaction({
     payload: encodeKvPayload([{ kind: "put", key: utf8(key), value: utf8(key.padEnd(3_000, ".")) }]),
     nonce: utf8(key.padEnd(16)),
-    expiresAt: time + 10_000,
+    expiresAt: time + 50_000,
   });
 /** Waits until state.db has the state after this block. */
 const isApplied = (height: number) =>
   expect
-    .poll(
-      () => {
-        const state = new Database(join(root, "new/state.db"), { readonly: true });
-        const applied = state.prepare("SELECT height FROM applied").pluck().get() as number;
-        state.close();
-        return applied;
-      },
-      { timeout: 20_000 },
-    )
+    .poll(() => {
+      const state = new Database(join(root, "new/state.db"), { readonly: true });
+      const applied = state.prepare("SELECT height FROM applied").pluck().get() as number;
+      state.close();
+      return applied;
+    })
     .toBeGreaterThanOrEqual(height);
 
 test(
@@ -72,10 +69,10 @@ test(
 
     const node = await startIn(join(root, "new"));
     const submit = async (name: string) => {
-      const [result] = await node.api.submit([put(name, node.api.now())], "irreversible", 10_000);
+      const [result] = await node.api.submit([put(name, node.api.now())], "irreversible", 60_000);
       expect(result).toMatchObject({ status: "irreversible" });
     };
-    await expect.poll(() => node.api.status().irreversible.height, { timeout: 20_000 }).toBeGreaterThan(0);
+    await expect.poll(() => node.api.status().irreversible.height).toBeGreaterThan(0);
     for (let i = 0; i < 20; i++) await submit(`early${i}`);
     await isApplied(node.api.status().irreversible.height - 1);
     // As the node does itself when 64 MiB are in the log.

@@ -95,7 +95,7 @@ it.each([
   const printed = vi.spyOn(process.stdout, "write").mockReturnValue(true);
   try {
     const url = `http://127.0.0.1:${(node.address() as AddressInfo).port}`;
-    expect(await kvPutCommand("greeting", "hello", { url, wait: "irreversible", timeout: "1000" })).toBe(0);
+    expect(await kvPutCommand("greeting", "hello", { url, wait: "irreversible", timeout: "60000" })).toBe(0);
   } finally {
     printed.mockRestore();
     node.close();

@@ -68,7 +68,7 @@ export function* provoked(contract: ContractDocument, self: string): Generator<C
   for (const [what, payload] of changesOfNothing(self)) yield post(what, 400, BYTES_HEADERS, transaction({ payload }));
   const large = { put: { key: "k", value: "v".repeat(70_000) } };
   yield post("a large transaction", 413, JSON_HEADERS, JSON.stringify(large));
-  const again = JSON.stringify({ ...JSON.parse(PUT), nonce: "ab".repeat(16), expiresAt: Date.now() + 30_000 });
+  const again = JSON.stringify({ ...JSON.parse(PUT), nonce: "ab".repeat(16), expiresAt: Date.now() + 50_000 });
   yield post("a transaction", 200, JSON_HEADERS, again, "?wait=irreversible");
   yield post("the same again", 409, JSON_HEADERS, again, "?wait=irreversible");
   yield post("the same again, without waiting", 409, JSON_HEADERS, again);
@@ -130,5 +130,5 @@ function entry(key: string): ProducerProposal["producers"][number] {
 }
 
 function transaction(parts: { payload: Uint8Array; author?: string; signature?: Uint8Array }): Uint8Array {
-  return encodeTransaction({ nonce: new Uint8Array(16), expiresAt: Date.now() + 30_000, ...parts });
+  return encodeTransaction({ nonce: new Uint8Array(16), expiresAt: Date.now() + 50_000, ...parts });
 }

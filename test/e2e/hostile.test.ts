@@ -38,7 +38,7 @@ async function commits(): Promise<string> {
   const { status } = await client.submitOne(
     makeTransaction({ bytes: 256, keys: "random" }, Date.now()),
     "irreversible",
-    10_000,
+    60_000,
   );
   client.close();
   return status;

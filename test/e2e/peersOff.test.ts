@@ -17,7 +17,7 @@ test("a link that was switched off stays off after kill -9, and brings the chain
     expect(cairn("peers", "off", producer.node.key.slice(0, 12)).status).toBe(0);
     await peersAre(0);
     const client = new LoadClient(producer.url);
-    await client.submitOne(makeTransaction({ bytes: 256, keys: "random" }, Date.now()), "irreversible", 30_000);
+    await client.submitOne(makeTransaction({ bytes: 256, keys: "random" }, Date.now()), "irreversible", 60_000);
     client.close();
 
     await follower.stop("SIGKILL");

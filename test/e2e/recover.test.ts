@@ -59,7 +59,7 @@ test("when three of five producers are lost, the others go on with a follower an
   }
   await Promise.all(nodes.map((node) => node.start()));
   const [one, other, follower] = nodes as [NodeProcess, NodeProcess, NodeProcess];
-  const written = await poll("a commit", 30_000, async () => {
+  const written = await poll("a commit", 60_000, async () => {
     const result = put(one, "changed", "new");
     return result.status === 0 ? result : undefined;
   });

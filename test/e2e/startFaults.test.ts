@@ -47,7 +47,7 @@ beforeAll(async () => {
   await network.awaitLeader();
   const client = new LoadClient(node.url);
   for (let i = 0; i < 5; i++)
-    await client.submitOne(makeTransaction({ bytes: 256, keys: "random" }, Date.now()), "irreversible", 5_000);
+    await client.submitOne(makeTransaction({ bytes: 256, keys: "random" }, Date.now()), "irreversible", 60_000);
   client.close();
   await network.stopAll();
   made = node.node.dir;

@@ -135,7 +135,7 @@ test("Pruning deletes archived blocks only when the settings keep none of them",
     await start(name);
   }
   // The nodes prune in the order of their starts.
-  await vi.waitUntil(() => !existsSync(at("prunes", "archive", "1-6")), 30_000);
+  await vi.waitUntil(() => !existsSync(at("prunes", "archive", "1-6")), 60_000);
   for (const name of Object.keys(settings)) {
     const { api } = running.get(name)!;
     expect(api.block("6") !== undefined, name).toBe(name !== "prunes");

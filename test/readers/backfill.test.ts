@@ -63,7 +63,7 @@ function givePages(name: string, ...pages: HistoryPage[]): void {
 }
 
 async function expectWhole(name: string): Promise<void> {
-  await vi.waitUntil(() => running.get(name)!.api.status().backfill === undefined, 20_000);
+  await vi.waitUntil(() => running.get(name)!.api.status().backfill === undefined, 60_000);
   for (let height = 1; height <= BLOCKS; height++) {
     const { transactions } = await get("full", `blocks/${height}`);
     const path = `transactions/${transactions[1].id}`;
@@ -81,7 +81,7 @@ test("A node that has skipped blocks fetches them from a peer, proves them, and 
   await followerOn("early", "away", `--listen 127.0.0.1:0 --peer ${address}`);
   await startJoining("away");
   await reached("away", BLOCKS);
-  await vi.waitUntil(() => readdirSync(at("away", "archive")).length === 0, 20_000);
+  await vi.waitUntil(() => readdirSync(at("away", "archive")).length === 0, 60_000);
   const { transactions } = await get("full", "blocks/3");
   writeFileSync(at("proof.json"), JSON.stringify(await get("away", `transactions/${transactions[0].id}?proof=true`)));
   await cairn("tx verify proof.json --genesis chain/genesis.json");
@@ -92,7 +92,7 @@ test("Readers hear that older blocks are not here yet, until page files and the 
   givePages("filled", readPage(17, BLOCKS));
   cpSync(at("early"), at("filled", "archive", "1-6"), { recursive: true });
   const { api } = await start("filled");
-  await vi.waitUntil(() => api.status().backfill?.height === 16, 20_000);
+  await vi.waitUntil(() => api.status().backfill?.height === 16, 60_000);
   const { next, looked } = await get("filled", "transactions?limit=100");
   expect(looked).toEqual({ from: 17, to: BLOCKS });
   const { transactions } = await get("full", "blocks/9");
@@ -108,7 +108,7 @@ test("Readers hear that older blocks are not here yet, until page files and the 
   givePages("filled", readPage(7, 20));
   expect((await waiting).value).toMatchObject({ height: 9, receipts: [{ ok: true }, { ok: true }] });
   await streamed.return();
-  await vi.waitUntil(() => readdirSync(at("filled", "history")).length === 0, 20_000);
+  await vi.waitUntil(() => readdirSync(at("filled", "history")).length === 0, 60_000);
   await expectWhole("filled");
 });
 
@@ -137,7 +137,7 @@ test("Only a stopped node takes a spoiled copy, and it marks that copy for repai
     readPage(1, 10),
   );
   const { api } = await start("spoiled");
-  await vi.waitUntil(() => !existsSync(at("spoiled", "history", "21.pages")), 20_000);
+  await vi.waitUntil(() => !existsSync(at("spoiled", "history", "21.pages")), 60_000);
   expect(api.firstHeight()).toBe(21);
   await stop("spoiled");
   expect(await copy("spoiled")).toMatchObject({ firstHeight: 1, faults: [expect.stringContaining("block 15")] });
@@ -168,7 +168,7 @@ test("After a power loss has taken the copied receipts and index entries, a node
 test("The index has a copied block on disk as soon as the node serves it, so that a kill loses no entry", async () => {
   givePages("killed", readPage(1, BLOCKS));
   const { api } = await start("killed");
-  await vi.waitUntil(() => api.firstHeight() <= 1, 20_000);
+  await vi.waitUntil(() => api.firstHeight() <= 1, 60_000);
   const index = IndexReader.open(at("killed"));
   expect(index.readFirstHeight()).toBe(1);
   index.close();

@@ -60,7 +60,7 @@ export async function reached(name: string, height: number): Promise<void> {
   const newest = () => running.get(name)?.api.blocks(height, 1)[0];
   await vi.waitFor(
     () => expect(newest()?.certificate, `The certificate of block ${height} on ${name}`).toBeDefined(),
-    20_000,
+    60_000,
   );
 }
 

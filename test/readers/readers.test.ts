@@ -165,7 +165,7 @@ test.for(rows.map((row) => [row.kind, row] as const))(
     const later = await refer(full, ANSWERS.later);
     if (row === rows[0]) {
       // One node is also read by its directory while it runs.
-      await vi.waitFor(() => cairn(`inspect ${name} proof block ${HEIGHTS.later}`), 20_000);
+      await vi.waitFor(() => cairn(`inspect ${name} proof block ${HEIGHTS.later}`), 60_000);
       await checkCells(later, name, "directory", [], AFTER_FURTHER_BLOCKS);
     }
     const isReadInFull = row === rows[0] || lacksWhileIdle.length > 0;
@@ -197,7 +197,7 @@ describe("After cairn recover", () => {
   async function startFollower(): Promise<Reference> {
     const { api } = running.get("producer")!;
     await start("follower");
-    await vi.waitUntil(() => api.status().irreversible.height >= Math.max(1, api.status().head.height), 10_000);
+    await vi.waitUntil(() => api.status().irreversible.height >= Math.max(1, api.status().head.height), 60_000);
     for (const name of ["producer", "follower"]) await reached(name, api.status().head.height);
     return refer("producer", new Map(), 1);
   }

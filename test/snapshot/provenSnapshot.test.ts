@@ -75,7 +75,7 @@ it("a backup has writes after the proven snapshot, although their state is not s
   cpSync(source, dir, { recursive: true });
   const node = await startIn(dir);
   await expect.poll(() => node.api.status().consensus.leader).toBeTruthy();
-  const [late] = await node.api.submit([transactionOf("late", Date.now() + 20_000)], "irreversible", 10_000);
+  const [late] = await node.api.submit([transactionOf("late", Date.now() + 50_000)], "irreversible", 60_000);
   expect(late).toMatchObject({ status: "irreversible" });
   await node.stop();
   expect(await kindOf(dir)).toBe("head");

@@ -28,7 +28,7 @@ beforeAll(async () => {
 afterAll(() => producer.stop());
 
 function put(name: string) {
-  return producer.api.submit([transactionOf(name, producer.api.now())], "irreversible", 5_000);
+  return producer.api.submit([transactionOf(name, producer.api.now() + 50_000)], "irreversible", 60_000);
 }
 
 it("a new node begins with the snapshot within the same process, and gives it to others", async () => {

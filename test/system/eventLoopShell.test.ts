@@ -154,15 +154,15 @@ describe("Signature checks", () => {
     driver.step(peerUp);
     expect(kinds(inputs)).toEqual(["peerUp"]);
     const valid = [false, ...Array(BATCH_SIGNATURES).fill(true)];
-    await vi.waitFor(() => expect(inputs.at(-1)).toEqual({ kind: "signaturesChecked", batch: 7, valid }));
+    await expect.poll(() => inputs.at(-1)).toEqual({ kind: "signaturesChecked", batch: 7, valid });
   });
 
   it("A failed check is reported as a bug", async () => {
     const broken = { ...claim, digest: undefined as unknown as Uint8Array };
     const { driver, errors } = makeDriver(check(...Array(BATCH_SIGNATURES + 1).fill(broken)));
     driver.step(peerUp);
-    await vi.waitFor(() =>
-      expect(errors.map(({ message }) => message)).toEqual([expect.stringContaining("a bug: TypeError")]),
-    );
+    await expect
+      .poll(() => errors.map(({ message }) => message))
+      .toEqual([expect.stringContaining("a bug: TypeError")]);
   });
 });

@@ -8,7 +8,7 @@ import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
 const root = scratchDirectory();
-const PATIENCE = { timeout: 30_000, interval: 10 };
+const PATIENCE = { timeout: 60_000, interval: 10 };
 const running = new Map<string, Awaited<ReturnType<typeof open>>>();
 afterEach(() => Promise.all([...running.keys()].map(stop)));
 

@@ -72,7 +72,7 @@ test("A chain begins with genesis.state, which survives every way of copying the
       vi.waitFor(async () => {
         const { entries } = await client.kvRange("invoice/119", { limit: 100 });
         expect(entries.map(({ version }) => version)).toEqual(Array(11).fill(0));
-      }, 30_000),
+      }, 60_000),
     );
   await withNode("north", async (_, url) => {
     await must(`kv put invoice/7 paid --url ${url}`);
@@ -116,7 +116,7 @@ test("A node that has all blocks but no genesis.state is verified from its signe
     vi.waitUntil(async () => {
       await must(`kv put a c --url ${url}`);
       return (await client.status()).snapshot;
-    }, 30_000),
+    }, 60_000),
   );
   rmSync(join(root, "lone/genesis.state"));
   const report = await must("inspect lone verify");

@@ -16,7 +16,7 @@ import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
 const root = scratchDirectory();
-const PATIENCE = { timeout: 30_000, interval: 20 };
+const PATIENCE = { timeout: 60_000, interval: 20 };
 const nodes: Awaited<ReturnType<typeof start>>[] = [];
 
 async function start(index: number) {

@@ -6,5 +6,5 @@ const http = { host: "127.0.0.1", port: Number(process.argv[3]), tls: undefined 
 process.on("SIGTERM", () => process.exit(0));
 const watch = await monitorStartup(process.argv[2] as string, { http, log: { level: "info", format: "text" } }, 100);
 watch.progress("does work that nobody has thought of");
-Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30_000);
+Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300_000);
 process.exit(1);

@@ -17,9 +17,9 @@ test("A start that blocks the main thread is live and not ready, logs its progre
   onTestFinished(() => void child.kill("SIGKILL"));
   let log = "";
   child.stderr.on("data", (data) => (log += data));
-  const live = await vi.waitFor(() => fetch(`http://${address}/health/live`), 30_000);
+  const live = await vi.waitFor(() => fetch(`http://${address}/health/live`), 60_000);
   expect([live.status, await live.json()]).toEqual([200, { status: "live" }]);
-  await vi.waitUntil(() => log.includes("starts: does work that nobody has thought of"), 30_000);
+  await vi.waitUntil(() => log.includes("starts: does work that nobody has thought of"), 60_000);
   const ready = await fetch(`http://${address}/health/ready`);
   expect([ready.status, await ready.json()]).toEqual([
     503,

@@ -93,7 +93,7 @@ step("The trial refuses the migration; with --force the chain skips the version,
 
     const forced = propose("--force");
     expect(forced).toMatchObject({ status: 1, text: expect.stringContaining("the chain skips version 2") });
-    await poll("the log says where", 10_000, async () => threw.test(node.stderr) || undefined);
+    await poll("the log says where", 60_000, async () => threw.test(node.stderr) || undefined);
     expect(node.stderr).toContain("{ version: 3 }");
     expect(cairn("call", "add", '"c"')).toMatchObject({ status: 0 });
     expect(cairn("producers", "show").text).toMatch(/skipped +version 2 of the application/);

@@ -139,7 +139,7 @@ test("Four BFT producers refuse orders beyond their capacity, finish and attribu
       const { steps } = members.find(({ name }) => name === "node1");
       return steps > authors.find(({ key }) => key === importer.publicKey)?.steps / 2;
     };
-    await expect.poll(isAttributed, { timeout: 30_000 }).toBe(true);
+    await expect.poll(isAttributed).toBe(true);
     expect(await node(CAIRN, "status", "--url", network.nodes[3].url)).toMatch(/members .*node1 \d+ %[^]*order 100 %/);
     const orders = new CairnClient(network.nodes[2].url).for("orders");
     // Nodes that are short of CPU need a quarter of a minute for each execution of the loop.

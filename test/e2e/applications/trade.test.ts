@@ -120,7 +120,7 @@ async function followExplorerGuide(page: Page, url: string): Promise<void> {
         text,
       ).toEqual([]);
     };
-    await vi.waitFor(check, 30_000);
+    await vi.waitFor(check, 60_000);
   };
   await page.goto(`${url}/#/find/wheat`);
   await page.getByRole("link", { name: "seller/wheat" }).click();

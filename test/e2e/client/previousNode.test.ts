@@ -48,7 +48,7 @@ test.for(RELEASES)("Cursors and live queries work with a node of $release", limi
   const app = new CairnClient(node.url).for("counter");
   const shown: unknown[] = [];
   onTestFinished(app.live.all({}, (count) => shown.push(count), { onError: (error) => shown.push(error) }));
-  await expect.poll(() => shown, { timeout: 20_000 }).toEqual([0]);
+  await expect.poll(() => shown).toEqual([0]);
   const events = app.events({ name: "counted" });
   await app.outcome([{ count: {} }, { count: {} }]);
   await app.submit.count({});
@@ -58,6 +58,6 @@ test.for(RELEASES)("Cursors and live queries work with a node of $release", limi
     for await (event of app.events({ name: "counted", after: event.cursor })) break;
     expect(event.data).toBe(data);
   }
-  await expect.poll(() => shown.at(-1), { timeout: 20_000 }).toBe(3);
+  await expect.poll(() => shown.at(-1)).toBe(3);
   expect(shown.filter((each) => typeof each !== "number")).toEqual([]);
 });

@@ -132,7 +132,7 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
   await recipient.stop("SIGTERM");
   cpSync(join(dir, "older", "documents"), join(recipient.node.dir, "documents"), { recursive: true });
   await recipient.start(FLAGS);
-  await expect.poll(() => existsSync(locate(recipient.node.dir)), { timeout: 30_000 }).toBe(false);
+  await expect.poll(() => existsSync(locate(recipient.node.dir))).toBe(false);
   await consortium.awaitLeader(timeoutMs);
 
   // A node from the older backup replaces the recipient's, by the steps that the restore prints.

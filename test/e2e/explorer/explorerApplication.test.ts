@@ -54,8 +54,7 @@ describe.skipIf(CHROMIUM === undefined)(
     let [browser, node, page] = [] as unknown as [Browser, SoleNode, Page];
     let [sale, declined] = ["", ""];
     const open = (hash: string) => page.goto(`${node.url}/${hash}`);
-    const shown = (selector: string) =>
-      expect.poll(() => page.locator(`#shown ${selector}`).allInnerTexts(), { timeout: 20_000 });
+    const shown = (selector: string) => expect.poll(() => page.locator(`#shown ${selector}`).allInnerTexts());
     const click = (name: string) => page.locator("#shown").getByText(name, { exact: true }).first().click();
     const verifies = async (words: string): Promise<void> => {
       await click("Verify in this browser");

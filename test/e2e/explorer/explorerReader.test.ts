@@ -132,9 +132,7 @@ describe.skipIf(CHROMIUM === undefined)(
         route.continue({ url: `${server.url}/v1/transactions/${paid}` }),
       );
       await page.goto(`${server.url}/#/tx/${unpaid}`);
-      await expect
-        .poll(() => page.locator("#shown").innerText(), { timeout: 15_000 })
-        .toContain("different transaction");
+      await expect.poll(() => page.locator("#shown").innerText()).toContain("different transaction");
       await page.context().close();
     });
 

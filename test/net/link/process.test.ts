@@ -44,7 +44,7 @@ describe("the process of a peer", () => {
     };
     await expect.poll(silentMs).toBe(0);
     child.kill("SIGSTOP");
-    await expect.poll(silentMs, { timeout: 5_000 }).toBeGreaterThan(300);
+    await expect.poll(silentMs).toBeGreaterThan(300);
     child.kill("SIGCONT");
     await expect.poll(silentMs).toBe(0);
   });

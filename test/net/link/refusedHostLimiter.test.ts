@@ -28,7 +28,7 @@ test("An address that has spent its refusals gets no handshake", async () => {
     const { links } = await startNode({ seed });
     links.setDialTarget(closed.address);
     if (at < 2) await closed.seen.first("refused", ({ peer }) => peer === links.key);
-    else await expect.poll(() => links.getStats().dialFailures, { timeout: 10_000 }).toBeGreaterThan(0);
+    else await expect.poll(() => links.getStats().dialFailures).toBeGreaterThan(0);
     await links.stop();
   }
   expect(closed.seen.of("refused").map(({ reason }) => reason)).toEqual(["notAdmitted", "notAdmitted"]);

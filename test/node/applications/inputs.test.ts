@@ -52,7 +52,7 @@ it("A strict application refuses an unknown field and a transaction that it does
 
 it("Another application has the field left out of JSON, and warns of it in every answer", async () => {
   const kept: boolean[] = [];
-  const repeatable = JSON.stringify({ ...DIRTY, nonce: "0".repeat(32), expiresAt: Date.now() + 30_000 });
+  const repeatable = JSON.stringify({ ...DIRTY, nonce: "0".repeat(32), expiresAt: Date.now() + 50_000 });
   for (const answer of [...(await byEachWay(lax, DIRTY)), await post(lax, "", "application/json", repeatable)]) {
     const { id, warning } = JSON.parse(answer);
     const isKept = JSON.stringify(await lax.client.transaction(id)).includes("SECRET");

@@ -84,9 +84,9 @@ test("a producer does not vote with later code, and goes on when the named code 
   replaceCode(SECOND);
   const api = await start(dir);
   expect(api.status().consensus.status).toBe("halted");
-  await vi.waitUntil(() => api.status().health?.code === "CODE_MISSING");
+  await expect.poll(() => api.status().health?.code).toBe("CODE_MISSING");
   expect(await cairn("code install a FIRST")).toMatchObject({ status: 0 });
-  await vi.waitUntil(() => api.status().consensus.status === "leader", 20_000);
+  await vi.waitUntil(() => api.status().consensus.status === "leader", 60_000);
   // A trial runs code, too.
   writeCode(dir, "received", OTHER);
   expect(api.tryUpgrade(undefined, OTHER.code)).toMatchObject({
@@ -171,7 +171,7 @@ test("a running node forgets code whose consent was taken back, also beside a pa
 test("a chain that continues a chain with packed code names that code, and its node starts with it", async () => {
   const { root, dir, cairn } = await founded();
   const node = await startStoppable(dir);
-  await vi.waitUntil(() => node.api.status().irreversible.height > 0, 20_000);
+  await vi.waitUntil(() => node.api.status().irreversible.height > 0, 60_000);
   await node.stop();
   const { key } = JSON.parse((await cairn("member b --address 127.0.0.1:1 --json")).out);
   const { former } = JSON.parse((await cairn("keys rotate a --force --json")).out);

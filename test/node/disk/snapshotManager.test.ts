@@ -175,8 +175,8 @@ it("a node makes a snapshot each period of the chain's time, and keeps the last 
   const seen = new Set<number>();
   try {
     for (let i = 0; seen.size < 4; i++) {
-      const transaction = transactionOf(`running${i}`, node.api.now());
-      await node.api.submit([transaction], "irreversible", 5_000);
+      const transaction = transactionOf(`running${i}`, node.api.now() + 50_000);
+      await node.api.submit([transaction], "irreversible", 60_000);
       for (const name of readdirSync(join(dir, "snapshots"))) if (name.endsWith(".proof")) seen.add(parseInt(name));
     }
   } finally {

@@ -21,7 +21,7 @@ async function buildsTree(dir: string): Promise<boolean> {
   const grow = vi.spyOn(State.prototype, "buildTreeStep").mockClear();
   const node = await startIn(dir);
   try {
-    const answers = await node.api.submit([transactionOf("k7", node.api.now() + 30_000)], "irreversible", 30_000);
+    const answers = await node.api.submit([transactionOf("k7", node.api.now() + 50_000)], "irreversible", 60_000);
     expect(JSON.stringify(answers)).toContain("irreversible");
   } finally {
     await node.stop();

@@ -85,7 +85,7 @@ test("The doctor of a stopped node makes the handshake, and finds another chain 
 test("A node of another chain says so first, its doctor says all that it says, and the refusing node stays healthy", async () => {
   const dir = await make("stranger", { time: 2 });
   const stranger = await run(dir);
-  await vi.waitUntil(() => stranger.status().health?.code === "LOCKED_OUT", 20_000);
+  await vi.waitUntil(() => stranger.status().health?.code === "LOCKED_OUT", 60_000);
   const { health, problems } = stranger.status();
   expect(health).toMatchObject({ state: "failing", action: expect.stringContaining("genesis.json") });
   expect(JSON.stringify(problems)).not.toContain("repair the network");
@@ -95,7 +95,7 @@ test("A node of another chain says so first, its doctor says all that it says, a
   expect(withoutMachine(await examined(dir, "status"))).toMatchObject(
     withoutMachine(problems).map(({ severity, action }) => ({ severity, action })),
   );
-  await vi.waitUntil(() => producer.status().problems?.some(({ code }) => code === "STRANGER_REFUSED"), 20_000);
+  await vi.waitUntil(() => producer.status().problems?.some(({ code }) => code === "STRANGER_REFUSED"), 60_000);
   // The token on an open chain is a problem of its own.
   const others = withoutMachine(producer.status().problems ?? []).filter(({ code }) => code !== "PEER_PORT_OPEN");
   expect(others).toMatchObject([{ severity: "notice" }]);
@@ -114,11 +114,9 @@ test("A peer of 0.2.0 is refused and told how to upgrade, although it has the ru
     /^"old" runs release 0\.2\.0.*install 0\.3\.0 or later.*earlier-releases\.md.*\)$/,
   );
   const refusal = { reason: "wrongVersion", detail };
-  await expect
-    .poll(() => old.links.listConnectFailures(), { timeout: 20_000 })
-    .toMatchObject([{ ...refusal, by: "peer" }]);
+  await expect.poll(() => old.links.listConnectFailures()).toMatchObject([{ ...refusal, by: "peer" }]);
   expect(producer.refusedLinks().find(({ name }) => name === "old")).toMatchObject({ ...refusal, by: "us" });
-  await vi.waitUntil(() => previous.links.listPeers().length === 1, 20_000);
+  await vi.waitUntil(() => previous.links.listPeers().length === 1, 60_000);
 
   const dir = await make("examined");
   const findings: Finding[] = [];

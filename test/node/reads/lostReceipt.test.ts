@@ -55,7 +55,7 @@ test("a client asks its other nodes whether the transaction failed", async () =>
       const http = await startHttp(node.api, { host: "127.0.0.1", port: 0, token: undefined, log: SILENT });
       running.unshift({ stop: () => http.close() });
       urls.unshift(http.url);
-      const outcome = await new CairnClient(urls).submit(failed, { timeoutMs: 5_000 });
+      const outcome = await new CairnClient(urls).submit(failed);
       expect([name, outcome.status]).toEqual([name, "rejected"]);
     }
   } finally {

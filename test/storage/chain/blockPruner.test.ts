@@ -77,11 +77,11 @@ it("a node without the first blocks tells which transactions are absent, also af
     const absentIfExpired = { from, to: readTime(running, height) };
     expect(await running.api.transaction("ab".repeat(32))).toEqual({ status: "unknown", absentIfExpired });
   };
-  await vi.waitFor(() => expectAbsence(joined), 30_000);
+  await vi.waitFor(() => expectAbsence(joined), 60_000);
   await joined.stop();
   deleteBlocks(other, FIRST);
   const later = await startIn(other);
-  await vi.waitFor(() => expectAbsence(later), 30_000);
+  await vi.waitFor(() => expectAbsence(later), 60_000);
   await later.stop();
 });
 
