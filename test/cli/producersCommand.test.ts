@@ -1,7 +1,7 @@
 /** `cairn producers approve` and `propose`. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
@@ -134,7 +134,12 @@ test("propose names the nodes that stop while it waits, and continues when they 
   const committed = node.answer;
   let restarted: Promise<void> | undefined;
   node.answer = (id, index) => {
-    restarted ??= sleep(200).then(restart);
+    // The node stops once the command has its outcome and asks whether the change is in force.
+    const set = node.producerSet();
+    node.producerSet = () => {
+      restarted ??= nextTurn().then(restart);
+      return set;
+    };
     return committed(id, index);
   };
   const dir = join(root, "restarted");

@@ -13,7 +13,7 @@ import { WEB_PLATFORM } from "../../../src/client/request/platform.ts";
 import { appOf, FakeNode, testGenesis } from "../../http/fakeNode.ts";
 
 /** @param answerBatch takes the place of the first node's route for batches */
-async function setUp(answerBatch?: () => Promise<Response>, nodes = 2) {
+async function setUp(answerBatch?: () => Promise<Response>, nodes = 2, sleep = WEB_PLATFORM.sleep) {
   const clock = vi.spyOn(performance, "now").mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
   const run = ({ name, input }, at: string) => {
@@ -48,7 +48,7 @@ async function setUp(answerBatch?: () => Promise<Response>, nodes = 2) {
   onTestFinished(() => servers.forEach((server) => server.close().closeAllConnections()));
   await Promise.all(servers.map((server) => once(server, "listening")));
   const urls = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
-  const { query } = new CairnClient(urls, { platform: { now: () => 0, random: () => 0 } }).for("own");
+  const { query } = new CairnClient(urls, { platform: { now: () => 0, random: () => 0, sleep } }).for("own");
   const ask = (name: string, input?: unknown, options = {}) =>
     query[name](input, options).catch((error: ClientError) => ({ ...error.toJSON(), url: undefined }));
   return { asked, ask };
@@ -132,7 +132,9 @@ test.each<[string, number, Partial<NodeResponse | NoResponse>]>([
 });
 
 test("Queries with a short time limit do not wait for each other", async () => {
-  const { ask } = await setUp(() => new Promise(() => undefined), 1);
+  // The client's timers run slowly, so only a query that is never answered reaches its limit.
+  const sleep = (ms: number, signal?: AbortSignal) => WEB_PLATFORM.sleep(30 * ms, signal);
+  const { ask } = await setUp(() => new Promise(() => undefined), 1, sleep);
   expect(await Promise.all(NUMBERS.map((each) => ask("echo", each, { timeoutMs: 1_900 })))).toEqual(NUMBERS);
 });
 

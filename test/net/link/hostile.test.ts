@@ -2,7 +2,7 @@
 
 import { connect } from "node:net";
 import type { Socket } from "node:net";
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { FRAME } from "../../../net/link/frame.ts";
 import { encodeCredit } from "../../../net/link/controlFrames.ts";
 import { encodeInit, decodeCloseReason } from "../../../net/link/handshakeMessages.ts";
@@ -32,6 +32,20 @@ function tcpTo(node: Node): Promise<{ socket: Socket; closed: Promise<void> }> {
   socket.resume();
   const closed = new Promise<void>((resolve) => socket.once("close", () => resolve()));
   return new Promise((resolve) => socket.once("connect", () => resolve({ socket, closed })));
+}
+
+/** Returns a handshake timeout that no test reaches, and a function that fires its pending timers. */
+function holdHandshakeTimers(): { handshakeTimeoutMs: number; expire: () => void } {
+  const handshakeTimeoutMs = 654_321;
+  const [set, clear] = [vi.spyOn(globalThis, "setTimeout"), vi.spyOn(globalThis, "clearTimeout")];
+  onTestFinished(() => [set, clear].forEach((spy) => spy.mockRestore()));
+  const expire = (): void => {
+    const cleared = new Set(clear.mock.calls.flat());
+    set.mock.calls.forEach(([fire, ms], index) => {
+      if (ms === handshakeTimeoutMs && !cleared.has(set.mock.results[index]!.value)) fire();
+    });
+  };
+  return { handshakeTimeoutMs, expire };
 }
 
 async function expectServing(node: Node): Promise<void> {
@@ -75,13 +89,15 @@ describe("faulty input on the TCP port", () => {
 
 describe("faulty input behind the encryption", () => {
   test("Connections without lanes are bounded in number and time", async () => {
-    const node = await startNode({ seed: 1, limits: { handshakeTimeoutMs: 1_500, maxHandshakes: 3 } });
+    const { handshakeTimeoutMs, expire } = holdHandshakeTimers();
+    const node = await startNode({ seed: 1, limits: { handshakeTimeoutMs, maxHandshakes: 3 } });
     const clients: RawClient[] = [];
     // The clients connect one after the other, so that each has finished its encryption handshake and does not count
     // for libp2p's own limit.
     for (const seed of [11, 12, 13, 14, 15]) clients.push(await RawClient.dial(seed, node.address));
     await expect.poll(() => node.links.getStats().connectionsShed, { interval: 5 }).toBe(2);
     expect(node.links.getStats().handshakes).toBe(3);
+    expire();
     for (const client of clients) await client.closed();
     expect(node.seen.of("refused").map(({ reason }) => reason)).toContain("handshakeTimeout");
     await expect.poll(() => node.links.getStats().handshakes).toBe(0);
@@ -96,10 +112,15 @@ describe("faulty input behind the encryption", () => {
   });
 
   test("An Init without the other lanes times out, and the peer is told so", async () => {
-    const node = await startNode({ seed: 1, limits: { handshakeTimeoutMs: 300 } });
+    const { handshakeTimeoutMs, expire } = holdHandshakeTimers();
+    const node = await startNode({ seed: 1, limits: { handshakeTimeoutMs } });
     const client = await RawClient.dial(11, node.address);
     await client.open("urgent");
     client.send("urgent", FRAME.init, encodeInit(initOf()));
+    await client.frame(FRAME.init);
+    // The node has read the Init when it refuses a later stream of the same connection.
+    await expect(client.connection.newStream("/unknown")).rejects.toThrow();
+    expire();
     expect(decodeCloseReason(await client.frame(FRAME.close))).toMatchObject({ value: { reason: "handshakeTimeout" } });
     await node.seen.first("refused", ({ reason }) => reason === "handshakeTimeout");
   });
