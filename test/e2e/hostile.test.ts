@@ -1,5 +1,4 @@
 /** Strangers connect to both ports of a real node and send random bytes, endless headers or nothing. */
-import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
@@ -7,8 +6,10 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { LoadClient, makeTransaction } from "../../tools/network/loadClient.ts";
 import { NetworkProcesses, type NodeProcess } from "../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { createSeededBytes } from "../fixtures/seed.ts";
 
 const PORT = await reservePorts();
+const randomBytes = createSeededBytes();
 let root: string;
 let network: NetworkProcesses;
 let node: NodeProcess;

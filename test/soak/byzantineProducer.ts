@@ -15,6 +15,7 @@ import { ByzantineProducer, BEHAVIOUR_NAMES, type BehaviourName } from "../../to
 import { ByzantineToolkit } from "../../tools/sim/byzantine/toolkit.ts";
 import { SeededRandom } from "../../tools/sim/world/seededRandom.ts";
 import { readDirectory, serveNode } from "../../tools/network/serveNode.ts";
+import { TEST_SEED } from "../fixtures/seed.ts";
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
@@ -93,7 +94,7 @@ const byzantine = new ByzantineProducer(
           send.call(running.links, peer, lane, [concatBytes(...parts)]);
       },
     },
-    new SeededRandom(Date.now() >>> 0),
+    new SeededRandom(TEST_SEED),
   ),
   {
     get now() {

@@ -13,6 +13,8 @@ import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../.
 import { listStateDifferences, hashState } from "../../tools/network/compareStoppedNodes.ts";
 import { readResourceUsage } from "../../tools/network/resourceUsage.ts";
 import { Load, type SoakOptions, type SoakReport, crashUnderLoad } from "./underLoad.ts";
+import { createSeededRandom } from "../../base/random.ts";
+import { TEST_SEED } from "../fixtures/seed.ts";
 
 const BYZANTINE_SOURCE = fileURLToPath(new URL("./byzantineSource.ts", import.meta.url));
 /** A live node may be this many blocks behind what another node says a moment later. */
@@ -214,6 +216,7 @@ const LIFE_MS = 700;
  */
 export function join(bySnapshot: boolean, options: SoakOptions): Promise<SoakReport> {
   const { followers, times, note } = options;
+  const random = createSeededRandom(TEST_SEED);
   return withOldChain(options, { producers: 3, followers, filled: 3 }, async (network) => {
     const producers = network.nodes.slice(0, 3);
     const joining = network.nodes.slice(3) as [NodeProcess, ...NodeProcess[]];
@@ -244,7 +247,7 @@ export function join(bySnapshot: boolean, options: SoakOptions): Promise<SoakRep
       const flags = bySnapshot ? SNAPSHOTS : REPLAYS;
       await Promise.all(joining.map((node) => node.start(flags)));
       for (let i = 0; i < times; i++) {
-        await sleep(Math.random() * LIFE_MS);
+        await sleep(random.below(LIFE_MS));
         await joining[0].stop("SIGKILL");
         await joining[0].start(flags);
       }

@@ -7,6 +7,10 @@ import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
 import { setTimeout as wait } from "node:timers/promises";
+import { createSeededRandom } from "../../base/random.ts";
+import { TEST_SEED } from "../fixtures/seed.ts";
+
+const random = createSeededRandom(TEST_SEED);
 
 export interface Disturbance {
   /** Each way. */
@@ -144,7 +148,7 @@ class PassedWire implements Wire {
     const { delayMs, lossPercent, corruptPercent } = this.#how;
     if (this.#isCut || isDrawn(lossPercent)) return;
     if (isDrawn(corruptPercent)) {
-      const bit = Math.floor(8 * packet.length * Math.random());
+      const bit = Math.floor(8 * packet.length * random.next());
       packet[bit >> 3] = (packet[bit >> 3] as number) ^ (1 << (bit & 7));
     }
     const send = (): void => this.#sockets[to]?.send(packet, this.#port + to, "127.0.0.1", () => undefined);
@@ -154,7 +158,7 @@ class PassedWire implements Wire {
 }
 
 function isDrawn(percent: number): boolean {
-  return Math.random() * 100 < percent;
+  return random.next() * 100 < percent;
 }
 
 function bringUp({ namespace, address }: End, device: string): void {

@@ -10,8 +10,9 @@ import { SYNC_LIMITS } from "../../../consensus/sync/constants.ts";
 import { CairnClient, ClientError } from "../../../src/client/index.ts";
 import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { TEST_SEED } from "../../fixtures/seed.ts";
 
-const seed = Number(process.env["CONSUMER_SEED"] ?? 1);
+const seed = Number(process.env["CONSUMER_SEED"] ?? TEST_SEED);
 const numbers = fc.sample(fc.noBias(fc.nat(1_000_000)), { numRuns: 10_000, seed });
 let drawn = 0;
 const below = (limit: number): number => (numbers[drawn++ % numbers.length] as number) % limit;

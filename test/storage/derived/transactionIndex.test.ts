@@ -1,5 +1,4 @@
 import * as fc from "fast-check";
-import { randomBytes } from "node:crypto";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { openDerivedWriter } from "../../../src/storage/derived/derivedFile.ts";
 import { decodePosition, sortEntries, WORDS_PER_ENTRY } from "../../../src/storage/derived/indexEntries.ts";
@@ -8,12 +7,15 @@ import { FLUSH_ENTRIES, TransactionIndex } from "../../../src/storage/derived/tr
 import type { Connection } from "../../../src/storage/connection.ts";
 import { CHAIN_ID } from "../fixtures.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
+import { createSeededBytes } from "../../fixtures/seed.ts";
 
+let randomBytes: (length: number) => Buffer;
 let dir: string;
 let connection: Connection;
 let index: TransactionIndex;
 
 beforeEach(() => {
+  randomBytes = createSeededBytes();
   dir = scratchDirectory();
   open();
 });
