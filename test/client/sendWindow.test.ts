@@ -131,6 +131,7 @@ test("An author does not wait behind the backlog of another", { tags: ["slow"] }
   const { nodes, seen, submit } = makeBusyNode(500);
   const backlog = countTo(3_000).map((n) => submit(n));
   await nodes.run(Promise.all([...backlog, ...countTo(5).map((n) => submit(9_000 + n, {}, "b"))]));
+  expect(seen.executed).toContain(9_004);
   expect(seen.executed.indexOf(9_004)).toBeLessThan(1_500);
 });
 

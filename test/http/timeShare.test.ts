@@ -66,6 +66,7 @@ test("Ever new clients do not keep out one that has had time before", async () =
     for (let index = 0; index < 50; index++) await share.run(name + index, work("new", 100));
   };
   await Promise.all([...old, newcomers("a"), newcomers("b")]);
+  expect(happened).toContain("second");
   expect(happened.filter((name) => !name.startsWith("pause")).indexOf("second")).toBeLessThan(10);
 });
 

@@ -87,6 +87,7 @@ describe("redialing", () => {
     return vi.advanceTimersByTimeAsync(10 * 60_000).then(() => {
       dialer.stop();
       const waits = dials.slice(1).map((at, i) => at - (dials[i] as number));
+      expect(waits.length).toBeGreaterThan(8);
       expect(Math.max(...waits)).toBeLessThanOrEqual(redialMaxMs);
       expect(waits.slice(8).every((wait) => wait > redialMaxMs - 10)).toBe(true);
     });

@@ -121,6 +121,7 @@ describe("the send queue", () => {
     const payload = payloadOf(500_000, 1);
     box.add(FRAME.data, [payload], true);
     const [, ...rest] = drain(box);
+    expect(rest.length).toBeGreaterThan(0);
     expect(rest.every((chunk) => chunk.buffer === payload.buffer)).toBe(true);
   });
 

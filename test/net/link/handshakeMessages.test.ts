@@ -93,7 +93,7 @@ describe("close frames", () => {
     const long = encodeClose("misbehaviour", "\u001b".repeat(2_000) + "\u{1f600}".repeat(500));
     expect(long.length).toBeLessThanOrEqual(CLOSE_BYTES);
     const read = decodeCloseReason(long);
-    expect(read.ok && /\p{Cc}/u.test(read.value.detail)).toBe(false);
+    expect(read).toEqual({ ok: true, value: { reason: "misbehaviour", detail: expect.stringMatching(/^\P{Cc}+$/u) } });
   });
 
   test("An unknown reason closes the link all the same", () => {

@@ -73,7 +73,9 @@ test.each([1, 2, 3, 4])("An upload stays exactly while it is young, attached or 
       const request = each.requests.find((name) => !hasRequestEnded(name));
       const action = random.below(16);
       if (action === 0) {
-        await uploads.discard("north", each.id).catch(({ code }) => expect(code).toBe("UPLOAD_IN_USE"));
+        const discarded = uploads.discard("north", each.id);
+        if (isNeeded(each)) await expect(discarded).rejects.toMatchObject({ code: "UPLOAD_IN_USE" });
+        else await discarded;
         each.isGone = !isNeeded(each);
       } else if (request === undefined) {
         if (action < 9) each.requests.push(chain.as("north").offer({ file: each.file }).result.request);

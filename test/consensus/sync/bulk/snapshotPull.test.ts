@@ -220,7 +220,7 @@ describe("fetching a snapshot", () => {
     bench.run(({ peer, ...ask }) => peer !== "late" && bench.answer({ peer, ...ask }));
     expect(bench.pull.done).toBeDefined();
     expect([0, 1].map((index) => bench.kept.get(index))).toEqual(snapshot.parts);
-    expect(bench.faults.every((fault) => fault === "byzantine invalidSnapshot")).toBe(true);
+    expect(new Set(bench.faults)).toEqual(new Set(["byzantine invalidSnapshot"]));
   });
 
   it("The search starts again when nobody has the snapshot any more", () => {
