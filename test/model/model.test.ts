@@ -7,11 +7,11 @@ import { shapes } from "./universe.ts";
 describe("two nodes in every order of everything that may happen (docs/design/protocol.md, section 3)", () => {
   it.each(FAST)(
     "$name, $blocks blocks: no rule is broken, and left alone they reach the same head",
-    ({ blocks, bounds }) => {
+    ({ blocks, bounds, isWhole }) => {
       for (const shape of shapes(blocks)) {
         const outcome = new Search(shape, bounds).run();
         expect(outcome.counterexample, describeFault(outcome)).toBeUndefined();
-        expect(outcome.isWhole || outcome.states > bounds.maxStates).toBe(true);
+        if (isWhole) expect(outcome.isWhole, `${outcome.universe}: cut off at ${outcome.states} states`).toBe(true);
       }
     },
   );

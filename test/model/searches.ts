@@ -6,12 +6,15 @@ export interface Plan {
   readonly name: string;
   readonly blocks: number;
   readonly bounds: Bounds;
+  /** Whether the search has to visit every state. A plan with its own `maxStates` may be cut off. */
+  readonly isWhole: boolean;
 }
 
 function plan(name: string, blocks: number, bounds: Partial<Bounds>): Plan {
   return {
     name,
     blocks,
+    isWhole: bounds.maxStates === undefined,
     bounds: {
       connects: 1,
       commits: 0,
