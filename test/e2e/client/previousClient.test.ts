@@ -4,11 +4,17 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import { CAIRN } from "../../../tools/network/processes.ts";
-import { PREVIOUS, previousRelease, RELEASE_0_4, whyNoPreviousRelease } from "../../fixtures/previousRelease.ts";
+import {
+  PREVIOUS,
+  previousRelease,
+  RELEASE_0_4,
+  RELEASE_0_5,
+  whyNoPreviousRelease,
+} from "../../fixtures/previousRelease.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { makeWith } from "../../soak/upgrade.ts";
 
-const RELEASES = [RELEASE_0_4, PREVIOUS];
+const RELEASES = [RELEASE_0_4, RELEASE_0_5, PREVIOUS];
 const limit = { timeout: 900_000 };
 
 test.for(RELEASES)("The clients of $release write, read, stream and prove", limit, async (release, { skip }) => {

@@ -4,7 +4,13 @@ import { expect, onTestFinished, test } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { NodeProcess, runProgram } from "../../../tools/network/processes.ts";
-import { PREVIOUS, previousRelease, RELEASE_0_4, whyNoPreviousRelease } from "../../fixtures/previousRelease.ts";
+import {
+  PREVIOUS,
+  previousRelease,
+  RELEASE_0_4,
+  RELEASE_0_5,
+  whyNoPreviousRelease,
+} from "../../fixtures/previousRelease.ts";
 import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 
 const COUNTER = `
@@ -21,7 +27,7 @@ export default application("counter", { counts: collection<number>(), counted: e
 
 const limit = { timeout: 900_000 };
 
-const RELEASES = [RELEASE_0_4, PREVIOUS];
+const RELEASES = [RELEASE_0_4, RELEASE_0_5, PREVIOUS];
 
 test.for(RELEASES)("Cursors and live queries work with a node of $release", limit, async (release, { skip }) => {
   const why = whyNoPreviousRelease(release);
