@@ -18,7 +18,7 @@ const root = scratchDirectory();
 test("a client asks its other nodes whether the transaction failed", async () => {
   const dir = join(root, "source");
   // The newest blocks are of the last seconds, so that the transaction has not expired.
-  const filler = await openFiller(dir, { time: Date.now() - 150_000 });
+  const filler = await openFiller(dir, { time: Date.now() - 121_000 });
   let failed = new Uint8Array(0);
   const failing = (time: number): Uint8Array[] => {
     failed = encodeTransaction({ payload: utf8("no operations"), nonce: new Uint8Array(16), expiresAt: time + 50_000 });
