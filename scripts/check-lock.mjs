@@ -11,7 +11,8 @@
 //  3. Linters list one optional package per platform, and not every registry has all of them. npm leaves missing ones
 //     out of the lock, and then npm 11 refuses it (EUSAGE). A stub entry helps, which `os` and `cpu` exclude everywhere
 //     else.
-//  4. The lock has no `resolved` addresses, since they name the registry of the person who wrote it.
+//  4. The lock has no `resolved` addresses, since they name the registry of the person who wrote it. This also
+//     holds for the lock of the sample packages, which `npm run samples` installs.
 // `--fix` repairs 1, 3 and 4. Run it after every `npm install` that changes the lock.
 
 import { readFileSync, writeFileSync } from "node:fs";
@@ -20,6 +21,7 @@ import { join } from "node:path";
 const PREBUILT = ["better-sqlite3"];
 const ALLOW_SCRIPTS = { "better-sqlite3": false, node: true };
 const NODE_MAJOR = 24;
+const SAMPLES_LOCK = "test/runtime/packages/package-lock.json";
 
 const OS = ["aix", "android", "darwin", "freebsd", "linux", "netbsd", "openbsd", "openharmony", "sunos", "win32"];
 const CPU = ["arm", "arm64", "ia32", "loong64", "mips64el", "ppc64", "riscv64", "s390x", "wasm32", "x64"];
@@ -28,15 +30,16 @@ const LIBC = { gnu: "glibc", gnueabihf: "glibc", musl: "musl", musleabihf: "musl
 const args = process.argv.slice(2);
 const fix = args.includes("--fix");
 const root = args.find((a) => !a.startsWith("--")) ?? process.cwd();
-const lockFile = join(root, "package-lock.json");
 
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-const lock = JSON.parse(readFileSync(lockFile, "utf8"));
+const lock = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8"));
 const packages = lock.packages;
+const samplesLock = JSON.parse(readFileSync(join(root, SAMPLES_LOCK), "utf8"));
+const locks = Object.entries({ "package-lock.json": lock, [SAMPLES_LOCK]: samplesLock });
 
 if (fix) {
   repair();
-  writeFileSync(lockFile, JSON.stringify(lock, null, 2) + "\n");
+  for (const [file, content] of locks) writeFileSync(join(root, file), JSON.stringify(content, null, 2) + "\n");
 }
 
 const faults = [...checkPrebuilt(), ...checkAllowScripts(), ...checkOptional(), ...checkNode(), ...checkAddresses()];
@@ -75,9 +78,11 @@ function checkNode() {
 }
 
 function checkAddresses() {
-  return Object.entries(packages)
-    .filter(([, entry]) => typeof entry.resolved === "string")
-    .map(([path]) => `${path} records the address it was fetched from ("resolved")`);
+  return locks.flatMap(([file, content]) =>
+    Object.entries(content.packages)
+      .filter(([, entry]) => typeof entry.resolved === "string")
+      .map(([path]) => `${path} in ${file} records the address it was fetched from ("resolved")`),
+  );
 }
 
 function missingOptional() {
@@ -104,7 +109,7 @@ function repair() {
     const entry = packages[`node_modules/${name}`];
     if (entry !== undefined) entry.gypfile = false;
   }
-  for (const entry of Object.values(packages)) delete entry.resolved;
+  for (const [, content] of locks) for (const entry of Object.values(content.packages)) delete entry.resolved;
   for (const { name, range, dev } of missingOptional()) {
     const stub = platformStub(name, range, dev);
     if (stub !== undefined) packages[`node_modules/${name}`] = stub;

@@ -29,7 +29,7 @@ const changed = [
 ];
 if (changed.length === 0) command.error(`no file differs from ${commit}: name an earlier commit`, { exitCode: 2 });
 
-const all = globSync("test/**/*.test.ts").map((path) => path.replaceAll("\\", "/"));
+const all = globSync("test/**/*.test.ts", { exclude: ["**/node_modules"] }).map((path) => path.replaceAll("\\", "/"));
 const tests = selectTests(changed, new Map(all.sort().map((path) => [path, readFileSync(path, "utf8")])));
 if (command.opts<{ list?: true }>().list) console.log(tests.join("\n"));
 else {

@@ -6,7 +6,8 @@ import { LONG_FILES } from "../longFilesFirst.ts";
 import { filesOf, type Tier, TIERS } from "../tiers.ts";
 
 const REPOSITORY = join(import.meta.dirname, "..", "..");
-const find = (patterns: string | string[]): string[] => globSync(patterns, { cwd: REPOSITORY });
+const find = (patterns: string | string[]): string[] =>
+  globSync(patterns, { cwd: REPOSITORY, exclude: ["**/node_modules"] });
 
 function filesIn(tier: Tier): string[] {
   const { include, exclude } = filesOf(tier);

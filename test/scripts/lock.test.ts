@@ -1,7 +1,7 @@
 // package-lock.json installs without a compiler and under npm 10 and 11 (scripts/check-lock.mjs says why each rule).
 
 import { spawnSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { beforeEach, expect, test } from "vitest";
@@ -17,12 +17,14 @@ interface Manifest {
 
 const SCRIPT = fileURLToPath(new URL("../../scripts/check-lock.mjs", import.meta.url));
 const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
+const SAMPLES_LOCK = "test/runtime/packages/package-lock.json";
 const read = <T>(file: string): T => JSON.parse(readFileSync(join(REPOSITORY, file), "utf8")) as T;
 
 let folder: string;
 
 beforeEach(() => {
   folder = scratchDirectory();
+  cpSync(join(REPOSITORY, SAMPLES_LOCK), join(folder, SAMPLES_LOCK));
 });
 
 function check(
@@ -73,6 +75,16 @@ test.each([
     status: 1,
     output: expect.stringContaining(why),
   });
+});
+
+test("an address of a registry in the lock file of the samples fails, and --fix removes it", () => {
+  const samples = read<Lock>(SAMPLES_LOCK);
+  samples.packages["node_modules/luxon"]["resolved"] = "https://registry.invalid/luxon";
+  writeFileSync(join(folder, SAMPLES_LOCK), JSON.stringify(samples));
+  const [lock, manifest] = [read<Lock>("package-lock.json"), read<Manifest>("package.json")];
+  expect(check(lock, manifest)).toMatchObject({ status: 1, output: expect.stringContaining(SAMPLES_LOCK) });
+  expect(check(lock, manifest, "--fix")).toMatchObject({ status: 0 });
+  expect(JSON.parse(readFileSync(join(folder, SAMPLES_LOCK), "utf8"))).toEqual(read(SAMPLES_LOCK));
 });
 
 test("--fix restores what npm forgets", () => {

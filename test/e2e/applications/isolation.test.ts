@@ -8,11 +8,12 @@ import { CairnClient } from "../../../src/client/index.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { computeCodeChange } from "../../../src/governance/codeChange.ts";
 import { makeOrder, ORDERS } from "../../../tools/bench/orders.ts";
-import { PACKAGE, signOperations, writeProject } from "../../../tools/bench/project.ts";
+import { signOperations, writeProject } from "../../../tools/bench/project.ts";
 import { LoadClient } from "../../../tools/network/loadClient.ts";
 import { CAIRN, NetworkProcesses, runProgram } from "../../../tools/network/processes.ts";
 import { newState, outcomeOf } from "../../runtime/isolation/guests.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { locatePackage } from "../../fixtures/samplePackages.ts";
 
 const BASE_PORT = await reservePorts();
 const root = scratchDirectory();
@@ -22,8 +23,6 @@ function project(name: string, source: string, files: Readonly<Record<string, st
   const dir = join(root, name);
   mkdirSync(dir);
   writeProject(dir, source);
-  for (const each of ["valibot", "decimal.js", "date-fns"])
-    symlinkSync(join(PACKAGE, "node_modules", each), join(dir, "node_modules", each));
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(dir, path)), { recursive: true });
     writeFileSync(join(dir, path), text);
@@ -56,6 +55,8 @@ test("Zod, Valibot, decimal.js, date-fns, CommonJS and JSON give the same result
     "node_modules/legacy/index.js": `const { Buffer } = require("buffer");
       exports.hex = (text) => (process.env.NODE_ENV === "never" ? "" : Buffer.from(text).toString("hex"));`,
   });
+  for (const name of ["valibot", "decimal.js", "date-fns"])
+    symlinkSync(locatePackage(name), join(root, "invoices", "node_modules", name));
   await node(CAIRN, "pack", "application.ts", "--out", "../isolated.cairn");
   const [isolated, trusted] = ["./isolated.cairn", "./invoices/application.ts"].map((file) => {
     const application = loadApplication(file, root);

@@ -11,6 +11,7 @@ import { Terminal } from "./terminal.ts";
 
 const terminal = new Terminal({ basePort: await reservePorts() });
 const programmer = new Programmer(terminal);
+programmer.install("croner");
 const agreements = new Guide("agreements", programmer)
   .learn("REQUEST", /: request ([0-9a-f]{64})/)
   .learn("ID", /^([0-9a-f]{64}) +irreversible/m);

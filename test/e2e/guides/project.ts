@@ -2,6 +2,7 @@
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { scratchDirectory } from "../../fixtures/resources.ts";
+import { locatePackage } from "../../fixtures/samplePackages.ts";
 import { REPOSITORY } from "../../installed/user.ts";
 import type { Reader } from "./guide.ts";
 import { blocksOf, readGuide } from "./page.ts";
@@ -19,17 +20,13 @@ export class Programmer implements Reader {
     for (const folder of ["@types", ".bin"]) mkdirSync(join(packages, folder), { recursive: true });
     symlinkSync(INSTALLED.root, join(packages, "cairn-ledger"));
     symlinkSync(join(INSTALLED.root, "node_modules", "zod"), join(packages, "zod"));
-    for (const name of [
-      "croner",
-      "moment-timezone",
-      "react",
-      "vite",
-      "@types/react",
-      "@types/node",
-      ".bin/tsc",
-      ".bin/vite",
-    ])
+    for (const name of ["moment-timezone", "react", "vite", "@types/react", "@types/node", ".bin/tsc", ".bin/vite"])
       symlinkSync(join(REPOSITORY, "node_modules", name), join(packages, name));
+  }
+
+  /** Links a package that only some guides tell the reader to install. */
+  install(name: string): void {
+    symlinkSync(locatePackage(name), join(this.#terminal.dir, "node_modules", name));
   }
 
   type(line: string): Promise<string> {

@@ -1,11 +1,12 @@
 /** Common packages give the results of Node.js in a packed application, as the manual says. */
 import { execFileSync } from "node:child_process";
-import { readFileSync, symlinkSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
 import { loadIsolatedSource } from "../../../src/runtime/loading/isolatedSource.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
+import { locatePackage } from "../../fixtures/samplePackages.ts";
 import { BLOCK, HEAD, outcomeOf, sourceOfBodies } from "../isolation/guests.ts";
 import { write } from "../sandbox/written.ts";
 import { SAMPLES } from "./samples.ts";
@@ -13,7 +14,12 @@ import { SAMPLES } from "./samples.ts";
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 const dir = scratchDirectory();
-symlinkSync(join(ROOT, "node_modules"), join(dir, "node_modules"), "junction");
+// The samples have their own moment-timezone, because it must load the same copy of moment as the application does.
+for (const name of ["croner", ...Object.values(SAMPLES).flatMap((samples) => samples.map((each) => each.name))]) {
+  const link = join(dir, "node_modules", name);
+  mkdirSync(dirname(link), { recursive: true });
+  symlinkSync(locatePackage(name), link, "junction");
+}
 
 function pack(head: string, expressions: readonly string[]) {
   const source = `${HEAD}${head}\n${sourceOfBodies(expressions.map((each) => `return ${each}`))}`;
@@ -122,8 +128,10 @@ it("The guide's cron recipe follows both changes of the clocks, within the steps
 });
 
 it("The manual lists the results of the tested packages", () => {
+  const readVersion = (name: string): string =>
+    JSON.parse(readFileSync(join(locatePackage(name), "package.json"), "utf8")).version;
   const writeRow = (subject: string, name: string, result: string): string =>
-    `| ${subject} | \`${name}\` ${JSON.parse(read(`node_modules/${name}/package.json`)).version} | ${result} |`;
+    `| ${subject} | \`${name}\` ${readVersion(name)} | ${result} |`;
   const rows = Object.entries(SAMPLES).flatMap(([subject, samples]) =>
     samples.map(({ name, lacks }) => writeRow(subject, name, lacks ? `same, but fails ${lacks[1]}` : "same")),
   );
