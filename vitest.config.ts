@@ -13,6 +13,7 @@ export default defineConfig(({ mode }) => ({
     sequence: { sequencer: LongFilesFirst },
     tags: [
       { name: "slow", description: "A test of the unit tier that `npm test` leaves to CI and to runs of its file." },
+      { name: "release", description: "A test that the gate leaves to the release check." },
     ],
     tagsFilter: mode === "quick" ? ["!slow"] : undefined,
     pool: "forks",
