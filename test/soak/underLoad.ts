@@ -35,7 +35,7 @@ export interface SoakOptions {
   readonly dir: string;
   /** The first of the ports that the nodes listen on. */
   readonly port: number;
-  /** Whether the clients rest while the soak awaits no transactions: see pacer.ts. */
+  /** Whether the clients rest while the soak awaits no transactions: see pacer.ts. The migration then bounds no waits. */
   readonly isLight: boolean;
   /** Tells how far the soak is. */
   readonly note: (text: string) => void;

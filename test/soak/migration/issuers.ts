@@ -53,10 +53,12 @@ export class Issuers {
   }
 
   /** @param isSwitched whether the first producer serves version 2 */
-  start({ entries, transactions }: SoakOptions, isSwitched: () => boolean): void {
+  start({ entries, transactions, isLight }: SoakOptions, isSwitched: () => boolean): void {
     const first = new CairnClient(this.#consortium.nodes[0].url);
     let [turn, issued, suspended] = [0, 0, 0];
     this.#timer = setInterval(() => {
+      // A light load follows the pace of a busy machine.
+      if (isLight && this.#pending.size >= PRODUCERS) return;
       const kind = ++turn % SUSPEND_EVERY === 0 && isSwitched() ? "suspend" : "issue";
       const number = kind === "issue" ? entries + issued++ : suspended++ % entries;
       const { admin, office, client } = this.#organisations[number % PRODUCERS];

@@ -56,8 +56,8 @@ export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport
 }
 
 async function measureUpgrade(operator: Operator, issuers: Issuers, options: SoakOptions) {
-  const { seconds, note } = options;
-  const timeline = new Timeline([...operator.nodes], issuers.writes, note);
+  const { seconds, isLight, note } = options;
+  const timeline = new Timeline([...operator.nodes], issuers.writes, options);
   const [figures, faults] = [{}, [] as string[]];
   const onFault = (error: unknown): void => {
     faults.push(getErrorMessage(error));
@@ -70,16 +70,22 @@ async function measureUpgrade(operator: Operator, issuers: Issuers, options: Soa
     timeline.print(`${name} has ended`);
     figures[name] = `from ${began} to ${timeline.describeMoment()}`;
   };
+  /** The height of the state that each disturbance has killed or copied. */
+  const heights = new Map<string, number>();
+  const disturb = (name: string, work: () => Promise<number>) =>
+    attempt(name, async () => heights.set(name, await work()));
   const disturbBuilding = async (): Promise<void> => {
     await timeline.awaitPhase("building", ...SWITCHED);
     // Otherwise nobody could tell whether the kill or the new code has caused a wait.
-    await sleep(KILL_AFTER_MS);
-    await attempt("kill and restart", () => operator.killProducer());
-    await attempt("backup and restore", () => operator.restoreBackup());
+    if (!isLight) await sleep(KILL_AFTER_MS);
+    const killed = disturb("kill and restart", () => operator.killProducer());
+    // A short migration could end before the killed producer is back.
+    if (!isLight) await killed;
+    await Promise.all([killed, disturb("backup and restore", () => operator.restoreBackup())]);
   };
   const disturbConverting = async (): Promise<void> => {
     await timeline.awaitPhase(...SWITCHED);
-    await attempt("join by a snapshot", () => operator.joinBySnapshot());
+    await disturb("join by a snapshot", () => operator.joinBySnapshot());
     await timeline.awaitPhase("after");
   };
 
@@ -91,6 +97,11 @@ async function measureUpgrade(operator: Operator, issuers: Issuers, options: Soa
   await sleep(seconds * 1_000);
   await issuers.stop();
   const measured = await timeline.stop();
+  for (const [name, height] of heights) {
+    const isInside = timeline.isMigratingAt(height);
+    figures[name] += `, at block ${height} ${isInside ? "during" : "outside"} the migration`;
+    if (!isInside) faults.push(`${name} has missed the migration, which needs more entries`);
+  }
   return { figures: { ...measured.figures, ...figures }, faults: [...faults, ...measured.faults] };
 }
 
@@ -123,22 +134,34 @@ class Operator {
     note(await this.#run("producers", "approve", id, ...third));
   }
 
-  async killProducer(): Promise<void> {
+  /** Kills a producer once it has caught up with the first. @returns its height before the kill */
+  async killProducer(): Promise<number> {
     const node = this.nodes[3];
+    await this.#awaitCatchUp(node);
+    const { height } = (await node.fetchStatus()).irreversible;
     await node.stop("SIGKILL");
     await node.start();
-    await awaitBlock(node, (await this.nodes[0].fetchStatus()).irreversible.height);
+    await this.#awaitCatchUp(node);
+    return height;
   }
 
-  async restoreBackup(): Promise<void> {
-    await this.#run("backup", "create", this.nodes[1].node.dir, "backup");
+  /** @returns the height of the backup */
+  async restoreBackup(): Promise<number> {
+    await this.#awaitCatchUp(this.nodes[1]);
+    const created = await this.#run("backup", "create", this.nodes[1].node.dir, "backup", "--json");
     await (await this.#addFollower("backup")).stop("SIGTERM");
+    return JSON.parse(created).height;
   }
 
-  /** A snapshot of a directory has its newest state, in which only some entries are converted. */
-  async joinBySnapshot(): Promise<void> {
-    await this.#run("snapshot", "create", this.nodes[0].node.dir, "--out", "snapshot");
+  /** A snapshot of a directory has its newest state, in which only some entries are converted. @returns its height */
+  async joinBySnapshot(): Promise<number> {
+    const created = await this.#run("snapshot", "create", this.nodes[0].node.dir, "--out", "snapshot", "--json");
     await this.#addFollower("snapshot");
+    return JSON.parse(created).height;
+  }
+
+  async #awaitCatchUp(node: NodeProcess): Promise<void> {
+    await awaitBlock(node, (await this.nodes[0].fetchStatus()).irreversible.height);
   }
 
   async #addFollower(source: "backup" | "snapshot"): Promise<NodeProcess> {

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeProcess } from "../../../tools/network/processes.ts";
 import { readCpuSeconds, readResidentMegabytes } from "../../../tools/network/resourceUsage.ts";
-import type { SoakReport } from "../underLoad.ts";
+import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import type { Write } from "./issuers.ts";
 import { listMemoryFaults } from "../memoryCheck.ts";
 
@@ -25,15 +25,20 @@ export class Timeline {
   readonly #nodes: readonly NodeProcess[];
   readonly #writes: readonly Write[];
   readonly #note: (text: string) => void;
+  /** A light run shares its machine, so a write may be slow. */
+  readonly #isLight: boolean;
+  /** The first and the last irreversible block at which the migration was seen. */
+  readonly #migrating = { from: Infinity, to: 0 };
   readonly #phases: Phase[] = [];
   readonly #watching: Promise<void>;
   #progress = { text: "", since: performance.now() };
   #endedAt: number | undefined;
 
-  constructor(nodes: readonly NodeProcess[], writes: readonly Write[], note: (text: string) => void) {
+  constructor(nodes: readonly NodeProcess[], writes: readonly Write[], { isLight, note }: SoakOptions) {
     this.#nodes = nodes;
     this.#writes = writes;
     this.#note = note;
+    this.#isLight = isLight;
     this.#enter("before");
     this.#watching = this.#watch();
   }
@@ -52,6 +57,10 @@ export class Timeline {
     for (const began = performance.now(); !names.includes(this.phase); await sleep(SAMPLE_EVERY_MS / 5))
       if (this.phase === "failed" || performance.now() > Math.max(began, this.#progress.since) + STUCK_MS)
         throw new Error(`the upgrade does not go on: ${this.phase} ${this.#progress.text}`);
+  }
+
+  isMigratingAt(height: number): boolean {
+    return height >= this.#migrating.from && height <= this.#migrating.to;
   }
 
   describeMoment(at = performance.now()): string {
@@ -82,7 +91,10 @@ export class Timeline {
     if (failed.length > 0)
       yield `${failed.length} writes failed, the first at ${this.describeMoment(failed[0].beganAt)}: ${failed[0].failure}`;
     const slow = this.#writes.filter(({ waitMs }) => waitMs > WAIT_MAX_MS);
-    if (slow.length > 0) yield `${slow.length} writes waited more than ${WAIT_MAX_MS} ms`;
+    if (slow.length > 0 && !this.#isLight) yield `${slow.length} writes waited more than ${WAIT_MAX_MS} ms`;
+    for (const kind of ["issue", "suspend"])
+      if (!this.#writes.some((each) => each.kind === kind && each.failure === undefined))
+        yield `no ${kind} has succeeded`;
     yield* listMemoryFaults(this.#phases.map(({ megabytes }) => megabytes));
   }
 
@@ -122,7 +134,11 @@ export class Timeline {
     const [node] = this.#nodes;
     // Only version 2 has this query. The status comes second, because it shows no migration before the upgrade, either.
     const answer = await (await fetch(`${node.url}/v1/query/expiring?input={"before":0}`)).json();
-    const { migration } = await node.fetchStatus();
+    const { migration, irreversible } = await node.fetchStatus();
+    if (migration?.phase === "building" || migration?.phase === "converting") {
+      this.#migrating.from = Math.min(this.#migrating.from, irreversible.height);
+      this.#migrating.to = irreversible.height;
+    }
     const name = migration?.phase ?? ("result" in answer ? "after" : this.phase);
     const text = migration?.failure
       ? JSON.stringify(migration.failure)
