@@ -27,15 +27,25 @@ function wordsOf(line = ""): string {
   return line.replaceAll(/\b[0-9a-f]{64}\b|\d+/g, "N");
 }
 
-test(`The README's commands work under Node.js ${OLDEST_NODE.major}`, { timeout: INSTALLS_WITHIN_MS }, async () => {
-  const examples = examplesOf(readFileSync(join(REPOSITORY, "README.md"), "utf8"));
-  expect(examples.length).toBeGreaterThan(5);
+const EXAMPLES = examplesOf(readFileSync(join(REPOSITORY, "README.md"), "utf8"));
+/** The commands from this one on make a project, whose installation needs npm's registry. */
+const NEW_PROJECT = EXAMPLES.findIndex(({ command }) => command.startsWith("npx cairn new "));
+const timeout = INSTALLS_WITHIN_MS;
+
+test(`The README's devnet takes a write and proves it, under Node.js ${OLDEST_NODE.major}`, { timeout }, () =>
+  follow(EXAMPLES.slice(0, NEW_PROJECT)),
+);
+
+test(`The README's new project runs under Node.js ${OLDEST_NODE.major}`, { tags: ["release"], timeout }, () =>
+  follow(EXAMPLES.slice(NEW_PROJECT)),
+);
+
+async function follow(examples: readonly Example[]): Promise<void> {
   const dir = installDirectory();
   const basePort = await reservePorts();
   let shell = new Shell(REPOSITORY).asking(basePort);
   let network: Running | undefined;
   const serve = async (line: string): Promise<void> => {
-    await network?.stop();
     network = shell.start(`${line} --base-port ${basePort}`);
     await network.says(`ready http://127.0.0.1:${basePort + 1}`);
   };
@@ -49,8 +59,9 @@ test(`The README's commands work under Node.js ${OLDEST_NODE.major}`, { timeout:
       if (shown !== undefined) expect(wordsOf(first), command).toBe(wordsOf(shown));
     }
   }
-  await network?.stop();
-});
+  expect(network, "the network that these commands start").toBeDefined();
+  await network.stop();
+}
 
 test("The README's application transfers an asset only with the consent of both organisations", async () => {
   const [, source] = /^```ts\n(.*?)^```$/ms.exec(readFileSync(join(REPOSITORY, "README.md"), "utf8"));

@@ -3,7 +3,7 @@
  * or at a git address, and the first steps with it. npm needs its registry or its cache for the dependencies.
  */
 import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { afterAll, expect, inject } from "vitest";
@@ -132,32 +132,50 @@ export class Shell {
 }
 
 export interface Installation {
-  /** The tarball, at another path than the one from which it was installed. */
-  readonly tarball: string;
   /** The folder of the command `cairn`, and that of the package. */
   readonly bin: string;
   readonly root: string;
 }
 
-/** Returns a global installation of the packed checkout. The first test file that asks makes it for the whole run. */
-export async function sharedInstallation(): Promise<Installation> {
-  const prefix = join(inject("runDirectory"), "global");
-  const [tarball, outcome] = [join(prefix, "cairn-ledger.tgz"), join(prefix, "outcome")];
-  if (claims(prefix)) {
-    let failure = "";
-    try {
-      const packed = await makeTarball();
-      await installGlobally(packed, prefix);
-      renameSync(packed, tarball);
-    } catch (error) {
-      failure = String(error);
+/** Returns a global installation of the packed checkout, and its tarball at another path than it was installed from. */
+export async function sharedInstallation(): Promise<Installation & { readonly tarball: string }> {
+  const tarball = join(inject("runDirectory"), "cairn-ledger.tgz");
+  const installation = await installOnce("global", async ({ bin }) => {
+    const packed = await makeTarball();
+    await installGlobally(packed, dirname(bin));
+    renameSync(packed, tarball);
+  });
+  return { ...installation, tarball };
+}
+
+/** Returns the unpacked tarball, with links to the checkout's copies of its declared dependencies. It needs no registry. */
+export function linkedInstallation(): Promise<Installation> {
+  return installOnce("linked", async ({ bin, root }) => {
+    for (const dir of [bin, root]) mkdirSync(dir, { recursive: true });
+    await new Shell(root).run(`tar -xzf '${await makeTarball()}' --strip-components=1`);
+    const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+    for (const name of Object.keys(manifest.dependencies)) {
+      if (manifest.bundleDependencies.includes(name)) continue;
+      const link = join(root, "node_modules", name);
+      mkdirSync(dirname(link), { recursive: true });
+      symlinkSync(join(REPOSITORY, "node_modules", name), link);
     }
-    writeFileSync(`${outcome}.new`, failure);
+    symlinkSync(join(root, manifest.bin.cairn), join(bin, "cairn"));
+  });
+}
+
+/** The first test file that asks for an installation makes it for the whole run, and the others wait. */
+async function installOnce(name: string, install: (into: Installation) => Promise<void>): Promise<Installation> {
+  const prefix = join(inject("runDirectory"), name);
+  const installation = { bin: join(prefix, "bin"), root: join(prefix, "lib", "node_modules", "cairn-ledger") };
+  const outcome = join(prefix, "outcome");
+  if (claims(prefix)) {
+    writeFileSync(`${outcome}.new`, await install(installation).then(() => "", String));
     renameSync(`${outcome}.new`, outcome);
   }
   await poll("the shared installation", INSTALLS_WITHIN_MS, async () => existsSync(outcome) || undefined);
   expect(readFileSync(outcome, "utf8"), "the failure of the shared installation").toBe("");
-  return { tarball, bin: join(prefix, "bin"), root: join(prefix, "lib", "node_modules", "cairn-ledger") };
+  return installation;
 }
 
 /** Makes a directory, and returns false if another process has made it first. */

@@ -19,7 +19,7 @@ export const NOT_RUN: readonly NotRun[] = [
   {
     guide: "quick-start",
     commands: ["npm "],
-    reason: "A global installation changes the machine. The tests share one under a prefix of their own.",
+    reason: "A global installation changes the machine. The other test makes one under a prefix of its own.",
     coveredBy: "test/installed/commands.test.ts",
   },
   {

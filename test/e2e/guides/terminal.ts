@@ -7,10 +7,10 @@ import { createInterface } from "node:readline";
 import { afterAll } from "vitest";
 import { poll } from "../../../tools/network/processes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
-import { sharedInstallation } from "../../installed/user.ts";
+import { linkedInstallation } from "../../installed/user.ts";
 
 /** Readers have the installed package, not the checkout. */
-export const INSTALLED = await sharedInstallation();
+export const INSTALLED = await linkedInstallation();
 
 /** The guides use the ports from this one on. A terminal moves them to its own range. */
 const DEFAULT_PORT = 26600;
