@@ -62,36 +62,40 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
       await cairn("backup verify continued");
     });
 
-  test("The killed producers answer as before, continue requests, calls and governance, and verify", async () => {
-    const nodes = PRODUCERS.map((name) => nodeIn(dir, name));
-    const [north] = nodes as [NodeProcess];
-    const call = async (name: string, input: object) =>
-      JSON.parse(await cairn(`call ${name} ${JSON.stringify(input)} --key south-a --json`)).receipt;
-    try {
-      await Promise.all(nodes.map((node) => node.start()));
-      await Promise.all(nodes.map((node) => node.awaitHeight(height)));
-      for (const node of nodes) expect(await callsAt(node)).toEqual(calls);
-      expect(JSON.parse(await cairn("query histories --json"))).toEqual(histories);
+  test(
+    "The killed producers answer as before, continue requests, calls and governance, and verify",
+    { tags: release === "0.6.0" ? [] : ["release"] },
+    async () => {
+      const nodes = PRODUCERS.map((name) => nodeIn(dir, name));
+      const [north] = nodes as [NodeProcess];
+      const call = async (name: string, input: object) =>
+        JSON.parse(await cairn(`call ${name} ${JSON.stringify(input)} --key south-a --json`)).receipt;
+      try {
+        await Promise.all(nodes.map((node) => node.start()));
+        await Promise.all(nodes.map((node) => node.awaitHeight(height)));
+        for (const node of nodes) expect(await callsAt(node)).toEqual(calls);
+        expect(JSON.parse(await cairn("query histories --json"))).toEqual(histories);
 
-      const [[id, [newest]]] = histories;
-      const opened = await unseal(newest.value.fee, read("south.agekey"));
-      expect(await call("disclose", { id, ...opened })).toMatchObject({ result: 1200 });
-      expect(await call("accept", { id: "wall" })).toMatchObject({ result: true });
-      await call("approve", { request: JSON.parse(read("requests.json")).door });
-      await poll("the lapse of door", 60_000, async () => (await callsAt(north)).length === 0 || undefined, 250);
-      await decide(cairn, "--limit blockTransactions=10000");
-      await expect
-        .poll(async () => (await fetch(`${north.url}/v1/producers`)).json())
-        .toMatchObject({ limits: { signaturesRequired: true, blockTransactions: 10_000 } });
+        const [[id, [newest]]] = histories;
+        const opened = await unseal(newest.value.fee, read("south.agekey"));
+        expect(await call("disclose", { id, ...opened })).toMatchObject({ result: 1200 });
+        expect(await call("accept", { id: "wall" })).toMatchObject({ result: true });
+        await call("approve", { request: JSON.parse(read("requests.json")).door });
+        await poll("the lapse of door", 60_000, async () => (await callsAt(north)).length === 0 || undefined, 250);
+        await decide(cairn, "--limit blockTransactions=10000");
+        await expect
+          .poll(async () => (await fetch(`${north.url}/v1/producers`)).json())
+          .toMatchObject({ limits: { signaturesRequired: true, blockTransactions: 10_000 } });
 
-      await cairn("follow --to follow.sqlite --once");
-      const copy = new Database(join(dir, "follow.sqlite"), { readonly: true });
-      const states = copy.prepare("SELECT state FROM orders ORDER BY id").pluck().all();
-      copy.close();
-      expect(states).toEqual(["lapsed", "lapsed", "accepted"]);
-    } finally {
-      await Promise.all(nodes.map((node) => node.stop("SIGKILL")));
-    }
-    expect(await cairn("inspect north verify")).toContain("ok: everything checked is right");
-  }, 300_000);
+        await cairn("follow --to follow.sqlite --once");
+        const copy = new Database(join(dir, "follow.sqlite"), { readonly: true });
+        const states = copy.prepare("SELECT state FROM orders ORDER BY id").pluck().all();
+        copy.close();
+        expect(states).toEqual(["lapsed", "lapsed", "accepted"]);
+      } finally {
+        await Promise.all(nodes.map((node) => node.stop("SIGKILL")));
+      }
+      expect(await cairn("inspect north verify")).toContain("ok: everything checked is right");
+    },
+  );
 });

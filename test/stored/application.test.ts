@@ -68,7 +68,8 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
       expect(await cairn("pack ./project/notes.js --out second.cairn")).toContain("version 2");
     });
 
-  describe("when its nodes run", () => {
+  // The gate has the oldest and the newest tables of `cairn follow`.
+  describe("when its nodes run", { tags: ["0.2.0-0eb50047", "0.6.0"].includes(release) ? [] : ["release"] }, () => {
     beforeAll(async () => {
       await network.startAll();
       await network.awaitLeader();

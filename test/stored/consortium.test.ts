@@ -2,6 +2,7 @@
  * The registry of release 0.3.0 moves to version 2 of accounts while it runs. The archive has the four producers of a private
  * BFT chain, which were killed after an upgrade of the packed registry, with the keys of its accounts.
  */
+// @module-tag release
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";

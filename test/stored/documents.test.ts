@@ -17,7 +17,8 @@ await awaitPorts(DOCUMENTS_PORT);
 describe.each(storedArchives().filter(([, kind]) => kind === "documents"))("Release %s", (release, kind) => {
   const dir = scratchDirectory();
   unpack(release, kind, dir);
-  // The backup is copied before any test continues it.
+  // The backup and the audit are copied before any test continues them.
+  cpSync(join(dir, "audit"), join(dir, "unchanged-audit"), { recursive: true });
   cpSync(join(dir, "backup"), join(dir, "unchanged"), { recursive: true });
   const cairn = (line: string) =>
     runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir, withinMs: timeoutMs });
@@ -38,36 +39,55 @@ describe.each(storedArchives().filter(([, kind]) => kind === "documents"))("Rele
     expect(said).toMatch(/documents +2 files/);
   });
 
-  test("The killed producers finish the migration and the job, keep caps and documents, and continue the audit", async () => {
-    const consortium = openConsortium(dir);
-    const [sender, recipient] = consortium.nodes as [NodeProcess, NodeProcess];
-    const { query } = new CairnClient(sender.url, { onStale: () => undefined }).for("stock");
-    try {
-      // One producer alone commits nothing, so it shows the stored progress.
-      await sender.start();
-      expect((await sender.fetchStatus()).migration).toBeDefined();
-      expect(await query.countProgress({})).not.toBeNull();
-      await Promise.all(consortium.nodes.slice(1).map((node) => node.start()));
-      const isDone = async () => {
-        const { migration } = await sender.fetchStatus();
-        return (migration === undefined && (await query.countProgress({})) === null) || undefined;
-      };
-      await poll("the end of the migration and the job", timeoutMs, isDone, 1_000);
-      const articles = Array.from({ length: ARTICLES }, (_, number) => ({ number, counts: 1, conversions: 1 }));
-      expect(await query.list({})).toEqual(articles);
-      const terms = await cairn(`producers --url ${sender.url}`);
-      expect(terms).toContain("node0: 500000000 steps a second");
-      expect(terms).toContain("node3: 200000000 bytes a day");
+  test("The stored audit vouches for the blocks that it has executed", async () => {
+    const verify = "backup verify unchanged --genesis genesis.json --audit unchanged-audit --json";
+    expect(JSON.parse(await cairn(verify)).checks.map((check) => check.kind)).toContain("audited");
+  });
 
-      await consortium.awaitConvergence(timeoutMs);
-      const documents = createDocumentClient(recipient);
-      expect(await new Response((await documents.open(ids.kept, { timeoutMs })).stream).text()).toBe(LETTER);
-      expect(await documents.status(ids.erased)).toMatchObject({ state: "erased", heldFiles: [] });
+  test("One producer alone commits nothing, so it shows the stored progress of the migration and the job", async () => {
+    const copy = scratchDirectory();
+    unpack(release, kind, copy);
+    const [node] = openConsortium(copy).nodes;
+    try {
+      await node.start();
+      expect((await node.fetchStatus()).migration).toBeDefined();
+      const { query } = new CairnClient(node.url, { onStale: () => undefined }).for("stock");
+      expect(await query.countProgress({})).not.toBeNull();
     } finally {
-      await consortium.stopAll("SIGKILL");
+      await node.stop("SIGKILL");
     }
-    await cairn("backup create node0/node backup");
-    const { checks } = JSON.parse(await cairn("backup verify backup --genesis genesis.json --audit audit --json"));
-    expect(checks.map((check) => check.kind)).toEqual(expect.arrayContaining(["audited", "executed"]));
-  }, 900_000);
+  });
+
+  test(
+    "The killed producers finish the migration and the job, keep caps and documents, and continue the audit",
+    { tags: ["release"], timeout: 900_000 },
+    async () => {
+      const consortium = openConsortium(dir);
+      const [sender, recipient] = consortium.nodes as [NodeProcess, NodeProcess];
+      const { query } = new CairnClient(sender.url, { onStale: () => undefined }).for("stock");
+      try {
+        await Promise.all(consortium.nodes.map((node) => node.start()));
+        const isDone = async () => {
+          const { migration } = await sender.fetchStatus();
+          return (migration === undefined && (await query.countProgress({})) === null) || undefined;
+        };
+        await poll("the end of the migration and the job", timeoutMs, isDone, 1_000);
+        const articles = Array.from({ length: ARTICLES }, (_, number) => ({ number, counts: 1, conversions: 1 }));
+        expect(await query.list({})).toEqual(articles);
+        const terms = await cairn(`producers --url ${sender.url}`);
+        expect(terms).toContain("node0: 500000000 steps a second");
+        expect(terms).toContain("node3: 200000000 bytes a day");
+
+        await consortium.awaitConvergence(timeoutMs);
+        const documents = createDocumentClient(recipient);
+        expect(await new Response((await documents.open(ids.kept, { timeoutMs })).stream).text()).toBe(LETTER);
+        expect(await documents.status(ids.erased)).toMatchObject({ state: "erased", heldFiles: [] });
+      } finally {
+        await consortium.stopAll("SIGKILL");
+      }
+      await cairn("backup create node0/node backup");
+      const { checks } = JSON.parse(await cairn("backup verify backup --genesis genesis.json --audit audit --json"));
+      expect(checks.map((check) => check.kind)).toEqual(expect.arrayContaining(["audited", "executed"]));
+    },
+  );
 });
