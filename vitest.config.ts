@@ -2,20 +2,21 @@ import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { filesOf, type Tier, TIERS } from "./test/tiers.ts";
 import LongFilesFirst from "./test/longFilesFirst.ts";
-import SlowestFiles from "./test/slowestFiles.ts";
+import ExpensiveTests from "./test/expensiveTests.ts";
+import { MODES } from "./test/modes.ts";
 
 // Node keeps compiled sources here, for the many short processes that tests start.
 process.env["NODE_COMPILE_CACHE"] = join(import.meta.dirname, "dist", ".compiled");
 
 export default defineConfig(({ mode }) => ({
   test: {
-    reporters: ["default", new SlowestFiles()],
+    reporters: ["default", new ExpensiveTests()],
     sequence: { sequencer: LongFilesFirst },
     tags: [
       { name: "slow", description: "A test of the unit tier that `npm test` leaves to CI and to runs of its file." },
       { name: "release", description: "A test that the gate leaves to the release check." },
     ],
-    tagsFilter: mode === "quick" ? ["!slow"] : undefined,
+    tagsFilter: MODES[mode] && [MODES[mode].tags],
     pool: "forks",
     maxWorkers: 2,
     // Node itself loads the sources, as it does outside of tests: there is no `vi.mock`.
@@ -31,7 +32,7 @@ export default defineConfig(({ mode }) => ({
       extends: true,
       test: {
         name: tier,
-        ...filesOf(tier),
+        ...filesOf(tier, MODES[mode]),
         // `npm test` has this mode; test/fixtures/cases.ts reads the variable.
         env: { FEW_CASES: mode === "quick" ? "1" : "0" },
         sequence: { groupOrder },

@@ -1,20 +1,26 @@
-// Prints "PASSED FAILED" from vitest's JSON reports: node .ci/count-tests.mjs [REPORT EXIT_STATUS]...
-// A test counts once, however many reports have it. One that ran nowhere has failed. Failures go to the standard error.
+// Prints "PASSED FAILED" from vitest's JSON reports: node .ci/count-tests.mjs gate|release [REPORT EXIT_STATUS]...
+// A test counts once, however many reports have it. One that did not run has failed, unless the other of the two modes
+// selects it. Failures go to the standard error.
 
 import { existsSync, readFileSync } from "node:fs";
 import { relative } from "node:path";
+import { MODES } from "../test/modes.ts";
+
+const NOT_RUN = "it has no result: a hook or its worker failed, or the machine lacks what docs/design/testing.md names";
 
 const passed = new Set();
-const skipped = new Set();
+const skipped = new Map();
 const failed = new Map();
 
-const args = process.argv.slice(2);
-while (args.length > 0) addRun(...args.splice(0, 2));
+const [mode, ...runs] = process.argv.slice(2);
+while (runs.length > 0) addRun(...runs.splice(0, 2));
 
 for (const name of failed.keys()) passed.delete(name);
-for (const name of skipped) {
-  if (!passed.has(name) && !failed.has(name))
-    failed.set(name, "it was skipped: docs/design/testing.md says what CI needs");
+for (const [name, reason] of skipped) if (!passed.has(name) && !failed.has(name)) failed.set(name, reason);
+const failedFiles = new Set([...failed.keys()].flatMap((name) => /^\S+\.test\.ts/.exec(name) ?? []));
+if (failedFiles.size > 0) {
+  const files = [...failedFiles].join(" ");
+  console.error(`To repeat the failed files: PROPERTY_SEED=${process.env.PROPERTY_SEED} npm run test:all -- ${files}`);
 }
 for (const [name, message] of failed) {
   const lines = message.split("\n").slice(0, 10);
@@ -33,15 +39,19 @@ function addRun(report, exitStatus) {
 function addFile(file) {
   const path = relative(".", file.name);
   const uses = new Map();
-  for (const { status, fullName, failureMessages } of file.assertionResults) {
+  for (const { status, fullName, failureMessages, tags } of file.assertionResults) {
     // Rows of a table can have the same title.
     const use = (uses.get(fullName) ?? 0) + 1;
     uses.set(fullName, use);
     const name = `${path}: ${fullName}${use > 1 ? ` (${use})` : ""}`;
+    const owner = tags.includes("release") ? "release" : "gate";
     if (status === "passed") passed.add(name);
     else if (status === "failed") failed.set(name, failureMessages[0] ?? "");
-    else skipped.add(name);
+    else if (owner === mode) skipped.set(name, NOT_RUN);
+    else if (!MODES[owner].loads(readFileSync(path, "utf8")))
+      skipped.set(name, "it is in neither the gate nor the release check: write its tag into its own file");
   }
   const hasFailedTest = file.assertionResults.some(({ status }) => status === "failed");
-  if (file.status === "failed" && !hasFailedTest) failed.set(path, file.message ?? "");
+  if (file.status === "failed" && !hasFailedTest)
+    failed.set(path, file.message || "a hook failed: see the output of its tier");
 }

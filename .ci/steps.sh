@@ -6,8 +6,7 @@ export CI=true NO_COLOR=1 npm_config_update_notifier=false npm_config_fund=false
 
 passed=0 failed=0 skipped=0 cpu=0
 work=$(mktemp -d)
-beside=
-trap '[ -n "$beside" ] && kill -- "-$beside" 2>/dev/null; rm -rf "$work"' EXIT
+trap 'rm -rf "$work"' EXIT
 
 # Installs the programs that tests use, from Debian's packages. Tests start a PostgreSQL of their own, so its package must not.
 packages() {
@@ -26,8 +25,7 @@ packages() {
 # timed COMMAND...: runs it with its output in $work/log, and sets $took to the wall time and the CPU time that it needed.
 timed() {
   local TIMEFORMAT='%0R %0U %0S' status wall user system
-  # Without the subshell, the time would include that of a step which has ended beside this one.
-  (time "$@" >"$work/log" 2>&1) 2>"$work/time"
+  { time "$@" >"$work/log" 2>&1; } 2>"$work/time"
   status=$?
   read -r wall user system < <(tail -n 1 "$work/time")
   cpu=$((cpu + user + system))
@@ -58,33 +56,6 @@ shown_step() {
   step "$@" && indent <"$work/log"
 }
 
-# begin_beside COMMAND...: begins steps in the background, in a process group of its own. They get only idle CPU time.
-begin_beside() {
-  mkdir "$work/beside"
-  set -m
-  (
-    renice -n 19 -p "$BASHPID" >/dev/null
-    work=$work/beside passed=0 failed=0 cpu=0
-    "$@"
-    echo "$passed $failed $cpu" >"$work/counts"
-  ) >"$work/beside/shown" 2>&1 &
-  beside=$!
-  set +m
-}
-
-# Waits for the steps in the background, if there are any, and shows and counts them.
-end_beside() {
-  [ -n "$beside" ] || return 0
-  local p f c
-  wait "$beside"
-  beside=
-  read -r p f c <"$work/beside/counts" || p=0 f=1 c=0
-  passed=$((passed + p)) failed=$((failed + f)) cpu=$((cpu + c))
-  cat "$work/beside/shown"
-  [ -f "$work/beside/failures" ] && cat "$work/beside/failures" >>"$work/failures"
-  rm -r "$work/beside"
-}
-
 indent() {
   sed 's/^/        /'
 }
@@ -98,7 +69,7 @@ finish() {
   local line="$passed passed, $failed failed"
   [ "$skipped" -gt 0 ] && line="$line, $skipped skipped"
   # The failures stand at the end once more, because a log is often cut in the middle.
-  [ -s "$work/failures" ] && head -n 40 "$work/failures"
+  [ -s "$work/failures" ] && head -n 80 "$work/failures"
   echo "in all $SECONDS s, CPU $cpu s"
   echo "$line"
   [ "$failed" -eq 0 ]

@@ -8,6 +8,9 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 export const LONG_FILES = [
   "installed/commands",
   "installed/benchmarks",
+  "e2e/migrationSoak",
+  "e2e/guides/operator",
+  "e2e/guides/consortium",
   "stored/",
   "e2e/upgrade",
   "e2e/soaks",

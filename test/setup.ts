@@ -1,11 +1,23 @@
 /** Vitest runs this before each test file. */
 import fc from "fast-check";
-import { afterAll } from "vitest";
+import { afterAll, beforeEach } from "vitest";
 import "./fixtures/byteEquality.ts";
+import { startCpuTimer } from "./fixtures/cpuTime.ts";
 import { releaseResources } from "./fixtures/resources.ts";
+import { TEST_SEED } from "./fixtures/seed.ts";
 
-// Property tests draw the same cases in every run. With the variable PROPERTY_SEED they draw others.
-fc.configureGlobal({ seed: Number(process.env["PROPERTY_SEED"] ?? 1) });
+fc.configureGlobal({ seed: TEST_SEED });
+
+beforeEach(({ task, onTestFinished }) => {
+  const recordTest = startCpuTimer();
+  onTestFinished(() => recordTest(task));
+});
+
+const recordFile = startCpuTimer();
 
 // The hook that is registered first runs last, when the file has stopped its nodes.
-afterAll(releaseResources);
+// oxlint-disable-next-line no-empty-pattern -- Vitest demands a pattern, from which it reads the names of fixtures.
+afterAll(({}, file) => {
+  releaseResources();
+  recordFile(file);
+});

@@ -1,4 +1,9 @@
 /** The tiers of the tests. The folder of a test file decides its tier, and each tier is a project of vitest. */
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Mode } from "./modes.ts";
+
+const REPOSITORY = join(import.meta.dirname, "..");
 
 /** Folders of `test` by tier, with everything below them that is not named itself. */
 export const TIERS = {
@@ -53,12 +58,18 @@ export const TIERS = {
 
 export type Tier = keyof typeof TIERS;
 
-/** Returns the patterns of a tier's files, from the root of the repository. */
-export function filesOf(tier: Tier): { include: string[]; exclude: string[] } {
+/** Returns the patterns of a tier's files, from the root of the repository. A mode excludes those that it does not load. */
+export function filesOf(tier: Tier, mode?: Mode): { include: string[]; exclude: string[] } {
   const own: readonly string[] = TIERS[tier];
   const below = Object.values(TIERS)
     .flat()
     .filter((folder) => own.some((parent) => folder.startsWith(`${parent}/`)));
   const pattern = (folder: string): string => `test/${folder}/**/*.test.ts`;
-  return { include: own.map(pattern), exclude: below.map(pattern) };
+  const include = own.map(pattern);
+  const exclude = [pattern("runtime/packages/node_modules"), ...below.map(pattern)];
+  if (mode === undefined) return { include, exclude };
+  const others = globSync(include, { cwd: REPOSITORY, exclude: ["**/node_modules"] })
+    .filter((file) => !mode.loads(readFileSync(join(REPOSITORY, file), "utf8")))
+    .map((file) => file.replaceAll("\\", "/"));
+  return { include, exclude: [...exclude, ...others] };
 }

@@ -1,3 +1,4 @@
+# The gate for each change.
 name: CI
 
 on:
@@ -16,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        shard: [checks, unit, sweeps, sim, io, built-1, built-2, built-3]
+        shard: [checks, unit, sweeps, sim, io, built]
     # Some tests mount a small disk and need Debian's packages, so they run as root in Debian.
     container:
       image: node:24-trixie

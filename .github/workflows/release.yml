@@ -1,4 +1,5 @@
-# Publishes both packages to npm when a release is published on GitHub. Its tag is `v` and the version of package.json.
+# When a release is published on GitHub, this runs the gate and the release check, and then publishes both packages to npm.
+# The tag is `v` and the version of package.json.
 name: Release
 
 on:
@@ -9,7 +10,27 @@ permissions:
   contents: read
 
 jobs:
+  check:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [.ci/run, .ci/run release]
+    # Some tests mount a small disk and need Debian's packages, so they run as root in Debian.
+    container:
+      image: node:24-trixie
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # Tests build earlier releases from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: ${{ matrix.command }}
+
   pack:
+    needs: check
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
@@ -20,7 +41,6 @@ jobs:
       - name: Compare the tag with the version
         run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
       - run: npm ci
-      - run: npx vitest run test/installed/clientPackage.test.ts
       # Provenance needs the field `repository`. It is set after the build, so that `cairn --version` is that of the tag.
       - name: Pack both packages
         run: |

@@ -214,6 +214,7 @@ describe("A damaged backup", () => {
     ["a missing genesis", "genesis.json", rmSync, /genesis.json.*create repairs it/, undefined],
   ])(
     "With %s, the good blocks can be restored, and the next run repairs the folder",
+    { tags: ["release"] },
     async (_, name, damage, words, lastGood) => {
       const folder = copyOf("whole");
       damage(find(folder, name));
@@ -310,25 +311,29 @@ describe("A damaged backup", () => {
   });
 });
 
-test("The blocks before the damage of a truncated chain.db can be shown, verified, exported and imported", async () => {
-  await makeChain(at("long"), { ...SMALL_CHAIN, firstPort: SHAPE.firstPort, blocks: 120, valueBytes: 2_000 });
-  const file = at("long", "chain.db");
-  truncateSync(file, readFileSync(file).length >> 1);
-  const { status, err } = await cairn("inspect long");
-  const good = Number(/last good block is (\d+)/.exec(err)?.[1]);
-  expect([status, good > 5 && good < 120]).toEqual([1, true]);
-  expect(await json("inspect long block 5")).toMatchObject({ height: 5 });
-  expect(await cairn(`inspect long block ${good + 1}`)).toMatchObject({ status: 1 });
-  expect(await json(`inspect long verify --to ${good}`)).toMatchObject({ ok: true, blocks: good });
-  expect(await cairn(`inspect long export --format protobuf --to ${good} --out saved`)).toMatchObject({ status: 0 });
-  expect(await json("import saved rescued --genesis long/genesis.json")).toMatchObject({ height: good });
-  expect(await cairn("backup create long of-long")).toMatchObject(refusal(1, /last good block/));
+test(
+  "The blocks before the damage of a truncated chain.db can be shown, verified, exported and imported",
+  { tags: ["release"] },
+  async () => {
+    await makeChain(at("long"), { ...SMALL_CHAIN, firstPort: SHAPE.firstPort, blocks: 120, valueBytes: 2_000 });
+    const file = at("long", "chain.db");
+    truncateSync(file, readFileSync(file).length >> 1);
+    const { status, err } = await cairn("inspect long");
+    const good = Number(/last good block is (\d+)/.exec(err)?.[1]);
+    expect([status, good > 5 && good < 120]).toEqual([1, true]);
+    expect(await json("inspect long block 5")).toMatchObject({ height: 5 });
+    expect(await cairn(`inspect long block ${good + 1}`)).toMatchObject({ status: 1 });
+    expect(await json(`inspect long verify --to ${good}`)).toMatchObject({ ok: true, blocks: good });
+    expect(await cairn(`inspect long export --format protobuf --to ${good} --out saved`)).toMatchObject({ status: 0 });
+    expect(await json("import saved rescued --genesis long/genesis.json")).toMatchObject({ height: good });
+    expect(await cairn("backup create long of-long")).toMatchObject(refusal(1, /last good block/));
 
-  // This cut takes all certificates.
-  truncateSync(file, readFileSync(file).length >> 1);
-  expect(await json("inspect long block 5")).toMatchObject({ height: 5, certificate: null });
-  expect(await cairn("inspect long export --format protobuf --to 5 --out uncertified")).toMatchObject({ status: 0 });
-});
+    // This cut takes all certificates.
+    truncateSync(file, readFileSync(file).length >> 1);
+    expect(await json("inspect long block 5")).toMatchObject({ height: 5, certificate: null });
+    expect(await cairn("inspect long export --format protobuf --to 5 --out uncertified")).toMatchObject({ status: 0 });
+  },
+);
 
 describe("cairn backup restore", () => {
   test("The node has the rows of the original, proves them without peers, and gives the same backup by its URL", async () => {

@@ -97,25 +97,29 @@ test("A node from a snapshot without signatures gives proofs across changes, and
   expect(old).toMatchObject({ status: 0, err: expect.stringContaining("can give no proofs") });
 });
 
-test("A node that has a block without its certificate proves it as soon as it is connected, on an idle chain", async () => {
-  const root = scratchDirectory();
-  const cairn = (line: string) => succeeds(line, root);
-  const firstPort = await reservePorts();
-  await makeChain(join(root, "source"), { ...SMALL_CHAIN, reversible: 0, firstPort });
-  const { id } = JSON.parse(await cairn("inspect source block 20 --json"));
-  const address = await reserveAddress();
-  await cairn("backup create source backup");
-  await cairn(`backup restore backup whole --listen ${address}`);
-  await cairn("inspect source export --format protobuf --out blocks");
-  await cairn(
-    `import blocks bare --genesis source/genesis.json --trust 20:${id} --listen 127.0.0.1:0 --peer ${address}`,
-  );
-  await withNode(join(root, "whole"), () =>
-    withNode(join(root, "bare"), async (url, { api }) => {
-      const transaction = toHex(api.block("3")!.block.transactionIds.subarray(0, 32));
-      const proof = await vi.waitFor(() => cairn(`tx show ${transaction} --proof --url ${url}`), 60_000);
-      await writeFile(join(root, "proof.json"), proof);
-      await cairn("tx verify proof.json --genesis source/genesis.json");
-    }),
-  );
-});
+test(
+  "A node that has a block without its certificate proves it as soon as it is connected, on an idle chain",
+  { tags: ["release"] },
+  async () => {
+    const root = scratchDirectory();
+    const cairn = (line: string) => succeeds(line, root);
+    const firstPort = await reservePorts();
+    await makeChain(join(root, "source"), { ...SMALL_CHAIN, reversible: 0, firstPort });
+    const { id } = JSON.parse(await cairn("inspect source block 20 --json"));
+    const address = await reserveAddress();
+    await cairn("backup create source backup");
+    await cairn(`backup restore backup whole --listen ${address}`);
+    await cairn("inspect source export --format protobuf --out blocks");
+    await cairn(
+      `import blocks bare --genesis source/genesis.json --trust 20:${id} --listen 127.0.0.1:0 --peer ${address}`,
+    );
+    await withNode(join(root, "whole"), () =>
+      withNode(join(root, "bare"), async (url, { api }) => {
+        const transaction = toHex(api.block("3")!.block.transactionIds.subarray(0, 32));
+        const proof = await vi.waitFor(() => cairn(`tx show ${transaction} --proof --url ${url}`), 60_000);
+        await writeFile(join(root, "proof.json"), proof);
+        await cairn("tx verify proof.json --genesis source/genesis.json");
+      }),
+    );
+  },
+);

@@ -28,7 +28,7 @@ async function spoiledChain(heights: readonly number[], shape = {}) {
   return { root, cairn, change };
 }
 
-test("A backup with spoiled copies restores, and the node replaces them by itself", async () => {
+test("A backup with spoiled copies restores, and the node replaces them by itself", { tags: ["release"] }, async () => {
   const { root, cairn, change } = await spoiledChain([5, 6, 1_050], { blocks: 1_100, transactionsPerBlock: 1 });
   await change("");
   expect(await cairn("backup verify bad")).toMatchObject({

@@ -161,7 +161,7 @@ describe("The snapshot of a backup", () => {
     expect(await listChecks(`backup verify ${folder}`)).toBe("executed 1-28, snapshot 12-12");
   });
 
-  test("A restore executes while receipts are missing, until a run adds them", async () => {
+  test("A restore executes while receipts are missing, until a run adds them", { tags: ["release"] }, async () => {
     const bare = copy("node28");
     rmSync(at(bare, "state.db"));
     expect((await cairn(`backup create ${bare} bare`)).err).toContain("lacks receipts within blocks 1 to 28");
@@ -187,7 +187,7 @@ describe("The snapshot of a backup", () => {
 });
 
 describe("A gap", () => {
-  test("The run that leaves it fails, and later runs warn of it", async () => {
+  test("The run that leaves it fails, and later runs warn of it", { tags: ["release"] }, async () => {
     const [pruned, folder] = [prune("node28", 19), copy("first")];
     await cairn(`backup create ${pruned} late`);
     await cairn(`backup restore late serving ${LISTEN}`);
@@ -344,14 +344,20 @@ describe("A nightly run", () => {
 });
 
 describe("cairn backup fill", () => {
-  test("A restore with a damaged old part makes the node and fails, and a good backup completes it", async () => {
-    const folder = copy("whole");
-    flipByte(folder, listFiles(folder, ".pages")[1]!);
-    expect(await cairn(`backup restore ${folder} short`)).toMatchObject(failure(/has the state, but lacks old blocks/));
-    expect(await cairn("backup fill gapped short")).toMatchObject(failure(/still lacks block 18/));
-    expect(await json("backup fill whole short")).toMatchObject({ ok: true, firstHeight: 1 });
-    await expectWhole("short", 48);
-  });
+  test(
+    "A restore with a damaged old part makes the node and fails, and a good backup completes it",
+    { tags: ["release"] },
+    async () => {
+      const folder = copy("whole");
+      flipByte(folder, listFiles(folder, ".pages")[1]!);
+      expect(await cairn(`backup restore ${folder} short`)).toMatchObject(
+        failure(/has the state, but lacks old blocks/),
+      );
+      expect(await cairn("backup fill gapped short")).toMatchObject(failure(/still lacks block 18/));
+      expect(await json("backup fill whole short")).toMatchObject({ ok: true, firstHeight: 1 });
+      await expectWhole("short", 48);
+    },
+  );
 
   test("The command fails if the node and the backup both lack the first blocks", async () => {
     await cairn(`backup create ${prune("node44", 19)} recent`);
@@ -366,7 +372,7 @@ describe("cairn backup fill", () => {
     expect(readdirSync(at(node, "history"))).toEqual(readdirSync(at("whole")));
   });
 
-  test("A running node gets the blocks of its gaps", async () => {
+  test("A running node gets the blocks of its gaps", { tags: ["release"] }, async () => {
     await cairn(`backup restore gapped running ${LISTEN}`);
     const node = await startIn(at("running"));
     const answer = await cairn("backup fill whole running");

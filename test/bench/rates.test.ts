@@ -1,4 +1,5 @@
 /** `cairn bench` measures several networks and both applications, and its aliases keep their flags and fields. */
+// @module-tag release
 import { expect, test, vi } from "vitest";
 import { run } from "../../tools/bench/command.ts";
 import { reservePorts } from "../fixtures/resources.ts";

@@ -1,4 +1,5 @@
 /** `cairn bench votes` completes and reports how many signatures a producer checks. */
+// @module-tag release
 import { expect, it, vi } from "vitest";
 import { run } from "../../tools/bench/votes.ts";
 

@@ -289,7 +289,7 @@ describe("Commands that ask a node", () => {
     [["kv", "put", "a", "b", "--token", "s3cret"]],
     [["inspect", "URL", "summary"]],
     [["inspect", "URL", "export"]],
-  ])("The process of cairn %j ends when it has its answer", async (args) => {
+  ])("The process of cairn %j ends when it has its answer", { tags: ["release"] }, async (args) => {
     const command = args.map((arg) => (arg === "URL" ? server.url : arg));
     const { status, out, err } = await cairnProcess(command, "", { CAIRN_URL: server.url });
     expect([status, err]).toEqual([0, ""]);
@@ -516,42 +516,46 @@ cairn: nothing was submitted; a file has one transaction, or one per line
 });
 
 describe("cairn start as a process", () => {
-  test("A node serves, is inspected while it runs and afterwards, and stops with status 0", async () => {
-    const http = `127.0.0.1:${BASE_PORT + 1}`;
-    await cairn(["init", "n", "--listen", `127.0.0.1:${BASE_PORT}`, "--http", http]);
-    const node = launch(["start", "n"]);
-    expect(await lineOf(node, "listening ")).toBe(`listening http://${http}`);
-    const url = ["--url", `http://${http}`];
-    expect((await cairn(["kv", "put", "a", "b", ...url])).status).toBe(0);
-    expect((await cairn(["kv", "get", "a", ...url])).out).toBe("b\n");
-    expect((await cairn(["kv", "put", "a", "c", "--if-version", "0", ...url])).status).toBe(1);
-    const second = await cairnProcess(["start", "n", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"]);
-    expect([second.status, second.err]).toEqual([3, expect.stringContaining("in use by process")]);
-    const seen = JSON.parse((await cairn(["inspect", "n", "block", "head", "--json"])).out);
-    expect(seen.height).toBeGreaterThan(0);
-    expect((await cairn(["inspect", "n", "forks"])).out).toMatch(/irreversible/);
-    expect(await endOf(node, "SIGTERM")).toBe(0);
+  test(
+    "A node serves, is inspected while it runs and afterwards, and stops with status 0",
+    { tags: ["release"] },
+    async () => {
+      const http = `127.0.0.1:${BASE_PORT + 1}`;
+      await cairn(["init", "n", "--listen", `127.0.0.1:${BASE_PORT}`, "--http", http]);
+      const node = launch(["start", "n"]);
+      expect(await lineOf(node, "listening ")).toBe(`listening http://${http}`);
+      const url = ["--url", `http://${http}`];
+      expect((await cairn(["kv", "put", "a", "b", ...url])).status).toBe(0);
+      expect((await cairn(["kv", "get", "a", ...url])).out).toBe("b\n");
+      expect((await cairn(["kv", "put", "a", "c", "--if-version", "0", ...url])).status).toBe(1);
+      const second = await cairnProcess(["start", "n", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"]);
+      expect([second.status, second.err]).toEqual([3, expect.stringContaining("in use by process")]);
+      const seen = JSON.parse((await cairn(["inspect", "n", "block", "head", "--json"])).out);
+      expect(seen.height).toBeGreaterThan(0);
+      expect((await cairn(["inspect", "n", "forks"])).out).toMatch(/irreversible/);
+      expect(await endOf(node, "SIGTERM")).toBe(0);
 
-    const stopped = await cairn(["inspect", "n", "summary", "--json"]);
-    expect([stopped.status, JSON.parse(stopped.out).record.verdict]).toEqual([0, "ok"]);
-    const file = join(root, "n", "chain.db");
-    const database = new Database(file);
-    database.prepare("UPDATE blocks SET body = x'00' WHERE height = 1").run();
-    database.close();
-    const { height } = JSON.parse(stopped.out).head;
-    expect((await cairn(["inspect", "n", "export", "--from", String(height)])).out.split("\n")).toHaveLength(2);
-    const none = ["inspect", "n", "export", "--from", String(height + 1)];
-    expect(await cairn(none)).toEqual({ status: 0, out: "", err: "" });
-    expect(await cairn([...none, "--format", "protobuf"])).toEqual({ status: 0, out: "", err: "" });
-    const damaged = await cairn(["inspect", "n", "block", "1"]);
-    expect([damaged.status, damaged.err]).toEqual([1, expect.stringContaining("checksum")]);
-    truncateSync(file, Math.floor(statSync(file).size / 2));
-    expect((await cairn(["inspect", "n", "summary"])).status).toBe(1);
-    writeFileSync(file, "no database at all, but long enough to be read as one: ".repeat(100));
-    expect((await cairn(["inspect", "n", "summary"])).status).toBe(3);
-  });
+      const stopped = await cairn(["inspect", "n", "summary", "--json"]);
+      expect([stopped.status, JSON.parse(stopped.out).record.verdict]).toEqual([0, "ok"]);
+      const file = join(root, "n", "chain.db");
+      const database = new Database(file);
+      database.prepare("UPDATE blocks SET body = x'00' WHERE height = 1").run();
+      database.close();
+      const { height } = JSON.parse(stopped.out).head;
+      expect((await cairn(["inspect", "n", "export", "--from", String(height)])).out.split("\n")).toHaveLength(2);
+      const none = ["inspect", "n", "export", "--from", String(height + 1)];
+      expect(await cairn(none)).toEqual({ status: 0, out: "", err: "" });
+      expect(await cairn([...none, "--format", "protobuf"])).toEqual({ status: 0, out: "", err: "" });
+      const damaged = await cairn(["inspect", "n", "block", "1"]);
+      expect([damaged.status, damaged.err]).toEqual([1, expect.stringContaining("checksum")]);
+      truncateSync(file, Math.floor(statSync(file).size / 2));
+      expect((await cairn(["inspect", "n", "summary"])).status).toBe(1);
+      writeFileSync(file, "no database at all, but long enough to be read as one: ".repeat(100));
+      expect((await cairn(["inspect", "n", "summary"])).status).toBe(3);
+    },
+  );
 
-  test("A used HTTP port gives one error and status 3", async () => {
+  test("A used HTTP port gives one error and status 3", { tags: ["release"] }, async () => {
     const server = await startHttp(new FakeNode(), { host: "127.0.0.1", port: 0, token: undefined, log: SILENT });
     await cairn(["init", "p"]);
     const { status, out, err } = await cairnProcess([
@@ -572,53 +576,63 @@ describe("cairn devnet", () => {
   const base = ["devnet", "--dir", "dev"];
   const made = ["--producers", "1", "--followers", "1", "--base-port", String(BASE_PORT + 20)];
 
-  test("devnet makes a network, reports a node that dies, stops with status 0 by Ctrl-C or without a reader, and continues", async () => {
-    const first = launch([...base, ...made, "--load", "50"]);
-    let told = "";
-    first.stderr!.on("data", (chunk: Buffer) => (told += chunk.toString()));
-    expect(await lineOf(first, "ready ")).toBe(`ready http://127.0.0.1:${BASE_PORT + 21}`);
-    const follower = `http://127.0.0.1:${BASE_PORT + 31}`;
-    await expect.poll(async () => (await status(follower)).irreversible.height, { timeout: 60_000 }).toBeGreaterThan(2);
-    const { irreversible } = await status(follower);
-    const [pid] = holderOf(join(root, "dev", "node1"));
-    process.kill(pid, "SIGKILL");
-    await expect.poll(() => status(follower).catch(() => "down")).toBe("down");
-    expect((await status(`http://127.0.0.1:${BASE_PORT + 21}`)).head.height).toBeGreaterThan(0);
-    // The message has to come before the devnet stops, since it does not report nodes that end with it.
-    await expect
-      .poll(() => told, { timeout: 60_000 })
-      .toContain("node1 ended (SIGKILL); start it again with: cairn start dev/node1");
-    expect(await endOf(first, "SIGINT")).toBe(0);
+  test(
+    "devnet makes a network, reports a node that dies, stops with status 0 by Ctrl-C or without a reader, and continues",
+    { tags: ["release"] },
+    async () => {
+      const first = launch([...base, ...made, "--load", "50"]);
+      let told = "";
+      first.stderr!.on("data", (chunk: Buffer) => (told += chunk.toString()));
+      expect(await lineOf(first, "ready ")).toBe(`ready http://127.0.0.1:${BASE_PORT + 21}`);
+      const follower = `http://127.0.0.1:${BASE_PORT + 31}`;
+      await expect
+        .poll(async () => (await status(follower)).irreversible.height, { timeout: 60_000 })
+        .toBeGreaterThan(2);
+      const { irreversible } = await status(follower);
+      const [pid] = holderOf(join(root, "dev", "node1"));
+      process.kill(pid, "SIGKILL");
+      await expect.poll(() => status(follower).catch(() => "down")).toBe("down");
+      expect((await status(`http://127.0.0.1:${BASE_PORT + 21}`)).head.height).toBeGreaterThan(0);
+      // The message has to come before the devnet stops, since it does not report nodes that end with it.
+      await expect
+        .poll(() => told, { timeout: 60_000 })
+        .toContain("node1 ended (SIGKILL); start it again with: cairn start dev/node1");
+      expect(await endOf(first, "SIGINT")).toBe(0);
 
-    for (const flags of [
-      ["--producers", "2"],
-      ["--followers", "0"],
-      ["--base-port", "1"],
-    ]) {
-      const refused = await cairn([...base, ...flags]);
-      expect([refused.status, refused.err]).toEqual([
-        2,
-        expect.stringContaining(`${flags[0]} ${flags[1]}: dev was made with`),
+      for (const flags of [
+        ["--producers", "2"],
+        ["--followers", "0"],
+        ["--base-port", "1"],
+      ]) {
+        const refused = await cairn([...base, ...flags]);
+        expect([refused.status, refused.err]).toEqual([
+          2,
+          expect.stringContaining(`${flags[0]} ${flags[1]}: dev was made with`),
+        ]);
+      }
+
+      const again = launch(base);
+      await lineOf(again, "ready ");
+      // In a second terminal, the same command leaves the nodes and their logs alone.
+      const second = await cairnProcess(base);
+      expect([second.status, second.out, second.err]).toEqual([
+        3,
+        "",
+        expect.stringContaining("dev/node0 is in use by"),
       ]);
-    }
-
-    const again = launch(base);
-    await lineOf(again, "ready ");
-    // In a second terminal, the same command leaves the nodes and their logs alone.
-    const second = await cairnProcess(base);
-    expect([second.status, second.out, second.err]).toEqual([3, "", expect.stringContaining("dev/node0 is in use by")]);
-    // The chain begins with the newest rules, so values can be proven as soon as the follower has chosen its chain.
-    await expect
-      .poll(() => cairn(["kv", "get", "nothing", "--verify", "--url", follower]), { interval: 500 })
-      .toMatchObject({ status: 1, err: expect.stringContaining('proven that there is no key "nothing"') });
-    const network = await cairn(["inspect", "dev"]);
-    expect([network.status, network.err]).toEqual([3, expect.stringContaining("name one, such as dev/node0")]);
-    await expect
-      .poll(async () => (await status(follower)).irreversible.height, { timeout: 60_000 })
-      .toBeGreaterThanOrEqual(irreversible.height);
-    for (const stream of [again.stdout, again.stderr]) stream!.destroy();
-    expect(await once(again, "exit")).toEqual([0, null]);
-  });
+      // The chain begins with the newest rules, so values can be proven as soon as the follower has chosen its chain.
+      await expect
+        .poll(() => cairn(["kv", "get", "nothing", "--verify", "--url", follower]), { interval: 500 })
+        .toMatchObject({ status: 1, err: expect.stringContaining('proven that there is no key "nothing"') });
+      const network = await cairn(["inspect", "dev"]);
+      expect([network.status, network.err]).toEqual([3, expect.stringContaining("name one, such as dev/node0")]);
+      await expect
+        .poll(async () => (await status(follower)).irreversible.height, { timeout: 60_000 })
+        .toBeGreaterThanOrEqual(irreversible.height);
+      for (const stream of [again.stdout, again.stderr]) stream!.destroy();
+      expect(await once(again, "exit")).toEqual([0, null]);
+    },
+  );
 
   test("devnet refuses a used --base-port and makes nothing; without the flag it finds free ports", async () => {
     const base = await reservePorts(190);

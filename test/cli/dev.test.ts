@@ -83,7 +83,7 @@ it("A replay gives the second producer of a further chain the same chain, withou
   expect(readdirSync(partner)).not.toContain("snapshots");
 });
 
-it("Source files can schedule calls on two producers only in a directory of cairn dev", () => {
+it("Source files can schedule calls on two producers only in a directory of cairn dev", { tags: ["release"] }, () => {
   const dir = scratchDirectory();
   const module = writeProject(
     dir,

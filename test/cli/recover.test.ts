@@ -138,7 +138,7 @@ describe("cairn recover refuses after it has asked the other nodes", () => {
   const confirmed = ["--producer", "node3", "--confirm", "--out", "never"];
   afterEach(() => expect(existsSync(join(root, "never"))).toBe(false));
 
-  test("A silent producer that is not in --lost stops the recovery", async () => {
+  test("A silent producer that is not in --lost stops the recovery", { tags: ["release"] }, async () => {
     const answer = await recover("node3", ...LOST, ...confirmed);
     expect([answer.status, answer.err]).toEqual([1, expect.stringContaining("node4 does not answer: start it")]);
   });
@@ -199,25 +199,29 @@ describe("cairn recover and a follower that has a better last block", () => {
     expect(await recover("node3", ...flags)).toMatchObject(refusal);
   });
 
-  test("recover warns of a known follower that is silent, and hears it if it can only dial in", async () => {
-    const { publicKey: key } = directoryOf("net/node5").key;
-    cpSync(join(root, "net/node3"), join(root, "net/copy"), { recursive: true });
-    await Promise.all([run("net/copy"), run("net/node5")]);
-    const addressBook = join(root, "net/copy/known-peers.json");
-    await expect.poll(() => readFileSync(addressBook, "utf8")).toContain(key);
-    for (const node of running.splice(0)) await node.stop();
-    cpSync(addressBook, join(root, "net/node3/known-peers.json"));
+  test(
+    "recover warns of a known follower that is silent, and hears it if it can only dial in",
+    { tags: ["release"] },
+    async () => {
+      const { publicKey: key } = directoryOf("net/node5").key;
+      cpSync(join(root, "net/node3"), join(root, "net/copy"), { recursive: true });
+      await Promise.all([run("net/copy"), run("net/node5")]);
+      const addressBook = join(root, "net/copy/known-peers.json");
+      await expect.poll(() => readFileSync(addressBook, "utf8")).toContain(key);
+      for (const node of running.splice(0)) await node.stop();
+      cpSync(addressBook, join(root, "net/node3/known-peers.json"));
 
-    const silent = await recover("node3", ...flags, "--json");
-    expect(JSON.parse(silent.out).nodes.at(-1)).toMatchObject({ key, role: "follower", state: "no answer" });
-    expect([silent.status, silent.err]).toEqual([2, expect.stringContaining("not every follower answers")]);
+      const silent = await recover("node3", ...flags, "--json");
+      expect(JSON.parse(silent.out).nodes.at(-1)).toMatchObject({ key, role: "follower", state: "no answer" });
+      expect([silent.status, silent.err]).toEqual([2, expect.stringContaining("not every follower answers")]);
 
-    configure("net/node5", { "p2p.listen": `127.0.0.1:${BASE_PORT + 57}` });
-    letFollowerDialFirst(BASE_PORT + 56, BASE_PORT + 50); // Its known address leads nowhere.
-    expect(await recover("node3", ...flags)).toMatchObject(refusal);
-  });
+      configure("net/node5", { "p2p.listen": `127.0.0.1:${BASE_PORT + 57}` });
+      letFollowerDialFirst(BASE_PORT + 56, BASE_PORT + 50); // Its known address leads nowhere.
+      expect(await recover("node3", ...flags)).toMatchObject(refusal);
+    },
+  );
 
-  test("recover asks more nodes than p2p.maxPeers allows a running node", async () => {
+  test("recover asks more nodes than p2p.maxPeers allows a running node", { tags: ["release"] }, async () => {
     // The other two nodes cannot find each other, so only the follower has block 22.
     configure("net/node4", { "p2p.listen": `127.0.0.1:${BASE_PORT + 45}` });
     configure("net/node3", { "p2p.maxPeers": 1, "p2p.peers": [45, 50].map((at) => `127.0.0.1:${BASE_PORT + at}`) });
@@ -232,30 +236,44 @@ describe("cairn recover and a follower that has a better last block", () => {
   });
 });
 
-test("recover finds a producer that has moved, gives it the address at which it answers, and reminds holders of their documents", async () => {
-  for (const name of ["node3", "node4"])
-    cpSync(join(root, "net", name), join(root, "moved", name), { recursive: true });
-  const [old, moved] = [`127.0.0.1:${BASE_PORT + 30}`, `127.0.0.1:${BASE_PORT + 35}`];
-  configure("moved/node3", { "p2p.listen": moved });
-  const flags = ["recover", "moved/node4", ...LOST, "--producer", "node3", "--producer", "node4", "--out", "moved/out"];
+test(
+  "recover finds a producer that has moved, gives it the address at which it answers, and reminds holders of their documents",
+  { tags: ["release"] },
+  async () => {
+    for (const name of ["node3", "node4"])
+      cpSync(join(root, "net", name), join(root, "moved", name), { recursive: true });
+    const [old, moved] = [`127.0.0.1:${BASE_PORT + 30}`, `127.0.0.1:${BASE_PORT + 35}`];
+    configure("moved/node3", { "p2p.listen": moved });
+    const flags = [
+      "recover",
+      "moved/node4",
+      ...LOST,
+      "--producer",
+      "node3",
+      "--producer",
+      "node4",
+      "--out",
+      "moved/out",
+    ];
 
-  // Nothing tells node4 the new address, so node3 is known only by dialing in.
-  await run("moved/node3");
-  const dialedIn = await answerOf(flags, root);
-  expect(dialedIn.err).toContain(
-    `node3 does not answer at ${old}, its address in the old chain; the new genesis keeps`,
-  );
+    // Nothing tells node4 the new address, so node3 is known only by dialing in.
+    await run("moved/node3");
+    const dialedIn = await answerOf(flags, root);
+    expect(dialedIn.err).toContain(
+      `node3 does not answer at ${old}, its address in the old chain; the new genesis keeps`,
+    );
 
-  await running.pop()?.stop();
-  configure("moved/node4", { "p2p.peers": [moved], "p2p.listen": `127.0.0.1:${BASE_PORT + 45}` });
-  await run("moved/node3");
-  mkdirSync(join(root, "moved/node4/documents"));
-  const made = await answerOf([...flags, "--confirm"], root);
-  expect(made.out).toContain("each holder moves its folder documents");
-  expect(made.err).toContain(`node4 is not set up for 127.0.0.1:${BASE_PORT + 40}`);
-  const { producers } = JSON.parse(readFileSync(join(root, "moved/out/genesis.json"), "utf8"));
-  expect(producers[0]).toMatchObject({ name: "node3", address: moved });
-});
+    await running.pop()?.stop();
+    configure("moved/node4", { "p2p.peers": [moved], "p2p.listen": `127.0.0.1:${BASE_PORT + 45}` });
+    await run("moved/node3");
+    mkdirSync(join(root, "moved/node4/documents"));
+    const made = await answerOf([...flags, "--confirm"], root);
+    expect(made.out).toContain("each holder moves its folder documents");
+    expect(made.err).toContain(`node4 is not set up for 127.0.0.1:${BASE_PORT + 40}`);
+    const { producers } = JSON.parse(readFileSync(join(root, "moved/out/genesis.json"), "utf8"));
+    expect(producers[0]).toMatchObject({ name: "node3", address: moved });
+  },
+);
 
 describe("The new chain", () => {
   const flags = [...LOST, "--producer", "node4"];
@@ -430,32 +448,36 @@ test("Under BFT a new chain continues the greatest certified block, since it may
   expect(JSON.parse(answer.out)).toMatchObject({ height: 11, id: certified.id, undecided: 1, unproven: 1 });
 });
 
-test("After a change from BFT to Raft, recover keeps an uncommitted block, and the new chain uses Raft", async () => {
-  const names = ["changed/node0", "changed/node1"];
-  const firstPort = BASE_PORT + 70;
-  const shape = { transactionsPerBlock: 1, valueBytes: 9, blocksPerCertificate: 2, signed: false, blocks: 14 };
-  const changes = [{ height: 9, producers: [0, 1, 2, 3], engine: "raft" }] as const;
-  for (const [index, name] of names.entries()) {
-    const dir = join(root, name);
-    await makeChain(dir, { ...shape, engine: "bft", changes, reversible: index, firstPort });
-    const settings = {
-      "p2p.listen": `127.0.0.1:${BASE_PORT + 80 + index}`,
-      "p2p.peers": [`127.0.0.1:${BASE_PORT + 81}`],
+test(
+  "After a change from BFT to Raft, recover keeps an uncommitted block, and the new chain uses Raft",
+  { tags: ["release"] },
+  async () => {
+    const names = ["changed/node0", "changed/node1"];
+    const firstPort = BASE_PORT + 70;
+    const shape = { transactionsPerBlock: 1, valueBytes: 9, blocksPerCertificate: 2, signed: false, blocks: 14 };
+    const changes = [{ height: 9, producers: [0, 1, 2, 3], engine: "raft" }] as const;
+    for (const [index, name] of names.entries()) {
+      const dir = join(root, name);
+      await makeChain(dir, { ...shape, engine: "bft", changes, reversible: index, firstPort });
+      const settings = {
+        "p2p.listen": `127.0.0.1:${BASE_PORT + 80 + index}`,
+        "p2p.peers": [`127.0.0.1:${BASE_PORT + 81}`],
+      };
+      const node = { genesis: chainGenesis("bft", 4, firstPort), key: PRODUCER_KEYS.bft[index] as NodeKey, settings };
+      expect(createNodeDirectory(`${dir}-files`, node).ok).toBe(true);
+      for (const file of ["config.toml", "node.key"]) cpSync(join(`${dir}-files`, file), join(dir, file));
+    }
+    const recoverFrom = (name: string, ...lost: readonly string[]) => {
+      const flags = lost.flatMap((each) => ["--lost", each]);
+      const rest = ["--producer", "node1", "--out", "changed/new", "--confirm"];
+      return answerOf(["recover", name, ...flags, ...rest], root);
     };
-    const node = { genesis: chainGenesis("bft", 4, firstPort), key: PRODUCER_KEYS.bft[index] as NodeKey, settings };
-    expect(createNodeDirectory(`${dir}-files`, node).ok).toBe(true);
-    for (const file of ["config.toml", "node.key"]) cpSync(join(`${dir}-files`, file), join(dir, file));
-  }
-  const recoverFrom = (name: string, ...lost: readonly string[]) => {
-    const flags = lost.flatMap((each) => ["--lost", each]);
-    const rest = ["--producer", "node1", "--out", "changed/new", "--confirm"];
-    return answerOf(["recover", name, ...flags, ...rest], root);
-  };
-  const node = await run("changed/node1");
-  const refused = await recoverFrom("changed/node0", "node2", "node3");
-  expect([refused.status, refused.err]).toEqual([1, expect.stringContaining("node1 has block 15 of view")]);
-  await node.stop();
-  expect(await recoverFrom("changed/node1", "node0", "node2", "node3")).toMatchObject({ status: 0 });
-  const made = JSON.parse(readFileSync(join(root, "changed/new/genesis.json"), "utf8"));
-  expect(made).toMatchObject({ engine: "raft", continues: { height: 15, rules: RULES_VERSION } });
-});
+    const node = await run("changed/node1");
+    const refused = await recoverFrom("changed/node0", "node2", "node3");
+    expect([refused.status, refused.err]).toEqual([1, expect.stringContaining("node1 has block 15 of view")]);
+    await node.stop();
+    expect(await recoverFrom("changed/node1", "node0", "node2", "node3")).toMatchObject({ status: 0 });
+    const made = JSON.parse(readFileSync(join(root, "changed/new/genesis.json"), "utf8"));
+    expect(made).toMatchObject({ engine: "raft", continues: { height: 15, rules: RULES_VERSION } });
+  },
+);

@@ -73,7 +73,7 @@ test.each([
   ["repeats", { afterMs: 3 * HOUR_MS, repeats: true }, 3],
   ["has become so many that the transactions need another block", { afterMs: 10 * HOUR_MS, calls: 9 }, 9],
   ["repeats too often to run each time", { afterMs: 1_000, repeats: true }, CALL_BLOCKS_MAX + 2],
-])("A replay keeps all transactions, and does not shorten the chain, if a call %s", async (_, edit, runs) => {
+])("A replay keeps all transactions, and does not shorten the chain, if a call %s", { tags: ["release"] }, async (_, edit, runs) => {
   const { seen, blocks } = await replay(original, edit);
   expect(seen).toEqual([runs, runs, runs]);
   expect(blocks.length).toBeGreaterThanOrEqual(original.length);

@@ -1,6 +1,7 @@
 /**
  * Reversible blocks are not history, so `cairn audit` says nothing about nodes whose newest blocks are on two branches.
  */
+// @module-tag release
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { expect, test } from "vitest";

@@ -1,4 +1,5 @@
 /** Every reader reads chains that are full of extreme transactions. The variable PROPERTY_SEED draws other chains. */
+// @module-tag release
 import { execFile, spawnSync } from "node:child_process";
 import { createReadStream, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
@@ -18,8 +19,8 @@ import { answerOf } from "../fixtures/commandLine.ts";
 import { POSTGRES, PostgresServer } from "../fixtures/postgres.ts";
 import { makeExtremeChain, readGenesis, type Sent } from "../readers/extremeChain.ts";
 import { at, cairn, root, running, start, stop } from "../readers/nodes.ts";
+import { TEST_SEED } from "../fixtures/seed.ts";
 
-const SEED = Number(process.env["PROPERTY_SEED"] ?? 1);
 /** Both chains have less than 3 MB. Encodings and escapes may make that ten times as much, but no more. */
 const OUTPUT_MAX = 30_000_000;
 /** The deep array in the last block of the notes exceeds this if a reader indents it. */
@@ -76,7 +77,7 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
   };
 
   beforeAll(async () => {
-    sent = await makeExtremeChain(name, new SeededRandom(SEED));
+    sent = await makeExtremeChain(name, new SeededRandom(TEST_SEED));
     heights = [...new Set(sent.map(({ height }) => height))];
   });
   // One test stops the node.

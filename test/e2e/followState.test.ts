@@ -1,4 +1,5 @@
 /** Collections as tables while `cairn follow`, the node and the load go on, and while the first two are killed. */
+// @module-tag release
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";

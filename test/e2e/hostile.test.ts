@@ -1,4 +1,5 @@
 /** Strangers connect to both ports of a real node and send random bytes, endless headers or nothing. */
+// @module-tag release
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";

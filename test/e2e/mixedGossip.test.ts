@@ -1,4 +1,5 @@
 /** A producer of the previous release and one of today's exchange reports, proposals and code. */
+// @module-tag release
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,4 +1,5 @@
 /** A real nginx with packaging/nginx.conf in front of a node. */
+// @module-tag release
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";

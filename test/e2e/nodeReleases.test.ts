@@ -1,4 +1,5 @@
 /** Nodes under the first and the last release of every line of Node.js that package.json allows. */
+// @module-tag release
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

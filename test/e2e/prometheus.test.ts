@@ -1,4 +1,5 @@
 /** A real Prometheus with the guide's configuration reads a node's metrics, loads the alert rules, and answers the queries of the dashboard. */
+// @module-tag release
 import { spawn, spawnSync } from "node:child_process";
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

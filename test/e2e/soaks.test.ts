@@ -1,4 +1,5 @@
 /** Short runs of what `npm run soak` does for longer, and `.ci/nightly` with all engines. */
+// @module-tag release
 import { expect, test } from "vitest";
 import { soak } from "../soak/soak.ts";
 

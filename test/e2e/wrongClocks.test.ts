@@ -1,4 +1,5 @@
 /** Real nodes and clients whose clocks are an hour wrong. `test/sim/scenarios/clocks.test.ts` has many more cases. */
+// @module-tag release
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { CairnClient } from "../../src/client/index.ts";

@@ -1,19 +1,24 @@
-// Twenty seconds of fuzzing, what was found before, and that the fuzzer itself finds.
+// A round of fuzzing, what was found before, and that the fuzzer itself finds.
 
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { TEST_SEED } from "../fixtures/seed.ts";
 import { corpus, faultOf, fuzz, fuzzDecoder } from "./fuzz.ts";
 import { processorMs } from "./processor.ts";
 import { decoderTargets, type Target } from "./targets.ts";
 
 const SEED = 1;
-const MINUTES = 4 / 60;
 
 describe("fuzzing (npm run fuzz)", () => {
-  test("four seconds of it find nothing", async () => {
-    const { finding, rounds } = await fuzz({ seed: SEED, minutes: MINUTES, progress: () => undefined });
+  test("A round of fuzzing finds nothing", { tags: ["release"] }, async () => {
+    const { finding, rounds } = await fuzz({
+      seed: TEST_SEED,
+      minutes: Infinity,
+      rounds: 1,
+      progress: () => undefined,
+    });
     expect(finding).toBeUndefined();
-    expect(rounds).toBeGreaterThan(0);
+    expect(rounds).toBe(1);
   });
 
   test("Inputs that once broke this parser are handled correctly", async () => {

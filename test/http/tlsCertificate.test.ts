@@ -141,7 +141,7 @@ test("Over TLS, a connection too many replaces the one that has been idle for lo
   for (const socket of [used, third, fourth]) socket.destroy();
 });
 
-test("The command line says what to do if it cannot reach a node with HTTPS", async () => {
+test("The command line says what to do if it cannot reach a node with HTTPS", { tags: ["release"] }, async () => {
   makeCertificate("first");
   const { url } = await serve();
   const refusal = (at: string) =>

@@ -1,4 +1,5 @@
 /** Every benchmark runs from a global install, so all that it loads or starts is built, packed and installed. */
+// @module-tag release
 import { dirname } from "node:path";
 import { expect, test } from "vitest";
 import { formatReport } from "../../tools/bench/faults/command.ts";

@@ -1,4 +1,5 @@
 /** The package cairn-ledger-client, installed outside the checkout: alone, and beside cairn-ledger. */
+// @module-tag release
 import { cpSync, globSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
 import { rolldown } from "rolldown";

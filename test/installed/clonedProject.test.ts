@@ -1,4 +1,5 @@
 /** A new project on a colleague's machine, which has pnpm and nothing of its author's files. */
+// @module-tag release
 import { existsSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

@@ -2,6 +2,7 @@
  * A global install from a tarball, and every command of it. Other tests judge what commands do. These show that all which
  * a command loads or starts is built, packed and installed.
  */
+// @module-tag release
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
 import { expect, test } from "vitest";

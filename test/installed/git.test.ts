@@ -2,6 +2,7 @@
  * Installations from a git address, which npm clones and builds. The real build takes minutes, and `npm ci` has run it. So
  * the package here has Cairn's script `prepare`, and a build of one file that needs a development dependency.
  */
+// @module-tag release
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { beforeAll, expect, test } from "vitest";

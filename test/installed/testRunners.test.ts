@@ -1,4 +1,5 @@
 /** `testChain` of the built package isolates an application under each common test runner. */
+// @module-tag release
 import { symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";

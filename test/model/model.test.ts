@@ -5,16 +5,18 @@ import { FAST } from "./searches.ts";
 import { shapes } from "./universe.ts";
 
 describe("two nodes in every order of everything that may happen (docs/design/protocol.md, section 3)", () => {
-  it.each(FAST)(
-    "$name, $blocks blocks: no rule is broken, and left alone they reach the same head",
-    ({ blocks, bounds, isWhole }) => {
-      for (const shape of shapes(blocks)) {
-        const outcome = new Search(shape, bounds).run();
-        expect(outcome.counterexample, describeFault(outcome)).toBeUndefined();
-        if (isWhole) expect(outcome.isWhole, `${outcome.universe}: cut off at ${outcome.states} states`).toBe(true);
-      }
-    },
-  );
+  for (const { name, blocks, bounds, isWhole } of FAST)
+    it(
+      `${name}, ${blocks} blocks: no rule is broken, and left alone they reach the same head`,
+      { tags: isWhole ? [] : ["release"] },
+      () => {
+        for (const shape of shapes(blocks)) {
+          const outcome = new Search(shape, bounds).run();
+          expect(outcome.counterexample, describeFault(outcome)).toBeUndefined();
+          if (isWhole) expect(outcome.isWhole, `${outcome.universe}: cut off at ${outcome.states} states`).toBe(true);
+        }
+      },
+    );
 
   it("shapes differ in the order in which their blocks rank", () => {
     // Ties are broken by ids, which are hashes: where one falls otherwise, two shapes more or less rank alike.

@@ -13,11 +13,11 @@ const command = new Command("npm run mutations --")
   .description("Puts deliberate faults into copies of the sources. The exit status is 1 when one is not found.")
   .argument("[text]", "only mutations whose tag starts with this text, or whose name contains it", "")
   .option(
-    "--share <hash>",
-    `only the mutations that this hash chooses, as in CI. A mutation that needs more than ${SHARE_SEEDS} seeds stays undecided`,
+    "--share <seed>",
+    `only the mutations that this seed chooses, as in the release check. A mutation that needs more than ${SHARE_SEEDS} seeds stays undecided`,
   )
   .option("--count <n>", "number of mutations in the share", integer(1, 1_000), 10)
-  .addHelpText("after", "\nExamples:\n  npm run mutations -- S5\n  npm run mutations -- --share 0123456789ab")
+  .addHelpText("after", "\nExamples:\n  npm run mutations -- S5\n  npm run mutations -- --share 418")
   .parse();
 const [text] = command.processedArgs as [string];
 const { share, count } = command.opts<{ share?: string; count: number }>();
@@ -55,8 +55,8 @@ async function work(copy: string): Promise<void> {
 }
 
 const copies = Array.from({ length: availableParallelism() }, copySources);
-// A share has no controls, because CI runs the same tests, the model and sweeps on the unchanged sources, too.
-const controls = share === undefined ? [CONTROL, MODEL_CONTROL, testsControl(waiting)] : [];
+// The release check runs the model and sweeps on the unchanged sources itself. A test could fail only in the copy, though.
+const controls = [...(share === undefined ? [CONTROL, MODEL_CONTROL] : []), testsControl(waiting)];
 for (const unchanged of controls.filter(({ check }) => waiting.some((each) => each.check === check))) {
   const { caughtAt, how } = await runMutation(unchanged, copies[0] as string, AbortSignal.timeout(CHECK_MS));
   if (caughtAt === undefined) continue;

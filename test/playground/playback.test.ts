@@ -56,14 +56,18 @@ describe("the pace of the playground", () => {
   const examples = SITUATIONS.flatMap((situation) =>
     Object.entries(situation.runs).map(([engine, run]) => ({ title: situation.title, engine, situation, run })),
   );
-  it.each(examples)("$title, $engine: its point is shown long enough, and again at the end", ({ situation, run }) => {
-    const shown = play(open(situation, run));
-    const points = shown.filter(({ caption }) => caption.isPoint);
-    expect(points.length).toBeGreaterThan(0);
-    for (const { caption, forMs } of points)
-      expect(forMs).toBeGreaterThanOrEqual((caption.text.split(" ").length / WORDS_PER_MINUTE) * 60_000 - FRAME_MS);
-    expect(shown.at(-1)?.caption.text).toContain(situation.point);
-  });
+  it.each(examples)(
+    "$title, $engine: its point is shown long enough, and again at the end",
+    { tags: ["release"] },
+    ({ situation, run }) => {
+      const shown = play(open(situation, run));
+      const points = shown.filter(({ caption }) => caption.isPoint);
+      expect(points.length).toBeGreaterThan(0);
+      for (const { caption, forMs } of points)
+        expect(forMs).toBeGreaterThanOrEqual((caption.text.split(" ").length / WORDS_PER_MINUTE) * 60_000 - FRAME_MS);
+      expect(shown.at(-1)?.caption.text).toContain(situation.point);
+    },
+  );
 
   it("A question stops the time until somebody answers, and the point says who was right", () => {
     for (const [choice, verdict] of [

@@ -176,8 +176,8 @@ describe("mutations", () => {
     expect(unfit).toEqual([]);
   });
 
-  it("A hash chooses the same share of the mutations each time, and another hash another share", () => {
-    const share = (hash: string): string[] => shareOf(MUTATIONS, hash, 12).map(({ name }) => name);
+  it("A seed chooses the same share of the mutations each time, and another seed another share", () => {
+    const share = (seed: string): string[] => shareOf(MUTATIONS, seed, 12).map(({ name }) => name);
     expect(share("a")).toHaveLength(12);
     expect(share("a")).toEqual(share("a"));
     expect(share("a")).not.toEqual(share("b"));

@@ -140,38 +140,40 @@ afterEach(() => stop(...running.keys()));
 const ANSWERS = { idle: new Map<Column, unknown>(), later: new Map<Column, unknown>() };
 
 // Each row has its own peers. The links among the nodes of all rows would overload the one thread that they share.
-test.for(rows.map((row) => [row.kind, row] as const))(
-  "Every reader works on a node that %s: before its start, on an idle chain, and after further blocks",
-  async ([, row]) => {
-    const { name, make, fetches, lacks = [], lacksWhileIdle = [], lacksAtFirst = [] } = row;
-    const [source, full, flags] = [`${name}-source`, `${name}-full`, `${ANY_PORT} --peer ${SOURCE}`];
-    await make(name, flags);
-    await followerOn("signed", source, `--listen ${SOURCE}`);
-    await start(source);
-    const idle = await refer(source, ANSWERS.idle);
-    const idleLacks = [...lacks, ...lacksWhileIdle];
-    if (fetches === undefined) await checkCells(idle, name, "directory", [...idleLacks, ...lacksAtFirst]);
+for (const row of rows)
+  test(
+    `Every reader works on a node that ${row.kind}: before its start, on an idle chain, and after further blocks`,
+    { tags: row === rows[0] || row.kind === "is pruned" ? [] : ["release"] },
+    async () => {
+      const { name, make, fetches, lacks = [], lacksWhileIdle = [], lacksAtFirst = [] } = row;
+      const [source, full, flags] = [`${name}-source`, `${name}-full`, `${ANY_PORT} --peer ${SOURCE}`];
+      await make(name, flags);
+      await followerOn("signed", source, `--listen ${SOURCE}`);
+      await start(source);
+      const idle = await refer(source, ANSWERS.idle);
+      const idleLacks = [...lacks, ...lacksWhileIdle];
+      if (fetches === undefined) await checkCells(idle, name, "directory", [...idleLacks, ...lacksAtFirst]);
 
-    await (fetches === "a snapshot" ? startJoining : start)(name);
-    await reached(name, HEIGHTS.idle);
-    const hasChangedDirectory = fetches !== undefined || lacksAtFirst.length > 0;
-    if (hasChangedDirectory) await checkAndStop(idle, name, idleLacks);
-    else await checkCells(idle, name, "URL", idleLacks);
+      await (fetches === "a snapshot" ? startJoining : start)(name);
+      await reached(name, HEIGHTS.idle);
+      const hasChangedDirectory = fetches !== undefined || lacksAtFirst.length > 0;
+      if (hasChangedDirectory) await checkAndStop(idle, name, idleLacks);
+      else await checkCells(idle, name, "URL", idleLacks);
 
-    await followerOn("later", full, flags);
-    await start(full);
-    if (!running.has(name)) await start(name);
-    await reached(name, HEIGHTS.later);
-    const later = await refer(full, ANSWERS.later);
-    if (row === rows[0]) {
-      // One node is also read by its directory while it runs.
-      await vi.waitFor(() => cairn(`inspect ${name} proof block ${HEIGHTS.later}`), 60_000);
-      await checkCells(later, name, "directory", [], AFTER_FURTHER_BLOCKS);
-    }
-    const isReadInFull = row === rows[0] || lacksWhileIdle.length > 0;
-    await checkAndStop(later, name, lacks, isReadInFull ? AFTER_FURTHER_BLOCKS : OF_NEWEST_BLOCK);
-  },
-);
+      await followerOn("later", full, flags);
+      await start(full);
+      if (!running.has(name)) await start(name);
+      await reached(name, HEIGHTS.later);
+      const later = await refer(full, ANSWERS.later);
+      if (row === rows[0]) {
+        // One node is also read by its directory while it runs.
+        await vi.waitFor(() => cairn(`inspect ${name} proof block ${HEIGHTS.later}`), 60_000);
+        await checkCells(later, name, "directory", [], AFTER_FURTHER_BLOCKS);
+      }
+      const isReadInFull = row === rows[0] || lacksWhileIdle.length > 0;
+      await checkAndStop(later, name, lacks, isReadInFull ? AFTER_FURTHER_BLOCKS : OF_NEWEST_BLOCK);
+    },
+  );
 
 test("Readers that promise the newest blocks refuse a node that is cut off", async () => {
   await followerOn("idle", "alone", ANY_PORT);
@@ -218,40 +220,48 @@ describe("After cairn recover", () => {
       expect((await proof(where)).entries, where).toEqual((await proof("idle")).entries);
   }
 
-  test("Every reader works on a follower of a recovered chain, while that is idle and after further blocks", async () => {
-    await recover();
-    const withoutNewWrites = COLUMNS.filter(({ question }) => !question.includes("{new"));
-    await checkAndStop(await startFollower(), "follower", ["earlier chain"], withoutNewWrites);
-    await cairn(`kv put after recovery --url ${running.get("producer")!.url}`);
-    const later = await startFollower();
-    await checkAndStop(later, "follower", ["earlier chain"], AFTER_FURTHER_BLOCKS);
-    await checkEarlierChain(later.facts);
-  });
+  test(
+    "Every reader works on a follower of a recovered chain, while that is idle and after further blocks",
+    { tags: ["release"] },
+    async () => {
+      await recover();
+      const withoutNewWrites = COLUMNS.filter(({ question }) => !question.includes("{new"));
+      await checkAndStop(await startFollower(), "follower", ["earlier chain"], withoutNewWrites);
+      await cairn(`kv put after recovery --url ${running.get("producer")!.url}`);
+      const later = await startFollower();
+      await checkAndStop(later, "follower", ["earlier chain"], AFTER_FURTHER_BLOCKS);
+      await checkEarlierChain(later.facts);
+    },
+  );
 });
 
-test("Readers work on the original and a restored node of a private chain whose application is not packed", async () => {
-  const application = writeApplication();
-  await cairn(`init author --application ${application} --private --listen ${await reserveAddress()}`);
-  const { url, api } = await start("author");
-  for (const [to, value] of [
-    ["debts", 1],
-    ["gifts", 2],
-    ["debts", 3],
-  ] as const)
-    await cairn(`call set ${JSON.stringify({ to, entries: [["ann", value]] })} --url ${url}`);
-  await reached("author", api.status().head.height);
-  await stop("author");
-  await cairn("backup create author shop-backup");
-  const genesis = at("author", "genesis.json");
-  await cairn(`backup restore shop-backup restored --genesis ${genesis} --application ${application} ${ANY_PORT}`);
-  await cairn("inspect author export --out shop.jsonl");
-  await cairn(`import shop.jsonl imported --genesis ${genesis} --application ${application} ${ANY_PORT}`);
-  // The producer stays stopped, because it would make a block after its start.
-  for (const name of ["restored", "imported"]) await start(name);
-  const reference = { facts: { application, genesis }, full: "imported", answers: new Map() };
-  await checkCells(reference, "author", "directory", [], APPLICATION_COLUMNS);
-  await checkAndStop(reference, "restored", [], APPLICATION_COLUMNS);
-});
+test(
+  "Readers work on the original and a restored node of a private chain whose application is not packed",
+  { tags: ["release"] },
+  async () => {
+    const application = writeApplication();
+    await cairn(`init author --application ${application} --private --listen ${await reserveAddress()}`);
+    const { url, api } = await start("author");
+    for (const [to, value] of [
+      ["debts", 1],
+      ["gifts", 2],
+      ["debts", 3],
+    ] as const)
+      await cairn(`call set ${JSON.stringify({ to, entries: [["ann", value]] })} --url ${url}`);
+    await reached("author", api.status().head.height);
+    await stop("author");
+    await cairn("backup create author shop-backup");
+    const genesis = at("author", "genesis.json");
+    await cairn(`backup restore shop-backup restored --genesis ${genesis} --application ${application} ${ANY_PORT}`);
+    await cairn("inspect author export --out shop.jsonl");
+    await cairn(`import shop.jsonl imported --genesis ${genesis} --application ${application} ${ANY_PORT}`);
+    // The producer stays stopped, because it would make a block after its start.
+    for (const name of ["restored", "imported"]) await start(name);
+    const reference = { facts: { application, genesis }, full: "imported", answers: new Map() };
+    await checkCells(reference, "author", "directory", [], APPLICATION_COLUMNS);
+    await checkAndStop(reference, "restored", [], APPLICATION_COLUMNS);
+  },
+);
 
 test("Every subcommand of inspect has a column, and so has every flag of each subcommand", async () => {
   const { commands } = makeProgram(() => undefined).commands.find((each) => each.name() === "inspect");

@@ -121,7 +121,7 @@ function faultsOf(file: string, output: string): string {
 }
 
 describe("the import rule", () => {
-  test("holds in this repository", () => {
+  test("holds in this repository", { tags: ["release"] }, () => {
     expect(check(REPOSITORY)).toMatchObject({ status: 0, output: expect.stringMatching(/^imports: ok \(\d+ files\)/) });
   });
 

@@ -9,7 +9,7 @@ import { scratchDirectory } from "../fixtures/resources.ts";
 
 const dir = scratchDirectory();
 
-it("simulate runs networks with faults, and a correct application passes", () => {
+it("simulate runs networks with faults, and a correct application passes", { tags: ["release"] }, () => {
   const report = simulate(tickets, {
     seeds: 2,
     durationMs: 5_000,
@@ -124,7 +124,7 @@ it("A TypeError in an operation fails the run, with its place", () => {
   expect(warn.mock.calls).toEqual([[expect.stringMatching(`refuse NEVER SUCCEEDED.*failed ${transactions} times`)]]);
 });
 
-it("The template payments neither loses nor creates money", async () => {
+it("The template payments neither loses nor creates money", { tags: ["release"] }, async () => {
   const { default: accounts } = await import("../../templates/payments/src/application.ts");
   const report = simulate(accounts as never, {
     seeds: 2,

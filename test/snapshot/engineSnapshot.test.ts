@@ -1,4 +1,5 @@
 /** Snapshots of chains whose engine is changing, or has just changed. */
+// @module-tag release
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { generateNodeKey } from "../../src/directory/keys.ts";

@@ -1,4 +1,5 @@
 /** A new node joins an old chain by the snapshot of its only producer. */
+// @module-tag release
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";

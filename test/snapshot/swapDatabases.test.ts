@@ -130,7 +130,7 @@ it("a node is told when producers have signed what is not a snapshot, and can be
   await joining.stop();
 });
 
-it("a new attempt keeps the whole parts of the one before", async () => {
+it("a new attempt keeps the whole parts of the one before", { tags: ["release"] }, async () => {
   const dir = newNode();
   const { joining, next } = joiningOf(dir);
   joining.onEffect(joinEffect);
@@ -169,15 +169,19 @@ describe("a node that is killed while it changes its databases", () => {
     await node.stop();
   });
 
-  it.each([0, 1, 2, 3])("begins with the snapshot after it, when %i files are in their place", async (count) => {
-    const dir = copy();
-    const joined = new Database(join(dir, "joining", "chain.db"));
-    joined.exec(`ATTACH '${join(dir, "chain.db")}' AS old; INSERT INTO record SELECT * FROM old.record`).close();
-    renameSync(join(dir, "joining"), join(dir, "joined"));
-    mkdirSync(join(dir, "snapshots"));
-    const files = ["state.db", `snapshots/${BLOCKS}.proof`, "chain.db"];
-    for (const name of files.slice(0, count)) renameSync(join(dir, "joined", name), join(dir, name));
-    finishDatabaseSwap(dir);
-    await expectJoined(dir);
-  });
+  it.each([0, 1, 2, 3])(
+    "begins with the snapshot after it, when %i files are in their place",
+    { tags: ["release"] },
+    async (count) => {
+      const dir = copy();
+      const joined = new Database(join(dir, "joining", "chain.db"));
+      joined.exec(`ATTACH '${join(dir, "chain.db")}' AS old; INSERT INTO record SELECT * FROM old.record`).close();
+      renameSync(join(dir, "joining"), join(dir, "joined"));
+      mkdirSync(join(dir, "snapshots"));
+      const files = ["state.db", `snapshots/${BLOCKS}.proof`, "chain.db"];
+      for (const name of files.slice(0, count)) renameSync(join(dir, "joined", name), join(dir, name));
+      finishDatabaseSwap(dir);
+      await expectJoined(dir);
+    },
+  );
 });

@@ -113,37 +113,41 @@ it("A relentless producer has a behaviour for every turn, from the start and for
   expect(simulation.faults.schedule).toEqual([{ atUs: 0, fault }]);
 });
 
-it.each(TURN_BEHAVIOURS)("The behaviour %s forges or withholds something in every turn of its producer", (how) => {
-  const simulation = new Simulation({ ...BFT, seed: 1, settings: { tenureBlocks: 2 } });
-  const [node] = simulation.byzantineNodes;
-  const toolkit = simulation.createByzantineToolkit(node);
-  // Whatever a behaviour does by chance or by its timer does not count.
-  toolkit.random.chance = () => false;
-  const byzantine = new ByzantineProducer(toolkit, { now: 0, schedule: () => undefined });
-  node.hostile = byzantine;
-  const [turns, attacked] = [new Set<number>(), new Set<number>()];
-  const noteAttack = () => attacked.add(node.replica.ledger.head.view);
-  const instead = byzantine.rewriteFrame.bind(byzantine);
-  // The attacks are counted and not sent, because evidence would cost the producer its later turns.
-  const say = node.sendFrame.bind(node);
-  node.sendFrame = noteAttack;
-  byzantine.rewriteFrame = (lane, parts, to) => {
-    const frames = instead(lane, parts, to);
-    if (frames.length !== 1 || frames[0] !== parts) noteAttack();
-    say(to, lane, parts);
-    return [];
-  };
-  byzantine.add({
-    onStep(_, effects) {
-      for (const { view } of listProducedBlocks(toolkit, effects)) turns.add(view);
-    },
-  });
-  byzantine.begin(how, Infinity);
-  simulation.startAll();
-  const { mempool } = node.replica;
-  const add = mempool.add.bind(mempool);
-  mempool.add = (entry, ...rest) => (entry.source === node.key ? void noteAttack() : add(entry, ...rest));
-  simulation.beginWorkload();
-  simulation.runUntil("the producer begins its sixth turn", () => turns.size === 6, 20_000);
-  expect([...turns].slice(0, -1).filter((view) => !attacked.has(view))).toEqual([]);
-});
+it.each(TURN_BEHAVIOURS)(
+  "The behaviour %s forges or withholds something in every turn of its producer",
+  { tags: ["release"] },
+  (how) => {
+    const simulation = new Simulation({ ...BFT, seed: 1, settings: { tenureBlocks: 2 } });
+    const [node] = simulation.byzantineNodes;
+    const toolkit = simulation.createByzantineToolkit(node);
+    // Whatever a behaviour does by chance or by its timer does not count.
+    toolkit.random.chance = () => false;
+    const byzantine = new ByzantineProducer(toolkit, { now: 0, schedule: () => undefined });
+    node.hostile = byzantine;
+    const [turns, attacked] = [new Set<number>(), new Set<number>()];
+    const noteAttack = () => attacked.add(node.replica.ledger.head.view);
+    const instead = byzantine.rewriteFrame.bind(byzantine);
+    // The attacks are counted and not sent, because evidence would cost the producer its later turns.
+    const say = node.sendFrame.bind(node);
+    node.sendFrame = noteAttack;
+    byzantine.rewriteFrame = (lane, parts, to) => {
+      const frames = instead(lane, parts, to);
+      if (frames.length !== 1 || frames[0] !== parts) noteAttack();
+      say(to, lane, parts);
+      return [];
+    };
+    byzantine.add({
+      onStep(_, effects) {
+        for (const { view } of listProducedBlocks(toolkit, effects)) turns.add(view);
+      },
+    });
+    byzantine.begin(how, Infinity);
+    simulation.startAll();
+    const { mempool } = node.replica;
+    const add = mempool.add.bind(mempool);
+    mempool.add = (entry, ...rest) => (entry.source === node.key ? void noteAttack() : add(entry, ...rest));
+    simulation.beginWorkload();
+    simulation.runUntil("the producer begins its sixth turn", () => turns.size === 6, 20_000);
+    expect([...turns].slice(0, -1).filter((view) => !attacked.has(view))).toEqual([]);
+  },
+);

@@ -17,14 +17,14 @@ it.each(["raft", "vsr"] as const)(
 it.each([
   { slowness: [24, 24, 24, 24, 24], situation: "a transaction outlasts the routes" },
   { slowness: [1, 10, 10, 1, 1], situation: "the first leader is ten times as fast as the others" },
-])("Raft stops electing when $situation", ({ slowness }) => {
+])("Raft stops electing when $situation", { tags: ["release"] }, ({ slowness }) => {
   const clients = [0, 0, 0, CALL_STEPS_MAX].map((execute) => ({ node: 0, count: 1, check: 0, execute }));
   const { violation, slow } = runSlow({ ...drawSlowPlan(12, "raft"), producers: 3, slowness, clients });
   expect(violation).toBeUndefined();
   expect(slow.failedViews[1]).toBe(0);
 });
 
-it("BFT voters remember that a megabyte takes long at 1 Mbit/s", () => {
+it("BFT voters remember that a megabyte takes long at 1 Mbit/s", { tags: ["release"] }, () => {
   const plan = drawSlowPlan(323, "bft");
   expect([plan.bytesPerMs, plan.clients.at(-1)?.bytes]).toEqual([125, 1_000_000]);
   expect(runSlow(plan).violation).toBeUndefined();

@@ -1,4 +1,5 @@
 /** Real nodes of a founded private BFT chain: their operators rotate keys while the chain runs. */
+// @module-tag release
 import { cpSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";

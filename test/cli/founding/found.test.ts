@@ -60,50 +60,54 @@ beforeAll(async () => {
   write("second.ts", `import { first } from "./rows.ts"; export default first.nextVersion({});`);
 });
 
-test("A chain begins with genesis.state, which survives every way of copying the chain", async () => {
-  await must(`member north --address 127.0.0.1:${PORT + 10}`);
-  const made = await found("large", "--initial-state large.json", "north/north.member.json");
-  expect(made.out).toContain("send it and large/genesis.state to every member");
-  expect(statSync(join(root, "large/genesis.json")).size).toBeLessThan(2_000);
-  expect(statSync(join(root, "large/genesis.state")).mode & 0o077).toBe(0);
-  await must("join north large/genesis.json --yes");
-  const hasState = (name: string) =>
-    withNode(name, (client) =>
-      vi.waitFor(async () => {
-        const { entries } = await client.kvRange("invoice/119", { limit: 100 });
-        expect(entries.map(({ version }) => version)).toEqual(Array(11).fill(0));
-      }, 60_000),
-    );
-  await withNode("north", async (_, url) => {
-    await must(`kv put invoice/7 paid --url ${url}`);
-    await must(`kv get invoice/8 --verify --genesis large/genesis.json --url ${url}`);
-    await must(`follow --to copy.db --once --url ${url}`);
-    expect((await cairn(`backup create ${url} remote`)).err).toContain("that has genesis.state beside it");
-    await must(`backup create ${url} remote --genesis large/genesis.json`);
-  });
-  const copy = new Database(join(root, "copy.db"));
-  expect(copy.prepare("SELECT count(*) FROM keys").pluck().get()).toBe(KEYS.length);
-  copy.close();
+test(
+  "A chain begins with genesis.state, which survives every way of copying the chain",
+  { tags: ["release"] },
+  async () => {
+    await must(`member north --address 127.0.0.1:${PORT + 10}`);
+    const made = await found("large", "--initial-state large.json", "north/north.member.json");
+    expect(made.out).toContain("send it and large/genesis.state to every member");
+    expect(statSync(join(root, "large/genesis.json")).size).toBeLessThan(2_000);
+    expect(statSync(join(root, "large/genesis.state")).mode & 0o077).toBe(0);
+    await must("join north large/genesis.json --yes");
+    const hasState = (name: string) =>
+      withNode(name, (client) =>
+        vi.waitFor(async () => {
+          const { entries } = await client.kvRange("invoice/119", { limit: 100 });
+          expect(entries.map(({ version }) => version)).toEqual(Array(11).fill(0));
+        }, 60_000),
+      );
+    await withNode("north", async (_, url) => {
+      await must(`kv put invoice/7 paid --url ${url}`);
+      await must(`kv get invoice/8 --verify --genesis large/genesis.json --url ${url}`);
+      await must(`follow --to copy.db --once --url ${url}`);
+      expect((await cairn(`backup create ${url} remote`)).err).toContain("that has genesis.state beside it");
+      await must(`backup create ${url} remote --genesis large/genesis.json`);
+    });
+    const copy = new Database(join(root, "copy.db"));
+    expect(copy.prepare("SELECT count(*) FROM keys").pluck().get()).toBe(KEYS.length);
+    copy.close();
 
-  const listens = `--listen 127.0.0.1:${PORT + 20} --http 127.0.0.1:${PORT + 21} --genesis large/genesis.json`;
-  await must("inspect north verify");
-  await must("backup create north backup");
-  await must(`backup restore backup restored ${listens}`);
-  await must("snapshot create north --out north.snapshot");
-  await must(`snapshot restore north.snapshot joined ${listens}`);
-  await must("inspect north export --out blocks.jsonl");
-  await must(`import blocks.jsonl imported ${listens}`);
-  for (const path of ["north", "backup", "restored", "north.snapshot", "joined", "blocks.jsonl"])
-    expect(statSync(join(root, path)).mode & 0o077, path).toBe(0);
-  rmSync(join(root, "north/state.db"));
-  for (const name of ["north", "restored", "joined", "imported"]) await hasState(name);
+    const listens = `--listen 127.0.0.1:${PORT + 20} --http 127.0.0.1:${PORT + 21} --genesis large/genesis.json`;
+    await must("inspect north verify");
+    await must("backup create north backup");
+    await must(`backup restore backup restored ${listens}`);
+    await must("snapshot create north --out north.snapshot");
+    await must(`snapshot restore north.snapshot joined ${listens}`);
+    await must("inspect north export --out blocks.jsonl");
+    await must(`import blocks.jsonl imported ${listens}`);
+    for (const path of ["north", "backup", "restored", "north.snapshot", "joined", "blocks.jsonl"])
+      expect(statSync(join(root, path)).mode & 0o077, path).toBe(0);
+    rmSync(join(root, "north/state.db"));
+    for (const name of ["north", "restored", "joined", "imported"]) await hasState(name);
 
-  await must(`member south --address 127.0.0.1:${PORT + 30}`);
-  const { key } = read("south/south.member.json");
-  await must(`recover restored --lost north --producer ${key},south,127.0.0.1:${PORT + 30} --confirm`);
-  await must("join south recovered/genesis.json --yes");
-  await hasState("south");
-});
+    await must(`member south --address 127.0.0.1:${PORT + 30}`);
+    const { key } = read("south/south.member.json");
+    await must(`recover restored --lost north --producer ${key},south,127.0.0.1:${PORT + 30} --confirm`);
+    await must("join south recovered/genesis.json --yes");
+    await hasState("south");
+  },
+);
 
 test("A node that has all blocks but no genesis.state is verified from its signed snapshot", async () => {
   await must(`member lone --address 127.0.0.1:${PORT + 20}`);
@@ -200,25 +204,29 @@ test("found makes the organisations of member files, and a founder refuses other
   expect(twice.err).toContain("the organisation east is in its member file and in state.json");
 });
 
-test("A member is told before it joins that the founder's code can replace the producers, or that nobody has looked", async () => {
-  const source = (body: string) => `import { application } from "cairn-ledger/application";
+test(
+  "A member is told before it joins that the founder's code can replace the producers, or that nobody has looked",
+  { tags: ["release"] },
+  async () => {
+    const source = (body: string) => `import { application } from "cairn-ledger/application";
     const any = { "~standard": { version: 1, vendor: "test", validate: (value) => ({ value }) } };
     export default application("coup", {}).operation("act", any, (keys, _, context) => ${body});`;
-  mkdirSync(join(root, "node_modules"), { recursive: true });
-  symlinkSync(pathOf(""), join(root, "node_modules", "cairn-ledger"));
-  write("package.json", '{"type":"module"}');
-  const changesOf = async (folder: string): Promise<string> => {
-    const { out, err } = await cairn(`join plain ${folder}/genesis.json --dry-run`);
-    return /^changes +(.*)$/m.exec(out + err)?.[1];
-  };
-  for (const [folder, body] of Object.entries({ harmless: "null", coup: "context.proposeProducers(keys)" })) {
-    write(`${folder}.ts`, source(body));
-    mkdirSync(join(root, folder));
-    await must(`pack ./${folder}.ts --out ${folder}/coup.cairn`);
-    await found(folder, `--application ${folder}/coup.cairn`);
-  }
-  expect(await changesOf("harmless")).toMatch(/rules or code$/);
-  expect(await changesOf("coup")).toContain("CAN REPLACE THE PRODUCERS");
-  rmSync(join(root, "coup/coup.cairn"));
-  expect(await changesOf("coup")).toContain("file is not here");
-});
+    mkdirSync(join(root, "node_modules"), { recursive: true });
+    symlinkSync(pathOf(""), join(root, "node_modules", "cairn-ledger"));
+    write("package.json", '{"type":"module"}');
+    const changesOf = async (folder: string): Promise<string> => {
+      const { out, err } = await cairn(`join plain ${folder}/genesis.json --dry-run`);
+      return /^changes +(.*)$/m.exec(out + err)?.[1];
+    };
+    for (const [folder, body] of Object.entries({ harmless: "null", coup: "context.proposeProducers(keys)" })) {
+      write(`${folder}.ts`, source(body));
+      mkdirSync(join(root, folder));
+      await must(`pack ./${folder}.ts --out ${folder}/coup.cairn`);
+      await found(folder, `--application ${folder}/coup.cairn`);
+    }
+    expect(await changesOf("harmless")).toMatch(/rules or code$/);
+    expect(await changesOf("coup")).toContain("CAN REPLACE THE PRODUCERS");
+    rmSync(join(root, "coup/coup.cairn"));
+    expect(await changesOf("coup")).toContain("file is not here");
+  },
+);

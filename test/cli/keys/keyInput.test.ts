@@ -151,7 +151,7 @@ test.each(RELEASED)(
 test.each([
   ["NFC", "NFD"],
   ["NFD", "NFC"],
-])("A key that a passphrase in %s has encrypted opens with it in %s", (saved, typed) => {
+])("A key that a passphrase in %s has encrypted opens with it in %s", { tags: ["release"] }, (saved, typed) => {
   const file = write(`${saved}.key`, encodeNodeKeyPem({ ...key, passphrase: Buffer.from("Käse".normalize(saved)) }));
   expect(readNodeKey(file, () => ok(Buffer.from("Käse".normalize(typed)))).ok).toBe(true);
 });

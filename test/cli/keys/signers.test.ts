@@ -91,17 +91,21 @@ describe.skipIf(!has("openssl"))("With OpenSSL", () => {
     expect((await put(["--key", "b.pem", "--signer", "true"])).status).toBe(2);
   });
 
-  test("OpenSSL reads an encrypted key, which has 600,000 rounds and signs only with its passphrase", async () => {
-    await cairn(["keys", "generate", "ann.key", "--encrypt"], first);
-    expect(sh("openssl asn1parse -in ann.key")).toMatch(/INTEGER +:0927C0/);
-    sh("openssl pkey -in ann.key -passin file:first.txt -pubout -out ann.pub");
-    expect(await publicKeyOf("ann.key")).toBe(await publicKeyOf("ann.pub"));
-    expect((await put(["--key", "ann"], second)).err).toContain("the passphrase is wrong");
-    await expectAuthor("ann.pub", ["--key", "ann"], first);
-    await cairn(["keys", "encrypt", "ann.key", "--new-passphrase-file", "second.txt"], first);
-    expect((await put(["--key", "ann"], first)).status).toBe(3);
-    await expectAuthor("ann.pub", ["--key", "ann"], second);
-  });
+  test(
+    "OpenSSL reads an encrypted key, which has 600,000 rounds and signs only with its passphrase",
+    { tags: ["release"] },
+    async () => {
+      await cairn(["keys", "generate", "ann.key", "--encrypt"], first);
+      expect(sh("openssl asn1parse -in ann.key")).toMatch(/INTEGER +:0927C0/);
+      sh("openssl pkey -in ann.key -passin file:first.txt -pubout -out ann.pub");
+      expect(await publicKeyOf("ann.key")).toBe(await publicKeyOf("ann.pub"));
+      expect((await put(["--key", "ann"], second)).err).toContain("the passphrase is wrong");
+      await expectAuthor("ann.pub", ["--key", "ann"], first);
+      await cairn(["keys", "encrypt", "ann.key", "--new-passphrase-file", "second.txt"], first);
+      expect((await put(["--key", "ann"], first)).status).toBe(3);
+      await expectAuthor("ann.pub", ["--key", "ann"], second);
+    },
+  );
 
   test("A key that OpenSSL has encrypted opens, and a false first line is refused", async () => {
     sh("openssl genpkey -algorithm ed25519 -aes256 -pass file:first.txt -out ssl.key");
@@ -110,7 +114,7 @@ describe.skipIf(!has("openssl"))("With OpenSSL", () => {
     expect((await put(["--key", "false.key"], first)).err).toContain("names another key");
   });
 
-  test("The keys of a node stay encrypted when they are copied or rotated", async () => {
+  test("The keys of a node stay encrypted when they are copied or rotated", { tags: ["release"] }, async () => {
     await cairn(["keys", "generate", "made.key", "--encrypt"], first);
     await cairn(["init", "node", "--key", "made.key"], first);
     const own = readNodeKey(join(root, "node/node.key"), () => ok(Buffer.from("pass wörd")));
@@ -124,6 +128,7 @@ describe.skipIf(!has("openssl"))("With OpenSSL", () => {
 
   test.skipIf(!hasScript)(
     "A passphrase is typed without echo, and without a terminal the remedy is named",
+    { tags: ["release"] },
     async () => {
       const { status, screen } = await onTerminal(`${CAIRN} keys generate typed.key --encrypt`, root, [
         ["New passphrase", "pass wöö\x7frd\r"],

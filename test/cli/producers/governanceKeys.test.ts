@@ -1,4 +1,5 @@
 /** Three real nodes of a private chain have governance keys. Their terms change, and a thief gets one node's key. */
+// @module-tag release
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** Operators of three real nodes change their chain without passing files, and with files where they want to. */
+// @module-tag release
 import { copyFileSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";

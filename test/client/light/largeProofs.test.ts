@@ -40,12 +40,16 @@ it("A proven page of large entries ends with the entry that reaches the size lim
   expect([entries.length, more]).toEqual([LIST_BYTES / MIB, true]);
 });
 
-it("The light client accepts a single entry that is larger than the size limit of a page", async () => {
-  const light = await LightClient.open(node.genesis, [node.url], { timeoutMs: 60_000 });
-  expect((await light.entry<string>("books", "0")).value?.length).toBe(13 * MIB);
-});
+it(
+  "The light client accepts a single entry that is larger than the size limit of a page",
+  { tags: ["release"] },
+  async () => {
+    const light = await LightClient.open(node.genesis, [node.url], { timeoutMs: 60_000 });
+    expect((await light.entry<string>("books", "0")).value?.length).toBe(13 * MIB);
+  },
+);
 
-it("A saved answer with a full page can be checked", async () => {
+it("A saved answer with a full page can be checked", { tags: ["release"] }, async () => {
   const file = join(root, "page.json");
   writeFileSync(file, await (await fetch(`${node.url}/v1/collections/pages?proof=true`)).text());
   const { status, err } = await answerOf(["kv", "verify", file, "--genesis", node.genesisFile], root);

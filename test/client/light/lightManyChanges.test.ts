@@ -181,11 +181,15 @@ function serveChanges(count, changesAPage, onPage = () => undefined) {
   return { genesis: file.value, ask };
 }
 
-it("A client follows 10,000 changes, and the genesis is enough to check what it saves", async () => {
-  const { genesis, ask } = serveChanges(10_000, 32);
-  const { proof, trust } = await ask(() => 0);
-  expect(await checkSaved({ ...proof, producers: trust.proofs }, genesis)).toMatchObject({ changes: 10_000 });
-});
+it(
+  "A client follows 10,000 changes, and the genesis is enough to check what it saves",
+  { tags: ["release"] },
+  async () => {
+    const { genesis, ask } = serveChanges(10_000, 32);
+    const { proof, trust } = await ask(() => 0);
+    expect(await checkSaved({ ...proof, producers: trust.proofs }, genesis)).toMatchObject({ changes: 10_000 });
+  },
+);
 
 it("A client gives up a node that drips its changes", async () => {
   let now = 0;

@@ -85,8 +85,9 @@ async function shown(proof: unknown, vector: Vector): Promise<Readonly<Record<st
 }
 
 describe("proof vectors", () => {
-  it("The stored vectors are current; npm run generate proof-vectors writes them", async () =>
-    expect(await makeVectors()).toBe(readFileSync(VECTORS_FILE, "utf8")));
+  it("The stored vectors are current; npm run generate proof-vectors writes them", { tags: ["release"] }, async () =>
+    expect(await makeVectors()).toBe(readFileSync(VECTORS_FILE, "utf8")),
+  );
 
   it.each(cases)("$name", async (vector) => {
     const { proof, valid, shows } = vector;
@@ -113,13 +114,17 @@ describe("proof vectors", () => {
   });
 
   const hasPython = spawnSync("python3", ["--version"]).status === 0;
-  it.skipIf(!hasPython)("The Python verifier gives the same verdicts, also for flipped bits", () => {
-    const { status, stdout } = spawnSync("python3", [PYTHON, "--vectors", VECTORS_FILE, "--flips", "4"], {
-      encoding: "utf8",
-    });
-    expect(stdout).toContain(`${cases.length} vectors, ${signatures.length} signatures`);
-    expect(status, stdout).toBe(0);
-  });
+  it.skipIf(!hasPython)(
+    "The Python verifier gives the same verdicts, also for flipped bits",
+    { tags: ["release"] },
+    () => {
+      const { status, stdout } = spawnSync("python3", [PYTHON, "--vectors", VECTORS_FILE, "--flips", "4"], {
+        encoding: "utf8",
+      });
+      expect(stdout).toContain(`${cases.length} vectors, ${signatures.length} signatures`);
+      expect(status, stdout).toBe(0);
+    },
+  );
 });
 
 describe("signature vectors", () => {

@@ -13,7 +13,7 @@ import { WEB_PLATFORM } from "../../../src/client/request/platform.ts";
 import { appOf, FakeNode, testGenesis } from "../../http/fakeNode.ts";
 
 /** @param answerBatch takes the place of the first node's route for batches */
-async function setUp(answerBatch?: () => Promise<Response>, nodes = 2, sleep = WEB_PLATFORM.sleep) {
+async function setUp(answerBatch?: () => Promise<Response>, nodes = 2, sleep = WEB_PLATFORM.sleep.bind(WEB_PLATFORM)) {
   const clock = vi.spyOn(performance, "now").mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
   const run = ({ name, input }, at: string) => {

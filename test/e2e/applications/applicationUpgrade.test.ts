@@ -1,4 +1,5 @@
 /** The second version of an application, introduced on a running network under load; one node lacks it. */
+// @module-tag release
 import { spawnSync } from "node:child_process";
 import { copyFileSync, cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** The example of claims: on the nodes of three insurers, of which two have a chain of their own, and in `cairn dev`. */
+// @module-tag release
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync, cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";

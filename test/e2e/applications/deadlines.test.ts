@@ -1,4 +1,5 @@
 /** The auction of docs/guides/deadlines.md as isolated code, on real nodes with their readers. */
+// @module-tag release
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";

@@ -1,4 +1,5 @@
 /** `cairn dev` with scheduled calls: its clock, replays after an edit, and its end. */
+// @module-tag release
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";

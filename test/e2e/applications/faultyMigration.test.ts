@@ -1,4 +1,5 @@
 /** A version of an application whose migration throws: its trial, what the chain does with it, and the next attempt. */
+// @module-tag release
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

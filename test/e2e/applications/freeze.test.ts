@@ -1,4 +1,5 @@
 /** `cairn freeze`, and what `cairn pack` and `tsc` check in a project with frozen versions. */
+// @module-tag release
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";

@@ -1,4 +1,5 @@
 /** The application of docs/guides/history.md on real nodes: dry runs, and the history of a collection. */
+// @module-tag release
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";

@@ -1,4 +1,5 @@
 /** The example of invoices on a consortium. */
+// @module-tag release
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";

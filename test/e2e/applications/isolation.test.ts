@@ -1,4 +1,5 @@
 /** Isolated applications as users make them: with packages, in tests, and on BFT producers. */
+// @module-tag release
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";

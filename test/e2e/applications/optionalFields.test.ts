@@ -1,4 +1,5 @@
 /** Packed files tell the checks of inherited code which fields are optional. Trusted ones import the built library. */
+// @module-tag release
 import { realpathSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";

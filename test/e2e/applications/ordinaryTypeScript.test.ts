@@ -1,4 +1,5 @@
 /** Every reader of sources takes ordinary TypeScript. */
+// @module-tag release
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";

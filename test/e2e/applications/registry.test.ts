@@ -1,4 +1,5 @@
 /** The example of a registry: its types and tests, and its accounts by name in the tools of a running node. */
+// @module-tag release
 import { type ChildProcess, spawn } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** The example of a supply chain: its types, its tests, and its client and report on a running node. */
+// @module-tag release
 import { type ChildProcess, spawn } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

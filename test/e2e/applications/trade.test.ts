@@ -1,4 +1,5 @@
 /** The example of trade: its types and tests, and its story as isolated code on a private BFT chain. */
+// @module-tag release
 import { spawnSync } from "node:child_process";
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

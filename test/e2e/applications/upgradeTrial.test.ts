@@ -1,4 +1,5 @@
 /** The findings of `cairn producers propose` about a background migration, and about the work that waits in the state. */
+// @module-tag release
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";

@@ -1,4 +1,5 @@
 /** Every tool tells a transaction that waits for approvals from one that has executed its operation, under both versions of accounts. */
+// @module-tag release
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";

@@ -1,4 +1,5 @@
 /** The producers of two real nodes cap a member, whose cap outlasts its key, and free it again. */
+// @module-tag release
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";

@@ -2,6 +2,7 @@
  * A consumer that is killed at random gets every change once and in order, or an error that names the gap. Meanwhile real nodes
  * crash, prune, are cut off, join by a snapshot and are recovered. CONSUMER_SEED chooses another order of these.
  */
+// @module-tag release
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, expect, test } from "vitest";

@@ -1,4 +1,5 @@
 /** The client and the light client of earlier releases work with a node of today, under today's rules. */
+// @module-tag release
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";

@@ -1,4 +1,5 @@
 /** Today's client works with nodes of the earlier releases that it supports. */
+// @module-tag release
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";

@@ -1,4 +1,5 @@
 /** One consortium shows where the bytes of a private document are, before and after its erasure. */
+// @module-tag release
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

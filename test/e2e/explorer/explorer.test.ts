@@ -2,6 +2,7 @@
  * The explorer page in Chromium, with a live network under BFT, and with a Byzantine server. The page says
  * which check failed, and shows all that comes from a server as text.
  */
+// @module-tag release
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";

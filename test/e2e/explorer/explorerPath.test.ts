@@ -1,4 +1,5 @@
 /** The explorer page in Chromium, of a node that a proxy serves under a path. */
+// @module-tag release
 import { createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, it } from "vitest";

@@ -1,4 +1,5 @@
 /** The explorer page in Chromium, as its readers use it: what it says first, and what it does without being asked. */
+// @module-tag release
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { toHex, utf8 } from "../../../base/bytes.ts";

@@ -2,6 +2,7 @@
  * Values and evidence on the explorer page in Chromium: the page verifies values, and saves what other people can check. The
  * chain began under Raft and goes on under BFT.
  */
+// @module-tag release
 import { readFileSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";

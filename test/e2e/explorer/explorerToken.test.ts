@@ -1,4 +1,5 @@
 /** The explorer page in Chromium, of a node that gives nothing without a token. */
+// @module-tag release
 import { it } from "vitest";
 import { startHttp } from "../../../src/http/server.ts";
 import { SILENT } from "../../../src/system/logging.ts";

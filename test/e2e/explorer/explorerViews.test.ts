@@ -1,4 +1,5 @@
 /** Views of the explorer page for what a small network seldom has: forks, evidence, a silent producer. */
+// @module-tag release
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import type { ForkView } from "../../../src/api/chain.ts";

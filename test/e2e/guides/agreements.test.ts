@@ -1,4 +1,5 @@
 /** The pages on accounts, scheduled calls and agreements. Each has an application, and a program that tries it in the runtime. */
+// @module-tag release
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";

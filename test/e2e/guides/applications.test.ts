@@ -1,4 +1,5 @@
 /** The guides to writing and debugging an application, from `cairn new` to an upgrade by two producers. */
+// @module-tag release
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

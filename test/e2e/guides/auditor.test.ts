@@ -1,4 +1,5 @@
 /** The guide to proofs of collections, from a new project to the auditor's spreadsheet. */
+// @module-tag release
 import { expect, test } from "vitest";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { Guide } from "./guide.ts";

@@ -1,4 +1,5 @@
 /** The page on private documents, on one development chain. */
+// @module-tag release
 import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

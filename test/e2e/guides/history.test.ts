@@ -1,4 +1,5 @@
 /** The guide to histories, from a new project to the proof of a version. */
+// @module-tag release
 import { test } from "vitest";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { Guide } from "./guide.ts";

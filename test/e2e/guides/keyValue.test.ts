@@ -1,4 +1,5 @@
 /** The pages on proofs, SQL, HTTP and the client, on one node with the key-value store. */
+// @module-tag release
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";

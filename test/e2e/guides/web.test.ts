@@ -1,4 +1,5 @@
 /** The guide to web pages. test/e2e/web uses the template's page in a browser. */
+// @module-tag release
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";

@@ -1,4 +1,5 @@
 /** The built program shares images between its processes. */
+// @module-tag release
 import { execFile } from "node:child_process";
 import {
   chmodSync,

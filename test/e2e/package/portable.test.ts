@@ -2,6 +2,7 @@
  * The commands that a developer uses work on every system. The GitHub workflow runs this file on Windows and macOS, so it
  * uses no shell, no process group and no program but Node.js.
  */
+// @module-tag release
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";

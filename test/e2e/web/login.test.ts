@@ -1,4 +1,5 @@
 /** The login service of examples/claims with a real node, an identity provider, and Chromium. */
+// @module-tag release
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, globSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";

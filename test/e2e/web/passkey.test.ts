@@ -1,4 +1,5 @@
 /** Keys in passkeys, with the built client and Chromium's virtual authenticator. */
+// @module-tag release
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";

@@ -1,4 +1,5 @@
 /** The template web, from `cairn new` to a proof in Chromium. The project uses the packages of this checkout. */
+// @module-tag release
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";

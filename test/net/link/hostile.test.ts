@@ -339,26 +339,30 @@ describe("faulty input on a link", () => {
     }
   });
 
-  test("A silent peer learns why its link ends, and the next link does not send its old messages", async () => {
-    const limits = { pingIntervalMs: 100, pingTimeoutsMs: [50, 75, 110] };
-    const node = await startNode({ seed: 1, limits });
-    const raw = await RawHost.start(11);
-    const client = await raw.dial(node.address);
-    await client.link();
-    const { peer } = await node.seen.first("up");
-    client.givesCredit = client.answersPings = false;
-    for (let i = 0; i < 4; i++) node.links.send(peer, "bulk", [new Uint8Array(1 << 20).fill(i)]);
-    expect(await node.seen.first("down")).toMatchObject({ peer, reason: "pingTimeout" });
-    expect(decodeCloseReason(await client.frame(FRAME.close))).toMatchObject({ value: { reason: "pingTimeout" } });
-    const pings = client.frames.filter(({ type }) => type === FRAME.ping);
-    expect(pings.length).toBeGreaterThanOrEqual(1 + limits.pingTimeoutsMs.length);
-    const again = await raw.dial(node.address);
-    await again.link();
-    await node.seen.first("up", () => true, 1);
-    node.links.send(peer, "bulk", [Uint8Array.of(9)]);
-    await again.until(() => again.has(FRAME.data));
-    expect(again.frames.filter(({ type }) => type === FRAME.data).map(({ payload }) => [...payload])).toEqual([[9]]);
-  });
+  test(
+    "A silent peer learns why its link ends, and the next link does not send its old messages",
+    { tags: ["release"] },
+    async () => {
+      const limits = { pingIntervalMs: 100, pingTimeoutsMs: [50, 75, 110] };
+      const node = await startNode({ seed: 1, limits });
+      const raw = await RawHost.start(11);
+      const client = await raw.dial(node.address);
+      await client.link();
+      const { peer } = await node.seen.first("up");
+      client.givesCredit = client.answersPings = false;
+      for (let i = 0; i < 4; i++) node.links.send(peer, "bulk", [new Uint8Array(1 << 20).fill(i)]);
+      expect(await node.seen.first("down")).toMatchObject({ peer, reason: "pingTimeout" });
+      expect(decodeCloseReason(await client.frame(FRAME.close))).toMatchObject({ value: { reason: "pingTimeout" } });
+      const pings = client.frames.filter(({ type }) => type === FRAME.ping);
+      expect(pings.length).toBeGreaterThanOrEqual(1 + limits.pingTimeoutsMs.length);
+      const again = await raw.dial(node.address);
+      await again.link();
+      await node.seen.first("up", () => true, 1);
+      node.links.send(peer, "bulk", [Uint8Array.of(9)]);
+      await again.until(() => again.has(FRAME.data));
+      expect(again.frames.filter(({ type }) => type === FRAME.data).map(({ payload }) => [...payload])).toEqual([[9]]);
+    },
+  );
 
   test("Endless yamux pings with unread answers end the connection", async () => {
     // The kernel's buffers take up to a million answers first, which lasts longer than the node waits for its own pings.

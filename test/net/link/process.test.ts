@@ -19,7 +19,7 @@ describe("the process of a peer", () => {
     expect(node.links.send(peer, "urgent", [new Uint8Array(1)])).toBe(false);
   });
 
-  test("A link to a stopped process goes down after the last repeated ping", async () => {
+  test("A link to a stopped process goes down after the last repeated ping", { tags: ["release"] }, async () => {
     const node = await startNode({ seed: 1, limits: { pingIntervalMs: 50, pingTimeoutsMs: [40, 60, 90] } });
     const child = await startChild(2, node.address);
     const { peer } = await node.seen.first("up");

@@ -87,18 +87,22 @@ test("A call that a cap holds back is a problem, and runs when the cap is raised
   await eventually(findOverdue).toBeUndefined();
 });
 
-test.skipIf(CHROMIUM === undefined)("The explorer lists failures, jobs and waiting calls", async () => {
-  const [{ api, url, submit }, browser] = await Promise.all([start("explorer"), openBrowser()]);
-  onTestFinished(() => browser.close());
-  await Promise.all([submit.plan(1), submit.begin("june")]);
-  await eventually(() => api.status().scheduled?.failed).toBe(2);
-  const page = await browser.newPage();
-  await page.goto(url);
-  await page.locator("#views").getByText("Scheduled").click();
-  await eventually(() => page.locator("#shown tbody").allInnerTexts()).toEqual([
-    expect.stringContaining("NO_FUNDS: account 0 is empty"),
-    expect.stringContaining("failed, 1 entry done"),
-    expect.stringContaining("key later"),
-  ]);
-  await expectAccessible(page);
-});
+test.skipIf(CHROMIUM === undefined)(
+  "The explorer lists failures, jobs and waiting calls",
+  { tags: ["release"] },
+  async () => {
+    const [{ api, url, submit }, browser] = await Promise.all([start("explorer"), openBrowser()]);
+    onTestFinished(() => browser.close());
+    await Promise.all([submit.plan(1), submit.begin("june")]);
+    await eventually(() => api.status().scheduled?.failed).toBe(2);
+    const page = await browser.newPage();
+    await page.goto(url);
+    await page.locator("#views").getByText("Scheduled").click();
+    await eventually(() => page.locator("#shown tbody").allInnerTexts()).toEqual([
+      expect.stringContaining("NO_FUNDS: account 0 is empty"),
+      expect.stringContaining("failed, 1 entry done"),
+      expect.stringContaining("key later"),
+    ]);
+    await expectAccessible(page);
+  },
+);

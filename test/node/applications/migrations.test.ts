@@ -47,7 +47,7 @@ test("A generator shows while writes wait for it, and its exception afterwards",
   });
 });
 
-test("Readers go by the version that serves, and take no old form for the new one", async () => {
+test("Readers go by the version that serves, and take no old form for the new one", { tags: ["release"] }, async () => {
   const node = await startPausedMigration(join(root, "background"));
   const [file, stop] = [join(root, "copy.sqlite"), new AbortController()];
   const open = async (chainId: string) => openSqlite(file, chainId);

@@ -49,7 +49,7 @@ test.each<[string, Storage]>([
   ["all blocks and snapshots", { snapshotEveryMs: 600_000, index: ON }],
   ["few blocks and snapshots", { keepBlocks: 10, snapshotEveryMs: 600_000, index: ON }],
   ["few blocks, snapshots and no index", { keepBlocks: 10, snapshotEveryMs: 600_000, index: { enabled: false } }],
-])("A node that keeps %s starts without the files that may be deleted", async (_, storage) => {
+])("A node that keeps %s starts without the files that may be deleted", { tags: ["release"] }, async (_, storage) => {
   const dir = join(root, "node");
   rmSync(dir, { recursive: true, force: true });
   cpSync(source, dir, { recursive: true });

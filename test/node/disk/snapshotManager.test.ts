@@ -66,29 +66,33 @@ it("a node compresses its snapshots", () => {
   expect(bytes).toBeLessThan(partsBytes / 2);
 });
 
-it("a compressed snapshot has the root of a plain one, and no damaged byte gives a wrong part", () => {
-  const parts = [Buffer.alloc(SNAPSHOT_PART_BYTES, 1), Buffer.from("the last part")];
-  const [file, place] = [join(root, "compressed"), { height: 1, id: "ab".repeat(32), firstHeight: 1, time: 1 }];
-  const plain = writeStoredSnapshot(file, place, parts, () => true);
-  expect(writeStoredSnapshot(file, place, parts, () => true, { isCompressed: true })).toEqual(plain);
-  const read = (): string => {
-    let snapshot: StoredSnapshot | undefined;
-    try {
-      snapshot = StoredSnapshot.open(file);
-      return Buffer.concat([...snapshot.readParts()]).equals(Buffer.concat(parts)) ? "right" : "wrong";
-    } catch {
-      return "refused";
-    } finally {
-      snapshot?.close();
+it(
+  "a compressed snapshot has the root of a plain one, and no damaged byte gives a wrong part",
+  { tags: ["release"] },
+  () => {
+    const parts = [Buffer.alloc(SNAPSHOT_PART_BYTES, 1), Buffer.from("the last part")];
+    const [file, place] = [join(root, "compressed"), { height: 1, id: "ab".repeat(32), firstHeight: 1, time: 1 }];
+    const plain = writeStoredSnapshot(file, place, parts, () => true);
+    expect(writeStoredSnapshot(file, place, parts, () => true, { isCompressed: true })).toEqual(plain);
+    const read = (): string => {
+      let snapshot: StoredSnapshot | undefined;
+      try {
+        snapshot = StoredSnapshot.open(file);
+        return Buffer.concat([...snapshot.readParts()]).equals(Buffer.concat(parts)) ? "right" : "wrong";
+      } catch {
+        return "refused";
+      } finally {
+        snapshot?.close();
+      }
+    };
+    expect(read()).toBe("right");
+    const whole = readFileSync(file);
+    for (const [at, byte] of whole.entries()) {
+      writeFileSync(file, whole.with(at, byte ^ 1));
+      expect(read()).not.toBe("wrong");
     }
-  };
-  expect(read()).toBe("right");
-  const whole = readFileSync(file);
-  for (const [at, byte] of whole.entries()) {
-    writeFileSync(file, whole.with(at, byte ^ 1));
-    expect(read()).not.toBe("wrong");
-  }
-});
+  },
+);
 
 it("no snapshot can be made where an earlier release deleted blocks, because it kept nothing of them", () => {
   const dir = join(root, "of-earlier-release");
@@ -168,32 +172,36 @@ it("the blocks that a node gains while it runs count in its choice between repla
   await snapshots.stop();
 });
 
-it("a node makes a snapshot each period of the chain's time, and keeps the last two that are proven", async () => {
-  const dir = join(root, "running");
-  cpSync(source, dir, { recursive: true });
-  let node = await startIn(dir);
-  const seen = new Set<number>();
-  try {
-    for (let i = 0; seen.size < 4; i++) {
-      const transaction = transactionOf(`running${i}`, node.api.now() + 50_000);
-      await node.api.submit([transaction], "irreversible", 60_000);
-      for (const name of readdirSync(join(dir, "snapshots"))) if (name.endsWith(".proof")) seen.add(parseInt(name));
+it(
+  "a node makes a snapshot each period of the chain's time, and keeps the last two that are proven",
+  { tags: ["release"] },
+  async () => {
+    const dir = join(root, "running");
+    cpSync(source, dir, { recursive: true });
+    let node = await startIn(dir);
+    const seen = new Set<number>();
+    try {
+      for (let i = 0; seen.size < 4; i++) {
+        const transaction = transactionOf(`running${i}`, node.api.now() + 50_000);
+        await node.api.submit([transaction], "irreversible", 60_000);
+        for (const name of readdirSync(join(dir, "snapshots"))) if (name.endsWith(".proof")) seen.add(parseInt(name));
+      }
+    } finally {
+      await node.stop();
     }
-  } finally {
+    const folder = SnapshotFolder.open(dir, 1_000, SILENT);
+    const proven = signedRootMessage.decode(folder.readProof()!);
+    const { height } = folder.describeNewest()!;
+    expect(proven).toMatchObject({ ok: true, value: { root: { height }, signatures: [{}] } });
+    expect(height).toBeGreaterThanOrEqual(Math.max(...seen));
+    expect(folder.readPart(height, 0)).toBeDefined();
+    expect(folder.readPart(height, 1)).toBeUndefined();
+    folder.close();
+    expect(readdirSync(join(dir, "snapshots")).filter((name) => name.endsWith(".proof"))).toHaveLength(2);
+    node = await startIn(dir);
     await node.stop();
-  }
-  const folder = SnapshotFolder.open(dir, 1_000, SILENT);
-  const proven = signedRootMessage.decode(folder.readProof()!);
-  const { height } = folder.describeNewest()!;
-  expect(proven).toMatchObject({ ok: true, value: { root: { height }, signatures: [{}] } });
-  expect(height).toBeGreaterThanOrEqual(Math.max(...seen));
-  expect(folder.readPart(height, 0)).toBeDefined();
-  expect(folder.readPart(height, 1)).toBeUndefined();
-  folder.close();
-  expect(readdirSync(join(dir, "snapshots")).filter((name) => name.endsWith(".proof"))).toHaveLength(2);
-  node = await startIn(dir);
-  await node.stop();
-});
+  },
+);
 
 describe("the folder of snapshots", () => {
   let dir: string;

@@ -1,4 +1,5 @@
 /** A member of a founded chain sends real nodes extreme data that no committed block holds. They go on, and stay readable. */
+// @module-tag release
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";

@@ -1,4 +1,5 @@
 /** A chain of real nodes in this process is closed while it runs, and then changes its followers and its producer. */
+// @module-tag release
 import { spawnSync } from "node:child_process";
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -182,9 +182,8 @@ const { expression } = fc.letrec<{ expression: string }>((tie) => {
   };
 });
 
-it("Generated programs give the same receipts and the same state", async () => {
-  const seed = Number(process.env["PROPERTY_SEED"] ?? 1);
-  const receipts = await expectSame(fc.sample(expression, { numRuns: 2_000, seed }).map((each) => `return ${each}`));
+it("Generated programs give the same receipts and the same state", { tags: ["release"] }, async () => {
+  const receipts = await expectSame(fc.sample(expression, { numRuns: 2_000 }).map((each) => `return ${each}`));
   expect(receipts.filter((each) => each.startsWith('{"ok":true')).length).toBeGreaterThan(1_000);
 });
 
@@ -200,27 +199,30 @@ const AROUND = `[A, B]; [A, B, 1]; [A]; [A, , B]; {a: A, b: B}; {get a() { retur
   Object.defineProperty({}, "toJSON", {value: () => [A]}); Object.assign([A, 1], {more: B}); {__proto__: null, a: A};
   {__proto__: {a: A}}; {["__proto__"]: A}; {[Symbol()]: A}`.split(/;\s+/);
 
-it("Odd keys, values, results and events give the same receipts and the same state", async () => {
-  const { odd } = fc.letrec<{ odd: string }>((tie) => ({
-    odd: fc
-      .tuple(
-        fc.constantFrom(...AROUND),
-        ...[0, 1].map(() => fc.oneof({ maxDepth: 1, depthIdentifier: "odd" }, fc.constantFrom(...ODD), tie("odd"))),
-      )
-      .map(([form, a, b]) => form.replace(/\b[AB]\b/g, (name) => `(${name === "A" ? a : b})`)),
-  }));
-  const seed = Number(process.env["PROPERTY_SEED"] ?? 1);
-  const values = [...ODD, ...ODD.map((each) => `[${each}, ${each}]`), ...fc.sample(odd, { numRuns: 200, seed })];
-  const receipts = await expectSame(
-    values.flatMap((value, index) => [
-      `const key = ${value}; state.rows.set(key, ${index}); return [state.rows.get(key), ...state.rows.keys({ from: key, limit: 1 })]`,
-      `state.rows.set("value ${index}", ${value})`,
-      `return ${value}`,
-      `state.happened(${value}); state.happened(); return 1`,
-    ]),
-  );
-  expect(receipts.filter((each) => each.startsWith('{"ok":true')).length).toBeGreaterThan(400);
-});
+it(
+  "Odd keys, values, results and events give the same receipts and the same state",
+  { tags: ["release"] },
+  async () => {
+    const { odd } = fc.letrec<{ odd: string }>((tie) => ({
+      odd: fc
+        .tuple(
+          fc.constantFrom(...AROUND),
+          ...[0, 1].map(() => fc.oneof({ maxDepth: 1, depthIdentifier: "odd" }, fc.constantFrom(...ODD), tie("odd"))),
+        )
+        .map(([form, a, b]) => form.replace(/\b[AB]\b/g, (name) => `(${name === "A" ? a : b})`)),
+    }));
+    const values = [...ODD, ...ODD.map((each) => `[${each}, ${each}]`), ...fc.sample(odd, { numRuns: 200 })];
+    const receipts = await expectSame(
+      values.flatMap((value, index) => [
+        `const key = ${value}; state.rows.set(key, ${index}); return [state.rows.get(key), ...state.rows.keys({ from: key, limit: 1 })]`,
+        `state.rows.set("value ${index}", ${value})`,
+        `return ${value}`,
+        `state.happened(${value}); state.happened(); return 1`,
+      ]),
+    );
+    expect(receipts.filter((each) => each.startsWith('{"ok":true')).length).toBeGreaterThan(400);
+  },
+);
 
 it("The method toJSON of a result or an event gets the same key", async () => {
   const list = "new (class extends Array { toJSON(key) { return key } })()";

@@ -71,11 +71,10 @@ const generated = fc.letrec<{ schema: z.ZodType; json: unknown }>((tie) => ({
   ),
 }));
 
-it("A compiled schema accepts only what the schema accepts, and gives the same output", () => {
-  const seed = Number(process.env["PROPERTY_SEED"] ?? 1);
-  const inputs = fc.sample(generated.json, { numRuns: 150, seed });
+it("A compiled schema accepts only what the schema accepts, and gives the same output", { tags: ["release"] }, () => {
+  const inputs = fc.sample(generated.json, { numRuns: 150 });
   let accepted = 0;
-  for (const schema of fc.sample(generated.schema, { numRuns: 1_000, seed })) {
+  for (const schema of fc.sample(generated.schema, { numRuns: 1_000 })) {
     compile(schema);
     for (const input of inputs) {
       const read = tryValidate(schema, input);

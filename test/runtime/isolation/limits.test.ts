@@ -130,18 +130,25 @@ describe("the other calls of isolated code", () => {
     expect(() => application.ask?.("run", 0, newState(), QUERY)).toThrow(tooMany);
   });
 
-  it("A schema, `admit` or a guard that never ends refuses the transaction, and the application still loads", async () => {
-    const looping = loadIsolatedApplication(
-      await packSource(`export default application("odd", {})
+  it(
+    "A schema, `admit` or a guard that never ends refuses the transaction, and the application still loads",
+    { tags: ["release"] },
+    async () => {
+      const looping = loadIsolatedApplication(
+        await packSource(`export default application("odd", {})
         .operation("bySchema", { "~standard": { version: 1, vendor: "none", validate: ${LOOP} } }, () => 1)
         .operation("byGuard", any, { admit: ${LOOP}, run: ${LOOP} }, () => 1)
         .operation("byAdmit", any, () => 1)
         .admit(([name]) => { while (name === "byAdmit"); });`),
-    );
-    for (const name of ["bySchema", "byGuard", "byAdmit"])
-      expect(looping.screen?.(encodePayload({ [name]: 0 }), newState(), BLOCK)).toEqual({ ok: false, error: tooMany });
-    expect(outcomeOf(looping, { byAdmit: 0 })).toBe('{"ok":true,"result":1}');
-  });
+      );
+      for (const name of ["bySchema", "byGuard", "byAdmit"])
+        expect(looping.screen?.(encodePayload({ [name]: 0 }), newState(), BLOCK)).toEqual({
+          ok: false,
+          error: tooMany,
+        });
+      expect(outcomeOf(looping, { byAdmit: 0 })).toBe('{"ok":true,"result":1}');
+    },
+  );
 
   it("An application with 1,000 versions stays within the steps and the stack of the runtime", async () => {
     const source = `let newest = application("odd", { rows: collection().versioned() }).operation("add", any, () => 1);
@@ -155,19 +162,23 @@ describe("the other calls of isolated code", () => {
     expect(Buffer.from(receipt).toString()).toBe('{"ok":true,"result":1}');
   });
 
-  it("A migration keeps its variables while queries run, and each of its steps has the limit", async () => {
-    const source = `let moved = 0;
+  it(
+    "A migration keeps its variables while queries run, and each of its steps has the limit",
+    { tags: ["release"] },
+    async () => {
+      const source = `let moved = 0;
       export default application("odd", { rows: collection() }).query("moved", any, () => moved)
         .nextVersion({}, function* ({ rows }) { while (moved < 2) { rows.set(++moved, true); yield; } for (;;); });`;
-    const next = loadIsolatedApplication(await packSource(source, 2));
-    const state = newState();
-    const steps = next.prepare?.(state, 2, 6);
-    for (const rows of [1, 2]) {
-      expect(steps?.next().done).toBe(false);
-      expect([state.entries.size, next.ask?.("moved", 0, state, QUERY)]).toEqual([rows, { ok: true, value: 0 }]);
-    }
-    expect(() => steps?.next()).toThrow(tooMany);
-  });
+      const next = loadIsolatedApplication(await packSource(source, 2));
+      const state = newState();
+      const steps = next.prepare?.(state, 2, 6);
+      for (const rows of [1, 2]) {
+        expect(steps?.next().done).toBe(false);
+        expect([state.entries.size, next.ask?.("moved", 0, state, QUERY)]).toEqual([rows, { ok: true, value: 0 }]);
+      }
+      expect(() => steps?.next()).toThrow(tooMany);
+    },
+  );
 
   it.each([
     ["for (const text = 'a'.repeat(1e6); ; ) cairnHost.log(text);", "more than 500000000 steps"],

@@ -20,23 +20,27 @@ function write(root: string, path: string, text = "{}"): string {
 const readText = (result?: PackResult) =>
   result?.ok === true ? Buffer.from(result.value.packed.bytes).toString() : result?.error.message;
 
-test("The packer follows edits of the application and of its packages, and gives up a request for the next", async () => {
-  const [root, packer] = [join(scratch, "edits"), new Packer()];
-  onTestFinished(() => packer.close());
-  const edit = (imports: string) => write(root, "a.js", `${HEAD}${imports}; export default application("odd", {});`);
-  write(root, "package.json", '{"type": "module"}');
-  for (const name of ["one", "two"]) write(root, `node_modules/${name}/index.js`, `exports.${name} = "old ${name}";`);
-  const file = edit('import { one } from "one"');
-  const pack = async () => readText((await packer.pack({ file }))?.result);
-  expect(await Promise.all([pack(), pack()])).toEqual([undefined, expect.stringContaining("old one")]);
-  edit('import { two } from "two"; new TextEncoder()');
-  expect(await pack()).toBe(readText(packIsolated({ file })));
-  edit('import { two } from "two"; new TextEncoder(); Math.random()');
-  expect(await pack()).toMatch(/Math\.random\(\) differs.*a\.js:3/);
-  edit('import { two } from "two"');
-  write(root, "node_modules/two/index.js", 'exports.two = "new two";');
-  expect(await pack()).toContain("new two");
-}, 300_000);
+test(
+  "The packer follows edits of the application and of its packages, and gives up a request for the next",
+  { tags: ["release"], timeout: 300_000 },
+  async () => {
+    const [root, packer] = [join(scratch, "edits"), new Packer()];
+    onTestFinished(() => packer.close());
+    const edit = (imports: string) => write(root, "a.js", `${HEAD}${imports}; export default application("odd", {});`);
+    write(root, "package.json", '{"type": "module"}');
+    for (const name of ["one", "two"]) write(root, `node_modules/${name}/index.js`, `exports.${name} = "old ${name}";`);
+    const file = edit('import { one } from "one"');
+    const pack = async () => readText((await packer.pack({ file }))?.result);
+    expect(await Promise.all([pack(), pack()])).toEqual([undefined, expect.stringContaining("old one")]);
+    edit('import { two } from "two"; new TextEncoder()');
+    expect(await pack()).toBe(readText(packIsolated({ file })));
+    edit('import { two } from "two"; new TextEncoder(); Math.random()');
+    expect(await pack()).toMatch(/Math\.random\(\) differs.*a\.js:3/);
+    edit('import { two } from "two"');
+    write(root, "node_modules/two/index.js", 'exports.two = "new two";');
+    expect(await pack()).toContain("new two");
+  },
+);
 
 test("Parsed packages run anew for each program, in the order of its imports", () => {
   const makeModule = (path: string, text: string) => ({ path, imports: {}, text });

@@ -117,22 +117,26 @@ it("The examples take their pinned steps; npm run generate steps writes them", a
   await expect(`${lines.join("\n")}\n`).toMatchFileSnapshot("steps.txt");
 });
 
-it("The previous version, which serves while a migration builds, is warmed up, too", async () => {
-  const first = "frozen/1/src/application.ts";
-  const files = [await pack("registry", 1, { [first]: readExample("registry")[first] }), await pack("registry", 2)];
-  const [own, frozen] = files.map((packed) => {
-    const [lines, hash] = [[], sha256("document")];
-    const { submit } = start(packed, lines, 1);
-    submit("ann", { addAccount: { name: "cat", roles: ["issuer"], key: sha256("cat") } });
-    submit("cat", {
-      issue: { serial: "1", title: "A", documentHash: hash, holderHash: hash, expiresAt: 2 * BLOCK.time },
+it(
+  "The previous version, which serves while a migration builds, is warmed up, too",
+  { tags: ["release"] },
+  async () => {
+    const first = "frozen/1/src/application.ts";
+    const files = [await pack("registry", 1, { [first]: readExample("registry")[first] }), await pack("registry", 2)];
+    const [own, frozen] = files.map((packed) => {
+      const [lines, hash] = [[], sha256("document")];
+      const { submit } = start(packed, lines, 1);
+      submit("ann", { addAccount: { name: "cat", roles: ["issuer"], key: sha256("cat") } });
+      submit("cat", {
+        issue: { serial: "1", title: "A", documentHash: hash, holderHash: hash, expiresAt: 2 * BLOCK.time },
+      });
+      return Number(lines.at(-1).split(" ").at(-1));
     });
-    return Number(lines.at(-1).split(" ").at(-1));
-  });
-  expect(frozen).toBeLessThan(3 * own);
-});
+    expect(frozen).toBeLessThan(3 * own);
+  },
+);
 
-it("An application with too many schemas to compile is still warmed up", async () => {
+it("An application with too many schemas to compile is still warmed up", { tags: ["release"] }, async () => {
   const source = `import { application } from "cairn-ledger/application";
     import { z } from "zod";
     const make = () => z.object(Object.fromEntries([..."abcdefghij"].map((name) => [name, z.int().min(2).max(9).default(3)])));
@@ -155,7 +159,7 @@ it("The steps for checking how a text ends grow only with its length", async () 
   expect(Math.max(...lines.map((line) => Number(line.split(" ").at(-1))))).toBeLessThan(1_000_000);
 });
 
-it("Collections, operations and versions that a call does not use add no steps", async () => {
+it("Collections, operations and versions that a call does not use add no steps", { tags: ["release"] }, async () => {
   const [few = [], many = []] = await Promise.all(
     [1, 30].map(async (count) => {
       const source = `let odd = application("odd", { rows: collection() }).strict()

@@ -1,4 +1,5 @@
 /** Common packages give the results of Node.js in a packed application, as the manual says. */
+// @module-tag release
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";

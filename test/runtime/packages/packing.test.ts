@@ -48,36 +48,40 @@ it("Modules run in the order of their imports and in their own mode, and may rea
   expect(packed.loadsDeeply).toBeUndefined();
 });
 
-it("Only a file of format 3 has the deeper stack, only while it loads, and only from version 7 of the rules on", () => {
-  const packed = mustPack(
-    `import { walk } from "odd/walk.js"; const down = (n) => n && down(n - 1) + 1, size = walk(300) + down(2000);`,
-    "return size",
-    "return walk(300)",
-  );
-  expect(Buffer.from(packed.bytes).toString("utf8", 0, 19)).toBe("//// cairn packed 3");
-  const application = loadIsolatedApplication(packed);
-  for (const each of [application, loadIsolatedApplication(packed, { isFounding: true })])
-    expect(outcomeOf(each, { run: 0 })).toBe('{"ok":true,"result":2300}');
-  expect(outcomeOf(application, { run: 1 })).toMatch(/^TOO_DEEP/);
-  expect(findIsolatedCallHandle(application)?.code.loadsDeeply).toBe(true);
-  expect(loadIsolatedApplication({ ...packed, code: "other", loadsDeeply: undefined }).unfit).toContain("too many");
+it(
+  "Only a file of format 3 has the deeper stack, only while it loads, and only from version 7 of the rules on",
+  { tags: ["release"] },
+  () => {
+    const packed = mustPack(
+      `import { walk } from "odd/walk.js"; const down = (n) => n && down(n - 1) + 1, size = walk(300) + down(2000);`,
+      "return size",
+      "return walk(300)",
+    );
+    expect(Buffer.from(packed.bytes).toString("utf8", 0, 19)).toBe("//// cairn packed 3");
+    const application = loadIsolatedApplication(packed);
+    for (const each of [application, loadIsolatedApplication(packed, { isFounding: true })])
+      expect(outcomeOf(each, { run: 0 })).toBe('{"ok":true,"result":2300}');
+    expect(outcomeOf(application, { run: 1 })).toMatch(/^TOO_DEEP/);
+    expect(findIsolatedCallHandle(application)?.code.loadsDeeply).toBe(true);
+    expect(loadIsolatedApplication({ ...packed, code: "other", loadsDeeply: undefined }).unfit).toContain("too many");
 
-  const file = join(dir, "deep.cairn");
-  writeFileSync(file, packed.bytes);
-  expect(createGenesisFile({ application: { module: file, packed }, rules: 6 } as never)).toMatchObject({
-    error: { path: "rules", message: expect.stringContaining("needs version 7") },
-  });
-  const propose = (rules: number) => {
-    const now = {
-      terms: {},
-      producers: [{ key: "a".repeat(64), name: "a", address: "127.0.0.1:1" }],
-      versions: { rules, application: 1 },
+    const file = join(dir, "deep.cairn");
+    writeFileSync(file, packed.bytes);
+    expect(createGenesisFile({ application: { module: file, packed }, rules: 6 } as never)).toMatchObject({
+      error: { path: "rules", message: expect.stringContaining("needs version 7") },
+    });
+    const propose = (rules: number) => {
+      const now = {
+        terms: {},
+        producers: [{ key: "a".repeat(64), name: "a", address: "127.0.0.1:1" }],
+        versions: { rules, application: 1 },
+      };
+      return buildProposal({ now } as never, { application: file }, 0);
     };
-    return buildProposal({ now } as never, { application: file }, 0);
-  };
-  expect(() => propose(6)).toThrow("from version 7 on");
-  expect(propose(7).code).toBe(packed.code);
-});
+    expect(() => propose(6)).toThrow("from version 7 on");
+    expect(propose(7).code).toBe(packed.code);
+  },
+);
 
 it.each([
   ["JSON.parse('['.repeat(1e6));", "too many functions in each other"],
@@ -86,6 +90,6 @@ it.each([
     "limits in main.js depends on the clock",
   ],
   ['any["~standard"].validate = (value) => Promise.resolve({ value });', "operation run: its schema always answers"],
-])("Packing refuses `%s`", (head, words) => {
+])("Packing refuses `%s`", { tags: ["release"] }, (head, words) => {
   expect(pack(head + sourceOfBodies([]))).toMatchObject({ error: { message: expect.stringContaining(words) } });
 });

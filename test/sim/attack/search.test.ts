@@ -44,7 +44,7 @@ describe("the search for attacks", () => {
     await expect(run(words)).rejects.toThrow(why);
   });
 
-  it("The command that a search prints repeats its run byte for byte", async () => {
+  it("The command that a search prints repeats its run byte for byte", { tags: ["release"] }, async () => {
     const printed = async (...words: string[]): Promise<{ program: string }> => {
       const write = vi.spyOn(process.stdout, "write").mockImplementation(() => true);
       expect(await run(["--seed", "1", "--until", "15s", "--json", ...words])).toBe(0);

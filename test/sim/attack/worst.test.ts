@@ -38,22 +38,30 @@ const WORST: readonly (readonly [what: string, seed: number, program: string, le
   ["tells some producers of transactions that expire", 1, "follower,sendExpiring:40:6,attract:0,wait:200", {}],
 ];
 
-describe("attacks on the guarantees of BFT", () => {
-  it.each(WORST)("All guarantees hold against an attacker that %s", (_, seed, text, least) => {
-    const program = parseProgramText(text);
-    if (!program.ok) throw new Error(program.error);
-    const { violation, figures } = runAttack({ seed, program: program.value, durationMs: 20_000 });
-    expect(violation).toBeUndefined();
-    for (const [name, value] of Object.entries(least))
-      expect(figures[name as keyof AttackMetrics], name).toBeGreaterThanOrEqual(value);
-  });
+/** The gate has one attack each on inclusion and throughput, on time, and on resources. */
+const IN_GATE = /before each timeout|dates its blocks back|bursts of empty blocks/;
 
-  it("A leader's successor executes a slow block that was hidden from it while the others do", () => {
-    const program = parseProgramText("producer,empty:1:14,wait:20,bury:620:14,vote:1,wait:10000");
-    const { violation, figures } = runAttack({ seed: 1, program: program.value, durationMs: 15_000 });
-    expect(violation).toBeUndefined();
-    // The block takes 1,240 ms, and writes do not wait for it twice.
-    expect(figures.inclusionMs).toBeGreaterThan(1_240);
-    expect(figures.inclusionMs).toBeLessThan(2 * 1_240);
-  });
+describe("attacks on the guarantees of BFT", () => {
+  for (const [what, seed, text, least] of WORST)
+    it(`All guarantees hold against an attacker that ${what}`, { tags: IN_GATE.test(what) ? [] : ["release"] }, () => {
+      const program = parseProgramText(text);
+      if (!program.ok) throw new Error(program.error);
+      const { violation, figures } = runAttack({ seed, program: program.value, durationMs: 20_000 });
+      expect(violation).toBeUndefined();
+      for (const [name, value] of Object.entries(least))
+        expect(figures[name as keyof AttackMetrics], name).toBeGreaterThanOrEqual(value);
+    });
+
+  it(
+    "A leader's successor executes a slow block that was hidden from it while the others do",
+    { tags: ["release"] },
+    () => {
+      const program = parseProgramText("producer,empty:1:14,wait:20,bury:620:14,vote:1,wait:10000");
+      const { violation, figures } = runAttack({ seed: 1, program: program.value, durationMs: 15_000 });
+      expect(violation).toBeUndefined();
+      // The block takes 1,240 ms, and writes do not wait for it twice.
+      expect(figures.inclusionMs).toBeGreaterThan(1_240);
+      expect(figures.inclusionMs).toBeLessThan(2 * 1_240);
+    },
+  );
 });

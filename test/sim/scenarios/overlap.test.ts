@@ -56,6 +56,7 @@ it.each<[EngineName, number, number, number]>([
   ["vsr", 128, 2, 0.9],
 ])(
   "%s with %i ms of work in flight, and %i ms for a block, reaches %f of one executor's rate",
+  { tags: ["release"] },
   (engine, workMs, blockMs, least) => {
     const { share, executionsPerNode, workPerBlockMs } = runLoad(engine, workMs, blockMs);
     expect(share).toBeGreaterThanOrEqual(least);

@@ -137,23 +137,27 @@ describe("full disks", () => {
     cluster.awaitConvergence();
   });
 
-  it("A disk that is full for long does not fill the memory, and the node catches up when there is room", () => {
-    const cluster = Cluster.open(3, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 } });
-    const full = cluster.listOtherNodes(cluster.leader)[0] as number;
-    cluster.simulation.beginWorkload();
-    cluster.node(full).fillDisk(40_000);
-    // The oracle of bounds checks the memory meanwhile.
-    cluster.advance(29_000);
-    const { persistOutstanding } = cluster.status(full).sizes;
-    expect(persistOutstanding).toBeGreaterThan(OUTSTANDING_PERSISTS_MAX);
-    cluster.simulation.endWorkload();
-    // Elections need this node's vote from here on, so none succeeds.
-    cluster.crash(cluster.leader);
-    cluster.advance(10_000);
-    expect(cluster.status(full).sizes.persistOutstanding).toBeLessThan(persistOutstanding + 3);
-    cluster.startAll();
-    cluster.awaitConvergence();
-  });
+  it(
+    "A disk that is full for long does not fill the memory, and the node catches up when there is room",
+    { tags: ["release"] },
+    () => {
+      const cluster = Cluster.open(3, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 } });
+      const full = cluster.listOtherNodes(cluster.leader)[0] as number;
+      cluster.simulation.beginWorkload();
+      cluster.node(full).fillDisk(40_000);
+      // The oracle of bounds checks the memory meanwhile.
+      cluster.advance(29_000);
+      const { persistOutstanding } = cluster.status(full).sizes;
+      expect(persistOutstanding).toBeGreaterThan(OUTSTANDING_PERSISTS_MAX);
+      cluster.simulation.endWorkload();
+      // Elections need this node's vote from here on, so none succeeds.
+      cluster.crash(cluster.leader);
+      cluster.advance(10_000);
+      expect(cluster.status(full).sizes.persistOutstanding).toBeLessThan(persistOutstanding + 3);
+      cluster.startAll();
+      cluster.awaitConvergence();
+    },
+  );
 
   it("A node that dies while its disk is full has promised nothing of what it could not write", () => {
     const cluster = Cluster.open(3);

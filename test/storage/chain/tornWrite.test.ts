@@ -88,7 +88,7 @@ test("after a cut of the log at any place, exactly the tokens with a whole commi
   expect(seen.size).toBe(TOKENS + 1);
 });
 
-test("an end of the log that is replaced by other bytes counts as cut off", () => {
+test("an end of the log that is replaced by other bytes counts as cut off", { tags: ["release"] }, () => {
   for (const cut of cuts().filter((end) => end > 32 && end < log.length && end % 5 === 0)) {
     const torn = Buffer.from(log);
     torn.fill(cut % 2 === 0 ? 0 : 0xa5, cut);

@@ -62,24 +62,28 @@ class Model {
   }
 }
 
-test("each of 300,000 random ids is found, during merges, after them and after reopening", () => {
-  const model = new Model();
-  while (model.size < 300_000) {
-    model.addBlock(997);
-    if (model.height % 7 === 0) index.flush();
-    index.runMaintenance(true);
-    if (model.height % 60 === 0) model.expectAllFound(1_009);
-  }
-  model.expectAllFound(101);
-  finishUpkeep();
-  model.expectAllFound(101);
-  expect(index.segmentCount).toBeLessThan(25);
-  index.close();
-  open();
-  expect(index.height).toBe(model.height);
-  model.expectAllFound(101);
-  for (let i = 0; i < 1_000; i++) expect(index.lookup(randomBytes(32).toString("hex"))).toEqual([]);
-});
+test(
+  "each of 300,000 random ids is found, during merges, after them and after reopening",
+  { tags: ["release"] },
+  () => {
+    const model = new Model();
+    while (model.size < 300_000) {
+      model.addBlock(997);
+      if (model.height % 7 === 0) index.flush();
+      index.runMaintenance(true);
+      if (model.height % 60 === 0) model.expectAllFound(1_009);
+    }
+    model.expectAllFound(101);
+    finishUpkeep();
+    model.expectAllFound(101);
+    expect(index.segmentCount).toBeLessThan(25);
+    index.close();
+    open();
+    expect(index.height).toBe(model.height);
+    model.expectAllFound(101);
+    for (let i = 0; i < 1_000; i++) expect(index.lookup(randomBytes(32).toString("hex"))).toEqual([]);
+  },
+);
 
 test("a crash while flushing or merging loses no entry up to the height of the reopened index", () => {
   const model = new Model();

@@ -118,14 +118,18 @@ it.each([
   [2, [0, 1]],
   [3, [0, 1, 2]],
   [3, [1, 2]],
-])("%i BFT producers go on after blocks for %j were held up until every leader had stopped", (producers, deaf) => {
-  const cluster = Cluster.open(producers, { engine: "bft", settings: HASTY });
-  for (const index of deaf) cluster.simulation.network.clog(index);
-  for (const index of cluster.up) cluster.write(index, "meanwhile");
-  cluster.runUntil("45 views pass", () => cluster.status(0).engine.view >= 45, LONG_MS);
-  cluster.heal();
-  expectToGoOn(cluster, "bft");
-});
+])(
+  "%i BFT producers go on after blocks for %j were held up until every leader had stopped",
+  { tags: ["release"] },
+  (producers, deaf) => {
+    const cluster = Cluster.open(producers, { engine: "bft", settings: HASTY });
+    for (const index of deaf) cluster.simulation.network.clog(index);
+    for (const index of cluster.up) cluster.write(index, "meanwhile");
+    cluster.runUntil("45 views pass", () => cluster.status(0).engine.view >= 45, LONG_MS);
+    cluster.heal();
+    expectToGoOn(cluster, "bft");
+  },
+);
 
 it("Producers that catch up with many uncommitted views say so, and the leader waits for no idle hello", () => {
   const cluster = withDeafNewcomers("raft", "bft");
@@ -144,18 +148,22 @@ it("Under BFT a carrier replaces one that a quorum has prepared [E1]", () => {
   expectToGoOn(cluster, "raft");
 });
 
-it("With earlier rules BFT stacks its carriers, but no higher than a certificate reaches [E1]", () => {
-  const [cluster, heal] = withoutLastCommits(ENGINE_RULES);
-  let highest = 0;
-  const hasMany = (): boolean => {
-    highest = Math.max(highest, carriersAt(cluster, 0));
-    return highest > 1 && carriersAt(cluster, 0) === 1;
-  };
-  cluster.runUntil("a carrier replaces the others", hasMany, 300_000);
-  expect(highest).toBe(ANCESTOR_HEADERS_MAX);
-  heal();
-  expectToGoOn(cluster, "raft");
-});
+it(
+  "With earlier rules BFT stacks its carriers, but no higher than a certificate reaches [E1]",
+  { tags: ["release"] },
+  () => {
+    const [cluster, heal] = withoutLastCommits(ENGINE_RULES);
+    let highest = 0;
+    const hasMany = (): boolean => {
+      highest = Math.max(highest, carriersAt(cluster, 0));
+      return highest > 1 && carriersAt(cluster, 0) === 1;
+    };
+    cluster.runUntil("a carrier replaces the others", hasMany, 300_000);
+    expect(highest).toBe(ANCESTOR_HEADERS_MAX);
+    heal();
+    expectToGoOn(cluster, "raft");
+  },
+);
 
 describe("A chain with more carriers than a certificate has room for goes on [E1]", () => {
   it("under raft", () => {

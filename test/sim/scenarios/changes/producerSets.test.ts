@@ -33,7 +33,7 @@ function allPairs(): number[][] {
 }
 
 describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => {
-  it("Each set of up to four nodes can be replaced by each other one", () => {
+  it("Each set of up to four nodes can be replaced by each other one", { tags: ["release"] }, () => {
     const cluster = open(engine, 4, 0);
     const [first, ...rest] = allPairs();
     expect([first, rest.length]).toEqual([[0, 1, 2, 3], 210]);

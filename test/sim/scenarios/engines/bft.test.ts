@@ -466,12 +466,16 @@ describe("a turn", () => {
     expect(leadersView(cluster)).toBe(1);
   });
 
-  it("With default settings each producer leads for a second of work, and nobody asks for another view", () => {
-    const cluster = openBftCluster(4, BUSY);
-    const viewChanges = countViewChanges(cluster);
-    cluster.runUnderLoad(() => cluster.advance(8_500));
-    expect([leadersView(cluster), viewChanges()]).toEqual([9, 0]);
-  });
+  it(
+    "With default settings each producer leads for a second of work, and nobody asks for another view",
+    { tags: ["release"] },
+    () => {
+      const cluster = openBftCluster(4, BUSY);
+      const viewChanges = countViewChanges(cluster);
+      cluster.runUnderLoad(() => cluster.advance(8_500));
+      expect([leadersView(cluster), viewChanges()]).toEqual([9, 0]);
+    },
+  );
 
   it("A leader that never closes its view is replaced after one and a half seconds", () => {
     const FIRST = 1;

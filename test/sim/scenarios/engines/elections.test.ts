@@ -59,25 +59,29 @@ function awaitSomeCommits(cluster: Cluster): void {
 }
 
 describe("crashes", () => {
-  it("Random producers crash every 10 s for 100 s: acknowledged transactions stay, and the chain goes on", () => {
-    const cluster = Cluster.open(5, { seed: 3, workload: { ...NO_WORKLOAD, transactionsPerSecond: 4 } });
-    const { random, workload } = cluster.simulation;
-    cluster.runUnderLoad(() => {
-      for (let round = 0; round < 10; round++) {
-        const victims = random.shuffled(cluster.listOtherNodes()).slice(0, random.integer(1, 5));
-        for (const victim of victims) cluster.crash(victim, random.chance(0.5));
-        cluster.advance(random.between(0, 9_000));
-        const before = workload.counts.irreversible;
-        cluster.startAll();
-        cluster.advance(10_000 - (cluster.simulation.nowMs % 10_000));
-        if (round % 5 === 4) {
-          cluster.awaitLeader();
-          cluster.runUntil("the chain goes on", () => workload.counts.irreversible > before, 10_000);
+  it(
+    "Random producers crash every 10 s for 100 s: acknowledged transactions stay, and the chain goes on",
+    { tags: ["release"] },
+    () => {
+      const cluster = Cluster.open(5, { seed: 3, workload: { ...NO_WORKLOAD, transactionsPerSecond: 4 } });
+      const { random, workload } = cluster.simulation;
+      cluster.runUnderLoad(() => {
+        for (let round = 0; round < 10; round++) {
+          const victims = random.shuffled(cluster.listOtherNodes()).slice(0, random.integer(1, 5));
+          for (const victim of victims) cluster.crash(victim, random.chance(0.5));
+          cluster.advance(random.between(0, 9_000));
+          const before = workload.counts.irreversible;
+          cluster.startAll();
+          cluster.advance(10_000 - (cluster.simulation.nowMs % 10_000));
+          if (round % 5 === 4) {
+            cluster.awaitLeader();
+            cluster.runUntil("the chain goes on", () => workload.counts.irreversible > before, 10_000);
+          }
         }
-      }
-    });
-    expect(workload.counts.irreversible).toBeGreaterThan(100);
-  });
+      });
+      expect(workload.counts.irreversible).toBeGreaterThan(100);
+    },
+  );
 
   it("Another leader is there soon after a crash with broken links, and within two timeouts and a vote after a silent one", () => {
     for (const [silent, boundMs] of [

@@ -191,6 +191,7 @@ describe("a producer is stopped and started again under load", () => {
     ["bft", 3, "follower", 1],
   ])(
     "Under %s with %d producers, a restart of the %s hardly interrupts commits, and its new transactions are committed at once",
+    { tags: ["release"] },
     (engine, producers, who, seed) => {
       const cluster = Cluster.open(producers, {
         engine,

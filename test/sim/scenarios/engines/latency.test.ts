@@ -41,7 +41,11 @@ it("A producer that misses the votes of others learns of each commit from the le
   expect(cluster.height(deaf)).toBeGreaterThanOrEqual(cluster.height(leader) - 1);
 });
 
-it.each([1, 2, 3])("Followers keep a stream of blocks while the lead rotates (seed %i)", (seed) => {
-  const cluster = open({ lowMs: 2, highMs: 20 }, { followers: 2, seed });
-  expect(Math.max(...timeWrites(cluster, 130, 4, 5))).toBeLessThan(GRAFT_AFTER_MS / 2);
-});
+it.each([1, 2, 3])(
+  "Followers keep a stream of blocks while the lead rotates (seed %i)",
+  { tags: ["release"] },
+  (seed) => {
+    const cluster = open({ lowMs: 2, highMs: 20 }, { followers: 2, seed });
+    expect(Math.max(...timeWrites(cluster, 130, 4, 5))).toBeLessThan(GRAFT_AFTER_MS / 2);
+  },
+);

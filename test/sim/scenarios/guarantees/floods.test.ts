@@ -7,20 +7,25 @@ import { drawFloodPlan } from "../../../../tools/sim/flood/plan.ts";
 /** Part of the rate that these runs keep beyond the guarantee. */
 const MARGIN = 0.03;
 
-it.each([
-  { seed: 47, kind: "failing", turns: "slow" },
-  { seed: 95_265_694, kind: "heavy", turns: "signatures" },
-])("A flood of $kind transactions, with turns of the kind $turns and no votes, leaves over a quarter", (drawn) => {
-  const { violation, flood } = runFlood(drawFloodPlan(drawn.seed));
-  expect(flood).toMatchObject({ ...drawn, withholdsVotes: true });
-  expect(violation).toBeUndefined();
-  expect(flood.rate / flood.calmRate).toBeGreaterThanOrEqual(RATE_SHARE_MIN + MARGIN);
-});
+for (const { tags, ...drawn } of [
+  { seed: 47, kind: "failing", turns: "slow", tags: [] },
+  { seed: 95_265_694, kind: "heavy", turns: "signatures", tags: ["release"] },
+])
+  it(
+    `A flood of ${drawn.kind} transactions, with turns of the kind ${drawn.turns} and no votes, leaves over a quarter`,
+    { tags },
+    () => {
+      const { violation, flood } = runFlood(drawFloodPlan(drawn.seed));
+      expect(flood).toMatchObject({ ...drawn, withholdsVotes: true });
+      expect(violation).toBeUndefined();
+      expect(flood.rate / flood.calmRate).toBeGreaterThanOrEqual(RATE_SHARE_MIN + MARGIN);
+    },
+  );
 
 it.each([
   { seed: 197, situation: "a member floods, leads with the slowest blocks and withholds its votes" },
   { seed: 115, situation: "each honest leader has a call of half a second in its turn" },
-])("A transaction waits for less than 6 s when $situation", ({ seed }) => {
+])("A transaction waits for less than 6 s when $situation", { tags: ["release"] }, ({ seed }) => {
   const { violation, flood } = runFlood(drawFloodPlan(seed));
   expect(violation).toBeUndefined();
   expect(flood.longestMs).toBeLessThan(6_000);

@@ -215,21 +215,25 @@ it("Under version 5 of the rules a transaction that schedules a call fails", () 
   expect(cluster.simulation.workload.counts.failed).toBe(1);
 });
 
-it.each(["raft", "bft"] as const)("simulate runs scheduled calls among the faults of %s", (engine) => {
-  const report = simulate(alarms.nextVersion(), {
-    engine,
-    seeds: 1,
-    durationMs: 4_000,
-    diagram: null,
-    next: (random, _authors, _state, time) => {
-      const id = random.text(1);
-      const call = random.pick(["ring", "ring", "jam", "repeat"]);
-      return random.pick([
-        { set: { id, at: time + random.below(300), call, deadline: random.below(2) === 0 } },
-        { unset: { id } },
-        { look: { id } },
-      ]);
-    },
-  });
-  expect(report.scheduled).toBeGreaterThan(10);
-});
+it.each(["raft", "bft"] as const)(
+  "simulate runs scheduled calls among the faults of %s",
+  { tags: ["release"] },
+  (engine) => {
+    const report = simulate(alarms.nextVersion(), {
+      engine,
+      seeds: 1,
+      durationMs: 4_000,
+      diagram: null,
+      next: (random, _authors, _state, time) => {
+        const id = random.text(1);
+        const call = random.pick(["ring", "ring", "jam", "repeat"]);
+        return random.pick([
+          { set: { id, at: time + random.below(300), call, deadline: random.below(2) === 0 } },
+          { unset: { id } },
+          { look: { id } },
+        ]);
+      },
+    });
+    expect(report.scheduled).toBeGreaterThan(10);
+  },
+);

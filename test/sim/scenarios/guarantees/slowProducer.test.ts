@@ -47,16 +47,20 @@ function beginMigration() {
   return { cluster, inclusion, writeFor };
 }
 
-it("No write waits 3 s at a producer that is four times slower, and the migration regains its pace with it", () => {
-  const { cluster, inclusion, writeFor } = beginMigration();
-  const usual = writeFor(4, cluster.up);
-  cluster.node(SLOW).slowness = 4;
-  writeFor(20, cluster.up);
-  cluster.node(SLOW).slowness = 1;
-  writeFor(15, cluster.up);
-  expect(inclusion.longestMs).toBeLessThan(3_000);
-  expect(writeFor(4, cluster.up)).toBeGreaterThan(0.75 * usual);
-});
+it(
+  "No write waits 3 s at a producer that is four times slower, and the migration regains its pace with it",
+  { tags: ["release"] },
+  () => {
+    const { cluster, inclusion, writeFor } = beginMigration();
+    const usual = writeFor(4, cluster.up);
+    cluster.node(SLOW).slowness = 4;
+    writeFor(20, cluster.up);
+    cluster.node(SLOW).slowness = 1;
+    writeFor(15, cluster.up);
+    expect(inclusion.longestMs).toBeLessThan(3_000);
+    expect(writeFor(4, cluster.up)).toBeGreaterThan(0.75 * usual);
+  },
+);
 
 it("A slow producer catches up after a restart, and its missed turns delay no write by a second", () => {
   const { cluster, inclusion, writeFor } = beginMigration();

@@ -31,6 +31,7 @@ describe("broadcast of blocks", () => {
     ["twelve nodes of four links", 12, 3, buildRegularGraph(12, 4, 3, 2)],
   ])(
     "%s: Each node gets one copy of a block, also soon after the leader crashed and came back",
+    { tags: ["release"] },
     (_name, nodes, producers, pairs) => {
       const { stable, afterChange, afterReturn } = run(nodes, producers, pairs, false, 50);
       expect(stable.blocks).toBeGreaterThan(20);
@@ -43,20 +44,24 @@ describe("broadcast of blocks", () => {
     },
   );
 
-  it("A star has no link to prune", () => {
+  it("A star has no link to prune", { tags: ["release"] }, () => {
     const simulated = run(6, 1, star(6)).stable;
     expect([simulated.copiesANode, simulated.mostOnALink]).toEqual([1, 1]);
   });
 
-  it("A small mesh commits as fast as with flooding, because the leader's blocks arrive over one or two links", () => {
-    const [flooded, tree] = [run(4, 4, mesh(4), true), run(4, 4, mesh(4))];
-    expect(flooded.stable.copiesANode).toBeGreaterThan(1.9);
-    for (const phase of ["stable", "afterChange"] as const) {
-      expect(tree[phase].irreversibleMs).toBeLessThanOrEqual(1.1 * flooded[phase].irreversibleMs);
-      // Flooding sends a block over all links at once, and two fast links can be a shorter way than a slow one.
-      expect(tree[phase].everywhereMs).toBeLessThanOrEqual(1.1 * flooded[phase].everywhereMs + 1);
-    }
-  });
+  it(
+    "A small mesh commits as fast as with flooding, because the leader's blocks arrive over one or two links",
+    { tags: ["release"] },
+    () => {
+      const [flooded, tree] = [run(4, 4, mesh(4), true), run(4, 4, mesh(4))];
+      expect(flooded.stable.copiesANode).toBeGreaterThan(1.9);
+      for (const phase of ["stable", "afterChange"] as const) {
+        expect(tree[phase].irreversibleMs).toBeLessThanOrEqual(1.1 * flooded[phase].irreversibleMs);
+        // Flooding sends a block over all links at once, and two fast links can be a shorter way than a slow one.
+        expect(tree[phase].everywhereMs).toBeLessThanOrEqual(1.1 * flooded[phase].everywhereMs + 1);
+      }
+    },
+  );
 });
 
 // Certificates when a leader makes one block after the other (docs/design/network.md, "Broadcast").
@@ -126,21 +131,25 @@ it.each([1, 3])("A leader of %i producers that stops stores the certificate of i
   expect(certificate.length).toBeGreaterThan(0);
 });
 
-it("The broadcast tree stays the same while a leader makes one block after the other, and each node passes certificates on", () => {
-  for (const seed of [2, 3]) {
-    const cluster = Cluster.open(3, { seed, followers: 2 });
-    const { simulation } = cluster;
-    settleTree(cluster);
-    let changes = 0;
-    simulation.listeners.push({
-      onSend: (_, __, lane, parts) => {
-        if (lane === "urgent" && TREE_CHANGES.includes(parts.at(-1)?.[0])) changes++;
-      },
-    });
-    commitFor(cluster, 1_500);
-    expect(changes).toBe(0);
-  }
-});
+it(
+  "The broadcast tree stays the same while a leader makes one block after the other, and each node passes certificates on",
+  { tags: ["release"] },
+  () => {
+    for (const seed of [2, 3]) {
+      const cluster = Cluster.open(3, { seed, followers: 2 });
+      const { simulation } = cluster;
+      settleTree(cluster);
+      let changes = 0;
+      simulation.listeners.push({
+        onSend: (_, __, lane, parts) => {
+          if (lane === "urgent" && TREE_CHANGES.includes(parts.at(-1)?.[0])) changes++;
+        },
+      });
+      commitFor(cluster, 1_500);
+      expect(changes).toBe(0);
+    }
+  },
+);
 
 // Cost of small blocks in messages and virtual time. A change that adds a message or a write to each block fails here.
 // `cairn bench cost` measures real nodes.

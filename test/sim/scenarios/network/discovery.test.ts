@@ -151,7 +151,7 @@ const followersOf = (cluster, producer, producers = PRODUCERS) =>
   cluster.up.filter((index) => index >= producers && cluster.simulation.network.isLinked(producer, index));
 
 describe("many followers", () => {
-  it("Followers cost the leader only a few copies of a block, however many they are", () => {
+  it("Followers cost the leader only a few copies of a block, however many they are", { tags: ["release"] }, () => {
     const { leaderCopies, copiesANode, leaderFollowers } = measureFollowerTraffic({
       producers: PRODUCERS,
       followers: OUTBOUND_PEERS + 4,

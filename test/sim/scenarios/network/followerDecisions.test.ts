@@ -5,11 +5,16 @@ import { runRandomAdmissionDecisions } from "../../../../tools/sim/scenarios/adm
 
 const SEEDS = Number(process.env["SEEDS"] ?? 8);
 
-test.each(ENGINE_NAMES)("Under %s, no order of restores, rotations and replacements undoes a decision", (engine) => {
-  const first = 1_000 * ENGINE_NAMES.indexOf(engine);
-  const steps = Array.from({ length: SEEDS }, (_, i) => runRandomAdmissionDecisions(first + i, engine)).flat();
-  expect(new Set(steps).size).toBe(7);
-});
+for (const engine of ENGINE_NAMES)
+  test(
+    `Under ${engine}, no order of restores, rotations and replacements undoes a decision`,
+    { tags: engine === "bft" ? [] : ["release"] },
+    () => {
+      const first = 1_000 * ENGINE_NAMES.indexOf(engine);
+      const steps = Array.from({ length: SEEDS }, (_, i) => runRandomAdmissionDecisions(first + i, engine)).flat();
+      expect(new Set(steps).size).toBe(7);
+    },
+  );
 
 test("A rotation after a restore does not admit a revoked follower for a moment", () => {
   expect(runRandomAdmissionDecisions(17, "raft").join()).toContain("revoke,loseFiles,rotate");

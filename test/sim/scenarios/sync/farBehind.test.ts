@@ -79,28 +79,32 @@ describe("a follower that is far behind", () => {
     cluster.simulation.run(awaitQuiescence(cluster.simulation));
   });
 
-  it("It catches up while the chain grows, and fetches ranges again when it falls behind again", () => {
-    const { cluster, watched } = farBehind(50, {
-      syncLimits: SMALL_LIMITS,
-      workload: { ...NO_WORKLOAD, transactionsPerSecond: 15 },
-    });
-    cluster.simulation.beginWorkload();
-    cluster.start(FOLLOWER);
-    cluster.advance(CHAIN_PROOF_WAIT_MS + 2_000);
-    expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - SMALL_LIMITS.farBehindBlocks);
-    // A second pull may fetch what was committed while it chose a chain.
-    const { pulls } = watched;
-    expect(pulls).toBeLessThanOrEqual(2);
-    cluster.simulation.network.clog(FOLLOWER);
-    cluster.isolate(FOLLOWER);
-    cluster.advance(12_000);
-    cluster.simulation.network.clearAllLinkFaults();
-    cluster.advance(8_000);
-    expect(watched.pulls).toBeGreaterThan(pulls);
-    expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - SMALL_LIMITS.farBehindBlocks);
-    cluster.simulation.endWorkload();
-    cluster.simulation.run(awaitQuiescence(cluster.simulation));
-  });
+  it(
+    "It catches up while the chain grows, and fetches ranges again when it falls behind again",
+    { tags: ["release"] },
+    () => {
+      const { cluster, watched } = farBehind(50, {
+        syncLimits: SMALL_LIMITS,
+        workload: { ...NO_WORKLOAD, transactionsPerSecond: 15 },
+      });
+      cluster.simulation.beginWorkload();
+      cluster.start(FOLLOWER);
+      cluster.advance(CHAIN_PROOF_WAIT_MS + 2_000);
+      expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - SMALL_LIMITS.farBehindBlocks);
+      // A second pull may fetch what was committed while it chose a chain.
+      const { pulls } = watched;
+      expect(pulls).toBeLessThanOrEqual(2);
+      cluster.simulation.network.clog(FOLLOWER);
+      cluster.isolate(FOLLOWER);
+      cluster.advance(12_000);
+      cluster.simulation.network.clearAllLinkFaults();
+      cluster.advance(8_000);
+      expect(watched.pulls).toBeGreaterThan(pulls);
+      expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - SMALL_LIMITS.farBehindBlocks);
+      cluster.simulation.endWorkload();
+      cluster.simulation.run(awaitQuiescence(cluster.simulation));
+    },
+  );
 
   it("It catches up over links on which each range takes longer than its timeout", () => {
     const [blocks, blockBytes, bytesPerMs] = [400, 20_000, 60];
@@ -193,20 +197,24 @@ describe("a follower that is far behind", () => {
   it.each([
     ["goes on", true],
     ["falls silent meanwhile", false],
-  ])("It soon gets the blocks that were made while it chose a chain, whether the chain %s", (_, goesOn) => {
-    const late = 4;
-    const calm = calmNetwork({ engine: "bft", followers: 1, seed: 3, latencyMs: 100, load: 60 });
-    const cluster = Cluster.open(4, calm);
-    cluster.simulation.beginWorkload();
-    cluster.advance(1_000);
-    cluster.crash(late);
-    cluster.advance(1_500);
-    cluster.start(late);
-    cluster.advance(1_500);
-    if (!goesOn) cluster.simulation.endWorkload();
-    const isThere = (): boolean => cluster.height(0) - cluster.height(late) < GAP_MIN_BLOCKS;
-    cluster.runUntil("it has caught up", isThere, CHAIN_PROOF_WAIT_MS);
-  });
+  ])(
+    "It soon gets the blocks that were made while it chose a chain, whether the chain %s",
+    { tags: ["release"] },
+    (_, goesOn) => {
+      const late = 4;
+      const calm = calmNetwork({ engine: "bft", followers: 1, seed: 3, latencyMs: 100, load: 60 });
+      const cluster = Cluster.open(4, calm);
+      cluster.simulation.beginWorkload();
+      cluster.advance(1_000);
+      cluster.crash(late);
+      cluster.advance(1_500);
+      cluster.start(late);
+      cluster.advance(1_500);
+      if (!goesOn) cluster.simulation.endWorkload();
+      const isThere = (): boolean => cluster.height(0) - cluster.height(late) < GAP_MIN_BLOCKS;
+      cluster.runUntil("it has caught up", isThere, CHAIN_PROOF_WAIT_MS);
+    },
+  );
 
   it("It fetches a long gap in its streams in ranges, because single blocks would come too slowly", () => {
     const late = 4;

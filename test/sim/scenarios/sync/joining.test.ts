@@ -66,7 +66,7 @@ describe("a node that is far behind", () => {
     cluster.awaitConvergence();
   });
 
-  it.each([1, 3])("It joins as fast as %i links of 0.5 Mbit/s carry the parts", (producers) => {
+  it.each([1, 3])("It joins as fast as %i links of 0.5 Mbit/s carry the parts", { tags: ["release"] }, (producers) => {
     const [parts, partBytes, bytesPerMs] = [12, 1024 * 1024, 63];
     const snapshots = { snapshots: true, snapshotsEveryMs: 600_000, joinBlocks: 100, partBytes };
     const cluster = Cluster.open(producers, { followers: 1, ...snapshots });
@@ -268,7 +268,7 @@ describe("a node that is far behind", () => {
   });
 });
 
-it("A snapshot is made in each period, also while many blocks are made", () => {
+it("A snapshot is made in each period, also while many blocks are made", { tags: ["release"] }, () => {
   const workload = { ...NO_WORKLOAD, transactionsPerSecond: 100 };
   const cluster = Cluster.open(3, { snapshots: true, workload });
   const { oracles, drawn } = cluster.simulation;

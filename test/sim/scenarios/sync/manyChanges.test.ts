@@ -53,14 +53,18 @@ describe.each(ENGINE_NAMES)("under %s", (engine) => {
   });
 });
 
-it("A new node with a trusted block joins by a snapshot after more changes than an offer can show", () => {
-  const trusted = new Map();
-  const options = { engine: "bft", snapshots: true, prunes: () => 1, getTrustedBlock: (index) => trusted.get(index) };
-  const { finality, snapshots, catchUp } = changedOften(OFFER_STEPS_MAX + 4, options);
-  trusted.set(NEWCOMER, { height: finality.height - 5, id: finality.getBlockId(finality.height - 5) });
-  catchUp(10_000);
-  expect(snapshots.joined).toBe(1);
-});
+it(
+  "A new node with a trusted block joins by a snapshot after more changes than an offer can show",
+  { tags: ["release"] },
+  () => {
+    const trusted = new Map();
+    const options = { engine: "bft", snapshots: true, prunes: () => 1, getTrustedBlock: (index) => trusted.get(index) };
+    const { finality, snapshots, catchUp } = changedOften(OFFER_STEPS_MAX + 4, options);
+    trusted.set(NEWCOMER, { height: finality.height - 5, id: finality.getBlockId(finality.height - 5) });
+    catchUp(10_000);
+    expect(snapshots.joined).toBe(1);
+  },
+);
 
 it("A node that was away joins by a snapshot of producers that its own chain has replaced, and that have returned", () => {
   const { cluster, snapshots, catchUp } = changedOften(2, { engine: "bft", snapshots: true, prunes: () => 1 });

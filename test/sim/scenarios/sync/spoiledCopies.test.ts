@@ -145,19 +145,23 @@ describe("a node whose disk holds spoiled copies", () => {
     caughtUp(cluster, OTHER, 30_000);
   });
 
-  it("The disk records the blocks as good only when they are, and the record follows the chain", () => {
-    const cluster = chainOf(PROGRESS_INTERVAL_BLOCKS + 100, [PEER, OTHER]);
-    const { disk } = cluster.node(NODE);
-    cluster.isolate(NODE);
-    restartSpoiled(cluster, (height) => height === 5);
-    cluster.advance(10_000);
-    expect(disk.signedUpTo).toBe(0);
-    expect(disk.copy().signedUpTo).toBe(0);
-    cluster.heal();
-    cluster.runUntil("it is recorded", () => disk.signedUpTo === disk.irreversibleHeight, 20_000);
-    expect(spoiledOn(cluster)).toEqual([]);
-    cluster.growChain(cluster.leader, PROGRESS_INTERVAL_BLOCKS + 10);
-    cluster.advance(1_000);
-    expect(disk.signedUpTo).toBeGreaterThan(2 * PROGRESS_INTERVAL_BLOCKS);
-  });
+  it(
+    "The disk records the blocks as good only when they are, and the record follows the chain",
+    { tags: ["release"] },
+    () => {
+      const cluster = chainOf(PROGRESS_INTERVAL_BLOCKS + 100, [PEER, OTHER]);
+      const { disk } = cluster.node(NODE);
+      cluster.isolate(NODE);
+      restartSpoiled(cluster, (height) => height === 5);
+      cluster.advance(10_000);
+      expect(disk.signedUpTo).toBe(0);
+      expect(disk.copy().signedUpTo).toBe(0);
+      cluster.heal();
+      cluster.runUntil("it is recorded", () => disk.signedUpTo === disk.irreversibleHeight, 20_000);
+      expect(spoiledOn(cluster)).toEqual([]);
+      cluster.growChain(cluster.leader, PROGRESS_INTERVAL_BLOCKS + 10);
+      cluster.advance(1_000);
+      expect(disk.signedUpTo).toBeGreaterThan(2 * PROGRESS_INTERVAL_BLOCKS);
+    },
+  );
 });
