@@ -61,6 +61,9 @@ export const GENESIS_DEFAULTS = {
   producerApproval: "quorum",
 } as const;
 
+/** The `expiryAheadMs` of a new chain with isolated code, so that calls outlast an outage of some minutes. */
+export const ISOLATED_EXPIRY_AHEAD_MS = 600_000;
+
 /** Maximum size of all blocks whose parent is unknown. Beyond it the oldest are dropped. */
 export const ORPHAN_MAX_BYTES = 64 * 1024 * 1024;
 /**
