@@ -26,6 +26,10 @@ const TRANSACTION_CODES = {
   OLD_FORM:
     "`asOf` cannot convert a value of an earlier version. Give `upgradeFrom` the option `history`. If the message names inherited code, define that code again.",
   NOT_SIGNED: "The operation needs an author, and the transaction is not signed.",
+  IDEMPOTENCY_KEY_USED:
+    "An earlier transaction has executed the same operations with this idempotency key. The client returns the outcome of that one instead.",
+  IDEMPOTENCY_KEY_CONFLICT:
+    "An earlier transaction has used this idempotency key with another input. Choose a new key.",
   INVALID_KEY: "The application has used an invalid key for a collection.",
   NOT_JSON: "A result or an event has a value that JSON cannot represent.",
   RECEIPT_TOO_LARGE: "The result and the events together exceed 64 KiB.",
@@ -270,6 +274,8 @@ const CLIENT_CODES = {
     "The outcome of transaction `id` was not certain at the deadline. It may be in the chain, may still get there, or not.",
   NOT_DONE:
     "An operation of an application was refused, failed or expired, and changed nothing. `nodeCode` is the application's own code.",
+  ALREADY_DONE:
+    "Transaction `id` at `height` has executed the same operations with this idempotency key, but no node has returned its result.",
   REFUSED: "A node refused the request with `httpStatus` and its own code, `nodeCode`.",
   ANSWER_INVALID: "An answer is too large, or is not what a Cairn node sends.",
   BEHIND: "All nodes are below the required height.",

@@ -107,6 +107,3 @@ export function withSettingFlags(command: Command) {
 }
 
 export type SettingOptions = DeclaredFlags<ReturnType<typeof withSettingFlags>>;
-
-/** Default `--timeout` for a submitted transaction. The wait is extended while a migration blocks all writes. */
-export const SUBMIT_TIMEOUT = "30s";

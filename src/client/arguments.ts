@@ -3,6 +3,7 @@
  * request, or make a stream skip elements. All functions throw ClientError INVALID_ARGUMENT.
  */
 import { fromBase64Url } from "../../base/base64url.ts";
+import { isValidKey, KEY_RULE } from "../application/idempotency/keyedCalls.ts";
 import { ClientError } from "./errors.ts";
 import { isHexId, isObject, isText } from "../../base/jsonGuards.ts";
 
@@ -48,6 +49,7 @@ const CALL_RULES: Readonly<Record<string, OptionRule>> = {
     (value) => Number.isInteger(value) && Math.abs(value as number) < 1e12,
     coerceToNumber,
   ],
+  idempotencyKey: [KEY_RULE, isValidKey],
   wait: [
     "accepted, included or irreversible",
     (value) => ["accepted", "included", "irreversible"].includes(value as string),
@@ -97,13 +99,26 @@ export function checkOptions<T extends object>(options: T, rules = CALL_RULES): 
   let checked: T = options;
   for (const name in options) {
     const given: unknown = options[name];
-    if (given === undefined || !Object.hasOwn(rules, name)) continue;
+    if (given === undefined) continue;
+    if (!Object.hasOwn(rules, name)) {
+      if (/^idempoten/i.test(name)) throwInvalidArgument(name, "spelled idempotencyKey");
+      continue;
+    }
     const [expected, accepts, convert = () => given] = rules[name] as OptionRule;
-    const value = given === null ? undefined : convert(given);
+    // A key that is missing in the caller's database must not turn the protection off.
+    const value = given === null && name !== "idempotencyKey" ? undefined : convert(given);
     if (value !== undefined && !accepts(value)) throwInvalidArgument(name, expected);
     if (value !== given) checked = { ...checked, [name]: value };
   }
   return checked;
+}
+
+/** Validates the options of a call that cannot have an idempotency key, which must not be ignored. */
+export function checkUnkeyedOptions<T extends object>(options: T): T {
+  const checked = checkOptions(options);
+  if ((checked as { readonly idempotencyKey?: string }).idempotencyKey === undefined) return checked;
+  const where = "give it to submit, outcome or prepare of client.for(...), whose application has .idempotencyKeys()";
+  throw new ClientError("INVALID_ARGUMENT", `idempotencyKey: ${where}. Nothing was sent`);
 }
 
 /**

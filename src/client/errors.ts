@@ -7,6 +7,7 @@ export type ClientErrorCode =
   | "ABORTED"
   | "OUTCOME_UNKNOWN"
   | "NOT_DONE"
+  | "ALREADY_DONE"
   | "REFUSED"
   | "ANSWER_INVALID"
   | "BEHIND"

@@ -39,6 +39,7 @@ export type {
 export type { TransactionContent, TransactionState } from "./submit/transactionState.ts";
 export type {
   ApplicationOutcome,
+  ApplicationSubmitOptions,
   Done,
   DryRun,
   DryRunOptions,

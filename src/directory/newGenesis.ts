@@ -1,6 +1,7 @@
 /** The genesis of a new chain, as `found`, `init`, `testnet` and `devnet` write it. */
 import { err, type Result } from "../../base/result.ts";
-import type { EngineName, StateFile } from "../../chain/genesis.ts";
+import { ISOLATED_EXPIRY_AHEAD_MS } from "../../chain/constants.ts";
+import type { ChainLimits, EngineName, StateFile } from "../../chain/genesis.ts";
 import { DEEP_LOADING_RULES, ISOLATION_RULES } from "../../chain/versions.ts";
 import { type ChosenApplication, toGenesisApplication } from "./genesisApplication.ts";
 import {
@@ -30,6 +31,11 @@ export interface ChainPlan {
   readonly isPrivate?: boolean;
 }
 
+/** The limits that a new chain gets unless its founders set others. */
+export function getNewChainLimits(isIsolated: boolean): ChainLimits {
+  return isIsolated ? { ...DEFAULT_LIMITS, expiryAheadMs: ISOLATED_EXPIRY_AHEAD_MS } : DEFAULT_LIMITS;
+}
+
 /** Creates a genesis with all limits explicit, so that changed defaults in a later release do not affect the chain. */
 export function createGenesisFile(plan: ChainPlan): Result<GenesisFile, GenesisError> {
   const { name, time, engine, producers, stateFile, rules } = plan;
@@ -53,7 +59,7 @@ export function createGenesisFile(plan: ChainPlan): Result<GenesisFile, GenesisE
     producers,
     application: { ...application, ...(stateFile === undefined ? { initialState } : { stateFile }) },
     ...(plan.isPrivate === true && { private: true }),
-    limits: { ...DEFAULT_LIMITS, ...plan.limits },
+    limits: { ...getNewChainLimits(plan.application?.packed?.isIsolated === true), ...plan.limits },
     ...(rules !== undefined && { rules }),
   });
 }

@@ -2,6 +2,7 @@
 import { SIGNED_TEXT_HEADER } from "../../chain/block/transaction.ts";
 import type { ApplicationDescription } from "../../chain/execution/application.ts";
 import { TEXT_SIGNATURE_RULES } from "../../chain/versions.ts";
+import { IDEMPOTENCY_KEY, KEY_RULE } from "../application/idempotency/keyedCalls.ts";
 
 export type Json = Record<string, unknown>;
 
@@ -34,11 +35,19 @@ const IDEMPOTENCY_SCHEMAS = {
   expiresAt: { type: "integer", description: "ms since the epoch" },
 };
 
+const KEY_ELEMENT_SCHEMA = {
+  type: "object",
+  title: "idempotencyKey",
+  description: "The last element of a signed transaction. The chain executes at most one transaction with this key.",
+  properties: { [IDEMPOTENCY_KEY]: { type: "string", description: KEY_RULE } },
+  required: [IDEMPOTENCY_KEY],
+};
+
 /** Replaces the generic schemas of transactions and queries by the application's own schemas. */
 export function addApplicationSchemas(document: OpenApiDocument, application: ApplicationDescription): void {
   const submit = document.paths?.["/v1/transactions"]?.["post"];
   if (submit !== undefined) {
-    addSubmissionSchema(document, submit, application.operations);
+    addSubmissionSchema(document, submit, application);
     addOutcomeSchemas(document, submit, application);
     replaceOperationSchemas(document.paths);
   }
@@ -67,10 +76,14 @@ function addComponent(document: OpenApiDocument, name: string, schema: Json): Js
   return { $ref: `#/components/schemas/${name}` };
 }
 
-function addSubmissionSchema(document: OpenApiDocument, submit: Operation, operations: Readonly<Json>): void {
+function addSubmissionSchema(
+  document: OpenApiDocument,
+  submit: Operation,
+  { operations, hasIdempotencyKeys }: ApplicationDescription,
+): void {
   const variants = buildUnionVariants(document, "operation", operations);
   const operation = addComponent(document, "Operation", anyOf(variants));
-  const list = { type: "array", items: operation };
+  const list = { type: "array", items: hasIdempotencyKeys ? anyOf([operation, KEY_ELEMENT_SCHEMA]) : operation };
   const whole = { type: "object", properties: { operations: list, ...IDEMPOTENCY_SCHEMAS }, required: ["operations"] };
   const single = variants.map((each) => ({ ...each, properties: { ...each.properties, ...IDEMPOTENCY_SCHEMAS } }));
   const signed = addComponent(document, "SignedTransaction", {

@@ -301,9 +301,7 @@ describe("Commands that ask a node", () => {
     const client = (...problems: readonly object[]) =>
       ({ status: async () => ({ problems }) }) as unknown as CairnClient;
     const uncommitted = problem("QUORUM_UNREACHABLE", "2 of 3 producers are needed, 1 is up");
-    expect(await fetchStallReason(client(problem("DISK_FAULT", "the disk is full"), uncommitted))).toBe(
-      uncommitted.message,
-    );
+    expect(await fetchStallReason(client(problem("DISK_FAULT", "the disk is full"), uncommitted))).toBe(uncommitted);
     expect(await fetchStallReason(client(problem("DISK_FAULT", "the disk is full")))).toBeUndefined();
   });
 

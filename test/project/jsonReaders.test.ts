@@ -16,6 +16,7 @@ const LENIENT_FILES = {
     "runtime/{guest,isolation}/*.ts",
     "application/{authorNames,displayJson,scheduling,shortcuts}.ts",
     "accounts/chains/verifier.ts",
+    "client/submit/idempotencyKeys.ts",
     "directory/genesisFile.ts",
     "node/reads/dryRun.ts",
   ],

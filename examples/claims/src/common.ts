@@ -15,6 +15,7 @@ export default application("netting", {
   positions: collection<number, [string, string]>({ key: ["month", "organisation"] }),
 })
   .strict()
+  .idempotencyKeys()
   .use(accounts({ inbox: true }))
   .use(chains())
 

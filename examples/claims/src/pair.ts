@@ -42,6 +42,7 @@ export default application("claims", {
   statements: collection<Statement>({ key: "month" }),
 })
   .strict()
+  .idempotencyKeys()
   .use(accounts({ roles: ["clerk", "approver"], protectedRoles: ["approver"], inbox: true, logins: true }))
   .use(documents())
 

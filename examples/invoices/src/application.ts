@@ -55,6 +55,7 @@ export default application("invoices", {
   netted: event<{ month: string }>(),
 })
   .strict()
+  .idempotencyKeys()
   .use(accounts({ roles: ["erp", "clerk", "approver"], protectedRoles: ["clerk", "approver"], inbox: true }))
   .use(documents())
   // The initial state can bring accepted invoices from an earlier system.

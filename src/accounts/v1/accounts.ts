@@ -1,4 +1,5 @@
 /** The part that `use` adds to an application: operations and queries for organisations, accounts and approvals. */
+import type { SignerAccounts } from "../../application/idempotency/usedKeys.ts";
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import {
   type Approval,
@@ -35,6 +36,11 @@ import {
 const ORGANISATIONS_MAX = 100;
 /** Most entries in the answer of a query. */
 const PAGE = 100;
+
+const SIGNER_ACCOUNTS: SignerAccounts<View> = {
+  findName: (state, author) => state.authorNames.get(author)?.name,
+  isInForce: (state, author) => findCaller(state, author) !== undefined,
+};
 
 /** An organisation as it begins. */
 export interface Founding {
@@ -134,7 +140,7 @@ export function accounts<const Role extends string = never>(
     protectedRoles.some((role) => before.includes(role) !== after.includes(role)) ? adminApprovals : 1;
 
   const extend = (application: DefinedApplication<{}, {}, {}>): unknown =>
-    application
+    Object.assign(application, { signerAccounts: SIGNER_ACCOUNTS })
       .parts(PARTS)
       .failures(...FAILURES)
       .setUp((state, initialState) => setUp(state, options.organisations ?? foundersIn(initialState), adminApprovals))

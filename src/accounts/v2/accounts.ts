@@ -1,5 +1,6 @@
 /** The extension that adds the operations and queries for organisations, accounts and approval requests. */
 import type { AboutRequests } from "../../application/approvalTypes.ts";
+import type { SignerAccounts } from "../../application/idempotency/usedKeys.ts";
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import { SOURCE as VERSION_1 } from "../v1/approvals.ts";
 import { object, optional, record, someOf, text } from "../v1/shapes.ts";
@@ -173,6 +174,11 @@ const keyShape = text(/^[0-9a-f]{64}$/, "a public key, 64 hex digits");
 const cursorShape = text(/^\d{1,16}-[0-9a-f]{64}$/, "the field next of the page before");
 const ENCRYPTION_KEY_PATTERN = /^age1[02-9ac-hj-np-z]{58}$/;
 
+const SIGNER_ACCOUNTS: SignerAccounts<View> = {
+  findName: (state, author) => state.authorNames.get(author)?.name,
+  isInForce: (state, author, now) => findSigner(state, author, now) !== undefined,
+};
+
 function makeOrganisationSchemas(checksKeys: boolean) {
   const test = (given: string): boolean =>
     ENCRYPTION_KEY_PATTERN.test(given) && (!checksKeys || hasValidChecksum(given));
@@ -261,6 +267,7 @@ export function accounts<
       throw new TypeError("accounts: an earlier version has the option logins, which stays on");
     if (logins && !inbox) throw new TypeError("accounts: the option logins needs inbox: true");
     setAdminGuard(application, adminGuard);
+    application.signerAccounts = SIGNER_ACCOUNTS;
     if (inbox) addInbox(application as never);
     if (logins) addLogins(application as never, loginRoles, adminApprovals, keyShape);
     const { encryptionKey, founding } = makeOrganisationSchemas(inbox);

@@ -6,9 +6,9 @@
  * final, too.
  */
 import { sha256 } from "../../application/index.ts";
+import { stringifySorted } from "../../application/json.ts";
 import { getAccount, findOrganisationRemoval, listRetainedRoles, requireKnownOrganisation } from "./members.ts";
 import { isPartyMember, countApprovals, indexParties, countPossibleApprovals } from "./approvalParties.ts";
-import { stringifySorted } from "./sealedFormat.ts";
 import {
   type Account,
   ANY_PARTY,

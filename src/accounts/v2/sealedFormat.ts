@@ -1,5 +1,5 @@
 /** The format of a sealed (encrypted) value, which clients encrypt and decrypt, and which operations check. */
-import { findNonJsonValue } from "../../application/json.ts";
+import { findNonJsonValue, stringifySorted } from "../../application/json.ts";
 import { saltedHash } from "../../application/saltedHash.ts";
 
 /** An encrypted value that only the recipient organisations can read. */
@@ -63,13 +63,4 @@ export function isDisclosureOf(sealed: Subject & Pick<Sealed, "hash">, disclosur
   return (
     matchesPattern(disclosure.salt, /^(?:[0-9a-f]{2}){16,32}$/) && hashDisclosure(sealed, disclosure) === sealed.hash
   );
-}
-
-/** JSON with sorted fields, because a schema may reorder those of a disclosed value. */
-export function stringifySorted(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(stringifySorted).join(",")}]`;
-  if (typeof value !== "object" || value === null) return JSON.stringify(value) ?? "null";
-  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
-  fields.sort(([a], [b]) => (a < b ? -1 : 1));
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringifySorted(field)}`).join(",")}}`;
 }

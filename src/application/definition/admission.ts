@@ -10,6 +10,7 @@ import type {
   TrimmedPayload,
 } from "../../../chain/execution/application.ts";
 import { NOT_ADMITTED } from "../failureCode.ts";
+import { describeMissingSupport, IDEMPOTENCY_KEY, isValidKey, KEY_RULE, splitKey } from "../idempotency/keyedCalls.ts";
 import { toOriginal } from "../inheritance/inherit.ts";
 import { JOB_OPERATION, NO_STATE } from "../jobs/jobRecords.ts";
 import { refuseSubmittedJobPiece } from "../jobs/runJob.ts";
@@ -153,10 +154,14 @@ function parseTransaction(
   const lost = text.length > 2 * DEPTH_MAX ? findNonJsonValue(json) : undefined;
   if (lost !== undefined) return err({ code: "NOT_AN_OPERATION", message: `the transaction's JSON${lost}` });
   const repeated = text === JSON.stringify(json) ? undefined : findRepeatedName(text)?.message;
+  const keyed = named.value.length > 1 && inForce.hasIdempotencyKeys ? splitKey(named.value) : undefined;
+  if (keyed && !isValidKey(keyed.key))
+    return err({ code: "INVALID_INPUT", message: `an idempotency key is ${KEY_RULE}` });
+  const elements = keyed ? keyed.operations : named.value;
   const operations: ParsedOperation[] = [];
   let unknown: string | undefined;
-  for (let i = 0; i < named.value.length; i++) {
-    const { name, value } = named.value[i] as NamedValue;
+  for (let i = 0; i < elements.length; i++) {
+    const { name, value } = elements[i] as NamedValue;
     const operation = inForce.operations.get(name);
     const isChanged =
       inForce !== definition &&
@@ -165,6 +170,7 @@ function parseTransaction(
     if (operation === undefined) {
       if (name === JOB_OPERATION)
         return err(refuseSubmittedJobPiece(inForce.parts, inForce.states.getView(NO_STATE), value));
+      if (name === IDEMPOTENCY_KEY) return err(refuseMisplacedKey(inForce));
       const why = isChanged
         ? ` yet. ${definition.explainNotInForce("has it", inForce.version, isMigrating)}`
         : `, it has ${[...inForce.operations.keys()].join(", ")}`;
@@ -184,6 +190,13 @@ function parseTransaction(
     if (fields.length > 0) unknown ??= `${name}: its schema does not have ${formatFieldNames(fields)}${later}`;
   }
   return ok({ json, operations, unknown, repeated });
+}
+
+function refuseMisplacedKey({ application, hasIdempotencyKeys }: VersionDefinition): ApplicationRefusal {
+  const message = hasIdempotencyKeys
+    ? `${IDEMPOTENCY_KEY}: a transaction has one key, as the last element after its operations`
+    : describeMissingSupport(application.name);
+  return { code: "UNKNOWN_OPERATION", message };
 }
 
 /**

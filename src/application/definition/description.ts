@@ -60,6 +60,7 @@ export function describeApplication(definition: VersionDefinition, version: numb
     queries: earlier?.queries ?? toJsonSchemas(definition.queries),
     events: earlier?.events ?? listEventSchemas(definition.parts),
     failures: earlier?.failures ?? [...definition.codes],
+    ...((earlier ? earlier.hasIdempotencyKeys : definition.hasIdempotencyKeys) && { hasIdempotencyKeys: true }),
     collections,
     ...(removed.length > 0 && { removed }),
     ...(earlier && { upcoming: collections.filter((name) => earlier.collections?.includes(name) === false) }),

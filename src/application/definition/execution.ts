@@ -1,6 +1,8 @@
 /** Executes a transaction with the active version of the application. */
 import type { ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
+import { splitKey } from "../idempotency/keyedCalls.ts";
+import { REMOVE_KEYS_OPERATION, removeLapsedKeys, useKey } from "../idempotency/usedKeys.ts";
 import { isJobOperation, runJobOperation } from "../jobs/runJob.ts";
 import { decodeJson, findNonJsonValue, readSingleKeyObject, readOperations } from "../json.ts";
 import {
@@ -54,23 +56,30 @@ function executeJsonTransaction(
   access: StateAccess,
   context: ExecutionContext,
 ): Uint8Array {
-  const operations = readOperations(json);
+  const elements = readOperations(json);
   // Fail without a detailed reason, because another release might word it differently and so produce a different
   // receipt.
-  if (!operations.ok || findNonJsonValue(json) !== undefined)
+  if (!elements.ok || findNonJsonValue(json) !== undefined)
     return failTransaction("NOT_AN_OPERATION", `no transaction of ${definition.application.name}`);
+  const keyed = definition.hasIdempotencyKeys ? splitKey(elements.value) : undefined;
+  const operations = keyed?.operations ?? elements.value;
   const scope = beginTransaction(definition, access, context);
+  if (keyed) useKey(keyed, access, context, { accounts: definition.application.signerAccounts, state: scope.state });
   let isDone = false;
-  definition.watcher?.begins(operations.value);
+  definition.watcher?.begins(operations);
   currentCall.state = scope.state;
   try {
-    const isAlone = operations.value.length === 1;
-    const results = operations.value.map((each) =>
-      context.isScheduled && isJobOperation(each.name)
+    const isAlone = operations.length === 1;
+    const results = operations.map((each) => {
+      if (context.isScheduled && each.name === REMOVE_KEYS_OPERATION)
+        return removeLapsedKeys(each.value, access, context);
+      return context.isScheduled && isJobOperation(each.name)
         ? runJobOperation({ scope, parts: definition.parts, access, events: definition.states.events }, each)
-        : preallocateOperationCall(scope, each.name, isAlone)(each.value),
-    );
-    const receipt = encodeReceipt(Array.isArray(json) ? results : results[0], definition.states.events);
+        : preallocateOperationCall(scope, each.name, isAlone)(each.value);
+    });
+    // A key makes a list of a single operation, but leaves its receipt as it is.
+    const isList = keyed ? !isAlone : Array.isArray(json);
+    const receipt = encodeReceipt(isList ? results : results[0], definition.states.events);
     isDone = true;
     return receipt;
   } finally {

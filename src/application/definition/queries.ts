@@ -3,6 +3,8 @@ import { err, ok, type Result } from "../../../base/result.ts";
 import type { ApplicationRefusal, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { HISTORY_QUERY, VersionedCollection } from "../history/versionedCollection.ts";
 import type { VersionRange } from "../history/entryVersions.ts";
+import { IDEMPOTENCY_KEY } from "../idempotency/keyedCalls.ts";
+import { findUse } from "../idempotency/usedKeys.ts";
 import { findNonJsonValue } from "../json.ts";
 import type { Key } from "../key.ts";
 import { failTransaction, currentCall } from "../running/operations.ts";
@@ -55,6 +57,10 @@ function runQuery(
   const query = definition.queries.get(name);
   if (query === undefined) {
     if (name === INDEX_QUERY) return ok(computeIndexValues(definition.parts, view, input as never));
+    if (name === IDEMPOTENCY_KEY && definition.hasIdempotencyKeys)
+      return ok(
+        findUse(input, view, context.time, { accounts: application.signerAccounts, state: states.getView(view) }),
+      );
     if (name === HISTORY_QUERY) {
       const { collection, key, ...range } = Object(input) as { collection: string; key: Key } & VersionRange;
       const entries = states.getView(view)[collection];

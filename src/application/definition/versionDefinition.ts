@@ -2,6 +2,7 @@
 import type { Application, OperationWatcher, QueryContext } from "../../../chain/execution/application.ts";
 import type { AdmissionContext } from "../guard.ts";
 import type { Converters, FormChangesByCollection } from "../history/versionConversion.ts";
+import type { SignerAccounts } from "../idempotency/usedKeys.ts";
 import type { CollectionMigration } from "../inheritance/formChange.ts";
 import type { Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
@@ -29,7 +30,11 @@ export interface UpgradeHook {
 
 export class VersionDefinition {
   /** The public application object that this definition belongs to. */
-  readonly application: { readonly name: string; readonly upgradeHook: UpgradeHook | undefined };
+  readonly application: {
+    readonly name: string;
+    readonly upgradeHook: UpgradeHook | undefined;
+    readonly signerAccounts: SignerAccounts | undefined;
+  };
   readonly states: StateFactory = new StateFactory(this);
   version = 1;
   parts: Parts;
@@ -42,6 +47,7 @@ export class VersionDefinition {
   admits: readonly ((names: readonly string[], state: never, context: AdmissionContext) => void)[] = [];
   codes: ReadonlySet<string> = new Set();
   isStrict = false;
+  hasIdempotencyKeys = false;
   watcher: OperationWatcher | undefined;
 
   previous: Application | undefined;

@@ -4,6 +4,7 @@
  * the pieces in `chain/execution/jobBatchLimiter.ts`.
  */
 import {
+  type ApplicationRefusal,
   type ExecutionContext,
   type Scheduler,
   type StateView,
@@ -29,10 +30,19 @@ export interface PieceCall {
 type Row = ReturnType<StateView["range"]>[number];
 
 /** Schedules a batch of background work for the next block, replacing any scheduled call with the same key. */
-export function schedulePiece(scheduler: Scheduler, { key, name, input, party }: PieceCall): void {
-  const terms = { steps: PIECE_STEPS, party, kind: "background" } as const;
-  const refusal = scheduler.schedule(key, 0, JSON.stringify({ [name]: input }), terms);
+export function schedulePiece(scheduler: Scheduler, call: PieceCall): void {
+  const refusal = trySchedulePiece(scheduler, call, 0);
   if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
+}
+
+/** Schedules a batch of background work for a time. @returns the refusal, or undefined if the batch was scheduled */
+export function trySchedulePiece(
+  scheduler: Scheduler,
+  { key, name, input, party }: PieceCall,
+  at: number,
+): ApplicationRefusal | undefined {
+  const terms = { steps: PIECE_STEPS, party, kind: "background" } as const;
+  return scheduler.schedule(key, at, JSON.stringify({ [name]: input }), terms);
 }
 
 /** One batch of a job or migration: a scheduled call that processes entries until its budget is used up. */

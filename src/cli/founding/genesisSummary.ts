@@ -3,7 +3,8 @@ import { CLAUSE, parseClauses, listClausesByPrefix } from "../../../chain/produc
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { computeQuorumSize } from "../../../chain/producers/producerSets.ts";
 import type { Packed } from "../../runtime/loading/packedFile.ts";
-import { DEFAULT_LIMITS, getInitialVersions, type GenesisFile } from "../../directory/genesisFile.ts";
+import { getInitialVersions, type GenesisFile } from "../../directory/genesisFile.ts";
+import { getNewChainLimits } from "../../directory/newGenesis.ts";
 import { computeFaultTolerance } from "../../../chain/producers/producerDifference.ts";
 import { formatUtcTime } from "../../system/displayText.ts";
 import { formatFields, formatTable } from "../terminal.ts";
@@ -55,7 +56,8 @@ export function formatGenesisSummary(genesis: GenesisFile, packed: Packed | unde
       ? "private: only producers and the followers that they admit can connect"
       : "OPEN: every node that reaches a peer port can read all data and submit transactions";
   const code = terms.code === undefined ? "" : `, code ${terms.code}`;
-  const unusual = Object.entries(limits).filter(([limit, value]) => Reflect.get(DEFAULT_LIMITS, limit) !== value);
+  const usual = getNewChainLimits(packed?.isIsolated === true);
+  const unusual = Object.entries(limits).filter(([limit, value]) => Reflect.get(usual, limit) !== value);
   const rows = producers.map((each) => [
     each.name,
     each.address || "none",

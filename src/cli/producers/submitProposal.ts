@@ -27,7 +27,6 @@ const ACTIVATION_TIMEOUT_MS = 60_000;
 /** Time for which the command keeps retrying while the nodes are unavailable. */
 const UNAVAILABLE_TIMEOUT_MS = 600_000;
 const POLL_INTERVAL_MS = 100;
-const SUBMIT_TIMEOUT_MS = 30_000;
 /** Timeout of one request. It exceeds the delay after which the command reports an unresponsive node. */
 const REQUEST_TIMEOUT_MS = 5_000;
 
@@ -224,7 +223,7 @@ async function awaitChangeStart(client: CairnClient, proposal: ProducerProposal)
 async function submitWithRetry(client: CairnClient, transaction: PreparedTransaction): Promise<Outcome> {
   for (const until = Date.now() + UNAVAILABLE_TIMEOUT_MS; ;) {
     try {
-      return await client.submit(transaction, { timeoutMs: SUBMIT_TIMEOUT_MS });
+      return await client.submit(transaction);
     } catch (error) {
       if (!isUnavailableError(error) || Date.now() >= until) throw error;
     }
@@ -280,8 +279,7 @@ async function prepareChangeTransaction(
   payload: Uint8Array,
   author: Signer | undefined,
 ): Promise<PreparedTransaction> {
-  const { signaturesRequired, expiryAheadMs } = now.limits;
   // The approvals authorize the change, so any key can sign the transaction.
-  const signer = signaturesRequired ? (author ?? (await newSigner())) : undefined;
-  return client.preparePayload(payload, { signer, expiresInMs: Math.min(SUBMIT_TIMEOUT_MS, expiryAheadMs) });
+  const signer = now.limits.signaturesRequired ? (author ?? (await newSigner())) : undefined;
+  return client.preparePayload(payload, { signer });
 }

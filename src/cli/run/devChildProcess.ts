@@ -12,6 +12,7 @@ import { isolateAllSources, type PackedSource, replaceIsolatedSource } from "../
 import { listApplicationFiles } from "../../runtime/packing/sourceFiles.ts";
 import { findFreeBasePort } from "../../devnet/ports.ts";
 import { type ChosenApplication, toGenesisApplication } from "../../directory/genesisApplication.ts";
+import { getNewChainLimits } from "../../directory/newGenesis.ts";
 import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import { writeSourceTrustMode } from "../../directory/findApplication.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
@@ -164,6 +165,7 @@ async function createDevNodeDirectory(flags: Flags["dev"]): Promise<void> {
     basePort: free,
     application: expandKeyNamesForGenesis(application, "development"),
     rules: RULES_VERSION,
+    limits: { ...getNewChainLimits(flags.trusted !== true) },
   });
 }
 

@@ -1,5 +1,6 @@
 /** `cairn call` and `cairn query`, for any application. */
 import { indentJson } from "../../../base/indentedJson.ts";
+import { appendKey, isValidKey, KEY_RULE } from "../../application/idempotency/keyedCalls.ts";
 import { NOT_JSON, parseStrictJson } from "../../application/parseJson.ts";
 import type { TransactionInput } from "../../client/index.ts";
 import { toPrintable } from "../../system/displayText.ts";
@@ -16,10 +17,13 @@ export async function callOperationCommand(
   input: string,
   flags: Flags["call"],
 ): Promise<ExitStatus> {
-  if (flags.dryRun) return dryRunCommand({ [operation]: parseJsonArgument(input) }, flags);
+  const { idempotencyKey: key } = flags;
+  if (key !== undefined && !isValidKey(key)) throw new CliError(EXIT.usage, `--idempotency-key must be ${KEY_RULE}`);
+  const call = { [operation]: parseJsonArgument(input) };
+  if (flags.dryRun) return dryRunCommand(key === undefined ? call : (appendKey(call, key) as object), flags);
   if ((flags.scheduled ?? flags.time) !== undefined)
     throw new CliError(EXIT.usage, "--scheduled and --time need --dry-run; nothing was submitted");
-  const answer = await submit({ [operation]: parseJsonArgument(input) } as unknown as TransactionInput, flags);
+  const answer = await submit(call as unknown as TransactionInput, flags, key);
   const result = typeof answer.receipt === "object" ? answer.receipt.result : undefined;
   if (!flags.json && result !== undefined) printQueryResult(result, flags);
   if (!flags.json && (flags.key ?? process.env["CAIRN_KEY"]) !== undefined) await printAuthorName(answer, flags);

@@ -7,7 +7,6 @@ import {
   withClientFlags,
   KEY_HELP,
   SIGNER_HELP,
-  SUBMIT_TIMEOUT,
   type InferFlags,
 } from "../flags.ts";
 
@@ -35,8 +34,8 @@ function withSubmitFlags(command: Command) {
     .addOption(wait.default("irreversible"))
     .option(
       "--timeout <duration>",
-      "maximum time to wait for a transaction; a bare number is milliseconds",
-      SUBMIT_TIMEOUT,
+      "time for which a transaction is tried, up to the chain's limit; a bare number is milliseconds " +
+        "(default: half of that limit, at most 5m)",
     )
     .option("--key <file>", `sign with this key: ${KEY_HELP} (default: CAIRN_KEY)`)
     .option("--signer <command>", SIGNER_HELP);
@@ -87,12 +86,14 @@ function addTransactionCommands(program: Command) {
     .description("submit an operation of the chain's application")
     .argument("<operation>", "name of the operation")
     .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
+    .option("--idempotency-key <text>", "execute at most one call with this key; a repetition prints the first outcome")
     .option("--dry-run", "show what it would do, and submit nothing; --key may be a public key")
     .option("--scheduled", "with --dry-run: run it as a scheduled call")
     .option("--time <time>", "with --dry-run: the time that it sees, such as 2040-01-31T18:00:00Z")
     .addHelpText(
       ...formatExamples(
         `cairn call open '{"id": "a", "title": "It leaks"}' --key me.key`,
+        `cairn call open '{"id": "b", "title": "It drips"}' --key me.key --idempotency-key "report 7"`,
         `cairn call close '{"id": "a"}' --key me.key --dry-run`,
         `cairn call remind '{"id": "a"}' --dry-run --scheduled --time 2040-01-31`,
       ),

@@ -7,6 +7,7 @@
  * the transaction, or it may be in blocks that the refusing node lacks. Then the chain decides: either the transaction
  * is found in it, or an irreversible block later than `expiresAt` proves that it never will be.
  */
+import { LIMIT_RANGES } from "../../../chain/constants.ts";
 import type { NodeResponse, HttpCaller, NoResponse } from "../request/httpRequest.ts";
 import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
 import type { PooledNode } from "../request/nodePool.ts";
@@ -40,6 +41,8 @@ interface SubmitTarget {
   readonly wait: WaitFor;
   /** Deadline of the submission, ms since the epoch. It is extended while a state migration blocks writes. */
   deadline: number;
+  /** The time limit that the caller has named, if any, ms. */
+  readonly timeoutMs: number | undefined;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -78,8 +81,12 @@ export interface SubmissionItem {
   transaction: PreparedTransaction;
   /** The submission that owns the transaction. A requeued transaction can pass to another submission. */
   owner: object | undefined;
-  /** True if the expiry may still be renewed, which happens at most once, after clock skew or a migration. */
+  /** True if the expiry may still be renewed, which happens at most once, and never for a signed transaction. */
   mayRenew: boolean;
+  /** True if the client has chosen the expiry, and not its caller. */
+  readonly hasChosenExpiry: boolean;
+  /** True if the expiry is before the caller's deadline because no node had reported the chain's limit yet. */
+  isCutShort: boolean;
   /** True if the transaction may have been submitted before this call. */
   wasKnown: boolean;
   /** True if this call may have sent the transaction. */
@@ -312,8 +319,14 @@ export class Submission<T extends SubmissionItem> {
         const isOutOfTime = EXPIRY_ERROR_CODES.has(refusal.code);
         if ((item.mayBeAccepted || item.wasKnown) && !PERMANENT_ERROR_CODES.has(refusal.code)) item.refusal = refusal;
         else if (!isOutOfTime) item.settled = { status: reply.kind, id, ...refusal };
-        else if (!this.#renewExpiry(item))
-          item.settled = { status: reply.kind, id, ...this.#addClockSkewHint(refusal) };
+        else if (this.#renewExpiry(item)) return;
+        else if (this.#isOnlyEarly(item, refusal)) item.refusal = refusal;
+        else
+          item.settled = {
+            status: reply.kind,
+            id,
+            ...(this.#explainLimit(item, refusal) ?? this.#addClockSkewHint(refusal, item.transaction)),
+          };
         return;
       }
       case "noLeader":
@@ -327,6 +340,16 @@ export class Submission<T extends SubmissionItem> {
         this.#onNodeFull(node, item, reply.retryAfterMs);
         return;
     }
+  }
+
+  /**
+   * Whether the client has signed for longer than the chain allows, as after the limit was lowered, and the same bytes
+   * become valid before the deadline.
+   */
+  #isOnlyEarly({ hasChosenExpiry, transaction }: T, { code }: Refusal): boolean {
+    const { aheadMs, lifetimeMaxMs = 0 } = this.#caller;
+    const validFrom = transaction.expiresAt - aheadMs - lifetimeMaxMs;
+    return hasChosenExpiry && code === "EXPIRES_TOO_LATE" && validFrom < this.#target.deadline;
   }
 
   /** Looks up a refused transaction that an earlier attempt may have delivered, to see if it is included or expired. */
@@ -362,19 +385,32 @@ export class Submission<T extends SubmissionItem> {
   }
 
   /**
-   * Handles a transaction that has provably expired. Retries it with a new expiry if clock skew or a migration was the
-   * cause.
+   * Handles a transaction that has provably expired. Retries it with a new expiry if clock skew, a migration or an
+   * unknown limit was the cause.
    */
   #onExpired(item: T): void {
     const { refusal, transaction } = item;
     const hadTime = transaction.expiresAt > this.#startedAt + this.#caller.aheadMs;
-    if ((!hadTime || item.metMigration) && this.#renewExpiry(item)) return;
-    const why = refusal === undefined ? {} : { refusal: this.#addClockSkewHint(refusal) };
-    item.settled = { status: "expired", id: transaction.id, ...why };
+    if ((!hadTime || item.metMigration || item.isCutShort) && this.#renewExpiry(item)) return;
+    const why = this.#explainLimit(item, refusal) ?? (refusal && this.#addClockSkewHint(refusal, transaction));
+    item.settled = { status: "expired", id: transaction.id, ...(why && { refusal: why }) };
+  }
+
+  /** Says how to raise the chain's limit, if that has ended a transaction before the `timeoutMs` of its caller. */
+  #explainLimit({ hasChosenExpiry }: T, refusal: Refusal | undefined): Refusal | undefined {
+    if (refusal !== undefined && refusal.code !== "TRANSACTION_EXPIRED") return undefined;
+    const { timeoutMs = 0 } = this.#target;
+    const { lifetimeMaxMs = Number.POSITIVE_INFINITY } = this.#caller;
+    if (!hasChosenExpiry || timeoutMs <= lifetimeMaxMs) return undefined;
+    const wantedMs = Math.min(Math.ceil(timeoutMs), LIMIT_RANGES.expiryAheadMs[1]);
+    const message =
+      `it expired before it was in a block, because the chain allows a lifetime of only ${lifetimeMaxMs / 1000} s. ` +
+      `The producers can raise that: cairn producers propose DIR --limit expiryAheadMs=${wantedMs}`;
+    return { code: "TRANSACTION_EXPIRED", message };
   }
 
   /**
-   * Requeues a transaction for a new expiry by the nodes' clocks, after clock skew or a migration. This is safe because
+   * Requeues a transaction for a new expiry by the nodes' clocks. This is safe because
    * no block can include the old version.
    * @returns false if the expiry cannot be renewed, as when the submitter chose it
    */
@@ -385,9 +421,13 @@ export class Submission<T extends SubmissionItem> {
     return true;
   }
 
-  #addClockSkewHint({ code, message }: Refusal): Refusal {
-    const { aheadMs, platform } = this.#caller;
-    if (!EXPIRY_ERROR_CODES.has(code) || Math.abs(aheadMs) < 1000) return { code, message };
+  /** Names this machine's clock if the refused expiry is valid by it, and so the clock explains the refusal. */
+  #addClockSkewHint(refusal: Refusal, { expiresAt }: PreparedTransaction): Refusal {
+    const { code, message } = refusal;
+    const { aheadMs, platform, lifetimeMaxMs = Number.POSITIVE_INFINITY } = this.#caller;
+    const lifetimeMs = expiresAt - platform.now();
+    const seemsValid = lifetimeMs > 0 && lifetimeMs <= lifetimeMaxMs;
+    if (!EXPIRY_ERROR_CODES.has(code) || !seemsValid || Math.abs(aheadMs) < 1000) return refusal;
     const [mine, nodes] = [platform.now(), platform.now() + aheadMs].map((ms) => new Date(ms).toISOString());
     const apart = `${Math.round(Math.abs(aheadMs) / 1000)} s ${aheadMs > 0 ? "behind" : "ahead"}`;
     return { code, message: `${message}. This machine's clock shows ${mine}, ${apart}: the node's time is ${nodes}` };

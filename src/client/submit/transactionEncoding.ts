@@ -73,24 +73,23 @@ export interface EncodedTransaction {
   readonly isNew?: boolean;
 }
 
-export const EXPIRES_IN_MS = 30_000;
-
 /**
- * Encodes a transaction from its JSON form. A missing expiry is computed from the nodes' clocks.
+ * Encodes a transaction from its JSON form.
+ * @param expiresAt the expiry, unless the input has its own
  * @throws ClientError INVALID_ARGUMENT
  */
 export function encodeTransactionInput(
   input: unknown,
   { encode }: Pick<JsonForm, "encode">,
-  expiresInMs = EXPIRES_IN_MS,
-  { platform, aheadMs }: Pick<HttpCaller, "platform" | "aheadMs">,
+  expiresAt: number,
+  { platform }: Pick<HttpCaller, "platform">,
 ): EncodedTransaction {
   let isNew = false;
   const newNonce = (): Uint8Array => {
     isNew = true;
     return platform.randomBytes(NONCE_BYTES);
   };
-  const encoded = transactionFromJson(input, encode, newNonce, platform.now() + aheadMs + expiresInMs);
+  const encoded = transactionFromJson(input, encode, newNonce, expiresAt);
   if (encoded.ok) return { bytes: encoded.value, isNew };
   const { code, message } = encoded.error;
   throw new ClientError("INVALID_ARGUMENT", message, { nodeCode: code });

@@ -11,6 +11,8 @@ import type { Replica } from "../../../consensus/replica/replica.ts";
 import type { ReplicaStatus } from "../../../consensus/replica/types.ts";
 import type { Usage } from "../../api/node.ts";
 import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
+import { IDEMPOTENCY_KEY } from "../../application/idempotency/keyedCalls.ts";
+import { REMOVE_KEYS_OPERATION } from "../../application/idempotency/usedKeys.ts";
 import { PLAIN_FORM } from "../../application/json.ts";
 import { JOB_OPERATION } from "../../application/jobs/jobRecords.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
@@ -25,8 +27,8 @@ import { listTopConsumers, USAGE_WINDOW_MS, UsageWindow } from "./usageWindow.ts
 const TOP_ENTRIES_MAX = 5;
 /** The label for payloads that are not an application operation, such as producer changes. */
 const OTHER_OPERATION = "(other)";
-/** Built-in operations that execute one batch of a background job or of a migration. */
-const PIECE_OPERATIONS: readonly string[] = [JOB_OPERATION, MIGRATION_CALL.name];
+/** Built-in operations that execute one batch of a background job, a migration or a removal of idempotency keys. */
+const PIECE_OPERATIONS: readonly string[] = [JOB_OPERATION, MIGRATION_CALL.name, REMOVE_KEYS_OPERATION];
 
 interface UsageHost {
   readonly clock: Pick<Clock, "now">;
@@ -139,10 +141,11 @@ export class ChainUsageTracker {
     const decoded = decodeTransaction(transaction);
     const listed = decoded.ok ? (application.json ?? PLAIN_FORM).operations(decoded.value.payload) : undefined;
     if (listed === undefined || listed.length === 0) return [OTHER_OPERATION];
-    return listed.map((operation) => {
-      const [name = OTHER_OPERATION] = Object.keys(Object(operation) as object);
-      return this.#isKv || operations.has(name) || PIECE_OPERATIONS.includes(name) ? name : OTHER_OPERATION;
-    });
+    const names = listed.map((operation) => Object.keys(Object(operation) as object)[0] ?? OTHER_OPERATION);
+    if (names.length > 1 && names.at(-1) === IDEMPOTENCY_KEY) names.pop();
+    return names.map((name) =>
+      this.#isKv || operations.has(name) || PIECE_OPERATIONS.includes(name) ? name : OTHER_OPERATION,
+    );
   }
 }
 

@@ -37,6 +37,7 @@ const RESPONSE_SCHEMAS = {
     queries: schemas,
     events: schemas.default({}),
     failures: z.array(textSchema).max(NAMES_MAX).default([]),
+    hasIdempotencyKeys: z.boolean().optional(),
     collections: z.array(nameSchema).max(NAMES_MAX),
     removed: z.array(nameSchema).max(NAMES_MAX).optional(),
     upcoming: z.array(nameSchema).max(NAMES_MAX).optional(),

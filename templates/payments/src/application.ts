@@ -18,6 +18,7 @@ export default application("accounts", {
   sent: event<{ from: string; to: string; amount: number }>(),
 })
   .strict()
+  .idempotencyKeys()
   .genesis(z.object({ issuer: key }).nullish(), (initial, { issuers }) => {
     if (initial) issuers.set(initial.issuer, { issued: 0 });
   })

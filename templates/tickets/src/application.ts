@@ -11,6 +11,7 @@ export default application("tickets", {
   opened: event<{ id: string }>(),
 })
   .strict()
+  .idempotencyKeys()
   .operation("open", z.object({ id: z.string(), title: z.string() }), ({ id, title }, state, { author }) => {
     if (state.tickets.has(id)) fail("TICKET_EXISTS", `ticket ${id} exists`);
     state.tickets.set(id, { title, owner: author });

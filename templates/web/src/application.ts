@@ -16,6 +16,7 @@ export default application("board", {
   counters: collection<number>(),
 })
   .strict()
+  .idempotencyKeys()
   .use(accounts({ roles: ["member"], inbox: true }))
   .operation("post", newNotice, allow(["member", "admin"]), ({ text, minutes }, state, { caller, time }) => {
     const id = (state.counters.get("notices") ?? 0) + 1;

@@ -65,8 +65,9 @@ step("A reader makes a project, and calls it from the command line, a seed and a
   write("seed.ts", sampleOf("applications", "Initial state, seeds and key names"));
   await terminal.type("cairn console seed.ts");
   await terminal.type("cairn keys generate server.key");
-  write("program.ts", sampleOf("client", "Call your application"));
-  expect(await terminal.type("node program.ts")).toMatch(/It drips[^]*\nNO_TICKET\n$/);
+  const headings = ["Call your application", "Submit again after a crash", "Choose a deadline"];
+  write("program.ts", headings.map((each) => sampleOf("client", each)).join(""));
+  expect(await terminal.type("node program.ts")).toMatch(/It drips[^]*\nNO_TICKET\ntrue\n$/);
   await terminal.stop("cairn dev");
 });
 

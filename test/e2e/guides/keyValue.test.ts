@@ -52,9 +52,9 @@ step("The requests of the HTTP reference succeed", async () => {
 });
 
 step("The samples of the client write, read, and embed a node", async () => {
-  const headings = ["Submit transactions", "Retry safely", "Submit again after a crash"];
+  const headings = ["Submit transactions", "Retry safely"];
   programmer.write("hello.mjs", headings.map((each) => sampleOf("client", each)).join(""));
-  expect(await client.follow("Submit transactions")).toMatch(/^irreversible \d+\nhello\ntrue\ntrue\n$/);
+  expect(await client.follow("Submit transactions")).toMatch(/^irreversible \d+\nhello\ntrue\n$/);
   await terminal.stop("devnet");
   await terminal.type("mv devnet/node0 node");
   const reference = blocksOf(readGuide("../reference/typescript/node"));

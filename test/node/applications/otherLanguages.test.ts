@@ -14,6 +14,7 @@ import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 const tickets = () =>
   application("tickets", { tickets: collection<string>(), opened: event<object>() })
     .strict()
+    .idempotencyKeys()
     .operation("open", z.object({ id: z.string(), title: z.string() }), ({ id }, state, { author }) => {
       if (state.tickets.has(id)) fail("TICKET_EXISTS", `ticket ${id} exists`);
       state.tickets.set(id, author);
@@ -63,7 +64,10 @@ it("The Python program of the manual submits, checks a proof, and resumes from i
   expect(printed).toHaveLength(2);
   await post(node, await signedFor(node, '{"open":{"id":"b","title":"between"}}'));
   expect((await run("c", "last")).match(/"id": "\w"/g)).toEqual(['"id": "b"', '"id": "c"']);
-  await expect(run("c", "again")).rejects.toThrow("ticket c exists");
+  await expect(run("b", "again")).rejects.toThrow("ticket b exists");
+  await expect(run("c", "again")).rejects.toThrow("with another input");
+  await post(node, await signedFor(node, '{"open":{"id":"d","title":"later"}}'));
+  expect((await run("a", "Müller")).split("\n")[0]).toBe(printed[0]);
   expect(await node.client.get('/v1/collections/tickets?key="a"')).toMatchObject({ entries: [{ value: author }] });
 });
 

@@ -1,0 +1,63 @@
+/**
+ * The form of a transaction with an idempotency key, which clients and applications share. The key is the last element
+ * of the list of operations:
+ *
+ *     [{"pay": {"to": "ann"}}, {"cairn.idempotencyKey": "order 7"}]
+ */
+import { type NamedValue, stringifySorted } from "../json.ts";
+
+/** Name of the element that has the key, and of the query that returns its {@link KeyUse}. */
+export const IDEMPOTENCY_KEY = "cairn.idempotencyKey";
+/** Failure code of a transaction that repeats the operations of its key. */
+export const REPEATED_CALL = "IDEMPOTENCY_KEY_USED";
+/** Failure code of a transaction whose key was used for other operations. */
+export const CONFLICTING_CALL = "IDEMPOTENCY_KEY_CONFLICT";
+
+const KEY_LENGTH_MAX = 255;
+export const KEY_RULE = `a string of 1 to ${KEY_LENGTH_MAX} characters`;
+
+/** The record of the transaction that has used a key. */
+export interface KeyUse {
+  readonly id: string;
+  /** Height of the transaction's block, as the application sees it. */
+  readonly height: number;
+  /** SHA-256 of what {@link toCanonicalText} returns for its operations, hex. */
+  readonly hash: string;
+}
+
+export interface KeyedCall {
+  readonly operations: readonly NamedValue[];
+  /** The key as the transaction has it, which {@link isValidKey} has to check. */
+  readonly key: unknown;
+}
+
+export function isValidKey(key: unknown): key is string {
+  return typeof key === "string" && key !== "" && key.length <= KEY_LENGTH_MAX && key.isWellFormed();
+}
+
+export function describeMissingSupport(application: string): string {
+  return `${application} has no idempotency keys: add .idempotencyKeys() to its definition, and upgrade the chain's code`;
+}
+
+/** Separates the key from the operations of a transaction; undefined if it has none. */
+export function splitKey(elements: readonly NamedValue[]): KeyedCall | undefined {
+  const last = elements[elements.length - 1] as NamedValue;
+  if (elements.length < 2 || last.name !== IDEMPOTENCY_KEY) return undefined;
+  return { operations: elements.slice(0, -1), key: last.value };
+}
+
+/** Adds a key to the JSON of a transaction, in any of the forms that `transactionFromJson` reads. */
+export function appendKey(json: unknown, key: string): unknown {
+  const element = { [IDEMPOTENCY_KEY]: key };
+  if (typeof json !== "object" || json === null) return json;
+  if (Array.isArray(json)) return [...(json as unknown[]), element];
+  const { nonce, expiresAt, ...rest } = json as Readonly<Record<string, unknown>>;
+  const whole = Object.hasOwn(rest, "operations") ? rest : { operations: [rest] };
+  const { operations } = whole;
+  return Array.isArray(operations) ? { ...whole, nonce, expiresAt, operations: appendKey(operations, key) } : json;
+}
+
+/** Formats operations so that neither the order of fields nor the spelling of their JSON matters. */
+export function toCanonicalText(operations: readonly NamedValue[]): string {
+  return stringifySorted(operations.map(({ name, value }) => [name, value]));
+}

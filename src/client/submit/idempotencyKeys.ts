@@ -1,0 +1,142 @@
+/**
+ * The client's side of idempotency keys. The chain fails a transaction that repeats a key, and its state names the
+ * transaction that has used the key. The client returns the outcome of that one.
+ */
+import { utf8 } from "../../../base/bytes.ts";
+import { sha256Hex } from "../../../base/hash.ts";
+import { isHexId, isNonNegativeInteger, objectWith } from "../../../base/jsonGuards.ts";
+import { decodeTransaction } from "../../../chain/block/transaction.ts";
+import {
+  describeMissingSupport,
+  IDEMPOTENCY_KEY,
+  isValidKey,
+  type KeyUse,
+  REPEATED_CALL,
+  splitKey,
+  toCanonicalText,
+} from "../../application/idempotency/keyedCalls.ts";
+import { decodeJson, readOperations } from "../../application/json.ts";
+import { ClientError } from "../errors.ts";
+import { sendQuery } from "../query/query.ts";
+import type { QueryBatcher } from "../query/queryBatcher.ts";
+import type { ReadOptions, WithDeadline } from "../request/failoverReads.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import { type Patience, retryUntil } from "../request/retryUntil.ts";
+import { type Outcome, toOutcomeIfStatusReached } from "./outcome.ts";
+import { findTransactionOnAnyNode } from "./transactionState.ts";
+import type { Draft } from "./unsentTransaction.ts";
+
+/** Pause between two looks at a first transaction that is not irreversible yet, ms. */
+const POLL_MS = 200;
+
+/** An idempotency key with the public key of its signer. */
+export interface OwnedKey {
+  readonly author: string;
+  readonly key: string;
+}
+
+const isKeyUse = objectWith<KeyUse>({ id: isHexId, height: isNonNegativeInteger, hash: isHexId });
+
+/** Whether an earlier transaction with the same key may have done what this one has not. */
+export function mayBeRepetition(outcome: Outcome): boolean {
+  // A transaction in a block checks its key before anything else. A node that refuses one does not.
+  if (outcome.status === "rejected") return outcome.applicationCode === REPEATED_CALL;
+  return outcome.status === "invalid" || outcome.status === "expired";
+}
+
+export class IdempotencyKeys {
+  readonly #caller: HttpCaller;
+  readonly #batcher: QueryBatcher;
+  #isSupported = false;
+
+  constructor(caller: HttpCaller, batcher: QueryBatcher) {
+    this.#caller = caller;
+    this.#batcher = batcher;
+  }
+
+  /** @throws ClientError INVALID_ARGUMENT if the application has no idempotency keys */
+  async requireSupport(application: string, owned: OwnedKey, options: ReadOptions & WithDeadline): Promise<void> {
+    if (this.#isSupported) return;
+    try {
+      await this.#findUse(owned, options);
+      this.#isSupported = true;
+    } catch (error) {
+      if (!isRefusal(error) || error.details.nodeCode !== "UNKNOWN_QUERY") throw error;
+      throw new ClientError("INVALID_ARGUMENT", `${describeMissingSupport(application)}. Nothing was sent`);
+    }
+  }
+
+  /**
+   * Replaces the outcome of a transaction that has not succeeded by that of an earlier one with its key and operations.
+   * @throws ClientError ALREADY_DONE if no node has that outcome, OUTCOME_UNKNOWN if no node tells in time whether there is one
+   */
+  async findFirstOutcome(outcome: Outcome, draft: Draft, patience: Patience): Promise<Outcome> {
+    const keyed = readKeyedCall(draft);
+    if (keyed === undefined) return outcome;
+    const isRepetition = outcome.status === "rejected";
+    const minHeight = isRepetition && outcome.chainId === undefined ? outcome.height : 0;
+    const unknown = (why: string) =>
+      new ClientError("OUTCOME_UNKNOWN", `an earlier call may have used this idempotency key; call again. ${why}`, {
+        id: outcome.id,
+      });
+    const use = await this.#awaitIrreversibleUse(keyed, minHeight, patience).catch((error: ClientError) => {
+      if (isRefusal(error) && !isRepetition) return undefined;
+      throw error.code === "ABORTED" ? error : unknown(error.message);
+    });
+    if (use?.hash === keyed.hash) return this.#fetchOutcome(use, patience);
+    if (isRepetition) throw unknown(outcome.message);
+    return outcome;
+  }
+
+  /** Finds the use of a key. If only a reversible block has one, waits until that block is irreversible or undone. */
+  async #awaitIrreversibleUse(owned: OwnedKey, minHeight: number, patience: Patience): Promise<KeyUse | undefined> {
+    const { platform } = this.#caller;
+    const find = (at: "irreversible" | "head") =>
+      retryUntil(patience, platform, () => this.#findUse(owned, { ...patience, at, minHeight }));
+    for (; ; await platform.sleep(POLL_MS, patience.signal)) {
+      const { use, height } = await find("irreversible");
+      if (use !== undefined) {
+        // The caller's next read has to see what the first transaction has written.
+        this.#caller.recordWriteHeight(height);
+        return use;
+      }
+      if ((await find("head")).use === undefined) return undefined;
+    }
+  }
+
+  async #findUse(
+    { author, key }: OwnedKey,
+    options: Parameters<typeof sendQuery>[1],
+  ): Promise<{ readonly use: KeyUse | undefined; readonly height: number }> {
+    const query = { name: IDEMPOTENCY_KEY, input: JSON.stringify({ author, key }) };
+    const how = { ...options, batcher: this.#batcher, onStale: () => undefined };
+    const { result, height } = await sendQuery(query, how, this.#caller);
+    return { use: isKeyUse(result) ? result : undefined, height };
+  }
+
+  async #fetchOutcome({ id, height }: KeyUse, { deadline, signal }: Patience): Promise<Outcome> {
+    const { platform } = this.#caller;
+    const lookUp = () => findTransactionOnAnyNode(id, { timeoutMs: deadline - platform.now(), signal }, this.#caller);
+    for (; ; await platform.sleep(POLL_MS, signal)) {
+      const state = await retryUntil({ deadline, signal }, platform, lookUp).catch(() => undefined);
+      // Another node than the one that has named the transaction may lag behind.
+      if (state?.status === "pending" || state?.status === "included") continue;
+      const hasReceipt = state?.status === "irreversible" && state.receipt !== undefined;
+      if (hasReceipt) return toOutcomeIfStatusReached(state, "irreversible") as Outcome;
+      const message = `already done by transaction ${id} at height ${height}, whose result no node has returned`;
+      throw new ClientError("ALREADY_DONE", message, { id, height });
+    }
+  }
+}
+
+function isRefusal(error: unknown): error is ClientError {
+  return error instanceof ClientError && error.code === "REFUSED";
+}
+
+function readKeyedCall({ author, transaction }: Draft): (OwnedKey & Pick<KeyUse, "hash">) | undefined {
+  const decoded = decodeTransaction(transaction.bytes);
+  const elements = readOperations(decoded.ok && author !== "" ? decodeJson(decoded.value.payload) : undefined);
+  const call = elements.ok ? splitKey(elements.value) : undefined;
+  if (call === undefined || !isValidKey(call.key)) return undefined;
+  return { author, key: call.key, hash: sha256Hex(utf8(toCanonicalText(call.operations))) };
+}

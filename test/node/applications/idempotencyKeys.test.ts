@@ -1,0 +1,140 @@
+/** Clients and commands repeat keyed calls at a running node. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { z } from "zod";
+import { application } from "../../../src/application/index.ts";
+import { CairnClient, newSigner } from "../../../src/client/index.ts";
+import { readNodeKey } from "../../../src/keys.ts";
+import { payments } from "../../application/payments.ts";
+import { answerOf } from "../../fixtures/commandLine.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
+import { startSoleNode } from "../../fixtures/soleNode.ts";
+
+const root = scratchDirectory();
+await answerOf(["keys", "generate", "ann.key"], root);
+const [ann, bob] = [readNodeKey(join(root, "ann.key")).value, await newSigner()];
+const organisations = { north: { title: "North", admins: { ann: ann.publicKey, bob: bob.publicKey } } };
+const node = await startSoleNode(join(root, "node"), payments, { organisations });
+afterAll(() => node.stop());
+
+type Fetch = (url: string, init: RequestInit) => Promise<Response>;
+/** Makes a new client, as after a start of the program. */
+const connect = (signer = ann, through?: Fetch) =>
+  new CairnClient(node.url, { platform: { fetch: through } }).for(payments, { signer });
+const countPaid = (to: string) => connect().query.paid({ to });
+const answerError = (status: number, code: string) => Response.json({ error: { code, message: code } }, { status });
+
+test("Programs that make the same keyed calls at once all get the outcomes of single executions", async () => {
+  const payAll = (app) =>
+    Promise.all(Array.from({ length: 50 }, (_, i) => app.submit.pay({ to: "all" }, { idempotencyKey: `all ${i}` })));
+  const [first, second] = await Promise.all([payAll(connect()), payAll(connect())]);
+  expect(second).toEqual(first);
+  expect(new Set(first.map(({ result }) => result)).size).toBe(50);
+  expect(await countPaid("all")).toBe(50);
+});
+
+test("The same key with another input is an error that names the first transaction", async () => {
+  const { id } = await connect().submit.pay({ to: "one" }, { idempotencyKey: "conflict" });
+  await expect(connect().submit.pay({ to: "two" }, { idempotencyKey: "conflict" })).rejects.toMatchObject({
+    code: "NOT_DONE",
+    message: expect.stringContaining(id),
+    details: { applicationCode: "IDEMPOTENCY_KEY_CONFLICT" },
+  });
+});
+
+test("Lists of operations, prepared transactions and batches are repeated with their own results", async () => {
+  const pay = { pay: { to: "list" } };
+  for (const _ of ["first", "again"]) {
+    const app = connect();
+    expect((await app.outcome([pay], { idempotencyKey: "one" })).receipt.result).toEqual([1]);
+    expect((await app.outcome({ operations: [pay, pay] }, { idempotencyKey: "two" })).receipt.result).toEqual([2, 3]);
+    const prepare = (idempotencyKey: string) => app.prepare(pay, { idempotencyKey });
+    expect((await node.client.submit(await prepare("prepared"))).receipt.result).toBe(4);
+    expect(await node.client.submitMany([await prepare("batch")])).toMatchObject([{ receipt: { result: 5 } }]);
+  }
+});
+
+test("A repeated request still says that it waits", async () => {
+  const refund = () => connect().submit.refund({ to: "refund" }, { idempotencyKey: "refund" });
+  const first = await refund();
+  expect(first.waiting).toHaveLength(1);
+  expect(await refund()).toEqual(first);
+});
+
+test("A repetition gets the first outcome although the node refuses its account by now", async () => {
+  const [admin, clerk] = [connect(), await newSigner()];
+  await admin.submit.addAccount({ name: "carl", roles: ["clerk"], key: clerk.publicKey });
+  const pay = (to: string, idempotencyKey: string) => connect(clerk).submit.pay({ to }, { idempotencyKey });
+  const first = await pay("role", "role");
+  await admin.submit.setRoles({ account: "north/carl", roles: [] });
+  expect(await pay("role", "role")).toEqual(first);
+  for (const refused of [() => pay("other", "role"), () => pay("role", "other")])
+    await expect(refused()).rejects.toMatchObject({ details: { applicationCode: "NO_RIGHT" } });
+});
+
+test("A repetition whose first block is pruned says that it is done, and where", async () => {
+  const pay = (through?: Fetch) => connect(ann, through).submit.pay({ to: "pruned" }, { idempotencyKey: "pruned" });
+  const { id, height } = await pay();
+  const pruned: Fetch = async (url, init) =>
+    url.endsWith(id) ? answerError(404, "TRANSACTION_NOT_FOUND") : fetch(url, init);
+  await expect(pay(pruned)).rejects.toMatchObject({ code: "ALREADY_DONE", details: { id, height } });
+});
+
+test("A repetition is not reported as failed when no node tells of the first transaction", async () => {
+  const pay = (through?: Fetch) => connect(ann, through).submit.pay({ to: "mute" }, { idempotencyKey: "mute" });
+  await pay();
+  let hasSubmitted = false;
+  const mute: Fetch = async (url, init) => {
+    hasSubmitted ||= url.includes("/transactions/batch");
+    return hasSubmitted && url.includes("/query") ? answerError(403, "FORBIDDEN") : fetch(url, init);
+  };
+  await expect(pay(mute)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});
+
+test("A key that cannot protect a call is refused before anything is sent", async () => {
+  const plain = application("plain", {}).operation("work", z.object({}), () => undefined);
+  const other = await startSoleNode(join(root, "plain"), plain);
+  onTestFinished(other.stop);
+  const sent: string[] = [];
+  const noting: Fetch = (url, init) => (url.includes("/transactions") && sent.push(url), fetch(url, init));
+  const client = new CairnClient(other.url, { platform: { fetch: noting } });
+  const [app, key, put] = [
+    client.for(plain, { signer: ann }),
+    { idempotencyKey: "a" },
+    { put: { key: "a", value: "" } },
+  ];
+  const refusals = [
+    [() => app.submit.work({}, key), /add \.idempotencyKeys\(\)/],
+    [() => app.prepare({ work: {} }, key), /add \.idempotencyKeys\(\)/],
+    [() => client.for(plain).submit.work({}, key), /has to be signed/],
+    [() => client.for("kv", { signer: ann }).outcome(put, key), /built-in application has none/],
+    [() => client.submit(put, key), /client\.for/],
+    [() => client.submitMany([put], key), /client\.for/],
+    [async () => client.prepare(put, key), /client\.for/],
+    [() => app.submit.work({}, { idempotency_key: "a" }), /spelled idempotencyKey/],
+    ...["", 7, null].map((idempotencyKey) => [() => app.submit.work({}, { idempotencyKey }), /a string of 1 to 255/]),
+  ];
+  for (const [call, message] of refusals)
+    await expect(call()).rejects.toMatchObject({ code: "INVALID_ARGUMENT", message: expect.stringMatching(message) });
+  expect(sent).toEqual([]);
+});
+
+test("cairn call prints the first outcome again, and fails for another input", async () => {
+  const flags = ["--url", node.url, "--key", "ann.key"];
+  const call = (to: string, ...more: string[]) =>
+    answerOf(["call", "pay", JSON.stringify({ to }), ...flags, "--idempotency-key", "command", ...more], root);
+  expect((await call("command", "--dry-run")).out).toContain("it would succeed with 1");
+  const first = await call("command");
+  expect(first).toMatchObject({ status: 0, out: expect.stringMatching(/irreversible at height/) });
+  expect(await call("command")).toEqual(first);
+  expect((await call("command", "--dry-run")).out).toContain("already done by transaction");
+  expect(await call("other")).toMatchObject({ status: 1, out: expect.stringContaining("IDEMPOTENCY_KEY_CONFLICT") });
+  writeFileSync(join(root, "lines.jsonl"), '[{"pay":{"to":"command"}},{"cairn.idempotencyKey":"line"}]\n'.repeat(2));
+  expect((await answerOf(["tx", "submit", "lines.jsonl", ...flags], root)).status).toBe(0);
+  expect(await countPaid("command")).toBe(2);
+});
+
+test("The OpenAPI document has the key as an element of a list", async () => {
+  expect(JSON.stringify(await node.client.get("/openapi.json"))).toContain('"required":["cairn.idempotencyKey"]');
+});
