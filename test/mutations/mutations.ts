@@ -20,6 +20,7 @@ import { DOCUMENT_PROTOCOL } from "./documents.ts";
 import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 import { APPLICATIONS } from "./applications.ts";
+import { CALLS } from "./calls.ts";
 import { ISOLATION } from "./isolation.ts";
 import { LIGHT_CLIENT } from "./lightClient.ts";
 import { PRIVATE_CHAINS } from "./privateChains.ts";
@@ -46,6 +47,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...TIME,
   ...TRANSACTIONS,
   ...APPLICATIONS,
+  ...CALLS,
   ...ISOLATION,
   ...LIGHT_CLIENT,
   ...STATE_TREE,

@@ -94,6 +94,7 @@ const TAGS = [
   "link",
   "long",
   "mempool",
+  "one call",
   "sync",
   "record",
   "range",

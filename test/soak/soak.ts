@@ -123,6 +123,11 @@ const SOAKS = {
     defaults: { engine: "bft", producers: 4, times: 20, transactions: 2_000 },
     run: async (options) => (await import("./client.ts")).rideThroughKills(options),
   },
+  payments: {
+    about: "has two programs make the same keyed payments, while they and the nodes are killed, and the quorum is away",
+    defaults: { transactions: 5_000, times: 20, seconds: 120, seed: 1 },
+    run: async (options) => (await import("./payments/payments.ts")).payOnce(options),
+  },
   fill: {
     about: "submits many transactions by batches, and measures memory and time",
     defaults: { engine: "raft", producers: 4, followers: 1, transactions: 100_000 },
