@@ -22,6 +22,7 @@ import type { QueryBatcher } from "../query/queryBatcher.ts";
 import type { ReadOptions, WithDeadline } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
+import type { QueryOptions } from "../typedApplication.ts";
 import { type Outcome, toOutcomeIfStatusReached } from "./outcome.ts";
 import { findTransactionOnAnyNode } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
@@ -61,7 +62,7 @@ export class IdempotencyKeys {
       await this.#findUse(owned, options);
       this.#isSupported = true;
     } catch (error) {
-      if (!isRefusal(error) || error.details.nodeCode !== "UNKNOWN_QUERY") throw error;
+      if (!isUnknownQuery(error)) throw error;
       throw new ClientError("INVALID_ARGUMENT", `${describeMissingSupport(application)}. Nothing was sent`);
     }
   }
@@ -73,34 +74,37 @@ export class IdempotencyKeys {
   async findFirstOutcome(outcome: Outcome, draft: Draft, patience: Patience): Promise<Outcome> {
     const keyed = readKeyedCall(draft);
     if (keyed === undefined) return outcome;
-    const isRepetition = outcome.status === "rejected";
-    const minHeight = isRepetition && outcome.chainId === undefined ? outcome.height : 0;
+    const isInBlock = "height" in outcome;
+    const minHeight = isInBlock && outcome.chainId === undefined ? outcome.height : 0;
     const unknown = (why: string) =>
       new ClientError("OUTCOME_UNKNOWN", `an earlier call may have used this idempotency key; call again. ${why}`, {
         id: outcome.id,
       });
     const use = await this.#awaitIrreversibleUse(keyed, minHeight, patience).catch((error: ClientError) => {
-      if (isRefusal(error) && !isRepetition) return undefined;
+      if (isUnknownQuery(error)) return undefined;
       throw error.code === "ABORTED" ? error : unknown(error.message);
     });
     if (use?.hash === keyed.hash) return this.#fetchOutcome(use, patience);
-    if (isRepetition) throw unknown(outcome.message);
+    if (outcome.status === "rejected") throw unknown(outcome.message);
     return outcome;
   }
 
-  /** Finds the use of a key. If only a reversible block has one, waits until that block is irreversible or undone. */
+  /**
+   * Finds the use of a key. If only a reversible block has one, waits until that block is irreversible or undone.
+   * @param minHeight the block that has checked the key. With 0, only a linearizable read shows that the key is free
+   */
   async #awaitIrreversibleUse(owned: OwnedKey, minHeight: number, patience: Patience): Promise<KeyUse | undefined> {
     const { platform } = this.#caller;
-    const find = (at: "irreversible" | "head") =>
-      retryUntil(patience, platform, () => this.#findUse(owned, { ...patience, at, minHeight }));
+    const find = (state: Pick<QueryOptions, "at" | "linearizable">) =>
+      retryUntil(patience, platform, () => this.#findUse(owned, { ...patience, ...state, minHeight }));
     for (; ; await platform.sleep(POLL_MS, patience.signal)) {
-      const { use, height } = await find("irreversible");
+      const { use, height } = await find({ linearizable: minHeight === 0 });
       if (use !== undefined) {
         // The caller's next read has to see what the first transaction has written.
         this.#caller.recordWriteHeight(height);
         return use;
       }
-      if ((await find("head")).use === undefined) return undefined;
+      if ((await find({ at: "head" })).use === undefined) return undefined;
     }
   }
 
@@ -129,8 +133,8 @@ export class IdempotencyKeys {
   }
 }
 
-function isRefusal(error: unknown): error is ClientError {
-  return error instanceof ClientError && error.code === "REFUSED";
+function isUnknownQuery(error: unknown): boolean {
+  return error instanceof ClientError && error.details.nodeCode === "UNKNOWN_QUERY";
 }
 
 function readKeyedCall({ author, transaction }: Draft): (OwnedKey & Pick<KeyUse, "hash">) | undefined {

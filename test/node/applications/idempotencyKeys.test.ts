@@ -92,6 +92,34 @@ test("A repetition is not reported as failed when no node tells of the first tra
   await expect(pay(mute)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
+/** Changes what the node says of each submitted transaction. `query` may answer the queries that follow. */
+function changeReplies(change: (reply) => object, query?: (url: string) => Response | undefined): Fetch {
+  let hasSubmitted = false;
+  return async (url, init) => {
+    if (hasSubmitted && url.includes("/query")) return query?.(url) ?? fetch(url, init);
+    if (!url.includes("/transactions/batch")) return fetch(url, init);
+    hasSubmitted = true;
+    return Response.json(change(await (await fetch(url, init)).json()));
+  };
+}
+const refuseAccount = ({ id }) => ({ id, status: "invalid", error: { code: "NOT_ADMITTED", message: "NO_RIGHT: no" } });
+
+test("A repetition is not reported as failed by a node that lacks the first transaction", async () => {
+  const pay = (through?: Fetch) =>
+    connect(ann, through).submit.pay({ to: "lag" }, { idempotencyKey: "lag", timeoutMs: through ? 1_500 : 60_000 });
+  await pay();
+  const cutOff = (url: string) =>
+    url.includes("linearizable=true") ? answerError(503, "NO_QUORUM") : Response.json({ result: null, height: 0 });
+  await expect(pay(changeReplies(refuseAccount, cutOff))).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});
+
+test("A refused repetition is not reported as failed when the query of its key is refused, too", async () => {
+  const pay = (through?: Fetch) => connect(ann, through).submit.pay({ to: "shut" }, { idempotencyKey: "shut" });
+  await pay();
+  const shut = changeReplies(refuseAccount, () => answerError(401, "UNAUTHORIZED"));
+  await expect(pay(shut)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});
+
 test("A key that cannot protect a call is refused before anything is sent", async () => {
   const plain = application("plain", {}).operation("work", z.object({}), () => undefined);
   const other = await startSoleNode(join(root, "plain"), plain);
