@@ -42,6 +42,8 @@ const isKeyUse = objectWith<KeyUse>({ id: isHexId, height: isNonNegativeInteger,
 export function mayBeRepetition(outcome: Outcome): boolean {
   // A transaction in a block checks its key before anything else. A node that refuses one does not.
   if (outcome.status === "rejected") return outcome.applicationCode === REPEATED_CALL;
+  // Without its receipt, a transaction in a block may have failed.
+  if (outcome.status === "irreversible") return outcome.receipt === undefined;
   return outcome.status === "invalid" || outcome.status === "expired";
 }
 
@@ -84,8 +86,9 @@ export class IdempotencyKeys {
       if (isUnknownQuery(error)) return undefined;
       throw error.code === "ABORTED" ? error : unknown(error.message);
     });
+    if (use?.id === outcome.id && outcome.status === "irreversible") return outcome;
     if (use?.hash === keyed.hash) return this.#fetchOutcome(use, patience);
-    if (outcome.status === "rejected") throw unknown(outcome.message);
+    if (isInBlock) throw unknown("message" in outcome ? outcome.message : "no node has the receipt");
     return outcome;
   }
 

@@ -120,6 +120,14 @@ test("A refused repetition is not reported as failed when the query of its key i
   await expect(pay(shut)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
+test("A call whose receipt no node has counts as done only if its key says so", async () => {
+  const withoutReceipt = () => changeReplies(({ id, height, index }) => ({ id, status: "inChain", height, index }));
+  const pay = (to: string) => connect(ann, withoutReceipt()).submit.pay({ to }, { idempotencyKey: "bare" });
+  const first = await pay("bare");
+  expect(await pay("bare")).toMatchObject({ id: first.id, result: 1 });
+  await expect(pay("never")).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});
+
 test("A key that cannot protect a call is refused before anything is sent", async () => {
   const plain = application("plain", {}).operation("work", z.object({}), () => undefined);
   const other = await startSoleNode(join(root, "plain"), plain);
