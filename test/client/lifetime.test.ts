@@ -116,6 +116,22 @@ test("A caller whose deadline is beyond the chain's limit is told how to raise i
   });
 });
 
+test("A prepared call, as commands make it, learns of the limit too, unless its caller has chosen the expiry", async () => {
+  const refusalOf = async (options: object) => {
+    const { nodes, client, app } = begin({ limitMs: 60_000, stalledMs: 120_000 });
+    const prepared = await nodes.run(app.prepare({ work: {} }, options));
+    return (await nodes.run(client.submit(prepared, { timeoutMs: 600_000 }))).refusal?.message;
+  };
+  expect(await refusalOf({ timeoutMs: 600_000 })).toMatch(/--limit expiryAheadMs=600000$/);
+  expect(await refusalOf({ expiresInMs: 10_000 })).toBeUndefined();
+});
+
+test("A proposal's transaction gets through a node that does not tell its limit of 5 s", async () => {
+  const { nodes, client } = begin({ limitMs: 5_000, tellsLimit: false });
+  const prepared = await nodes.run(client.preparePayload(Uint8Array.of(1), { signer }));
+  expect(await nodes.run(client.submit(prepared))).toMatchObject({ status: "irreversible" });
+});
+
 test("A refusal names this machine's clock only if that explains it", async () => {
   const refusalOf = async (aheadMs: number, lifetimeMs: number) => {
     const { nodes, client } = begin({ limitMs: 60_000, aheadMs });

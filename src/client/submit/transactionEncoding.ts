@@ -67,6 +67,13 @@ export function markUnsent(transaction: PreparedTransaction): void {
   unsentTransactions.add(transaction);
 }
 
+/** Prepared transactions whose expiry the client has chosen, and not its caller. */
+const chosenExpiries = new WeakSet<object>();
+
+export function hasChosenExpiry(prepared: object): boolean {
+  return chosenExpiries.has(prepared);
+}
+
 /** An encoded transaction. `isNew` is true if it has a new nonce. */
 export interface EncodedTransaction {
   readonly bytes: Uint8Array;
@@ -97,11 +104,16 @@ export function encodeTransactionInput(
 
 /**
  * Prepares a transaction that the caller can store and submit more than once.
+ * @param chosenExpiry the expiry that the client has chosen, if its caller has named no lifetime
  * @throws ClientError INVALID_ARGUMENT
  */
-export function toPreparedTransaction({ bytes, isNew }: EncodedTransaction): PreparedTransaction {
+export function toPreparedTransaction(
+  { bytes, isNew }: EncodedTransaction,
+  chosenExpiry?: number,
+): PreparedTransaction {
   const prepared = attachTransactionId(bytes);
   if (isNew) unsentTransactions.add(prepared);
+  if (prepared.expiresAt === chosenExpiry) chosenExpiries.add(prepared);
   return prepared;
 }
 
