@@ -109,7 +109,8 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   print(`\nmade ${join(out, "genesis.json")} and ${join(out, FIRST_STATE_FILE)}: chain ${chainId}`);
   if (begins > Date.now())
     print(
-      `it accepts transactions from ${formatUtcTime(begins)} on, when all transactions of the old chain have expired`,
+      `its time begins at ${formatUtcTime(begins)}, when all transactions of the old chain have expired. Until then, ` +
+        "it refuses programs that choose expiries by their own clock, but not Cairn's client and commands",
     );
   print(`next: a directory for each node, made with cairn join (docs/guides/recovery.md, "A lost majority")`);
   if (existsSync(getDocumentsDir(dir)))

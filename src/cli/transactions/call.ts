@@ -1,6 +1,6 @@
 /** `cairn call` and `cairn query`, for any application. */
 import { indentJson } from "../../../base/indentedJson.ts";
-import { appendKey, isValidKey, KEY_RULE } from "../../application/idempotency/keyedCalls.ts";
+import { isValidKey, KEY_RULE } from "../../application/idempotency/keyedCalls.ts";
 import { NOT_JSON, parseStrictJson } from "../../application/parseJson.ts";
 import type { TransactionInput } from "../../client/index.ts";
 import { toPrintable } from "../../system/displayText.ts";
@@ -20,7 +20,7 @@ export async function callOperationCommand(
   const { idempotencyKey: key } = flags;
   if (key !== undefined && !isValidKey(key)) throw new CliError(EXIT.usage, `--idempotency-key must be ${KEY_RULE}`);
   const call = { [operation]: parseJsonArgument(input) };
-  if (flags.dryRun) return dryRunCommand(key === undefined ? call : (appendKey(call, key) as object), flags);
+  if (flags.dryRun) return dryRunCommand(call, flags);
   if ((flags.scheduled ?? flags.time) !== undefined)
     throw new CliError(EXIT.usage, "--scheduled and --time need --dry-run; nothing was submitted");
   const answer = await submit(call as unknown as TransactionInput, flags, key);

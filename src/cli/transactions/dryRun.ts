@@ -10,12 +10,12 @@ import { printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
 export async function dryRunCommand(operation: object, flags: Flags["call"]): Promise<ExitStatus> {
-  const { scheduled } = flags;
+  const { scheduled, idempotencyKey } = flags;
   const time = flags.time === undefined ? undefined : parseTime("--time", flags.time);
   const author = scheduled ? undefined : readAuthorFromFlags(flags, process.env["CAIRN_KEY"]);
   const client = createCliClient(flags);
   const { application } = await client.genesis();
-  const answer = await client.for(application.name).dryRun(operation, { author, scheduled, time });
+  const answer = await client.for(application.name).dryRun(operation, { author, scheduled, time, idempotencyKey });
   printResult(flags, answer, (each) =>
     replaceKeysWithNamesOnTty(formatDryRun(each).map(escapeForSingleLine).join("\n")),
   );
