@@ -32,16 +32,13 @@ export class CapAccount {
     for (const { unit, limit } of BUCKETS) if (this.cap[limit] !== null) this.used[unit] += cost[unit];
   }
 
-  /**
-   * Returns the time until the quota allows another transaction, ms; Infinity for a quota of zero.
-   * @param before cost of the transactions queued ahead
-   */
-  computeWaitMs(before = NO_COST): number {
+  /** Returns the time until the quota allows another transaction, ms; Infinity for a quota of zero. */
+  computeWaitMs(): number {
     let waitMs = 0;
     for (const { unit, limit, periodMs } of BUCKETS) {
       const size = this.cap[limit];
       if (size === null) continue;
-      waitMs = Math.max(waitMs, Math.ceil(((this.used[unit] + before[unit] + 1 - size) * periodMs) / size));
+      waitMs = Math.max(waitMs, Math.ceil(((this.used[unit] + 1 - size) * periodMs) / size));
     }
     return waitMs;
   }

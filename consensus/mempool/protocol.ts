@@ -3,6 +3,7 @@ import { toHex } from "../../base/bytes.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { toVoucherSignatureClaim } from "../../chain/block/usageBill.ts";
 import { CAP_RULES } from "../../chain/versions.ts";
+import { BACKLOG_STEPS, WEIGHT_MAX_STEPS } from "./backlog.ts";
 import type { MempoolContext } from "./context.ts";
 import { SUSPECTS_MAX } from "./disputedTransactions.ts";
 import { MEMPOOL_MESSAGES } from "./messages.ts";
@@ -42,6 +43,7 @@ export const MEMPOOL_PROTOCOL: Protocol<typeof MEMPOOL_MESSAGES, MempoolContext 
   bounds: {
     mempoolCount: { size: (parts) => parts.mempool.count, max: ({ settings }) => settings.mempoolTransactions },
     mempoolBytes: { size: (parts) => parts.mempool.bytes, max: ({ settings }) => settings.mempoolBytes },
+    submittedSteps: { size: (parts) => parts.mempool.backlog.steps, max: BACKLOG_STEPS + WEIGHT_MAX_STEPS },
     suspectedTransactions: { size: (parts) => parts.mempool.suspected, max: SUSPECTS_MAX },
     verifiedTransactions: { size: (parts) => parts.verifiedTransactions.size, max: 2 * TRANSACTION_CACHE_SIZE },
   },

@@ -75,7 +75,7 @@ export const ERRORS = {
     meaning: "The transaction's `expiresAt` is too far in the future.",
     example:
       "expiresAt 1795634850256 is 91 s after the chain's time, 1795634759256, and at most 60 s are allowed; " +
-      "the clock of the machine that chose it may be wrong",
+      "the producers can raise that by `cairn producers propose DIR --limit expiryAheadMs=MS`",
     details: { id: EXAMPLE_ID },
   },
   BUDGET_EXCEEDED: {

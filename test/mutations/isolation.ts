@@ -49,7 +49,7 @@ export const ISOLATION: readonly MutationSpec[] = [
   },
   {
     tag: "isolation",
-    name: "a node takes more transactions than isolated code can execute",
+    name: "a node takes transactions beyond its backlog",
     file: "consensus/mempool/transactionIntake.ts",
     find: "if (retryAfterMs > 0)",
     replace: "if (retryAfterMs < 0)",

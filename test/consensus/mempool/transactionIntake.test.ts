@@ -10,9 +10,8 @@ import { Mempool, type PoolEntry } from "../../../consensus/mempool/mempool.ts";
 import { decodePayload, type Payload } from "../../../consensus/replica/protocols.ts";
 import { BlockProducer } from "../../../consensus/production/blockProducer.ts";
 import { LINK_WINDOW } from "../../../consensus/linkCapacity.ts";
-import { TransactionIntake } from "../../../consensus/mempool/transactionIntake.ts";
+import { BATCH_STEPS_MAX, TransactionIntake } from "../../../consensus/mempool/transactionIntake.ts";
 import { pushNextTransaction } from "../../../consensus/mempool/nextTransaction.ts";
-import { BATCH_STEPS_MAX } from "../../../consensus/mempool/admissionWindow.ts";
 import { StepTimer, EXECUTION_SLICE_TRANSACTIONS, STEP_BUDGET_MS } from "../../../consensus/protocol/stepTimer.ts";
 import type { TransactionOutcome } from "../../../consensus/mempool/context.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
@@ -124,6 +123,15 @@ describe("Submitted transactions", () => {
     expect(mempool.count).toBe(0);
   });
 
+  it("A refused expiry is explained by the chain's time and limit, and says how to raise that limit", () => {
+    const answers = makeNode().submissions.submit([put(1, START_TIME - 2_000), put(1, START_TIME + 90_000)]);
+    expect(answers.map(({ detail }) => detail.replaceAll(/\d{6,}/g, "T"))).toEqual([
+      "expiresAt T is 2 s before the chain's time, T",
+      "expiresAt T is 90 s after the chain's time, T, and at most 60 s are allowed; " +
+        "the producers can raise that by `cairn producers propose DIR --limit expiryAheadMs=MS`",
+    ]);
+  });
+
   it("An unsigned transaction is refused where the genesis requires signatures", () => {
     const { submissions } = makeNode({ signaturesRequired: true });
     expect(submissions.submit([put(1)])).toMatchObject([{ status: "invalid", code: "AUTHOR_MISSING" }]);
@@ -197,45 +205,95 @@ describe("Submitted transactions", () => {
   });
 });
 
-describe("Signed transactions that expire soon", () => {
-  function open(limits = {}) {
-    const node = makeNode(limits);
-    const signed = {
-      payload: Uint8Array.of(1),
-      nonce: new Uint8Array(16),
-      author: OTHER,
-      signature: new Uint8Array(64),
+describe("The backlog of a node", () => {
+  const CHECK_MS = 100;
+  /** Opens a node whose admission checks take time, and submits more transactions than one author has room for. */
+  function openFull() {
+    const checks = { count: 0, refuses: false };
+    const screen = (payload: Uint8Array) => {
+      checks.count++;
+      return checks.refuses ? { ok: false, error: { code: "SOLD", message: "" } } : toyApplication.check(payload);
     };
-    const isRefused = (lifeMs: number): boolean =>
-      node.submissions.estimateRetryAfterMs(encodeTransaction({ ...signed, expiresAt: node.world.now + lifeMs })) > 0;
-    return { ...node, isRefused };
+    const node = makeNode({}, undefined, true, { ...toyApplication, screen });
+    node.core.stepTime = new StepTimer(node.core.now, () => node.world.now + CHECK_MS * checks.count);
+    const transactions = Array.from({ length: 20 }, (_, n) => put(n));
+    const answers = node.submissions.submit(transactions);
+    const accepted = transactions.filter((_, index) => answers[index].status === "accepted");
+    return { ...node, checks, answers, accepted };
   }
+  type FullNode = ReturnType<typeof openFull>;
 
-  it.each([
-    [50, 200, {}],
-    [3_000, 12_000, {}],
-    [60_000, 20_000, { expiryAheadMs: 600_000 }],
-    [3_000, 2_000, { expiryAheadMs: 6_000 }],
-  ])(
-    "During and after a commit of %i ms, a transaction needs %i ms until its expiry, with the limits %j",
-    (waitMs, marginMs, limits) => {
-      const { world, apply, commit, isRefused } = open(limits);
-      const block = apply([]);
-      world.now += 1 + waitMs;
-      const lives = [-waitMs - 2, -1, marginMs - 1, marginMs];
-      expect(lives.map(isRefused)).toEqual([false, true, true, false]);
-      commit(block);
-      expect(lives.map(isRefused)).toEqual([false, true, true, false]);
-      world.now += marginMs;
-      expect(lives.filter(isRefused)).toEqual([]);
-    },
-  );
+  it("An author gets a second of admission checks, and is then told at once when to come back", () => {
+    const { submissions, checks, answers, accepted } = openFull();
+    expect([accepted.length, checks.count]).toEqual([1_000 / CHECK_MS, 1_000 / CHECK_MS]);
+    expect(answers.at(-1)).toMatchObject({ status: "full", retryAfterMs: 1_000 });
+    expect([put(99), accepted[0]].map((bytes) => submissions.estimateRetryAfterMs(bytes))).toEqual([1_000, 0]);
+  });
 
-  it("An idle pause does not count as a slow commit", () => {
-    const { world, apply, commit, isRefused } = open();
-    world.now += 60_000;
-    commit(apply([], 1, undefined, world.now - 10));
-    expect(isRefused(100)).toBe(false);
+  it("Large transactions fill the backlog although their checks take no time", () => {
+    const { submissions } = makeNode({ transactionBytes: 1_000_000 }, { maxBytes: 1e8, maxCount: 100 });
+    const large = Array.from({ length: 22 }, (_, n) => makeTransaction(`put k ${"x".repeat(999_000)}`, n));
+    expect(submissions.submit(large).findIndex(({ status }) => status === "full")).toBe(21);
+  });
+
+  it("Another author and a change of the producers pass a full backlog", () => {
+    const { submissions, genesis } = openFull();
+    const content = { nonce: new Uint8Array(16), expiresAt: START_TIME + 1_000 };
+    const signed = { ...content, payload: Buffer.from("put k 1"), author: OTHER, signature: new Uint8Array(64) };
+    const proposal = { base: genesis.configuration.hash, changesBefore: 0, producers: [] };
+    const change = { ...content, payload: encodeProducerChange({ proposal, approvals: [] }) };
+    const answers = submissions.submit([signed, change].map((each) => encodeTransaction(each)));
+    expect(answers.map(({ status }) => status)).toEqual(["accepted", "invalid"]);
+  });
+
+  it("Forwarded transactions do not count in the backlog", () => {
+    const { submissions, mempool } = makeNode();
+    submissions.onForwardedTransactions(OTHER, encodeList([put(1)]));
+    expect([mempool.count, mempool.backlog.steps]).toEqual([1, 0]);
+  });
+
+  it("An expired transaction does not pass a full backlog, but is refused as expired once a block proves that", () => {
+    const { submissions, world, checks, accepted, apply, commit } = openFull();
+    const late = put(99, START_TIME + 500);
+    world.now += 1_000;
+    expect(submissions.submit([late])).toMatchObject([{ status: "full" }]);
+    commit(apply([], 1, undefined, START_TIME + 501));
+    expect(submissions.submit([late])).toMatchObject([{ status: "invalid", code: "TRANSACTION_EXPIRED" }]);
+    expect(checks.count).toBe(accepted.length);
+  });
+
+  it("A transaction stays in the backlog while its block can be undone", () => {
+    const { submissions, apply, accepted } = openFull();
+    apply(accepted);
+    submissions.forward();
+    expect(submissions.submit([put(99)])).toMatchObject([{ status: "full" }]);
+  });
+
+  it.each<[string, (node: FullNode) => void]>([
+    ["are irreversible", ({ apply, commit, accepted }) => commit(apply(accepted))],
+    ["have expired", ({ apply, commit }) => commit(apply([], 1, undefined, START_TIME + 30_001))],
+    ["are postponed", ({ mempool }) => mempool.listLocalTransactions().forEach((entry) => mempool.postpone(entry))],
+    [
+      "a dispute excludes",
+      ({ mempool, genesis, naive, accepted }) => {
+        for (const bytes of accepted)
+          mempool.onResultDispute("refused", naiveChild(genesis, naive[0], { view: 1, transactions: [bytes] }));
+      },
+    ],
+    [
+      "the application has come to refuse",
+      ({ submissions, world, checks, accepted }) => {
+        checks.refuses = true;
+        for (let step = 0; step <= accepted.length; step++, world.now += 100) submissions.forward();
+        checks.refuses = false;
+      },
+    ],
+  ])("Transactions that %s leave the backlog", (_, end) => {
+    const node = openFull();
+    end(node);
+    node.submissions.forward();
+    expect(node.mempool.backlog.steps).toBe(0);
+    expect(node.submissions.submit([put(99, START_TIME + 60_000)])).toMatchObject([{ status: "accepted" }]);
   });
 });
 
@@ -353,33 +411,6 @@ describe("Forwarding to the leader", () => {
     }
     expect(forwarded()).toEqual([[idOf(put(1))]]);
   });
-
-  it("Postponed transactions do not count towards the backlog that limits submissions", () => {
-    const { submissions, mempool } = makeNode({}, { maxBytes: 1e8, maxCount: 1e6 }, true);
-    const soon = (n: number) => put(n, START_TIME + 100);
-    let count = 0;
-    while (submissions.submit([soon(count)])[0].status === "accepted") count++;
-    expect(mempool.count).toBeLessThan(1e5);
-    for (const entry of mempool.listLocalTransactions()) mempool.postpone(entry);
-    submissions.forward();
-    expect(submissions.submit([soon(count)])).toMatchObject([{ status: "accepted" }]);
-  });
-
-  it(
-    "Transactions that a dispute excludes do not count towards the backlog that limits submissions",
-    { tags: ["slow"] },
-    () => {
-      const { submissions, mempool, genesis, naive } = makeNode({}, { maxBytes: 1e8, maxCount: 1e6 }, true);
-      const soon = (n: number) => put(n, START_TIME + 100);
-      let count = 0;
-      while (submissions.submit([soon(count)])[0].status === "accepted") count++;
-      for (const { bytes } of mempool.listLocalTransactions())
-        mempool.onResultDispute("refused", naiveChild(genesis, naive[0], { view: 1, transactions: [bytes] }));
-      expect(mempool.pendingCount).toBe(0);
-      submissions.forward();
-      expect(submissions.submit([soon(count)])).toMatchObject([{ status: "accepted" }]);
-    },
-  );
 
   it("Under BFT a transaction that expires too far ahead is dropped if forwarded, and causes no block if local", () => {
     const { submissions, mempool, genesis } = makeNode({}, undefined, true);
@@ -748,32 +779,6 @@ describe("Transactions of an isolated application", () => {
   const accepted = (answers: readonly { status: string }[]): number =>
     answers.filter(({ status }) => status === "accepted").length;
 
-  it("A node refuses submissions while its backlog is full, until a block reduces it", () => {
-    const { submissions, apply, commit, core } = meteredNode();
-    const transactions = costing(1, 500);
-    const answers = submissions.submit(transactions);
-    const retryAfterMs = submissions.estimateRetryAfterMs(transactions.at(-1));
-    expect(answers.at(-1)).toMatchObject({ status: "full", retryAfterMs });
-    expect(submissions.estimateRetryAfterMs(transactions[0])).toBe(0);
-    // The refused ones were not even checked.
-    expect(core.options.application.usedSteps()).toBe(accepted(answers));
-    commit(apply(transactions.slice(0, 5)));
-    expect(accepted(submissions.submit(transactions.slice(-5)))).toBe(5);
-  });
-
-  it("Transactions that the application has come to refuse leave room for others", () => {
-    const { submissions, core, world } = meteredNode();
-    submissions.submit(costing(1, 200));
-    submissions.forward();
-    const { application } = core.options;
-    const { screen } = application;
-    application.screen = () => ({ ok: false, error: { code: "SOLD", message: "" } });
-    world.now += 100;
-    submissions.forward();
-    application.screen = screen;
-    expect(accepted(submissions.submit(costing(1, 200, 200)))).toBe(200);
-  });
-
   it("A step checks waiting transactions again only until its time is used", () => {
     const { submissions, core, world, mempool } = meteredNode();
     let usedMs = 0;
@@ -784,17 +789,6 @@ describe("Transactions of an isolated application", () => {
     world.now += 100;
     submissions.forward();
     expect(200 - mempool.pendingCount).toBe(STEP_BUDGET_MS);
-  });
-
-  it("A producer change is accepted despite other nodes' transactions and a full backlog", () => {
-    const { submissions, genesis } = meteredNode();
-    submissions.onForwardedTransactions(OTHER, encodeList(costing(1, 2_000, 9_000)));
-    const fill = (node) => accepted(node.submit(costing(1, 500)));
-    expect(fill(submissions)).toBe(fill(meteredNode().submissions));
-    const proposal = { base: genesis.configuration.hash, changesBefore: 0, producers: [] };
-    const payload = encodeProducerChange({ proposal, approvals: [] });
-    const change = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: START_TIME + 1_000 });
-    expect(submissions.submit([change])).toMatchObject([{ status: "invalid" }]);
   });
 
   it("The checks of a submitted batch end after a limit of steps", () => {

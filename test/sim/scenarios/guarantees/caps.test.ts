@@ -87,6 +87,26 @@ describe.each(["raft", "bft"] as const)("Under %s", (engine) => {
     expect(countCommitted(ids.map((id) => ({ id })))).toBe(2);
   });
 
+  it("a burst far beyond the cap waits at its node, commits at the capped rate, and lets no view fail", () => {
+    const { cluster, capped, other, submit, countCommitted } = open(engine);
+    decide(cluster, other, { [capped]: `${20 * FEE},` });
+    const { oracles } = cluster.simulation;
+    const { height } = oracles.finality;
+    const burst = submit(capped, 100);
+    cluster.advance(2_000);
+    expect(countCommitted(burst)).toBeLessThanOrEqual(61);
+    expect(submit(capped)).toMatchObject([{ status: "full" }]);
+    const others = submit(other, 4);
+    cluster.advance(250);
+    expect(countCommitted(others)).toBe(4);
+    cluster.advance(2_500);
+    expect(countCommitted(burst)).toBe(100);
+    for (const { header } of oracles.listCommittedBlocks(oracles.finality.height).slice(height)) {
+      const parent = oracles.getBlock(header.parent).header;
+      expect(header.view).toBe(parent.view + Number(parent.closing));
+    }
+  });
+
   it("a member with a cap of zero is refused at once, and can submit the approved proposal that frees it", () => {
     const { cluster, capped, other, submit } = open(engine);
     decide(cluster, other, { [capped]: "0," });
