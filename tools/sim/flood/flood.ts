@@ -4,7 +4,7 @@
  */
 import type { Block } from "../../../chain/block/block.ts";
 import { readDueTimeFromNonce } from "../../../chain/block/scheduledCall.ts";
-import { HARD_LIMITS } from "../../../chain/constants.ts";
+import { HARD_LIMITS, ISOLATED_EXPIRY_AHEAD_MS } from "../../../chain/constants.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { findCallByKey } from "../../../chain/execution/schedule.ts";
 import { INCLUSION_MAX_MS } from "../../../consensus/bft/guarantees.ts";
@@ -72,7 +72,7 @@ export function runFlood(plan: FloodPlan, print?: (line: string) => void): Flood
     faults: { ...TIMELY_NETWORK, name: FLOOD, latency },
     workload: NO_WORKLOAD,
     application: createSchedulingApplication,
-    limits: HARD_LIMITS,
+    limits: { ...HARD_LIMITS, expiryAheadMs: ISOLATED_EXPIRY_AHEAD_MS },
     ...(print && { print }),
   });
   simulation.oracles.transactions.allowsCalls = plan.kind === "calls";

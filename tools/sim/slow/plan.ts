@@ -1,5 +1,4 @@
-/** Draws the machines, links and load of a slow run, and computes the lifetime that its transactions need. */
-import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
+/** Draws the machines, links and load of a slow run, and computes how long its transactions may wait. */
 import { CALL_STEPS_MAX, STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { computeStepCosts, type Work } from "../flood/application.ts";
@@ -35,6 +34,8 @@ export interface SlowPlan {
 export const PIECES = 6;
 /** A transaction is forwarded, proposed, prepared, committed and reported, each with a message and at most one write. */
 const HOPS = 5;
+/** Time that a transaction may wait in any run, because elections and retries take no less on fast machines, ms. */
+const WAIT_FLOOR_MS = 60_000;
 
 export function drawSlowPlan(seed: number, engine: EngineName): SlowPlan {
   const random = SeededRandom.createNamedStream(seed, SLOW);
@@ -81,9 +82,9 @@ export function computePassMs(plan: SlowPlan): number {
 }
 
 /**
- * Returns a lifetime that every transaction of the run fits, and at least the default one. A transaction may wait for
- * each producer to lead before it is taken, and each time first the leader and then the voters need a pass.
+ * Returns the longest time that an accepted transaction may wait, ms. It may wait for each producer to lead before it
+ * is taken, and each time first the leader and then the voters need a pass.
  */
-export function computeLifetimeMs(plan: SlowPlan): number {
-  return Math.max(GENESIS_DEFAULTS.expiryAheadMs, Math.ceil(2 * (plan.producers + 1) * computePassMs(plan)));
+export function computeWaitMaxMs(plan: SlowPlan): number {
+  return Math.max(WAIT_FLOOR_MS, Math.ceil(2 * (plan.producers + 1) * computePassMs(plan)));
 }

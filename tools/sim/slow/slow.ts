@@ -1,9 +1,10 @@
 /**
- * A run of honest nodes with default settings on slow machines, links and disks. Every transaction must commit within
- * its lifetime, and views must stop failing once the nodes have met the load.
+ * A run of honest nodes with default settings on slow machines, links and disks. No call may fail, and
+ * views must stop failing once the nodes have met the load.
  */
-import { HARD_LIMITS } from "../../../chain/constants.ts";
+import { HARD_LIMITS, ISOLATED_EXPIRY_AHEAD_MS } from "../../../chain/constants.ts";
 import type { Application } from "../../../chain/execution/application.ts";
+import { computeDefaultLifetimeMs } from "../../../src/client/submit/lifetime.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../faultProfiles.ts";
 import { encodeCostPayload, RECEIPT } from "../flood/application.ts";
 import {
@@ -12,13 +13,14 @@ import {
   type PlannedCall,
   scheduleIgnoringRefusal,
 } from "../flood/scheduledCallWorkload.ts";
+import { ClientCalls } from "../oracles/clientCalls.ts";
 import { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
 import { assertNoHonestLinkClosed } from "../oracles/guarantees/noLastingDamage.ts";
 import { runAndCollectResult, type SimulationResult } from "../run.ts";
 import { Simulation } from "../simulation.ts";
 import { RuleBroken } from "../violation.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
-import { computeLifetimeMs, computePassMs, PIECES, SLOW, type SlowClient, type SlowPlan } from "./plan.ts";
+import { computePassMs, computeWaitMaxMs, PIECES, SLOW, type SlowClient, type SlowPlan } from "./plan.ts";
 
 export interface SlowResult extends SimulationResult {
   /** `failedViews` has a count for each half of the run. */
@@ -44,6 +46,8 @@ class SlowRun {
   readonly inclusion: InclusionOracle;
   readonly failedViews: number[] = [];
   readonly #plan: SlowPlan;
+  readonly #waitMaxMs: number;
+  readonly #calls: ClientCalls;
   /** The number of rounds that each client has finished in this half of the run. */
   readonly #rounds: number[];
 
@@ -51,7 +55,9 @@ class SlowRun {
     const { seed, engine, producers, slowness, latencyMs, diskMs, bytesPerMs } = plan;
     this.#plan = plan;
     this.#rounds = plan.clients.map(() => 0);
-    this.lifetimeMs = computeLifetimeMs(plan);
+    this.#waitMaxMs = computeWaitMaxMs(plan);
+    // The slowest runs outlast the default lifetime, so their callers allow more, on a chain with a higher limit.
+    this.lifetimeMs = Math.max(computeDefaultLifetimeMs(ISOLATED_EXPIRY_AHEAD_MS), this.#waitMaxMs);
     const latency = { ...NO_FAULTS.latency, lowMs: latencyMs / 2, highMs: latencyMs };
     const disk = { typicalMs: diskMs / 3, capMs: diskMs };
     this.simulation = new Simulation({
@@ -65,11 +71,12 @@ class SlowRun {
       faults: { ...NO_FAULTS, name: SLOW, latency, disk, bytesPerMs, lanesShareLine: true },
       workload: { ...NO_WORKLOAD, proposalExpiryMs: this.lifetimeMs },
       syncLimits: "default",
-      limits: { ...HARD_LIMITS, expiryAheadMs: 2 * this.lifetimeMs },
+      limits: { ...HARD_LIMITS, expiryAheadMs: Math.max(ISOLATED_EXPIRY_AHEAD_MS, 2 * this.#waitMaxMs) },
       application: () => createMigratingApplication(plan.migrationSteps),
       ...(print && { print }),
     });
-    this.inclusion = new InclusionOracle(() => this.simulation.nowMs, this.lifetimeMs);
+    this.inclusion = new InclusionOracle(() => this.simulation.nowMs, this.#waitMaxMs);
+    this.#calls = new ClientCalls(this.simulation, this.lifetimeMs);
     for (const [index, factor] of slowness.entries()) {
       this.simulation.node(index).slowness = factor;
       this.simulation.node(index).slowDown(factor * INPUT_MS, Infinity);
@@ -77,7 +84,8 @@ class SlowRun {
   }
 
   runPhases(): void {
-    const { simulation, lifetimeMs, inclusion } = this;
+    const { simulation, inclusion } = this;
+    const waitMaxMs = this.#waitMaxMs;
     const { nodes, oracles, random, queue } = simulation;
     const { producers, clients, jobSteps, migrationSteps } = this.#plan;
     const early = nodes.slice(0, -1);
@@ -91,7 +99,7 @@ class SlowRun {
     simulation.admission?.setAdmission(random.below(producers), [producers, producers + 1], true);
     for (const { index } of early) simulation.start(index);
     const isReady = ({ replica }: SimulatedNode): boolean => replica.isTimeKnown && replica.ledger.committed.height > 0;
-    simulation.runUntil("a slow chain begins", () => early.every(isReady), lifetimeMs);
+    simulation.runUntil("a slow chain begins", () => early.every(isReady), waitMaxMs);
 
     const operator = random.pick(early);
     if (migrationSteps > 0)
@@ -111,16 +119,16 @@ class SlowRun {
       );
 
     const calls = job.length + listPieces("migration", migrationSteps).length;
-    simulation.runUntil("jobs and migrations end", () => oracles.transactions.calls === calls, PIECES * lifetimeMs);
+    simulation.runUntil("jobs and migrations end", () => oracles.transactions.calls === calls, PIECES * waitMaxMs);
     const { height } = oracles.finality;
     const hasCaughtUp = ({ replica }: SimulatedNode): boolean => replica.ledger.irreversible.height >= height;
-    simulation.runUntil("every node catches up", () => inclusion.isIdle && nodes.every(hasCaughtUp), 2 * lifetimeMs);
+    simulation.runUntil("every node catches up", () => this.#calls.isIdle && nodes.every(hasCaughtUp), 2 * waitMaxMs);
 
     if (simulation.countToleratedFaults(producers) === 0) return;
     simulation.crash(simulation.findLeader() ?? 0);
     let isReplaced = false;
     this.#submit(simulation.node(producers), encodeSchedulePayload({}), 0, () => (isReplaced = true));
-    simulation.runUntil("a leader that has crashed is replaced", () => isReplaced, lifetimeMs);
+    simulation.runUntil("a leader that has crashed is replaced", () => isReplaced, waitMaxMs);
   }
 
   /** Lets the clients work. @returns the number of views that have ended meanwhile without a committed closing block */
@@ -160,21 +168,10 @@ class SlowRun {
     });
   }
 
-  /** Submits a transaction, and again while the node has no room. Calls `done` when it is irreversible there. */
+  /** Makes a call, and runs `done` when it is irreversible at its node. */
   #submit(node: SimulatedNode, payload: Uint8Array, author: number, done: () => void): void {
-    const { queue, workload, nowMs: sinceMs } = this.simulation;
-    const attempt = (): void => {
-      const bytes = workload.makeSignedTransaction(node, payload, author, this.lifetimeMs);
-      const [id] = workload.submit(node, [bytes]) as [string];
-      if (node.replica.mempool.get(id) !== undefined)
-        return this.inclusion.onSubmit(node.index, id, bytes.length, done);
-      if (this.simulation.nowMs > sinceMs + this.lifetimeMs)
-        throw new RuleBroken("liveness", "a node does not refuse a client for a whole lifetime", `client ${author}`, [
-          node.index,
-        ]);
-      queue.schedule(queue.now + 1_000 * computePassMs(this.#plan), attempt, node);
-    };
-    queue.schedule(queue.now, attempt, node);
+    const onAccepted = (id: string, bytes: number): void => this.inclusion.onSubmit(node.index, id, bytes, done);
+    this.#calls.begin(node, payload, author, { onAccepted });
   }
 }
 
