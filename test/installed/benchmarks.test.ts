@@ -64,12 +64,11 @@ test("In cairn bench faults an honest producer includes transactions, and a Byza
   const text = await shell.run(`CAIRN_CONSENSUS_TENURE_MS=200 cairn bench faults ${flags}`);
   const { settings, rows, worst } = JSON.parse(text);
   const [honest, empty] = rows;
-  expect([worst, honest.share, honest.failed]).toEqual(["empty", 1, 0]);
+  expect([worst, honest.share, honest.failed, empty.failed]).toEqual(["empty", 1, 0, 0]);
   expect(honest.runs[0].turns.transactions).toBeGreaterThan(0);
   expect(empty.runs[0].turns).toMatchObject({ closed: 0, transactions: 0 });
   // Several blocks in a view show that the timer of the strategy runs.
   expect(empty.runs[0].turns.blocks).toBeGreaterThan(empty.runs[0].turns.opened);
-  // The Byzantine turn grows with the machine's slowness, so it can outlast the orders. The simulator checks its length.
-  expect(empty.failed > 0 || empty.longestMs > 1_000).toBe(true);
+  expect(empty.longestMs).toBeGreaterThan(1_000);
   expect(formatReport(settings, rows).join("\n")).toContain("worst Byzantine producer: empty");
 });

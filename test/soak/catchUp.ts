@@ -160,7 +160,7 @@ export function pullFromBadSources(options: SoakOptions): Promise<SoakReport> {
       await load.stop();
       faults.push(...(await stateFaults(network)));
     } finally {
-      void load.stop();
+      load.abort();
     }
     const forgeries = readFileSync(`${follower.node.dir}.log`, "utf8").split("reason=misbehaviour").length - 1;
     if (forgeries === 0) faults.push("no damaged block was found");
@@ -269,7 +269,7 @@ export function join(bySnapshot: boolean, options: SoakOptions): Promise<SoakRep
       faults.push(...(await stateFaults(network)));
       return { figures, faults };
     } finally {
-      void load.stop();
+      load.abort();
     }
   });
 }

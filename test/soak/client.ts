@@ -20,8 +20,7 @@ import { type SoakOptions, type SoakReport, withCrashNetwork } from "./underLoad
 
 const STREAMS = 5;
 const BATCH = 250;
-const EXPIRES_IN_MS = 30_000;
-/** Some transactions expire while the leader changes. */
+/** Lifetime of transactions that may expire while the leader changes. The others have the default, and must not fail. */
 const SHORT_MS = 300;
 /** One batch of this many has such transactions. */
 const SHORT_EVERY = 8;
@@ -104,6 +103,7 @@ class Ride {
   readonly #buyers: OrderWorkload | undefined;
   readonly #pacer: Pacer;
   readonly #told = new Map<string, Outcome | Unknown | undefined>();
+  readonly #shortLived = new Set<string>();
   readonly #workers: readonly Promise<void>[];
   #settled = 0;
   #batches = 0;
@@ -168,6 +168,7 @@ class Ride {
         case "expired":
         case "invalid":
           if (place !== undefined) faults.push(`${id} told ${outcome.status}, is in the chain at ${place}`);
+          else if (!this.#shortLived.has(id)) faults.push(`${id} has failed: ${JSON.stringify(outcome)}`);
           break;
         case "accepted":
         case "included":
@@ -175,7 +176,7 @@ class Ride {
           faults.push(`${id}: only ${outcome?.status ?? "nothing"} was told`);
           break;
         case "unknown":
-          faults.push(`${id}: not known after ${TIMEOUT_MS} ms: ${outcome.message}`);
+          faults.push(`${id}: not known at its time limit: ${outcome.message}`);
       }
     }
     return faults;
@@ -184,13 +185,14 @@ class Ride {
   async #work(size: number): Promise<void> {
     while (this.#isRunning) {
       const number = this.#batches++;
-      const expiresInMs = number % SHORT_EVERY === 0 ? SHORT_MS : EXPIRES_IN_MS;
+      const expiresInMs = number % SHORT_EVERY === 0 ? SHORT_MS : undefined;
       const batch = Array.from({ length: size }, () => this.#prepare(expiresInMs));
       for (const { id } of batch) this.#told.set(id, undefined);
+      if (expiresInMs !== undefined) for (const { id } of batch) this.#shortLived.add(id);
       const began = performance.now();
       const outcomes = await (number % SINGLE_EVERY === 0
         ? Promise.all(batch.map((each) => this.#submit(each)))
-        : this.#client.submitMany(batch, { timeoutMs: TIMEOUT_MS }));
+        : this.#client.submitMany(batch));
       this.latenciesMs.push(performance.now() - began);
       for (const outcome of outcomes) this.#told.set(outcome.id, outcome);
       this.#settled += outcomes.length;
@@ -200,13 +202,13 @@ class Ride {
 
   async #submit(transaction: PreparedTransaction): Promise<Outcome | Unknown> {
     try {
-      return await this.#client.submit(transaction, { timeoutMs: TIMEOUT_MS });
+      return await this.#client.submit(transaction);
     } catch (error) {
       return { status: "unknown", id: transaction.id, pending: false, message: String(error) };
     }
   }
 
-  #prepare(expiresInMs: number): PreparedTransaction {
+  #prepare(expiresInMs: number | undefined): PreparedTransaction {
     if (this.#buyers !== undefined) return this.#buyers.signOrder({ expiresInMs });
     const key = `ride/${this.#keys++}`;
     return this.#client.prepare({ put: { key, value: key.padEnd(100, ".") } }, { expiresInMs });

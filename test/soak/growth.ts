@@ -96,7 +96,7 @@ export function prune({ times, port, note }: SoakOptions): Promise<SoakReport> {
       };
       return { figures, faults };
     } finally {
-      void load.stop();
+      load.abort();
     }
   });
 }

@@ -46,7 +46,7 @@ export async function dialThroughProxy({ port, seconds, note }: SoakOptions): Pr
       for (const { url: own, node } of [west, east]) {
         const client = new CairnClient(own);
         await poll(`${node.name} leads`, timeoutMs, async () => {
-          const outcome = await client.submit(buyers.signOrder(), { timeoutMs });
+          const outcome = await client.submit(buyers.signOrder());
           assert.equal(outcome.status, "irreversible");
           orders++;
           return (await client.blocks(outcome.height, 1)).blocks[0].header.producer === node.key || undefined;

@@ -36,7 +36,7 @@ export function countLogLines({ producers, followers, seconds, port }: SoakOptio
       const began = performance.now();
       const client = new CairnClient(last.url);
       while (performance.now() < began + 750 * seconds)
-        await Promise.all([client.submit(buyers.signOrder(), { timeoutMs }), sleep(ORDER_EVERY_MS)]);
+        await Promise.all([client.submit(buyers.signOrder()), sleep(ORDER_EVERY_MS)]);
       await sleep(250 * seconds);
       const minutes = Math.ceil((performance.now() - began) / 60_000);
       const logs = nodes.map(({ stderr }) => stderr.match(/.+/g) ?? []);

@@ -1,8 +1,11 @@
 /**
- * A network of node processes under load while something is done to it. In the end every transaction that was answered
- * `irreversible` has to be in every chain once.
+ * A network of node processes under load while something is done to it. No call may fail, and in the end every
+ * transaction that was answered `irreversible` has to be in every chain once.
  */
+import { GENESIS_DEFAULTS } from "../../chain/constants.ts";
 import type { EngineName } from "../../chain/genesis.ts";
+import { CairnClient } from "../../src/client/index.ts";
+import { computeDefaultLifetimeMs } from "../../src/client/submit/lifetime.ts";
 import { OrderWorkload } from "../../tools/consortium/orderWorkload.ts";
 import { Consortium, withConsortium } from "../../tools/consortium/consortium.ts";
 import { LoadClient, type LoadTransaction, makeTransaction } from "../../tools/network/loadClient.ts";
@@ -53,6 +56,9 @@ export interface SoakReport {
 /** Number of transactions that a client submits together. */
 export const BATCH = 50;
 const LOOK_EVERY_MS = 10;
+/** A batch is sent to its own node at most this often and for this long, and then fails over to the others. */
+const OWN_NODE = { tries: 4, ms: 10_000 };
+const KV_LIFETIME_MS = computeDefaultLifetimeMs(GENESIS_DEFAULTS.expiryAheadMs);
 /** A network that commits nothing for this long is stuck, also on a busy machine. */
 const STUCK_AFTER_MS = 180_000;
 
@@ -75,6 +81,10 @@ export class Load {
   readonly waitsMs: number[] = [];
   /** Ids of the transactions that will never be in the chain, as a node has said. */
   readonly expired = new Set<string>();
+  /** The outcomes of the calls that were refused until their expiry, have expired, or are unknown at their time limit. */
+  readonly failed: string[] = [];
+  readonly #urls: readonly string[];
+  readonly #aborter = new AbortController();
   readonly #options: Required<LoadOptions>;
   readonly #pacer: Pacer;
   readonly #workers: readonly Promise<void>[];
@@ -82,7 +92,9 @@ export class Load {
   #newest = { submittedAt: 0, answeredAt: 0 };
 
   constructor(nodes: readonly NodeProcess[], options: LoadOptions = {}) {
-    const transaction = (): LoadTransaction => makeTransaction({ bytes: 256, keys: "random" }, Date.now());
+    const transaction = (): LoadTransaction =>
+      makeTransaction({ bytes: 256, keys: "random" }, Date.now(), KV_LIFETIME_MS);
+    this.#urls = nodes.map(({ url }) => url);
     this.#options = { batch: BATCH, restMs: 0, isLight: false, transaction, ...options };
     this.#pacer = new Pacer(this.#options.isLight);
     this.#workers = nodes.map((node) => this.#work(node));
@@ -105,6 +117,12 @@ export class Load {
     this.#isRunning = false;
     this.#pacer.stop();
     await Promise.all(this.#workers);
+  }
+
+  /** Stops without waiting for the outcomes of calls, because the nodes may be gone. */
+  abort(): void {
+    this.#aborter.abort();
+    void this.stop();
   }
 
   async someAcknowledged(count: number): Promise<void> {
@@ -149,19 +167,26 @@ export class Load {
 
   async #work(node: NodeProcess): Promise<void> {
     const client = new LoadClient(node.url);
+    const failover = new CairnClient([...new Set([...this.#urls.filter((url) => url !== node.url), node.url])]);
     // A node that was killed may have taken the batch or not, so the same transactions are submitted again.
     let batch: LoadTransaction[] = [];
     let tries = 0;
+    let signedAt = 0;
     let begunAt: number | undefined;
     while (this.#isRunning) {
-      if (batch.length === 0 || tries > 3) {
+      if (batch.length > 0 && (tries >= OWN_NODE.tries || performance.now() >= signedAt + OWN_NODE.ms)) {
+        await this.#finishCalls(failover, batch.splice(0));
+        if (begunAt !== undefined) this.waitsMs.push(performance.now() - begunAt);
+        continue;
+      }
+      if (batch.length === 0) {
         batch = this.#newBatch();
         tries = 0;
-        begunAt = performance.now();
+        begunAt = signedAt = performance.now();
       }
       tries++;
       const submittedAt = performance.now();
-      const results = await client.submitBatch(batch, "irreversible", 10_000).catch(() => undefined);
+      const results = await client.submitBatch(batch, "irreversible", OWN_NODE.ms).catch(() => undefined);
       if (results === undefined) {
         begunAt = undefined;
         await new Promise((resolve) => setTimeout(resolve, Math.max(LOOK_EVERY_MS, this.#options.restMs)));
@@ -181,6 +206,20 @@ export class Load {
       await this.#pacer.rest(answeredAt - submittedAt);
     }
     client.close();
+    await this.#finishCalls(failover, batch);
+  }
+
+  /** Lets a client with default options find the outcome of each transaction, and records those that fail. */
+  async #finishCalls(client: CairnClient, batch: readonly LoadTransaction[]): Promise<void> {
+    const outcomes = await client.submitMany(batch, { signal: this.#aborter.signal }).catch((error) => {
+      this.failed.push(...batch.map(() => String(error)));
+      return [];
+    });
+    for (const outcome of outcomes) {
+      if (outcome.status === "irreversible") this.acknowledged.add(outcome.id);
+      else this.failed.push(JSON.stringify(outcome));
+      if (outcome.status === "expired") this.expired.add(outcome.id);
+    }
   }
 }
 
@@ -243,7 +282,7 @@ export async function loadAndHarm(
     await checkFiles?.();
     return { figures: scene.figures, faults: scene.faults };
   } finally {
-    void load.stop();
+    load.abort();
   }
 }
 
@@ -253,9 +292,10 @@ async function startAll(network: NetworkProcesses): Promise<readonly NodeProcess
 }
 
 /** Stops nodes as planned. Returns what is wrong with how they ended and with their chains. */
-async function endFaults(nodes: readonly NodeProcess[], { acknowledged, expired }: Load): Promise<string[]> {
+async function endFaults(nodes: readonly NodeProcess[], { acknowledged, expired, failed }: Load): Promise<string[]> {
   const ends = await Promise.all(nodes.map((node) => node.stop("SIGTERM")));
   const faults = nodes.flatMap(({ node }, i) => (ends[i] === 0 ? [] : [`${node.name} ended with ${ends[i]}`]));
+  if (failed.length > 0) faults.push(`${failed.length} calls have failed, first ${failed[0]}`);
   const stopped = nodes.map(({ node }) => readStoppedNode(node.name, node.dir));
   faults.push(...listDifferences(stopped));
   for (const { name, transactions } of stopped) {

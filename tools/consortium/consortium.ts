@@ -4,6 +4,9 @@
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import type { ChainLimits } from "../../chain/genesis.ts";
+import { CairnClient } from "../../src/client/index.ts";
+import { computeDefaultLifetimeMs } from "../../src/client/submit/lifetime.ts";
 import { type NodeKey, readNodeKey } from "../../src/directory/keys.ts";
 import { type NetworkNode, computeNodePorts } from "../../src/directory/testnetDirectories.ts";
 import { ORDERS_WITH_ACCOUNTS } from "../bench/orders.ts";
@@ -132,4 +135,15 @@ export function readKey(file: string): NodeKey {
   const key = readNodeKey(file);
   if (!key.ok) throw new Error(key.error.message);
   return key.value;
+}
+
+/** Returns the longest lifetime that the genesis of a node's chain allows a transaction, ms. */
+export async function fetchExpiryAheadMs({ url }: NodeProcess): Promise<number> {
+  const { limits } = await new CairnClient(url).genesis({ timeoutMs: COMMAND_TIMEOUT_MS, initialState: false });
+  return (limits as ChainLimits).expiryAheadMs;
+}
+
+/** Returns the lifetime that the client gives a call on a node's chain by default, ms. */
+export async function fetchDefaultLifetimeMs(node: NodeProcess): Promise<number> {
+  return computeDefaultLifetimeMs(await fetchExpiryAheadMs(node));
 }

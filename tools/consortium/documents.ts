@@ -7,7 +7,7 @@ import { CONFIG_FILE, withSettings } from "../../src/directory/config.ts";
 import { ORDERS_WITH_ACCOUNTS } from "../bench/orders.ts";
 import { signOperations } from "../bench/project.ts";
 import { type NodeProcess, poll } from "../network/processes.ts";
-import { type Consortium, readKey } from "./consortium.ts";
+import { type Consortium, fetchDefaultLifetimeMs, readKey } from "./consortium.ts";
 
 /** Timeout of a request to a node, ms. It is long enough for a busy machine. */
 const timeoutMs = 120_000;
@@ -59,8 +59,9 @@ export async function submitWithAdminApproval(
   signer = "ann.key",
 ): Promise<void> {
   const { chainId } = await member.fetchStatus();
-  const transaction = signOperations(chainId, readKey(getKeyPath(member, signer)), operation);
-  const outcome = await new CairnClient(member.url).submit(transaction, { timeoutMs });
+  const lifetimeMs = await fetchDefaultLifetimeMs(member);
+  const transaction = signOperations(chainId, readKey(getKeyPath(member, signer)), operation, lifetimeMs);
+  const outcome = await new CairnClient(member.url).submit(transaction);
   if (outcome.status !== "irreversible") throw new Error(`an operation has failed: ${JSON.stringify(outcome)}`);
   const { result } = outcome.receipt as { readonly result?: { readonly status?: string; readonly request?: string } };
   if (result?.status === "waiting")

@@ -3,12 +3,13 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { CairnClient, type PreparedTransaction } from "../../src/client/index.ts";
+import { computeDefaultLifetimeMs, computeDefaultTimeoutMs } from "../../src/client/submit/lifetime.ts";
 import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";
 import { BLOCKS_LIMIT } from "../../src/api/limits.ts";
 import { makeOrder } from "../bench/orders.ts";
 import { signOperations } from "../bench/project.ts";
 import type { NodeProcess } from "../network/processes.ts";
-import type { Consortium } from "./consortium.ts";
+import { type Consortium, fetchExpiryAheadMs } from "./consortium.ts";
 
 interface Buyer {
   /** Name of the account. */
@@ -25,12 +26,17 @@ const ORDER_BYTES = 218;
 const timeoutMs = 120_000;
 
 export class OrderWorkload {
+  /** The lifetime and the time limit that the client gives a call on this chain by default, ms. */
+  readonly lifetimeMs: number;
+  readonly callTimeoutMs: number;
   readonly #chainId: string;
   readonly #buyers: readonly Buyer[];
   /** The number of each signed order, by the id of its transaction. */
   readonly #orderNumbersById = new Map<string, number>();
 
-  private constructor(chainId: string, buyers: readonly Buyer[]) {
+  private constructor(chainId: string, buyers: readonly Buyer[], expiryAheadMs: number) {
+    this.lifetimeMs = computeDefaultLifetimeMs(expiryAheadMs);
+    this.callTimeoutMs = computeDefaultTimeoutMs(expiryAheadMs);
     this.#chainId = chainId;
     this.#buyers = buyers;
   }
@@ -40,23 +46,29 @@ export class OrderWorkload {
    * accounts.
    */
   static async register(consortium: Consortium, nodes = consortium.nodes): Promise<OrderWorkload> {
-    const { chainId } = await (await consortium.awaitLeader(timeoutMs)).fetchStatus();
+    const leader = await consortium.awaitLeader(timeoutMs);
+    const { chainId } = await leader.fetchStatus();
     const client = new CairnClient(nodes.map(({ url }) => url));
+    const expiryAheadMs = await fetchExpiryAheadMs(leader);
+    const lifetimeMs = computeDefaultLifetimeMs(expiryAheadMs);
     const buyers = consortium.readOrganisations().map(async ({ name, admin }): Promise<Buyer> => {
       const key = generateNodeKey();
       const addAccount = { name: "buyer", roles: ["buyer"], key: key.publicKey };
-      const outcome = await client.submit(signOperations(chainId, admin, { addAccount }), { timeoutMs });
+      const outcome = await client.submit(signOperations(chainId, admin, { addAccount }, lifetimeMs));
       if (outcome.status !== "irreversible") throw new Error(`${name} got no buyer: ${JSON.stringify(outcome)}`);
       for (const node of nodes) await node.awaitHeight(outcome.height, timeoutMs);
       return { name: `${name}/buyer`, key };
     });
-    return new OrderWorkload(chainId, await Promise.all(buyers));
+    return new OrderWorkload(chainId, await Promise.all(buyers), expiryAheadMs);
   }
 
   /**
    * Signs a new purchase order, padded to about `bytes`. Buyers sign round-robin, and orders succeed in any sequence.
    */
-  signOrder({ bytes = 0, expiresInMs }: { bytes?: number; expiresInMs?: number } = {}): PreparedTransaction {
+  signOrder({
+    bytes = 0,
+    expiresInMs = this.lifetimeMs,
+  }: { bytes?: number; expiresInMs?: number } = {}): PreparedTransaction {
     const number = this.#orderNumbersById.size;
     const { buyer, order } = this.#deriveOrder(number);
     const padding = ".".repeat(Math.max(0, bytes - ORDER_BYTES));

@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { writeVarint, countVarintBytes } from "../../chain/block/protobufScan.ts";
 import { encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
+import { WAIT_MAX_MS } from "../../src/api/limits.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { toHex, utf8 } from "../../base/bytes.ts";
 
@@ -41,7 +42,7 @@ function nextNonce(): Uint8Array {
 }
 
 /** Makes a transaction that puts a value under a new key. */
-export function makeTransaction({ bytes, keys }: TransactionShape, now: number): LoadTransaction {
+export function makeTransaction({ bytes, keys }: TransactionShape, now: number, lifetimeMs = 50_000): LoadTransaction {
   counter++;
   const key =
     keys === "sequential"
@@ -53,7 +54,7 @@ export function makeTransaction({ bytes, keys }: TransactionShape, now: number):
   const encoded = encodeTransaction({
     payload: encodeKvPayload([{ kind: "put", key: utf8(key), value }]),
     nonce: nextNonce(),
-    expiresAt: now + 50_000,
+    expiresAt: now + lifetimeMs,
   });
   return { id: toHex(computeTransactionId(encoded)), bytes: encoded };
 }
@@ -88,6 +89,10 @@ export interface LoadClientOptions {
 
 class BusyError extends Error {}
 
+function formatWait(wait: string, timeoutMs: number): string {
+  return `wait=${wait}&timeout=${Math.min(timeoutMs, WAIT_MAX_MS)}`;
+}
+
 export class LoadClient {
   /** Number of times that the node refused a transaction for lack of capacity. */
   refusals = 0;
@@ -106,7 +111,7 @@ export class LoadClient {
   /** Submits transactions in one request. Rejects when the node cannot be reached or answers with an error. */
   async submitBatch(transactions: readonly LoadTransaction[], wait: string, timeoutMs: number): Promise<LoadResult[]> {
     const text = await this.#post(
-      `/v1/transactions/batch?wait=${wait}&timeout=${timeoutMs}`,
+      `/v1/transactions/batch?${formatWait(wait, timeoutMs)}`,
       encodeBatch(transactions),
       timeoutMs,
       transactions.length,
@@ -136,7 +141,7 @@ export class LoadClient {
 
   /** Submits one transaction in a request of its own. */
   async submitOne(transaction: LoadTransaction, wait: string, timeoutMs: number): Promise<LoadResult> {
-    const text = await this.#post(`/v1/transactions?wait=${wait}&timeout=${timeoutMs}`, transaction.bytes, timeoutMs);
+    const text = await this.#post(`/v1/transactions?${formatWait(wait, timeoutMs)}`, transaction.bytes, timeoutMs);
     return JSON.parse(text) as LoadResult;
   }
 

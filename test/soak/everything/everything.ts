@@ -44,10 +44,8 @@ async function runAndCheck(consortium: Consortium, options: SoakOptions): Promis
   const shares = await liftLimit?.();
 
   const figures: SoakReport["figures"] = { ...counts, orders: members.acknowledged.length };
-  figures["orders never accepted"] = members.refused;
-  figures["accepted orders that expired"] = members.expired.length;
-  if (members.expired.length > 0)
-    faults.push(`accepted orders have expired: ${members.expired.slice(0, 5).join("; ")}`);
+  figures["failed orders"] = members.failed.length;
+  if (members.failed.length > 0) faults.push(`orders have failed: ${members.failed.slice(0, 5).join("; ")}`);
   if (shares !== undefined) figures["% of a core used"] = shares.map((share) => share.toFixed(1)).join(" ");
   figures["most MB"] = nodes.map((_, index) => Math.max(...megabytes.map((sample) => sample[index]))).join(" ");
   faults.push(...listMemoryFaults(megabytes));
@@ -120,11 +118,7 @@ async function keepBusy({ nodes }: Consortium, members: Members, options: SoakOp
   let [writes, longestMs] = [0, 0];
   const write = (): void => {
     const at = performance.now();
-    // Only nodes that are short of CPU may refuse a single order for its whole lifetime.
-    const ordered = members
-      .order(writes++)
-      .then((isPlaced) => assert.ok(isPlaced || options.cpu > 0, "it has expired"))
-      .catch((error) => onFault("an order", error));
+    const ordered = members.order(writes++).catch((error) => onFault("an order", error));
     pending.add(ordered);
     void ordered.then(() => {
       pending.delete(ordered);

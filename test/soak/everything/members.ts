@@ -30,18 +30,14 @@ const PRUNING = [...SNAPSHOTS, "--set", "storage.keepBlocks=512"];
 export class Members {
   /** The ids of the transactions with acknowledged orders. */
   readonly acknowledged: string[] = [];
-  /** The number of orders that no node has accepted within their lifetime. */
-  refused = 0;
-  /** A description of each order that a node has accepted, and that has expired. */
-  readonly expired: string[] = [];
+  /** A description of each order that was refused until its expiry, has expired, or has an unknown outcome. */
+  readonly failed: string[] = [];
   /** The last job that has ended, and the number of orders that were acknowledged before its start. */
   lastAudit = { id: "", orders: 0 };
   /** The first producer keeps all blocks, and the others prune. Only the last two are killed. */
   readonly #nodes: readonly NodeProcess[];
   readonly #buyers: OrderWorkload;
   readonly #clients: readonly CairnClient[];
-  /** These clients wait for accepted orders, which must not queue behind refused ones. */
-  readonly #watchers: readonly CairnClient[];
   readonly #home = scratchDirectory();
   readonly #documents: { id: string; content: Buffer | undefined; recipient: NodeProcess }[] = [];
 
@@ -49,11 +45,9 @@ export class Members {
     this.#nodes = nodes;
     this.#buyers = buyers;
     this.#clients = nodes.map((_, index) => this.#createClient(index));
-    this.#watchers = nodes.map((_, index) => this.#createClient(index));
   }
 
-  /** @returns whether the order is in the chain */
-  order(turn: number): Promise<boolean> {
+  order(turn: number): Promise<void> {
     const index = turn % this.#nodes.length;
     return this.#placeOrder(this.#clients[index], index);
   }
@@ -64,7 +58,7 @@ export class Members {
     const client = this.#createClient(index);
     let left = count;
     const work = async (): Promise<void> => {
-      while (left-- > 0) await waitUntil("an imported order", () => this.#placeOrder(client, index));
+      while (left-- > 0) await this.#placeOrder(client, index);
     };
     await Promise.all(Array.from({ length: inFlight }, work));
   }
@@ -74,7 +68,7 @@ export class Members {
     const [id, orders] = [`audit ${turn}`, this.acknowledged.length];
     const [first] = this.#nodes;
     const { submit, query } = new CairnClient(first.url).for("orders", { signer: readAdminKey(first.node.dir) });
-    await submit.startAudit({ id }, { timeoutMs });
+    await submit.startAudit({ id });
     await waitUntil("the end of the job", async () => {
       const progress = await query.auditProgress({ id }, { timeoutMs });
       assert.notEqual(progress?.status, "failed", JSON.stringify(progress));
@@ -156,28 +150,12 @@ export class Members {
     return new CairnClient([...urls.slice(index), ...urls.slice(0, index)]);
   }
 
-  /**
-   * Submits an order until a node accepts it, and then waits for its outcome.
-   * @returns whether the order is in the chain
-   */
-  async #placeOrder(client: CairnClient, index: number): Promise<boolean> {
+  /** Makes a call with the client's default lifetime and time limit, and records its outcome. */
+  async #placeOrder(client: CairnClient, index: number): Promise<void> {
     const order = this.#buyers.signOrder();
-    const [answer] = await client.submitMany([order], { wait: "accepted", timeoutMs });
-    if (answer.status === "expired" || answer.code === "TRANSACTION_EXPIRED") {
-      this.refused++;
-      return false;
-    }
-    assert.ok(answer.status !== "invalid" && answer.status !== "unknown", JSON.stringify(answer));
-    const acceptedAt = Date.now();
-    const [outcome] = await this.#watchers[index].submitMany([order], { timeoutMs });
-    if (outcome.status === "expired") {
-      const when = `at ${new Date(acceptedAt).toJSON()} with ${order.expiresAt - acceptedAt} ms left`;
-      this.expired.push(`an order of the client that prefers node${index} was accepted ${when}`);
-      return false;
-    }
-    assert.ok(outcome.status === "irreversible" && outcome.receipt?.ok, JSON.stringify(outcome));
-    this.acknowledged.push(order.id);
-    return true;
+    const [outcome] = await client.submitMany([order]);
+    if (outcome.status === "irreversible" && outcome.receipt?.ok) this.acknowledged.push(order.id);
+    else this.failed.push(`${new Date().toJSON()}, node${index}: ${JSON.stringify(outcome)}`);
   }
 
   #awaitOrders(): Promise<unknown> {

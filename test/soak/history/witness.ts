@@ -7,7 +7,7 @@ import type { Random } from "../../../base/random.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
 import { signOperations } from "../../../tools/bench/project.ts";
-import { readAdminKey } from "../../../tools/consortium/consortium.ts";
+import { fetchDefaultLifetimeMs, readAdminKey } from "../../../tools/consortium/consortium.ts";
 import type { NodeProcess } from "../../../tools/network/processes.ts";
 
 export const TIMEOUT_MS = 300_000;
@@ -66,8 +66,9 @@ export class Witness {
   async #write(): Promise<void> {
     const { chainId } = await this.#source.fetchStatus();
     const register = { id: `new ${this.acknowledged.length}` };
-    const transaction = signOperations(chainId, readAdminKey(this.#source.node.dir), { register });
-    const outcome = await this.#client.submit(transaction, { timeoutMs: TIMEOUT_MS });
+    const lifetimeMs = await fetchDefaultLifetimeMs(this.#source);
+    const transaction = signOperations(chainId, readAdminKey(this.#source.node.dir), { register }, lifetimeMs);
+    const outcome = await this.#client.submit(transaction);
     assert.equal(outcome.status, "irreversible");
     this.acknowledged.push(outcome);
   }

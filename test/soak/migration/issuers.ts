@@ -3,7 +3,7 @@ import { CairnClient } from "../../../src/client/index.ts";
 import { generateNodeKey, type NodeKey } from "../../../src/directory/keys.ts";
 import { getErrorMessage } from "../../../src/system/systemError.ts";
 import { signOperations } from "../../../tools/bench/project.ts";
-import type { Consortium } from "../../../tools/consortium/consortium.ts";
+import { type Consortium, fetchDefaultLifetimeMs } from "../../../tools/consortium/consortium.ts";
 import type { SoakOptions } from "../underLoad.ts";
 import { describeCertificate, PRODUCERS } from "./registry.ts";
 
@@ -32,6 +32,7 @@ export class Issuers {
   readonly #organisations: { admin: NodeKey; office: NodeKey; client: CairnClient }[];
   readonly #pending = new Set<Promise<unknown>>();
   #chainId = "";
+  #lifetimeMs = 0;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(consortium: Consortium) {
@@ -47,6 +48,7 @@ export class Issuers {
   /** Gives each organisation an issuer. */
   async register(): Promise<void> {
     this.#chainId = (await (await this.#consortium.awaitLeader(timeoutMs)).fetchStatus()).chainId;
+    this.#lifetimeMs = await fetchDefaultLifetimeMs(this.#consortium.nodes[0]);
     for (const { admin, office, client } of this.#organisations)
       await this.#submit(client, admin, { addAccount: { name: "office", roles: ["issuer"], key: office.publicKey } });
     await this.#consortium.awaitConvergence(timeoutMs);
@@ -84,7 +86,7 @@ export class Issuers {
   }
 
   async #submit(client: CairnClient, key: NodeKey, operation: object): Promise<undefined> {
-    const outcome = await client.submit(signOperations(this.#chainId, key, operation), { timeoutMs });
+    const outcome = await client.submit(signOperations(this.#chainId, key, operation, this.#lifetimeMs));
     if (outcome.status !== "irreversible" || outcome.receipt?.ok !== true) throw new Error(JSON.stringify(outcome));
   }
 }

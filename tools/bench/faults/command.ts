@@ -16,7 +16,7 @@ import { defineBenchmark, formatRowsAsMarkdown, repeatInterleaved } from "../run
 import { combineRuns, type LoadResults, measureThroughput } from "../throughput.ts";
 import { warmUpFor } from "../warmUp.ts";
 import { signBulkImport, SLOW_OPERATIONS } from "./floods.ts";
-import { EXPIRES_MS, type Import, runFixedRateLoad, OUTCOME_MS, runBulkImport, starveCpu } from "./loads.ts";
+import { type Import, runFixedRateLoad, runBulkImport, starveCpu } from "./loads.ts";
 import { STRATEGIES } from "./strategies.ts";
 
 const FAULTY_NODE = fileURLToPath(new URL(`./faultyNode.${import.meta.url.slice(-2)}`, import.meta.url));
@@ -194,9 +194,10 @@ function measureScenario(name: RowName, flags: Flags, capacity: number): Promise
     const { chainId } = await (await network.awaitLeader()).fetchStatus();
     const urls = network.nodes.slice(0, nodes).map(({ url }) => url);
     const requests = inFlight === 1 ? "single" : "batch";
-    const settings = { shape: { bytes, keys: "random" }, inFlight, seconds, requests, timeoutMs: OUTCOME_MS } as const;
     const workload = await OrderWorkload.register(network);
-    const signOrder = () => workload.signOrder({ bytes, expiresInMs: EXPIRES_MS });
+    const { lifetimeMs, callTimeoutMs: timeoutMs } = workload;
+    const settings = { shape: { bytes, keys: "random" }, inFlight, seconds, requests, timeoutMs } as const;
+    const signOrder = () => workload.signOrder({ bytes });
     let warmUpOrders = 0;
     await warmUpFor(warmUp, async (during) => {
       const warm = await measureThroughput(urls, { ...settings, seconds: during }, signOrder);
@@ -216,11 +217,17 @@ function measureScenario(name: RowName, flags: Flags, capacity: number): Promise
     const measuring =
       offers === undefined
         ? measureThroughput(urls, settings, signOrder)
-        : runFixedRateLoad(urls, offers * capacity, seconds, signOrder);
+        : runFixedRateLoad(urls, offers * capacity, seconds, signOrder, workload);
     const [measured, imported = 0] = await Promise.all([
       measuring.finally(() => end.abort()),
       imports &&
-        runBulkImport(fourth.url, imports, (count) => signBulkImport(chainId, admin, count, EXPIRES_MS), end.signal),
+        runBulkImport(
+          fourth.url,
+          imports,
+          (count) => signBulkImport(chainId, admin, count, lifetimeMs),
+          timeoutMs,
+          end.signal,
+        ),
       name === "starved" && starveCpu(network.nodes, end.signal),
     ]);
     // Fail if the fourth producer has crashed or halted, since its strategy would then look harmless.

@@ -1,13 +1,10 @@
 /** Extra loads for `cairn bench faults`: one member's bulk import, an overload, and CPU starvation. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { PreparedTransaction } from "../../../src/client/index.ts";
+import type { OrderWorkload } from "../../consortium/orderWorkload.ts";
 import { LoadClient, type LoadTransaction } from "../../network/loadClient.ts";
 import type { NodeProcess } from "../../network/processes.ts";
 import { type LoadResults, ResponseTally } from "../throughput.ts";
-
-/** Lifetime of a transaction, as the client chooses it, and the time for which its outcome is awaited, ms. */
-export const EXPIRES_MS = 30_000;
-export const OUTCOME_MS = 45_000;
 
 export interface Import {
   readonly inFlight: number;
@@ -26,6 +23,7 @@ export async function runBulkImport(
   url: string,
   { inFlight, operations }: Import,
   sign: (operations: number) => LoadTransaction,
+  timeoutMs: number,
   signal: AbortSignal,
 ): Promise<number> {
   const client = new LoadClient(url, { comesAgain: true, signal });
@@ -34,7 +32,7 @@ export async function runBulkImport(
     while (!signal.aborted) {
       const batch = Array.from({ length: inFlight / IMPORT_CONNECTIONS }, () => sign(operations));
       const results = await client
-        .submitBatch(batch, "irreversible", EXPIRES_MS)
+        .submitBatch(batch, "irreversible", timeoutMs)
         .catch(() => sleep(IMPORT_RETRY_MS, []));
       irreversible += results.filter(({ status }) => status === "irreversible").length;
     }
@@ -57,6 +55,7 @@ export async function runFixedRateLoad(
   perSecond: number,
   seconds: number,
   sign: () => PreparedTransaction,
+  { lifetimeMs, callTimeoutMs }: Pick<OrderWorkload, "lifetimeMs" | "callTimeoutMs">,
 ): Promise<LoadResults> {
   const clients = urls.map((url) => new LoadClient(url));
   const size = Math.ceil((perSecond * OFFER_EVERY_MS) / 1_000 / urls.length);
@@ -65,7 +64,7 @@ export async function runFixedRateLoad(
   const offer = async (client: LoadClient): Promise<void> => {
     const batch = Array.from({ length: size }, () => spare.pop() ?? sign());
     const sentAt = performance.now();
-    const results = await client.trySubmitBatch(batch, OUTCOME_MS).catch(() => []);
+    const results = await client.trySubmitBatch(batch, callTimeoutMs).catch(() => []);
     const refused = batch.filter((_, index) => results[index]?.status === "full");
     spare.push(...refused);
     if (refused.length < size) tally.add(size - refused.length, results, sentAt);
@@ -73,7 +72,7 @@ export async function runFixedRateLoad(
   const offers: Promise<void>[] = [];
   const begunAt = performance.now();
   for (let ms = OFFER_EVERY_MS; ms <= 1_000 * seconds; ms += OFFER_EVERY_MS) {
-    spare = spare.filter(({ expiresAt }) => expiresAt > Date.now() + EXPIRES_MS - REUSE_MAX_AGE_MS);
+    spare = spare.filter(({ expiresAt }) => expiresAt > Date.now() + lifetimeMs - REUSE_MAX_AGE_MS);
     offers.push(...clients.map(offer));
     await sleep(Math.max(0, begunAt + ms - performance.now()));
   }
