@@ -124,7 +124,8 @@ test("Four BFT producers refuse orders beyond their capacity, finish and attribu
     await network.startAll();
     const { chainId } = await (await network.awaitLeader()).fetchStatus();
     const author = generateNodeKey();
-    const signed = Array.from({ length: 2_500 }, (_, n) =>
+    // The fees of so many orders exceed an author's part of the backlog, however fast the machine checks them.
+    const signed = Array.from({ length: 9_000 }, (_, n) =>
       signOperations(chainId, author, makeOrder(n, author.publicKey)),
     );
     const client = new LoadClient(network.nodes[0].url);
