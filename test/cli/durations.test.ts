@@ -26,8 +26,8 @@ test.each(["", "s", "-1s", "1.5s", "1 s", "1m30s", "1w"])("%j is not a duration"
 });
 
 test.each([
-  ["kv put a b --timeout 300001", "from 0s to 5m"],
-  ["kv put a b --timeout 6m", "from 0s to 5m"],
+  ["kv put a b --timeout 86400001", "from 0s to 1d"],
+  ["kv put a b --timeout 25h", "from 0s to 1d"],
   ["audit URL --interval 0", "from 1ms to 1h"],
   ["producers propose --expires 91d", "from 1s to 90d"],
   ["producers propose --expires 3600", "from 1s to 90d"],
