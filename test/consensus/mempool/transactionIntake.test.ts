@@ -795,6 +795,15 @@ describe("Transactions of an isolated application", () => {
     expect(accepted(meteredNode().submissions.submit(costing(BATCH_STEPS_MAX / 2, 10)))).toBe(2);
   });
 
+  it("That limit also holds for a batch whose transactions wait here unchecked", () => {
+    const { submissions, core } = meteredNode();
+    const transactions = costing(BATCH_STEPS_MAX / 2, 10);
+    submissions.onForwardedTransactions(OTHER, encodeList(transactions));
+    const answers = submissions.submit(transactions);
+    expect([accepted(answers), core.options.application.usedSteps()]).toEqual([2, BATCH_STEPS_MAX]);
+    expect(answers.at(-1)).toMatchObject({ status: "full", retryAfterMs: 1_000 });
+  });
+
   it("Forwarded transactions are checked in their turn, expired ones never, and refused ones cost their payer", () => {
     const { submissions, core, mempool, ledger } = meteredNode();
     const charge = vi.spyOn(mempool.scheduler, "charge");
