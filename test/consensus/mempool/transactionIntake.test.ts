@@ -208,7 +208,7 @@ describe("Submitted transactions", () => {
 describe("The backlog of a node", () => {
   const CHECK_MS = 100;
   /** Opens a node whose admission checks take time, and submits more transactions than one author has room for. */
-  function openFull() {
+  function openFull(expiresAt?: number) {
     const checks = { count: 0, refuses: false };
     const screen = (payload: Uint8Array) => {
       checks.count++;
@@ -216,7 +216,7 @@ describe("The backlog of a node", () => {
     };
     const node = makeNode({}, undefined, true, { ...toyApplication, screen });
     node.core.stepTime = new StepTimer(node.core.now, () => node.world.now + CHECK_MS * checks.count);
-    const transactions = Array.from({ length: 20 }, (_, n) => put(n));
+    const transactions = Array.from({ length: 20 }, (_, n) => put(n, expiresAt));
     const answers = node.submissions.submit(transactions);
     const accepted = transactions.filter((_, index) => answers[index].status === "accepted");
     return { ...node, checks, answers, accepted };
@@ -269,10 +269,28 @@ describe("The backlog of a node", () => {
     expect(submissions.submit([put(99)])).toMatchObject([{ status: "full" }]);
   });
 
+  it("Transactions that are a little too early stay in the backlog, unless the clock goes back", () => {
+    const { submissions, mempool, world } = openFull(START_TIME + 60_500);
+    submissions.tick();
+    submissions.forward();
+    expect([mempool.pendingCount, submissions.submit([put(99)])[0].status]).toEqual([0, "full"]);
+    world.now -= 10_000;
+    submissions.tick();
+    submissions.forward();
+    expect(mempool.backlog.steps).toBe(0);
+  });
+
   it.each<[string, (node: FullNode) => void]>([
     ["are irreversible", ({ apply, commit, accepted }) => commit(apply(accepted))],
     ["have expired", ({ apply, commit }) => commit(apply([], 1, undefined, START_TIME + 30_001))],
-    ["are postponed", ({ mempool }) => mempool.listLocalTransactions().forEach((entry) => mempool.postpone(entry))],
+    [
+      "a step of the clock postpones",
+      ({ submissions, world }) => {
+        submissions.tick();
+        world.now -= 40_000;
+        submissions.tick();
+      },
+    ],
     [
       "a dispute excludes",
       ({ mempool, genesis, naive, accepted }) => {
@@ -293,7 +311,7 @@ describe("The backlog of a node", () => {
     end(node);
     node.submissions.forward();
     expect(node.mempool.backlog.steps).toBe(0);
-    expect(node.submissions.submit([put(99, START_TIME + 60_000)])).toMatchObject([{ status: "accepted" }]);
+    expect(node.submissions.submit([put(99, node.world.now + 60_000)])).toMatchObject([{ status: "accepted" }]);
   });
 });
 
