@@ -246,6 +246,19 @@ describe("The backlog of a node", () => {
     expect(answers.map(({ status }) => status)).toEqual(["accepted", "invalid"]);
   });
 
+  it("Copies of an approved change of the producers do not fill the backlog that they pass", () => {
+    const { submissions, genesis, mempool } = makeNode();
+    const { hash, producers } = genesis.configuration;
+    const payload = encodeProducerChange({
+      proposal: { base: hash, changesBefore: 0, producers: [{ key: producers[0], name: "", address: "" }] },
+      approvals: producers.map((producer) => ({ producer, signature: new Uint8Array(64) })),
+    });
+    const copy = (n) =>
+      encodeTransaction({ payload, nonce: new Uint8Array(16).fill(n), expiresAt: START_TIME + 1_000 });
+    expect(submissions.submit([copy(1), copy(2)]).map(({ status }) => status)).toEqual(["accepted", "accepted"]);
+    expect(mempool.backlog.steps).toBe(0);
+  });
+
   it("Forwarded transactions do not count in the backlog", () => {
     const { submissions, mempool } = makeNode();
     submissions.onForwardedTransactions(OTHER, encodeList([put(1)]));
