@@ -105,12 +105,18 @@ function changeReplies(change: (reply) => object, query?: (url: string) => Respo
 const refuseAccount = ({ id }) => ({ id, status: "invalid", error: { code: "NOT_ADMITTED", message: "NO_RIGHT: no" } });
 
 test("A repetition is not reported as failed by a node that lacks the first transaction", async () => {
-  const pay = (through?: Fetch) =>
-    connect(ann, through).submit.pay({ to: "lag" }, { idempotencyKey: "lag", timeoutMs: through ? 1_500 : 60_000 });
-  await pay();
-  const cutOff = (url: string) =>
-    url.includes("linearizable=true") ? answerError(503, "NO_QUORUM") : Response.json({ result: null, height: 0 });
-  await expect(pay(changeReplies(refuseAccount, cutOff))).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+  const pay = (app) => app.submit.pay({ to: "lag" }, { idempotencyKey: "lag", timeoutMs: 60_000 });
+  await pay(connect());
+  let skippedMs = 0;
+  const cutOff = (url: string) => {
+    if (!url.includes("linearizable=true")) return Response.json({ result: null, height: 0 });
+    // The client asks again until its deadline.
+    skippedMs += 30_000;
+    return answerError(503, "NO_QUORUM");
+  };
+  const platform = { fetch: changeReplies(refuseAccount, cutOff), now: () => Date.now() + skippedMs };
+  const lagging = new CairnClient(node.url, { platform }).for(payments, { signer: ann });
+  await expect(pay(lagging)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
 test("A refused repetition is not reported as failed when the query of its key is refused, too", async () => {
