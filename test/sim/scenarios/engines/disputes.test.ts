@@ -68,7 +68,7 @@ describe.each(ENGINES)("%s: one producer of four with another result", (engine) 
 });
 
 describe.each(ENGINES)("%s: no quorum for any result", (engine) => {
-  it.each([
+  const cases = [
     ["two producers", "ab", []],
     ["three", "abc", []],
     ["two of three that are up", "abc", [1]],
@@ -77,10 +77,13 @@ describe.each(ENGINES)("%s: no quorum for any result", (engine) => {
     ["four, two against two in turns", "abab", []],
     ["three of four that are up, two against one", "aabc", [1]],
     ["five in three parties", "aabbc", []],
-  ] as const)("The disputed transaction expires, and all others are committed: %s", (_, results, down) => {
+  ] as const;
+  const withQuorum = cases.filter(
+    ([, { length }, down]) => engine !== "bft" || length - down.length > (2 * length) / 3,
+  );
+
+  it.each(withQuorum)("The disputed transaction expires, and all others are committed: %s", (_, results, down) => {
     const cluster = clusterOf(results, { engine });
-    const isEnough = engine !== "bft" || results.length - down.length > (2 * results.length) / 3;
-    if (!isEnough) return;
     const at = cluster.leader;
     for (const step of down) cluster.crash((at + step) % results.length);
     const { disputed, others } = submitAmong(cluster, at, 3);
