@@ -83,7 +83,7 @@ export class Terminal {
     const command = line.replace(/ +# [^'"\n]*$/, "");
     if (command.endsWith(" &")) return this.start(command.slice(0, -2), /^/);
     if (SERVES.test(command)) return this.start(command, READY);
-    const { answer, output } = await this.#run(command, "$?");
+    const { answer, output } = await this.#run(this.#adapt(command), "$?");
     if (answer !== "0") throw new Error(`${line}: ended with status ${answer}\n${output()}`);
     return output();
   }
@@ -91,7 +91,7 @@ export class Terminal {
   /** Starts a command as a job, and returns its output as soon as that matches `ready`. */
   async start(line: string, ready: RegExp): Promise<string> {
     // Job control gives the job a process group, so that a signal reaches its children, too.
-    const { answer, output } = await this.#run(`set -m; ${line} & set +m`, "$!");
+    const { answer, output } = await this.#run(`set -m; ${this.#adapt(line)} & set +m`, "$!");
     const pid = Number(answer);
     this.#jobs.push({ line, pid });
     const isOver = async () => ready.test(output()) || !isAlive(pid) || undefined;
@@ -120,14 +120,18 @@ export class Terminal {
     if (this.#shell.kill("SIGTERM")) await once(this.#shell, "exit");
   }
 
+  /** Gives a reader's command the ports of this terminal. Its own commands need none, and a process id can look like one. */
+  #adapt(line: string): string {
+    return this.withOwnPorts(line.replace(TAKES_BASE_PORT, `$& --base-port ${DEFAULT_PORT}`));
+  }
+
   /** @param variable is printed by the shell after the command, and becomes the answer */
-  async #run(line: string, variable: "$?" | "$!"): Promise<{ answer: string; output: () => string }> {
+  async #run(command: string, variable: "$?" | "$!"): Promise<{ answer: string; output: () => string }> {
     const file = join(this.#files, String(this.#count++));
-    const command = this.withOwnPorts(line.replace(TAKES_BASE_PORT, `$& --base-port ${DEFAULT_PORT}`));
     const quoted = `'${command.replaceAll("'", `'\\''`)}'`;
     this.#shell.stdin.write(`eval ${quoted} >>'${file}' 2>&1 </dev/null; echo ${variable}\n`);
     const { done, value } = await this.#answers.next();
-    if (done === true) throw new Error(`${line}: the shell has ended`);
+    if (done === true) throw new Error(`${command}: the shell has ended`);
     return { answer: value, output: () => readFileSync(file, "utf8") };
   }
 }
