@@ -37,6 +37,7 @@ test("Two members found a consortium, both nodes execute signed orders, and both
       rules: RULES_VERSION,
       producers: [governed, governed],
     });
+    expect(client.caller.lifetimeMaxMs).toBe(600_000);
     const { text } = await client.get(`/v1/code/${String(genesis.application.code)}`);
     expect(decodePackedFile(Buffer.from(text)).value.isIsolated).toBe(true);
 

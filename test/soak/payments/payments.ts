@@ -4,9 +4,9 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { CairnClient } from "../../../src/client/index.ts";
 import { type Consortium, withConsortium } from "../../../tools/consortium/consortium.ts";
 import { killOnExit, poll } from "../../../tools/network/processes.ts";
@@ -52,7 +52,7 @@ class Program {
   }
 
   start(): void {
-    const file = join(import.meta.dirname, "program.ts");
+    const file = fileURLToPath(new URL("./payerProgram.ts", import.meta.url));
     const child = spawn(process.execPath, [file, ...this.#words], { stdio: ["pipe", "pipe", "inherit"] });
     killOnExit((this.#child = child), () => child.kill("SIGKILL"));
     child.stdin.on("error", () => undefined);

@@ -1,5 +1,5 @@
 /**
- * A back end of the soak `payments`: program.ts NODE_DIR URL... It reads numbers of orders as JSON, pays them all at once
+ * A back end of the soak `payments`: payerProgram.ts NODE_DIR URL... It reads numbers of orders as JSON, pays them all at once
  * with the client's default options, and prints a line of JSON for each.
  */
 import { json } from "node:stream/consumers";
