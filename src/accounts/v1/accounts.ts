@@ -1,5 +1,4 @@
 /** The part that `use` adds to an application: operations and queries for organisations, accounts and approvals. */
-import type { SignerAccounts } from "../../application/idempotency/usedKeys.ts";
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import {
   type Approval,
@@ -37,9 +36,10 @@ const ORGANISATIONS_MAX = 100;
 /** Most entries in the answer of a query. */
 const PAGE = 100;
 
-const SIGNER_ACCOUNTS: SignerAccounts<View> = {
-  findName: (state, author) => state.authorNames.get(author)?.name,
-  isInForce: (state, author) => findCaller(state, author) !== undefined,
+/** Makes idempotency keys belong to accounts. */
+const SIGNER_ACCOUNTS = {
+  findName: (state: View, author: string) => state.authorNames.get(author)?.name,
+  isInForce: (state: View, author: string) => findCaller(state, author) !== undefined,
 };
 
 /** An organisation as it begins. */
