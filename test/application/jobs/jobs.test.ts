@@ -7,7 +7,6 @@ import { checkScheduledCallRunnable, listJobs } from "../../../src/application/j
 import { TestChain } from "../../../tools/sim/testChain.ts";
 import { simulate, testChain } from "../../../tools/sim/testing.ts";
 import { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
-import { cases } from "../../fixtures/cases.ts";
 import { done, type Item, ledger, range, visit } from "./ledger.ts";
 
 const open = (count: number, trusted = true) => testChain(ledger, { initialState: count, trusted });
@@ -255,35 +254,37 @@ describe("testChain with a migration in the background", () => {
   });
 });
 
-it.each(Array.from({ length: cases(15) }, (_, seed) => seed))(
-  "Among random writes, failures and upgrades, a job repeats no entry and skips none that stays in its range: seed %i",
-  (seed) => {
-    const dice = new SeededRandom(seed);
-    const job = (["byKey", "byRank", "even"] as const)[seed % 3] ?? "byKey";
-    let [application, chain] = [ledger, open(0)];
-    const draw = (): Item => ({ rank: dice.below(90), reads: dice.pick([0, 0, 50, 400]), isBad: dice.chance(0.05) });
-    for (let key = 0; key < 100; key++) if (dice.chance(0.8)) chain.state.items.set(key, draw());
-    const owed = new Set([...chain.state.items.keys()].filter((key) => job !== "even" || key % 2 === 0));
-    chain.as().start({ job, reverse: dice.chance(0.5) });
-    for (let progress; (progress = chain.query.progress({ job })) !== undefined; chain.runPieces(1)) {
-      expect(progress.entries).toBe(chain.state.visits.count());
-      if (progress.failure !== undefined) {
-        const bad = Number(/at items (\d+)/.exec(progress.failure.message)?.[1]);
-        const item = chain.state.items.get(bad) as Item;
-        expect(item.isBad).toBe(true);
-        chain.submit([{ put: { key: bad, item: { ...item, isBad: false } } }, { resume: { job } }]);
+for (let seed = 0; seed < 15; seed++)
+  it(
+    `Among random writes, failures and upgrades, a job repeats no entry and skips none that stays in its range: seed ${seed}`,
+    { tags: seed < 2 ? [] : ["slow"] },
+    () => {
+      const dice = new SeededRandom(seed);
+      const job = (["byKey", "byRank", "even"] as const)[seed % 3] ?? "byKey";
+      let [application, chain] = [ledger, open(0)];
+      const draw = (): Item => ({ rank: dice.below(90), reads: dice.pick([0, 0, 50, 400]), isBad: dice.chance(0.05) });
+      for (let key = 0; key < 100; key++) if (dice.chance(0.8)) chain.state.items.set(key, draw());
+      const owed = new Set([...chain.state.items.keys()].filter((key) => job !== "even" || key % 2 === 0));
+      chain.as().start({ job, reverse: dice.chance(0.5) });
+      for (let progress; (progress = chain.query.progress({ job })) !== undefined; chain.runPieces(1)) {
+        expect(progress.entries).toBe(chain.state.visits.count());
+        if (progress.failure !== undefined) {
+          const bad = Number(/at items (\d+)/.exec(progress.failure.message)?.[1]);
+          const item = chain.state.items.get(bad) as Item;
+          expect(item.isBad).toBe(true);
+          chain.submit([{ put: { key: bad, item: { ...item, isBad: false } } }, { resume: { job } }]);
+        }
+        const [key, isRemoved] = [dice.below(100), dice.chance(0.3)];
+        chain.submit(isRemoved ? { remove: { key } } : { put: { key, item: draw() } });
+        if (isRemoved) owed.delete(key);
+        if (dice.chance(0.1)) chain = chain.upgrade((application = application.nextVersion()));
       }
-      const [key, isRemoved] = [dice.below(100), dice.chance(0.3)];
-      chain.submit(isRemoved ? { remove: { key } } : { put: { key, item: draw() } });
-      if (isRemoved) owed.delete(key);
-      if (dice.chance(0.1)) chain = chain.upgrade((application = application.nextVersion()));
-    }
-    const { visits, sums } = chain.state;
-    expect([...owed].filter((key) => !visits.has(key))).toEqual([]);
-    expect(new Set(visits.values())).toEqual(new Set([1]));
-    expect(sums.get("a")).toEqual([add(visits.keys())]);
-  },
-);
+      const { visits, sums } = chain.state;
+      expect([...owed].filter((key) => !visits.has(key))).toEqual([]);
+      expect(new Set(visits.values())).toEqual(new Set([1]));
+      expect(sums.get("a")).toEqual([add(visits.keys())]);
+    },
+  );
 
 it("simulate runs jobs, failures and repeating calls among its faults", { tags: ["slow"] }, () => {
   let sum: number | undefined;
