@@ -23,6 +23,7 @@ export type CodeChange = {
   /** True if the sandboxed application may replace the producers without their approval. */
   readonly changesProducers?: true | undefined;
   readonly frozen?: SourceComparison["frozen"];
+  readonly warnings?: SourceComparison["warnings"];
   /** The problems that `--force` has overridden. */
   readonly overridden?: readonly string[];
 } & {
@@ -48,14 +49,19 @@ export function computeCodeChange(
   const change = compareDescriptions(dir, proposed, difference);
   const hash = difference?.code?.from;
   const current = hash ? findCode(dir, hash) : undefined;
-  const { frozen, mistakes } = compareSources(current, proposed, change.collections?.removed ?? []);
+  const { frozen, mistakes, warnings } = compareSources(current, proposed, change.collections?.removed ?? []);
   if (mistakes.length > 0 && !force)
     throw new Failure(
       "refused",
       mistakes.map(({ problem, remedy }) => `${toPrintable(problem)}\n${remedy}`).join("\n"),
     );
   const overridden = mistakes.map(({ problem }) => problem);
-  return { ...change, ...(frozen.length > 0 && { frozen }), ...(overridden.length > 0 && { overridden }) };
+  return {
+    ...change,
+    ...(warnings && { warnings }),
+    ...(frozen.length > 0 && { frozen }),
+    ...(overridden.length > 0 && { overridden }),
+  };
 }
 
 function compareDescriptions(dir: string, proposed: Packed, difference: ProducerDifference | undefined): CodeChange {

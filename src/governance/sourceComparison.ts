@@ -12,6 +12,8 @@ export interface SourceComparison {
   readonly frozen: readonly { readonly version: number; readonly verified: boolean }[];
   /** The problems quote names from the files, which are untrusted. */
   readonly mistakes: readonly { readonly problem: string; readonly remedy: string }[];
+  /** The changes that the stored entries may or may not fit. They quote names, too. */
+  readonly warnings?: readonly string[];
 }
 
 /**
@@ -36,15 +38,20 @@ export function compareSources(
         });
       return { version, verified: differing?.length === 0 };
     });
-  const changed =
-    current?.version === proposed.version && listMisfits(readTypes(current, 0), readTypes(proposed, 0), removed);
-  if (changed && changed.length > 0)
+  const before = current?.version === proposed.version ? readTypes(current, 0) : undefined;
+  const after = readTypes(proposed, 0);
+  const changed = listMisfits(before, after, removed);
+  if (Object.entries(before ?? {}).some(([name, old]) => !canFit(old, after?.[name] ?? UNKNOWN)))
     mistakes.push({
       problem: `the stored form of ${changed.join(", ")} changes within version ${proposed.version}, so nothing converts the entries`,
       remedy:
         "If the migration to this version has failed and the earlier one serves, or all stored entries fit, override with --force. " +
         "Otherwise put your edits aside, run cairn freeze, and bring them back",
     });
+  else if (changed.length > 0) {
+    const doubt = `the type of ${changed.join(", ")} changes within version ${proposed.version}, and nothing converts the entries`;
+    return { frozen, mistakes, warnings: [`${doubt}. Unless all of them fit, run cairn freeze before this edit`] };
+  }
   return { frozen, mistakes };
 }
 
@@ -154,6 +161,19 @@ function findMisfit(old: StoredType, next: StoredType, path: string): string | u
       return [type].flat().includes("undefined") ? undefined : inner;
     })
     .find(Boolean);
+}
+
+/** Whether some value of the old type fits the new one, apart from an empty list or record. */
+function canFit(old: StoredType, next: StoredType): boolean {
+  if (old === UNKNOWN || next === UNKNOWN) return true;
+  if (Array.isArray(old)) return old.some((each) => canFit(each, next));
+  if (Array.isArray(next)) return next.some((each) => canFit(old, each));
+  if (!isMembers(old) && !isMembers(next))
+    return old === next || widenLiteral(old) === next || widenLiteral(next) === old;
+  if (!isMembers(old) || !isMembers(next)) return false;
+  if ([old, next].some((each) => "[]" in each || "[key]" in each))
+    return Object.entries(next).every(([name, type]) => canFit(old[name] ?? UNKNOWN, type));
+  return Object.entries(next).every(([name, type]) => canFit(old[name] ?? "undefined", type));
 }
 
 function widenLiteral(type: string): string {

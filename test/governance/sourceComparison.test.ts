@@ -59,16 +59,15 @@ test.each([
   ["v.object({ a: v.number() })", "v.object({ a: v.pipe(v.number(), v.integer()), n: v.optional(v.string()) })"],
   ["string", "TypeOfPackage"],
 ])("A bug fix may change the type %s to %s", async (old, next) => {
-  expect(listProblems(await packCollection(old), await packCollection(next))).toBe("");
+  expect(compareSources(await packCollection(old), await packCollection(next), [])).toEqual({
+    frozen: [],
+    mistakes: [],
+  });
 });
 
 test.each([
-  ["{ a: 1; note?: 1 }", "{ a: 1; remark?: 1 }", "c.value.note"],
-  ["{ a: 1 }", "{ a: 1; n: TypeOfPackage }", "c.value.n"],
-  ["{ a?: 1 }", "{ a: 1 }", "c.value.a"],
+  ["{ mwh: number }", "{ kwh: number }", "c.value.mwh"],
   ["Crate<number[]>", "import('./types.ts').Box<string[]>", "c.value.a[]"],
-  ["t.Tree", "Omit<t.Tree, 'a'>", "c.value.a"],
-  ["(typeof t.STATES)[number]", "'a'", "c.value"],
   ["Record<string, 1>", "Record<string, Sealed<1>>", "c.value[key]"],
   ["{ a: 1 } & ({ b: 1 } | { c: 1 })", "{ a: 2 } & ({ b: 1 } | { c: 1 })", "c.value.a"],
   ["1", "1, number", "c.key"],
@@ -79,9 +78,24 @@ test.each([
   expect(listProblems(await packCollection(old), await packCollection(next))).toContain(`of ${place} changes`);
 });
 
-test("A bug fix must not remove a collection, and code without listed types is not compared", async () => {
+test.each([
+  ["{ status: string }", "{ status: 'open' | 'closed' }", "c.value.status"],
+  ["{ a: 1; note?: 1 }", "{ a: 1; remark?: 1 }", "c.value.note"],
+  ["{ a: 1 }", "{ a: 1; n: TypeOfPackage }", "c.value.n"],
+  ["{ a?: 1 }", "{ a: 1 }", "c.value.a"],
+  ["t.Tree", "Omit<t.Tree, 'a'>", "c.value.a"],
+  ["(typeof t.STATES)[number]", "'a'", "c.value"],
+  ["Record<string, number>", "{ EUR: number }", "c.value[key]"],
+])("A change from %s to %s, which the entries may fit, gets only a warning", async (old, next, place) => {
+  expect(compareSources(await packCollection(old), await packCollection(next), [])).toMatchObject({
+    mistakes: [],
+    warnings: [expect.stringContaining(`of ${place} changes`)],
+  });
+});
+
+test("A bug fix that removes a collection gets a warning, and code without listed types is not compared", async () => {
   const [typed, untyped] = [await packCollection("1"), await pack(1, { "app.ts": "" })];
-  expect(listProblems(typed, untyped, ["c"])).toContain("of c changes");
+  expect(compareSources(typed, untyped, ["c"]).warnings?.[0]).toContain("of c changes");
   expect(listProblems(untyped, typed) + listProblems(typed, untyped)).toBe("");
 });
 
@@ -162,7 +176,7 @@ test("A copy may lack the imports of types that release 0.5.0 has packed, but no
 test("An enum that loses a value changes the stored form", async () => {
   const packEnum = (members: string) => pack(1, { "app.ts": `enum E { ${members} } f({ c: collection<E>() });` });
   expect(listProblems(await packEnum("A, B"), await packEnum("A, B, C"))).toBe("");
-  expect(listProblems(await packEnum("A, B"), await packEnum("A = 1, B"))).toContain("c.value");
+  expect(compareSources(await packEnum("A, B"), await packEnum("A = 1, B"), []).warnings?.[0]).toContain("c.value");
 });
 
 test("Only --force lets a differing copy be signed, and it stays unverified", async () => {

@@ -34,7 +34,9 @@ function formatCodeChange(change: CodeChange): string {
         ? `  the files in frozen/${version} equal the chain's version ${version}, so you can skip them in your review\n`
         : `  the files in frozen/${version} are not verified as the chain's code, so review them, too\n`,
     ),
-    ...(change.overridden ?? []).map((problem) => `  warning: ${toPrintable(problem)}\n`),
+    ...[...(change.overridden ?? []), ...(change.warnings ?? [])].map(
+      (problem) => `  warning: ${toPrintable(problem)}\n`,
+    ),
   ];
   return `The proposed code ${kind}\n${lines.length > 0 ? formatIndentedFields(lines) : otherwise}\n${notes.join("")}`;
 }
