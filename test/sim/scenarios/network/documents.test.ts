@@ -445,7 +445,12 @@ test("A document passes a relay that holds back each piece almost until the time
       queue.schedule(queue.now + 9e6, () => cluster.node(relay).sendFrame(2, "bulk", [encodeDocumentMessage(sent)]));
       return [];
     });
+    // The other relay refuses until a piece has come, or a detour could find it before the slow path is known.
+    let isRefusing = true;
+    tamper(cluster, 4 - relay, (sent) => [isRefusing && sent.data ? { ...sent, data: new Uint8Array() } : sent]);
     const ids = Array.from({ length: 10 }, () => attach(["east"]));
+    cluster.runUntil("a file is held", () => ids.some((id) => listStates(2, id).includes("held")), 20_000);
+    isRefusing = false;
     cluster.runUntil("all are held", () => ids.every((id) => listStates(2, id).join() === "held,held"), 45_000);
   }
 });
