@@ -211,7 +211,9 @@ it(
         )
         .map(([form, a, b]) => form.replace(/\b[AB]\b/g, (name) => `(${name === "A" ? a : b})`)),
     }));
-    const values = [...ODD, ...ODD.map((each) => `[${each}, ${each}]`), ...fc.sample(odd, { numRuns: 200 })];
+    // The next test has the one combination for which the released rules give two results.
+    const drawn = odd.filter((each) => !(each.includes("defineProperty") && each.includes("repeat(98)")));
+    const values = [...ODD, ...ODD.map((each) => `[${each}, ${each}]`), ...fc.sample(drawn, { numRuns: 200 })];
     const receipts = await expectSame(
       values.flatMap((value, index) => [
         `const key = ${value}; state.rows.set(key, ${index}); return [state.rows.get(key), ...state.rows.keys({ from: key, limit: 1 })]`,
@@ -223,6 +225,16 @@ it(
     expect(receipts.filter((each) => each.startsWith('{"ok":true')).length).toBeGreaterThan(400);
   },
 );
+
+it("Only isolated code fails if a non-enumerable toJSON nests a value deeper than 100", async () => {
+  const nest = (depth: number) =>
+    `Object.defineProperty({}, "toJSON", { value: () => JSON.parse("[".repeat(${depth}) + "]".repeat(${depth})) })`;
+  const bodies = [100, 101].map((depth) => `state.rows.set("a", ${nest(depth)})`);
+  const applications = await both(sourceOfBodies(bodies));
+  const [inRuntime, inNode] = applications.map((each) => run(each, [{ run: 0 }, { run: 1 }]).receipts);
+  expect(inNode).toEqual(['{"ok":true}', '{"ok":true}']);
+  expect(inRuntime).toEqual(['{"ok":true}', expect.stringContaining("ENGINE_FAULT")]);
+});
 
 it("The method toJSON of a result or an event gets the same key", async () => {
   const list = "new (class extends Array { toJSON(key) { return key } })()";
