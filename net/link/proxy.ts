@@ -1,6 +1,7 @@
 /** Opens tunnels to peers through an HTTP proxy, by the method CONNECT (RFC 9110, section 9.3.6). */
 import { type IncomingHttpHeaders, request } from "node:http";
 import { BlockList, connect, isIP, type Socket } from "node:net";
+import { Duplex } from "node:stream";
 import { domainToASCII } from "node:url";
 import { getDnsNameScope } from "../transport/addressScope.ts";
 import { isTransientStatus, parseRetryAfterMs } from "../../base/httpSemantics.ts";
@@ -116,29 +117,34 @@ export class HttpProxy {
     // process.
     socket.once("connect", () => (isConnected = true)).on("error", () => undefined);
     const timer = setTimeout(onBroken, timeoutMs, `no answer within ${timeoutMs / 1000} s`);
-    request({
-      method: "CONNECT",
-      path: target,
-      headers: {
-        Host: target,
-        Connection: "keep-alive",
-        ...(authorization && { "Proxy-Authorization": authorization }),
-      },
-      maxHeaderSize: RESPONSE_HEADERS_MAX_BYTES,
-      createConnection: () => socket,
-      // A derived signal keeps concurrent dials from adding many listeners to the caller's signal.
-      signal: signal && AbortSignal.any([signal]),
-    })
-      .on("error", (error: NodeJS.ErrnoException) => onBroken(error.code ?? error.name))
-      .on("connect", ({ statusCode = 0, headers }, _, early) => {
-        if (statusCode < 200 || statusCode > 299) {
-          const pauseMs = parseRetryAfterMs({ get: (name) => headers[name]?.toString() }, Date.now());
-          return fail(...this.#explainStatus(statusCode, headers, target), pauseMs);
-        }
-        if (early.length > 0) socket.unshift(early);
-        resolve(socket);
+    const readResponse = (connection: Duplex): void =>
+      void request({
+        method: "CONNECT",
+        path: target,
+        headers: {
+          Host: target,
+          Connection: "keep-alive",
+          ...(authorization && { "Proxy-Authorization": authorization }),
+        },
+        maxHeaderSize: RESPONSE_HEADERS_MAX_BYTES,
+        createConnection: () => connection,
+        // A derived signal keeps concurrent dials from adding many listeners to the caller's signal.
+        signal: signal && AbortSignal.any([signal]),
       })
-      .end();
+        .on("error", (error: NodeJS.ErrnoException) => onBroken(error.code ?? error.name))
+        .on("connect", ({ statusCode = 0, headers }, _, early) => {
+          // Node.js takes an interim response (RFC 9110, section 15.2) to CONNECT for the final one.
+          const isInterim = statusCode >= 100 && statusCode < 200 && statusCode !== 101;
+          if (early.length > 0) socket.unshift(early);
+          if (isInterim) return readResponse(forwardNextHead(socket));
+          if (statusCode < 200 || statusCode > 299) {
+            const pauseMs = parseRetryAfterMs({ get: (name) => headers[name]?.toString() }, Date.now());
+            return fail(...this.#explainStatus(statusCode, headers, target), pauseMs);
+          }
+          resolve(socket);
+        })
+        .end();
+    readResponse(socket);
     return promise.finally(() => clearTimeout(timer));
   }
 
@@ -159,6 +165,23 @@ export class HttpProxy {
     if (isTransientStatus(status)) return ["unreachable", `cannot connect to ${target} (${status})`];
     return ["proxyDenied", `does not allow CONNECT to ${target} (${status})`];
   }
+}
+
+/** Returns a connection that discards a request, and answers with the next response head from the socket. */
+function forwardNextHead(socket: Socket): Duplex {
+  const connection = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() });
+  const onClose = (): void => void connection.destroy();
+  let tail = "";
+  const onReadable = (): void => {
+    // Single bytes are read, so that those of the tunnel stay in the socket.
+    for (let byte: Buffer | null; (byte = socket.read(1) as Buffer | null) !== null;) {
+      connection.push(byte);
+      tail = tail.slice(-2) + byte.toString("latin1");
+      if (/\n\r?\n$/.test(tail)) return void socket.off("readable", onReadable).off("close", onClose);
+    }
+  };
+  socket.on("readable", onReadable).on("close", onClose);
+  return connection;
 }
 
 /**

@@ -11,6 +11,7 @@ import { type Node, startNode, stopAll } from "./nodes.ts";
 afterEach(stopAll);
 
 const OPEN = "HTTP/1.0 200 Connection established\r\n\r\n";
+const CONTINUE = "HTTP/1.1 100 Continue\r\n\r\n";
 const PEER = "/dns/north.example/tcp/443";
 
 async function startProxy(answer: (socket: Socket) => void, port?: number) {
@@ -47,6 +48,23 @@ test("A link goes through the proxy, which gets the unresolved name and the cred
   expect(proxy.requests).toEqual([expect.stringContaining(`CONNECT localhost:${readPort(b)} HTTP/1.1\r\n`)]);
   expect(proxy.requests[0]).toContain(`Proxy-Authorization: Basic ${btoa("ann:top@secret")}\r\n`);
   expect(a.seen.of("up")).toMatchObject([{ scope: "public" }]);
+});
+
+test("A link goes through a proxy that sends interim answers first", async () => {
+  const b = await startNode({ seed: 2 });
+  const proxy = await startProxy((socket) => socket.write(CONTINUE, () => leadTo(b)(socket)));
+  const a = await startNode({ seed: 1, proxy });
+  a.links.setDialTarget(`localhost:${readPort(b)}`, b.links.key);
+  await a.seen.first("up");
+  expect(proxy.requests).toHaveLength(1);
+});
+
+test("Interim answers are no part of the tunnel, and a proxy that closes after one has not connected", async () => {
+  const hints = "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n";
+  const open = async (answer: string) =>
+    new HttpProxy(await startProxy((socket) => socket.end(answer))).openTunnel(PEER);
+  expect(await text(await open(`${CONTINUE}${hints}${OPEN}hello`))).toBe("hello");
+  await expect(open(CONTINUE)).rejects.toThrow("has not connected to north.example:443: ECONNRESET");
 });
 
 test("A proxy that leads to another node than the expected one gives no link", async () => {
@@ -94,6 +112,9 @@ test.each([
   ["proxyLogin", "does not accept this user name and password (407)", "HTTP/1.1 407 No\r\nContent-Length: 999\r\n\r\n"],
   ["unreachable", "cannot connect to north.example:443 (503)", "HTTP/1.1 503 No\r\n\r\n"],
   ["unreachable", "(429)", "HTTP/1.1 429 No\r\n\r\n"],
+  ["proxyLogin", "(407)", `${CONTINUE}HTTP/1.1 407 No\r\n\r\n`],
+  ["proxyDown", "HPE_HEADER_OVERFLOW", `${CONTINUE}HTTP/1.1 200 OK\r\nVia: ${"x".repeat(20_000)}`],
+  ["proxyDenied", "(101)", "HTTP/1.1 101 Switching Protocols\r\n\r\n"],
   ["proxyDenied", "(501)", "HTTP/1.1 501 No\r\n\r\n"],
   ["proxyLogin", "requires authentication by NTLM", "HTTP/1.1 407 No\r\nProxy-Authenticate: NTLM\r\n\r\n"],
   [
