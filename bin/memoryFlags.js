@@ -9,9 +9,12 @@ const { readFileSync, statSync } = require("fs");
 const DEFAULT_MEGABYTES = 512;
 const LIMIT_SHARE = 3 / 4;
 
-/** @param words the arguments after `cairn start` */
-export function chooseMemoryFlags(words, environment) {
-  const limit = Math.min(require("os").totalmem(), process.constrainedMemory?.() || Infinity);
+/**
+ * @param words the arguments after `cairn start`
+ * @param root the root directory of the file system
+ */
+export function chooseMemoryFlags(words, environment, root = "") {
+  const limit = Math.min(require("os").totalmem(), process.constrainedMemory?.() || Infinity, readCgroupLimit(root));
   const megabytes = Math.min(findSetting(words, environment), (LIMIT_SHARE * limit) / 2 ** 20);
   const isSmall = megabytes < DEFAULT_MEGABYTES;
   const choose = (small, usual, ample) => (isSmall ? small : megabytes < 2 * DEFAULT_MEGABYTES ? usual : ample);
@@ -24,6 +27,22 @@ export function chooseMemoryFlags(words, environment) {
     // By default glibc gives each thread an arena, whose free memory no other thread can use.
     arenas: String(choose(1, 2, 8)),
   };
+}
+
+/** Returns the lowest limit of the process's cgroup and its ancestors, as src/system/memoryLimits.ts does. */
+function readCgroupLimit(root) {
+  const read = (file) => {
+    try {
+      return readFileSync(root + file, "utf8");
+    } catch (error) {
+      return ""; // The system is not Linux, or has no cgroup memory controller.
+    }
+  };
+  const names = /^0::(.*)$/m.exec(read("/proc/self/cgroup"))?.[1].split("/") ?? [];
+  const limits = names.map((_, depth) =>
+    Number(read(`/sys/fs/cgroup${names.slice(0, depth + 1).join("/")}/memory.max`)),
+  );
+  return Math.min(...limits.filter((bytes) => bytes > 0));
 }
 
 /** Finds the setting without the node's parsers, which would load twice. The node refuses an invalid value afterwards. */

@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
+import { chooseMemoryFlags } from "../../bin/memoryFlags.js";
 import { checkDirectoryEmpty } from "../../src/directory/nodeDirectory.ts";
 import { toStorageError } from "../../src/storage/errors.ts";
 import {
@@ -42,6 +43,7 @@ test("The limit of a cgroup above the process's own counts, too", () => {
   writeFileSync(join(root, "sys/fs/cgroup/pod/node/memory.max"), "max\n");
   writeFileSync(join(root, "sys/fs/cgroup/pod/memory.max"), `${300 * MIB}\n`);
   expect(readCgroupLimitBytes(root)).toBe(300 * MIB);
+  expect(chooseMemoryFlags([], {}, root).isSmall).toBe(true);
 });
 
 test("A native module that does not load is not reported as a bad disk", () => {
