@@ -11,6 +11,18 @@ export function removeOnExit(path: string): void {
   paths.add(path);
 }
 
+/** Makes a path for {@link removeOnExit}. A signal that comes meanwhile waits until the path is known. */
+export function makeUntilExit(make: () => string): string {
+  if (paths.size === 0) addExitListeners();
+  try {
+    const path = make();
+    paths.add(path);
+    return path;
+  } finally {
+    if (paths.size === 0) removeExitListeners();
+  }
+}
+
 /** Cancels {@link removeOnExit} for a path. */
 export function cancelRemoveOnExit(path: string): void {
   paths.delete(path);

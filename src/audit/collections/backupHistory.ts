@@ -13,7 +13,7 @@ import { type Backup, BackupError, listBlockRanges } from "../../backup/backupFo
 import { extendFrontier, findBlockFile, readPageAt } from "../../backup/readBlockFiles.ts";
 import { type BackupLog, prepareRestore, replayUntilDamage } from "../../backup/replayBackup.ts";
 import { ChainDirectory } from "../../inspect/chainDirectory.ts";
-import { makeScratchDir, removeScratchDir } from "../../inspect/scratchDirs.ts";
+import { makeLockedScratchDir, removeScratchDir } from "../../inspect/scratchDirs.ts";
 import { createDirectorySource } from "../../inspect/source/chainSource.ts";
 import { createChainDatabase } from "../../storage/chain/chainSchema.ts";
 import { type ChainHistory, openNodeHistory } from "./nodeHistory.ts";
@@ -28,7 +28,7 @@ export async function withBackupHistory<T>(
     const { last } = await prepareRestore(backup, wanted, false);
     return replayUntilDamage({ ...wanted, ...last }, dir);
   };
-  const dir = makeScratchDir("cairn-prove-");
+  const dir = makeLockedScratchDir("cairn-prove-");
   let restored: ChainDirectory | undefined;
   try {
     createChainDatabase(dir, { chainId: genesis.chainId });

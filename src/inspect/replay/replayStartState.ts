@@ -11,7 +11,7 @@ import { SnapshotError, type SnapshotRecord } from "../../snapshot/snapshotFile.
 import { ChainReader } from "../../storage/chain/chainReader.ts";
 import { createChainDatabase } from "../../storage/chain/chainSchema.ts";
 import { decodeStoredBlock, decodeStoredProducerSets, readPrunedIdsSummary } from "../../storage/chain/storedBlocks.ts";
-import { makeScratchDir, removeScratchDir } from "../scratchDirs.ts";
+import { makeLockedScratchDir, removeScratchDir } from "../scratchDirs.ts";
 import { ResumableAudit, AuditError } from "./resumableAudit.ts";
 import type { Anchor, ChainStart } from "./chainVerifier.ts";
 import { fromTrustedHex } from "../../../base/bytes.ts";
@@ -69,7 +69,7 @@ export async function withReplayStartState<T>(
       if (audit === undefined) return await use({ ...base, dir: undefined });
       throw new AuditError("an audit begins with block 1 or a signed snapshot; use a node or backup that has one");
     }
-    const dir = options.dir ?? audit?.stateDir ?? (scratch = makeScratchDir("cairn-verify-"));
+    const dir = options.dir ?? audit?.stateDir ?? (scratch = makeLockedScratchDir("cairn-verify-"));
     if (state === "genesis") {
       await importGenesisState(dir, genesis, application, firstState);
       return await use({ ...base, dir });
