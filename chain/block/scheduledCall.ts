@@ -4,7 +4,7 @@
  * like any transaction. Nobody can submit a call, because its expiry is in the past.
  */
 import { NONCE_BYTES } from "../constants.ts";
-import type { Transaction } from "./transaction.ts";
+import { decodeTransaction, type Transaction } from "./transaction.ts";
 
 export const SCHEDULED_EXPIRY = 1;
 /** Latest time that the nonce can hold, ms. It is in the year 10889. */
@@ -40,6 +40,12 @@ export function encodeScheduledNonce(at: number, { height, index, ordinal }: Cal
 
 export function readDueTimeFromNonce(nonce: Uint8Array): number {
   return nonce.subarray(0, 6).reduce((time, byte) => 256 * time + byte, 0);
+}
+
+/** Whether the valid transaction `bytes[start, end)` is a scheduled call. Decodes only those that end like one. */
+export function isScheduledCall(bytes: Uint8Array, start: number, end: number): boolean {
+  const decoded = bytes[end - 1] === SCHEDULED_EXPIRY ? decodeTransaction(bytes.subarray(start, end)) : undefined;
+  return decoded?.ok === true && decoded.value.expiresAt === SCHEDULED_EXPIRY;
 }
 
 /** Time for which a transaction of a block was scheduled, ms; undefined if it was submitted. */

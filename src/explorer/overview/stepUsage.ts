@@ -29,7 +29,10 @@ export function showStepUsage({ usage }: Status): void {
     renderTable(
       ["Author", "#Share", "#Steps"],
       usage.authors.map(({ key, name, steps }) =>
-        makeRow(key === undefined ? createElement("span", "faint", "unsigned") : renderAuthorLink(key, name), steps),
+        makeRow(
+          key === undefined ? createElement("span", "faint", name ?? "unsigned") : renderAuthorLink(key, name),
+          steps,
+        ),
       ),
     ),
     renderTable(

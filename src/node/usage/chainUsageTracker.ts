@@ -21,7 +21,7 @@ import type { OperationStatistics } from "../health/operationStatistics.ts";
 import type { CurrentProducers } from "../currentProducers.ts";
 import { attributeStepsToMembers, listTopPayersForReport } from "./memberUsage.ts";
 import { SaturationDetector } from "./saturationDetector.ts";
-import { listTopConsumers, USAGE_WINDOW_MS, UsageWindow } from "./usageWindow.ts";
+import { listTopConsumers, SCHEDULED_PAYER, USAGE_WINDOW_MS, UsageWindow } from "./usageWindow.ts";
 
 /** Number of heaviest authors, and of heaviest operations, that the usage summary lists. */
 const TOP_ENTRIES_MAX = 5;
@@ -120,6 +120,7 @@ export class ChainUsageTracker {
       })),
       authors: listTopConsumers(this.#window.sum("authors", now), TOP_ENTRIES_MAX).map(([key, steps]) => {
         if (key === "") return { steps };
+        if (key === SCHEDULED_PAYER) return { name: key, steps };
         const name = this.#isKv
           ? undefined
           : parseAuthorName(replica.ledger.read(toAuthorNameKey(key), "irreversible"));

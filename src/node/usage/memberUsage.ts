@@ -7,7 +7,7 @@ import { addCount } from "../../../base/counts.ts";
 import { ANONYMOUS_PAYER } from "../../../consensus/constants.ts";
 import { type NodeReport, REPORTED_PAYER_LIMITS } from "../../../consensus/gossip/messages.ts";
 import { REPORTED_USE_FACTOR } from "../../../consensus/gossip/healthReports.ts";
-import { listTopConsumers, UNKNOWN_PAYER } from "./usageWindow.ts";
+import { listTopConsumers, SCHEDULED_PAYER, UNKNOWN_PAYER } from "./usageWindow.ts";
 
 type ReportedPayers = NonNullable<NodeReport["included"]>["payers"];
 
@@ -23,15 +23,15 @@ export function listTopPayersForReport(payers: ReadonlyMap<string, number>): Rep
 }
 
 /**
- * Divides the execution steps (gas) of each leader's blocks among the members, {@link ANONYMOUS_PAYER} and
- * {@link UNKNOWN_PAYER}.
+ * Divides the execution steps (gas) of each leader's blocks among the members, {@link ANONYMOUS_PAYER},
+ * {@link SCHEDULED_PAYER} and {@link UNKNOWN_PAYER}.
  */
 export function attributeStepsToMembers(
   leaders: ReadonlyMap<string, number>,
   findIncluded: (leader: string) => ReportedPayers | undefined,
   members: readonly string[],
 ): Map<string, number> {
-  const known = new Map([...members, ANONYMOUS_PAYER].map((key) => [shortenPayerKey(key), key]));
+  const known = new Map([...members, ANONYMOUS_PAYER, SCHEDULED_PAYER].map((key) => [shortenPayerKey(key), key]));
   const sums = new Map<string, number>();
   for (const [leader, total] of leaders) {
     const included = findIncluded(leader) ?? [];

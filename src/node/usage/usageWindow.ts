@@ -1,6 +1,7 @@
 /** Sums of the cost of recent irreversible blocks: by leader, payer, author and operation. */
 import { addCount } from "../../../base/counts.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
+import { isScheduledCall } from "../../../chain/block/scheduledCall.ts";
 import { hasSignatureField, readAuthor } from "../../../chain/block/transaction.ts";
 import { computeFee, FEES } from "../../../chain/execution/cost.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
@@ -14,8 +15,10 @@ export const AUTHORS_MAX = 256;
 const PARSING_STEPS = 500_000;
 /** One in this many of the cheapest transactions is sampled. Costlier transactions are sampled more often. */
 const SAMPLING_INTERVAL = 100;
-/** Placeholder member that is charged for scheduled calls, and for usage that no leader's report accounts for. */
+/** Placeholder member that is charged for usage that no leader's report accounts for. */
 export const UNKNOWN_PAYER = "unknown";
+/** Placeholder member and author of the calls that the chain runs itself: scheduled calls, jobs and migrations. */
+export const SCHEDULED_PAYER = "scheduled";
 
 /**
  * The groupings of usage. `payers`: this node's own blocks, by the member charged. `outside`: this node's work outside
@@ -57,11 +60,14 @@ export class UsageWindow {
       const start = offsets[2 * index] as number;
       const end = offsets[2 * index + 1] as number;
       const cost = computeFee(buffer, start, end) + (execution?.transactionSteps?.[index] ?? 0);
-      const author = hasSignatureField(buffer, start, end) ? readAuthor(getElement(transactions, index)) : "";
+      const isScheduled = isScheduledCall(buffer, start, end);
+      const signer = hasSignatureField(buffer, start, end) ? readAuthor(getElement(transactions, index)) : "";
+      const author = isScheduled ? SCHEDULED_PAYER : signer;
       total += cost;
       if (author === "") unsigned += cost;
       else addAuthorSteps(interval.authors, author, cost);
-      if (payers !== undefined) addCount(interval.payers, payers[index] ?? UNKNOWN_PAYER, cost);
+      if (payers !== undefined)
+        addCount(interval.payers, isScheduled ? SCHEDULED_PAYER : (payers[index] ?? UNKNOWN_PAYER), cost);
       const parsing = FEES.transaction + FEES.byte * (end - start);
       const chance = interval.parsingSteps < PARSING_STEPS ? 1 : Math.min(1, cost / (SAMPLING_INTERVAL * parsing));
       if (this.#random() >= chance) continue;

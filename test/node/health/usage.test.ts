@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
+import { SCHEDULED_EXPIRY } from "../../../chain/block/scheduledCall.ts";
 import { encodeTransaction } from "../../../chain/block/transaction.ts";
 import { computeFee } from "../../../chain/execution/cost.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
@@ -36,6 +37,16 @@ test("A block counts with its fees and steps for a minute after its own time", (
   expect(window.sum("operations", NOW).get("open")).toBe((heavy + light) / 2);
   expect(window.sum("leaders", NOW + 59_000).get(A)).toBe(heavy + light);
   expect(window.sum("leaders", NOW + 61_000).size).toBe(0);
+});
+
+test("A call that the chain runs itself counts as scheduled, and neither as unknown nor as unsigned", () => {
+  const window = new UsageWindow(() => ["migrate"]);
+  const call = encodeTransaction({ payload: utf8("x"), nonce: new Uint8Array(16), expiresAt: SCHEDULED_EXPIRY });
+  const steps = computeFee(call);
+  window.addBlock(makeBlock([call]), [], NOW);
+  expect(listTopConsumers(window.sum("authors", NOW), 1)).toEqual([["scheduled", steps]]);
+  const report = listTopPayersForReport(window.sum("payers", NOW));
+  expect([...attributeStepsToMembers(window.sum("leaders", NOW), () => report, [A])]).toEqual([["scheduled", steps]]);
 });
 
 test("The heaviest author is found among thousands, in bounded memory", () => {
