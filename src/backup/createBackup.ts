@@ -196,7 +196,7 @@ async function createBackupFolder(source: BackupSource, folder: string): Promise
   if (existsSync(folder) && !isEmptyDirectory(folder, IGNORED_FILE_NAMES))
     throw new BackupError(`${folder} is not empty, and has no ${MANIFEST_FILE}; choose a new or empty folder`);
   if ((await source.listMissingRanges()).length === 0) requireInitialStateFile(source);
-  makeDirectory(folder, source.genesis.terms.private);
+  makeDirectory(folder, await source.isPrivate());
 }
 
 /** Writes an empty manifest first, so that a run after a crash recognizes the folder as a backup. */

@@ -24,6 +24,7 @@ import {
   writeAdmissions,
 } from "../directory/followersFile.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
+import { closeToOthers } from "../system/ownership.ts";
 import { verifySignature } from "../system/signatureThreadPool.ts";
 import { describeWriteError } from "../system/systemError.ts";
 import { type AccessFacts, computePortExposure } from "./health/portExposure.ts";
@@ -45,6 +46,8 @@ export class PeerAdmissionService implements PeerAdmission {
   #fileFault: string | undefined;
   /** Encoded admission messages that could not be written to disk. `tick` retries the write. */
   #unwrittenFrames: readonly Uint8Array[] | undefined;
+  /** Whether the directory was closed to other users: when it was made, or since the chain has become private. */
+  #isDirectoryClosed: boolean;
 
   constructor(
     options: StartOptions,
@@ -56,6 +59,7 @@ export class PeerAdmissionService implements PeerAdmission {
     const { dir, genesis, key, log } = options;
     this.#options = options;
     this.#history = history;
+    this.#isDirectoryClosed = genesis.terms.private === true;
     const kept = readAdmissions(dir);
     if (!kept.ok) log.write("warn", "net", `${kept.error}; the admissions are fetched from other nodes again`);
     this.#admission = new MemberAdmission({
@@ -89,6 +93,9 @@ export class PeerAdmissionService implements PeerAdmission {
   refresh(): void {
     this.#applyFollowerDecisions();
     this.#admission.refresh();
+    if (this.#isDirectoryClosed || !this.isPrivate) return;
+    this.#isDirectoryClosed = true;
+    closeToOthers(this.#options.dir);
   }
 
   /** Whether a node may connect as a peer while the chain is private. */

@@ -1,6 +1,6 @@
 /** Lists the application code that a chain references. A snapshot contains only the hashes, not the code. */
 import type { Genesis } from "../../chain/genesis.ts";
-import { decodeConfiguration } from "../../chain/producers/configuration.ts";
+import { type Configuration, decodeConfiguration } from "../../chain/producers/configuration.ts";
 import { decodeProducerSets } from "../../chain/producers/producerSets.ts";
 import { snapshotOfferMessage } from "../../consensus/sync/snapshotMessages.ts";
 import { findCode } from "../directory/codeFiles.ts";
@@ -9,14 +9,18 @@ import type { SnapshotRecord } from "./snapshotFile.ts";
 
 /** Lists the code hashes that a snapshot references after the genesis. @param first its first record, unverified */
 export function listUpgradeCodeHashes(first: SnapshotRecord): Set<string> {
+  return new Set(listConfigurations(first).flatMap((each) => each?.code ?? []));
+}
+
+/** Lists the configurations that a snapshot's first record has, unverified. */
+export function listConfigurations(first: SnapshotRecord): (Configuration | undefined)[] {
   const offer = first.kind === "offer" ? snapshotOfferMessage.decode(first.offer.offer) : undefined;
   const steps = first.kind === "offer" && offer?.ok === true ? (first.offer.steps ?? offer.value.steps) : [];
   const stored = first.kind === "head" ? first.head.producerSets : [];
-  const configurations = [
+  return [
     ...steps.map(({ producers }) => producers && decodeConfiguration(producers)),
     ...stored.map(({ sets }) => decodeProducerSets(sets)?.current),
   ];
-  return new Set(configurations.flatMap((each) => each?.code ?? []));
 }
 
 /**

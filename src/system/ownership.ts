@@ -50,14 +50,18 @@ export function inheritOwner(descriptor: number, file: string): void {
  */
 export function makeDirectory(dir: string, isPrivate = false): string | undefined {
   const first = mkdirSync(dir, { recursive: true, mode: 0o755 });
-  // Ignore a failed chmod: a mounted volume may belong to another user, who controls its mode.
-  if (isPrivate) runBestEffort(() => chmodSync(dir, statSync(dir).mode & 0o7700));
+  if (isPrivate) closeToOthers(dir);
   if (first !== undefined && isRoot())
     runBestEffort(() => {
       const parent = statSync(dirname(first));
       if (isOwnedByOtherUser(parent)) chownRecursively(first, parent);
     });
   return first;
+}
+
+/** Leaves access only to the owner. Never throws, because a mounted volume may belong to another user. */
+export function closeToOthers(dir: string): void {
+  runBestEffort(() => chmodSync(dir, statSync(dir).mode & 0o7700));
 }
 
 /**

@@ -35,6 +35,11 @@ test.each([
   });
 });
 
+test("A subcommand without a node is answered with the place for the node", async () => {
+  const { status, err } = await cairn("inspect blocks --limit 3");
+  expect([status, err]).toEqual([2, expect.stringContaining("cairn inspect WHERE blocks")]);
+});
+
 test("A subcommand that stands before the node is answered with the right order, or with its help", async () => {
   const { status, err } = await cairn("inspect block node head --json");
   expect([status, err]).toEqual([2, expect.stringContaining("cairn inspect node block")]);

@@ -29,6 +29,9 @@ async function json(...args: string[]) {
   return JSON.parse(out);
 }
 
+/** The chain begins on 1 January 2026, and has a block every 100 ms. */
+const at = (ms: number): string => new Date(Date.UTC(2026, 0) + ms).toISOString();
+
 /** node3 joins in block 3 and leaves in block 9, so that neither the genesis nor the newest state has its name. */
 const SHAPE: ChainShape = {
   blocks: 26,
@@ -105,6 +108,31 @@ describe.each(["stopped", "crashed", "running", "asked over HTTP"])("A node that
     const cut = await json(where(), ...range, "--limit", "3");
     expect(cut).toMatchObject({ complete: false, more: true, transactions: { length: 3 } });
     expect((await json(where(), "transactions", "--author", "00000000")).transactions).toEqual([]);
+  });
+
+  test("Blocks, transactions and exports are selected by time, with both ends included", async () => {
+    const range = ["--from", at(1_950), "--to", at(2_100)];
+    const heights = (list) => list.map(({ height }) => height);
+    expect(heights((await json(where(), "blocks", ...range)).blocks)).toEqual([20, 21]);
+    expect(heights((await json(where(), "transactions", ...range)).transactions)).toEqual([21, 21, 20, 20]);
+    const file = join(root, `${kind}.jsonl`);
+    expect(await json(where(), "export", "--format", "jsonl", "--to", at(299), "--out", file)).toMatchObject({ to: 2 });
+    const day = await inspect(
+      where(),
+      "blocks",
+      "--from",
+      "2026-01-01",
+      "--to",
+      "2026-01-01",
+      "--limit",
+      "99",
+      "--json",
+    );
+    expect([JSON.parse(day.out).blocks.length, day.err]).toEqual([27, expect.stringContaining("more may follow")]);
+    const empty = ["--from", at(2_010), "--to", at(2_090)];
+    expect((await json(where(), "blocks", ...empty)).blocks).toEqual([]);
+    expect(await json(where(), "transactions", ...empty)).toMatchObject({ complete: true, transactions: [] });
+    expect(await inspect(where(), "export", ...empty)).toMatchObject({ status: 0, out: "" });
   });
 
   test("Proofs hold with the genesis alone after changes of producers and engine", async () => {
@@ -190,6 +218,26 @@ test("A pruned node says what it lacks, and proves what it has", async () => {
   ])
     expect(await inspect("pruned", ...asked)).toMatchObject({ status: 1, err: expect.stringContaining("20") });
   expect(await inspect("pruned", "proof", "key", "key 2.0")).toMatchObject({ status: 0, err: "" });
+});
+
+test("A time among pruned blocks gives no answer that looks complete", async () => {
+  expect(await json("pruned", "transactions", "--from", at(2_000))).toMatchObject({ complete: true });
+  for (const command of ["blocks", "transactions", "export"])
+    for (const range of [
+      ["--from", at(1_950)],
+      ["--to", at(500)],
+    ])
+      expect(await inspect("pruned", command, ...range), `${command} ${range}`).toMatchObject({ status: 1 });
+});
+
+test.each([
+  [["--from", "2026-02-30"], 2, "must be a time"],
+  [["--from", "31.01.2026"], 2, "such as 2040-01-31"],
+  [["--to", "2026-01-01T10:00"], 2, "the time zone is missing"],
+  [["--from", "2026-01-02", "--to", "2026-01-01"], 2, "is before --from"],
+  [["--to", "2025-12-31"], 1, "the chain begins at 2026-01-01"],
+])("inspect blocks %j is refused with status %i, and says: %s", async (flags, status, message) => {
+  expect(await inspect("stopped", "blocks", ...flags)).toMatchObject({ status, err: expect.stringContaining(message) });
 });
 
 test("Lost blocks are shown with the reason and the outcomes of their transactions, also after a restart", async () => {

@@ -13,12 +13,13 @@ import { findPackedFileNextTo, createFileCodeSource } from "../../directory/code
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { exportIsolatedCode } from "./replayCode.ts";
 import { normalizeBaseUrl, findToken } from "../../client/request/nodePool.ts";
+import { hasBeenPrivate } from "../../../chain/producers/chainTerms.ts";
 import { type GenesisFile, parseGenesis, readGenesisFile, isPrivateGenesis } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { joinIntoChunks } from "../../inspect/exportChain.ts";
 import { type SnapshotVerifier, createSnapshotVerifier, installSnapshot } from "../../snapshot/installSnapshot.ts";
 import { SignedSnapshotVerifier } from "../../snapshot/snapshotVerifier.ts";
-import { listUpgradeCodeHashes } from "../../snapshot/snapshotCode.ts";
+import { listConfigurations, listUpgradeCodeHashes } from "../../snapshot/snapshotCode.ts";
 import { readSnapshot, SnapshotError, type SnapshotRecord, writeSnapshot } from "../../snapshot/snapshotFile.ts";
 import { readSignedOrCurrentSnapshot, readUpToDateSnapshot } from "../../snapshot/takeSnapshot.ts";
 import { replayJournalIfPossible } from "../../storage/chain/journalReplay.ts";
@@ -141,7 +142,12 @@ async function saveSnapshotFile(
         await sink(chunk);
       }
     },
-    { isPrivate: isPrivateGenesis(extractGenesis(first.value)) },
+    {
+      isPrivate: hasBeenPrivate(
+        { private: isPrivateGenesis(extractGenesis(first.value)) },
+        listConfigurations(first.value),
+      ),
+    },
   ).catch((error: unknown) => throwWriteError(out, error));
   await exportIsolatedCode(
     { findPackedCode: code, getGenesisJson: async () => extractGenesis(first.value) },

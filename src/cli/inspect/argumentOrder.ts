@@ -1,4 +1,5 @@
 /** Reorders `cairn inspect WHERE blocks`, because commander requires a subcommand directly after its parent command. */
+import { existsSync } from "node:fs";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 import { CliError, EXIT } from "../error.ts";
 
@@ -27,7 +28,10 @@ export function moveSubcommandFirst(words: readonly string[], { commands }: Comm
     if (wantsHelp) return [first as string, "--help"];
     throw new CliError(EXIT.usage, `the node comes before the command: cairn inspect ${second} ${first}`);
   }
-  // Treat a lone operand as the node's directory or URL, even if it matches a subcommand's name, and default to
-  // `summary`. `--help` needs no node.
-  return where === undefined || wantsHelp ? [...words] : ["summary", ...words];
+  if (where === undefined || wantsHelp) return [...words];
+  // A lone operand is the node, also if its directory has the name of a subcommand.
+  const only = words[where] as string;
+  if (isCommand(only) && !existsSync(only))
+    throw new CliError(EXIT.usage, `name a node's directory or URL before the command: cairn inspect WHERE ${only}`);
+  return ["summary", ...words];
 }

@@ -44,7 +44,12 @@ export function addCommands(program: Command) {
     "the transaction's id, or at least its first 8 digits",
   );
   const transactions = withRangeFlags(
-    subcommand("transactions", "search transactions, newest first", "node0 transactions --author 9be1440c"),
+    subcommand(
+      "transactions",
+      "search transactions, newest first",
+      "node0 transactions --author 9be1440c",
+      "node0 transactions --from 2040-01-31 --to 2040-01-31",
+    ),
   )
     .option("--author <key>", "the key that signed them, or at least its first 8 digits")
     .option("--text <text>", "a string that they contain");
@@ -98,6 +103,7 @@ export function addCommands(program: Command) {
       "export",
       "write blocks for cairn import or another program",
       "node0 export --from 10 > blocks.jsonl",
+      "node0 export --from 2040-01-31T09:00:00+01:00 --to 2040-01-31T17:00:00+01:00",
       "node0 export --format protobuf --out blocks.bin",
     ),
     { to: "irreversible", limit: "all" },
@@ -130,8 +136,11 @@ function withRangeFlags<Opts extends OptionValues>(
   defaults = { to: "the newest", limit: "20" },
 ) {
   return command
-    .option("--from <height>", "the lowest block")
-    .option("--to <height>", `the highest block, head or irreversible (default: ${defaults.to})`)
+    .option("--from <height>", "the lowest block, or a time, or a date in UTC")
+    .option(
+      "--to <height>",
+      `the highest block, head, irreversible, a time, or the last date (default: ${defaults.to})`,
+    )
     .option("--limit <n>", `maximum number (default: ${defaults.limit})`);
 }
 

@@ -8,15 +8,15 @@ import { parseHeightFlag, parseIntegerFlag } from "../input.ts";
 import { printError, printJson } from "../terminal.ts";
 import { exportIsolatedCode } from "../backup/replayCode.ts";
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
-import { isPrivateGenesis } from "../../directory/genesisFile.ts";
 import type { Flags } from "./commands.ts";
+import { resolveTimeFlags } from "./timeFlags.ts";
 import { type ExportRequest, readContiguousBlocks, resolveExportRange } from "../../inspect/source/exportRange.ts";
 
 /** Streams blocks to standard output or a file, holding one block in memory at a time. */
 export async function inspectExport(source: ChainSource, flags: Flags["exportBlocks"]): Promise<ExitStatus> {
   const { format = "jsonl", json } = flags;
   const out = flags.out === "-" ? undefined : flags.out;
-  const range = await resolveExportRange(source, parseExportFlags(flags));
+  const range = await resolveExportRange(source, await resolveExportFlags(source, flags));
   const { from, to, committed } = range;
   const codes = new Set<string>();
   const write = (sink: Sink, show: ShowProgress = () => undefined): Promise<number> => {
@@ -28,7 +28,7 @@ export async function inspectExport(source: ChainSource, flags: Flags["exportBlo
   };
   if (out === undefined) await write(writeToStdout);
   else {
-    const isPrivate = isPrivateGenesis(await source.getGenesisJson());
+    const isPrivate = await source.isPrivate();
     const blocks = await withProgress((show) => streamToNewFile(out, (sink) => write(sink, show), { isPrivate })).catch(
       (error: unknown) => throwWriteError(out, error),
     );
@@ -41,9 +41,10 @@ export async function inspectExport(source: ChainSource, flags: Flags["exportBlo
   return EXIT.ok;
 }
 
-function parseExportFlags(flags: Flags["exportBlocks"]): ExportRequest {
+async function resolveExportFlags(source: ChainSource, flags: Flags["exportBlocks"]): Promise<ExportRequest> {
   const isProtobuf = flags.format === "protobuf";
-  const asked = parseHeightFlag("--from", flags.from) ?? 0;
+  const timed = await resolveTimeFlags(source, flags, flags.to === "head" ? "head" : "irreversible");
+  const asked = timed.from ?? parseHeightFlag("--from", flags.from) ?? 0;
   // A protobuf export starts at block 1, because block 0 is derived from the genesis and has no encoding.
   const from = isProtobuf ? Math.max(1, asked) : asked;
   const limit = flags.limit === undefined ? Number.POSITIVE_INFINITY : parseIntegerFlag("--limit", flags.limit, 1);
@@ -53,7 +54,8 @@ function parseExportFlags(flags: Flags["exportBlocks"]): ExportRequest {
       EXIT.usage,
       "--to head needs --format jsonl: protobuf cannot mark blocks that are not irreversible",
     );
-  const named = end === "head" || end === "irreversible" ? undefined : parseIntegerFlag("--to", end, asked);
+  const named =
+    end === "head" || end === "irreversible" ? undefined : (timed.to ?? parseIntegerFlag("--to", end, asked));
   return { from, to: named ?? (end === "head" ? end : "irreversible"), limit, isProtobuf };
 }
 

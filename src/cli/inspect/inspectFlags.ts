@@ -11,6 +11,7 @@ import { formatJson, printError, printResult } from "../terminal.ts";
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import type { Flags } from "./commands.ts";
 import { isUrlArgument } from "./openChainSource.ts";
+import { resolveTimeFlags } from "./timeFlags.ts";
 
 /** The flags of every subcommand. */
 export type InspectFlags = Flags["summary"];
@@ -45,7 +46,9 @@ export async function resolveRangeFlags(
   top: "head" | "irreversible",
 ): Promise<SearchRange> {
   const limit = parseIntegerFlag("--limit", flags.limit ?? LIMIT_DEFAULT, 1, LIMIT_MAX);
-  const from = parseHeightFlag("--from", flags.from);
+  const timed = await resolveTimeFlags(source, flags, top);
+  const from = timed.from ?? parseHeightFlag("--from", flags.from);
+  if (timed.to !== undefined) return { from: from && Math.min(from, timed.to + 1), to: timed.to, limit };
   const { to: given = top } = flags;
   const named = given === "head" || given === "irreversible" ? undefined : parseIntegerFlag("--to", given, from);
   const summary = await source.getSummary();

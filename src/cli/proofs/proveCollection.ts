@@ -14,7 +14,6 @@ import {
 import { MANIFEST_FILE } from "../../backup/backupFolder.ts";
 import { type BackupSource, openBackupSource } from "../../backup/backupSource.ts";
 import { readBackup } from "../../backup/replayBackup.ts";
-import { isPrivateGenesis } from "../../directory/genesisFile.ts";
 import { getGenesisStatePath } from "../../directory/genesisStateFile.ts";
 import { loadChainCode } from "../../inspect/source/chainCode.ts";
 import { loadGenesis } from "../../inspect/source/chainSource.ts";
@@ -44,7 +43,7 @@ export async function proveCommand(
     const report: ReportProgress = (text) => show(() => text);
     return withHistory(where, flags, report, async (history) => {
       const write = (sink: Sink) => writeCollectionProof(history, selection, moment, sink, report);
-      const isPrivate = isPrivateGenesis(history.genesis.value);
+      const isPrivate = await history.isPrivate();
       return { proven: await streamToNewFile(out, write, { isPrivate }), genesis: history.genesis };
     });
   }).catch((error: unknown) => {

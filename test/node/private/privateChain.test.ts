@@ -1,7 +1,7 @@
 /** A chain of real nodes in this process is closed while it runs, and then changes its followers and its producer. */
 // @module-tag release
 import { spawnSync } from "node:child_process";
-import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -107,6 +107,14 @@ async function closeChain(): Promise<void> {
   expect(message).toMatch(/the chain is private, and node \w{12} is not admitted/);
   expect(action).toContain(`cairn followers admit DIR ${keyOf("outsider")} --name outsider`);
   expect(has("outsider", "closed")).toBe(false);
+  const copies = ["first", `http://${httpOf("first")}`].flatMap((where, index) => [
+    `inspect ${where} export --to 1 --out copy${index}.jsonl`,
+    `backup create ${where} copy${index}.backup`,
+    `snapshot create ${where} --out copy${index}.snapshot`,
+  ]);
+  for (const words of copies) await cairn(words);
+  for (const name of ["first", "friend", ...copies.map((words) => words.split(" ").at(-1) as string)])
+    expect(statSync(join(root, name)).mode & 0o077, name).toBe(0);
   expect(apiOf("first").status().health?.state).toBe("healthy");
   await stop("outsider");
   const doctor = await run("doctor outsider");
