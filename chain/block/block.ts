@@ -106,6 +106,16 @@ export function readBlockSignatureClaim(chainId: string, bytes: Uint8Array): Sig
   return toBlockSignatureClaim(chainId, { id: sha256Hex(headerBytes), header: header.value, signature });
 }
 
+/** Decodes only the header and the transaction ids of a block whose body is known to match; undefined if it cannot. */
+export function decodeTransactionIds(
+  headerBytes: Uint8Array,
+  body: Uint8Array,
+): Pick<Block, "header" | "transactionIds"> | undefined {
+  const [header, parts] = [headerMessage.decode(headerBytes), decodeBody(body)];
+  if (!header.ok || !parts.ok) return undefined;
+  return { header: header.value, transactionIds: hashLeaves(body, parts.value.transactions.offsets) };
+}
+
 /** Builds a block from its three parts, with the checks of {@link decodeBlock}. */
 export function assembleBlock(
   headerBytes: Uint8Array,

@@ -45,6 +45,8 @@ export interface RestoreSource {
   readonly irreversibleHeight: number;
   /** Reads an irreversible block, from height 0 on. Throws if the disk is damaged. */
   readBlock(height: number): Block;
+  /** A cheaper way than `readBlock` to read what the duplicate window needs. Without a result, `readBlock` is used. */
+  readTransactionIds?(height: number): Pick<Block, "header" | "transactionIds"> | undefined;
   readonly duplicates: DuplicateWindow;
   /**
    * True if only irreversible blocks will be executed. They contain no duplicates, so the duplicate window may stay
@@ -161,7 +163,8 @@ function assertStateRoot(source: RestoreSource, state: State): void {
 /** Fills the duplicate window with ids from blocks up to `applied` that a later transaction could repeat. */
 function* fillDuplicateWindow(source: RestoreSource, applied: number): Generator<RestoreProgress, void, void> {
   if (applied === 0) return;
-  let block = source.readBlock(applied);
+  const read = (height: number) => source.readTransactionIds?.(height) ?? source.readBlock(height);
+  let block = read(applied);
   const horizon = block.header.time - source.genesis.limits.expiryAheadMs;
   // Keep only the ids: the blocks may be larger than the memory.
   const newestFirst: { height: number; time: number; ids: Uint8Array }[] = [];
@@ -171,7 +174,7 @@ function* fillDuplicateWindow(source: RestoreSource, applied: number): Generator
     if (time < horizon) break;
     newestFirst.push({ height, time, ids: block.transactionIds });
     yield { phase: "window", count: newestFirst.length };
-    block = source.readBlock(height - 1);
+    block = read(height - 1);
   }
   for (const each of newestFirst.reverse()) source.duplicates.push(each);
 }
