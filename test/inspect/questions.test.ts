@@ -227,7 +227,7 @@ test("A time among pruned blocks gives no answer that looks complete", async () 
       ["--from", at(1_950)],
       ["--to", at(500)],
     ])
-      expect(await inspect("pruned", command, ...range), `${command} ${range}`).toMatchObject({ status: 1 });
+      expect(await inspect("pruned", command, ...range), `${command} ${range[0]}`).toMatchObject({ status: 1 });
 });
 
 test.each([

@@ -43,10 +43,10 @@ test("The next command deletes the scratch directory of a killed one, and keeps 
   onTestFinished(() => void child.kill());
   const [said] = (await once(child.stdout, "data")) as [Buffer];
   removeScratchDir(makeLockedScratchDir("cairn-scratch-"));
-  expect(existsSync(`${said}/file`)).toBe(true);
+  expect(existsSync(`${said.toString()}/file`)).toBe(true);
   child.kill("SIGKILL");
   await once(child, "exit");
-  expect(existsSync(`${said}/file`)).toBe(true);
+  expect(existsSync(`${said.toString()}/file`)).toBe(true);
   removeScratchDir(makeLockedScratchDir("cairn-scratch-"));
   expect(readdirSync(tmpdir())).toEqual([]);
 });

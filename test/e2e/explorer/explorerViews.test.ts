@@ -324,7 +324,7 @@ describe.skipIf(CHROMIUM === undefined)(
         ["Order/1", "Order/1", "apples"],
         [author, "Transactions", "apples"],
         ["pears", "Search", "Nothing found"],
-        [new Date(NOW).toLocaleDateString("sv"), "Search", "last block\t1"],
+        [new Date(NOW - 900).toLocaleDateString("sv"), "Search", "last block\t\n1"],
       ] as const) {
         await page.getByRole("searchbox", { name: "block, transaction, key or author" }).fill(what);
         await page.getByRole("button", { name: "Find" }).click();
