@@ -72,6 +72,7 @@ step("The history of a key names its author, and a proof shows that author to ou
   expect(await show(`block ${inspect.values.get("HEIGHT")}`)).toMatch(/signed by +node\d/);
   expect(await show(`tx ${inspect.values.get("TRANSACTION")}`)).toMatch(/status +irreversible/);
   expect(await inspect.follow("Find a transaction")).toContain("invoice/117");
+  expect(await inspect.follow("See what happened on one day")).toContain("invoice/117");
   await terminal.type("! cairn kv put invoice/117 void --if-version 0");
   const [, refused] = /^\d+ +(\w+) .*no effect/m.exec(
     await terminal.type("cairn inspect $CAIRN_URL history invoice/117"),
