@@ -19,6 +19,7 @@ import {
   getProducerSetVersions,
 } from "../../chain/producers/producerSets.ts";
 import { getTermsInForce } from "../../chain/producers/chainTerms.ts";
+import { findActiveVersion } from "../application/upgrading/migrationRecord.ts";
 import { findMissingVersion, describeMissingVersion, type Versions } from "../../chain/versions.ts";
 import type { Init } from "../../net/link/types.ts";
 import type { PeerKey } from "../../base/key.ts";
@@ -62,6 +63,14 @@ export class CurrentProducers {
   /** The newest rules version and application version that the running code supports. */
   get supportedVersions(): Versions {
     return this.#understands();
+  }
+
+  /** The application that executes the next block. During a migration, an earlier version of its code can serve. */
+  get application(): { readonly name: string; readonly version: number; readonly code?: string } {
+    const { ledger } = this.#replica;
+    const version = findActiveVersion({ get: (key) => ledger.read(key, "head") }, ledger.nextVersions.application);
+    const { code } = getTermsInForce(this.sets.current, this.#genesis.terms);
+    return { name: this.#genesis.application.name, version, ...(code !== undefined && { code }) };
   }
 
   /** Code hash of an approved change that is in progress or is waiting for its new producers. */

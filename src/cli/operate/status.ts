@@ -27,6 +27,7 @@ function formatStatus(status: NodeStatus): string {
   const lines: [string, string][] = [
     ["health", toPrintable(health.text)],
     ["chain", `${toPrintable(name)} (${shortenId(chainId)})`],
+    ...listApplicationFields(status),
     ["node", `${toPrintable(node.name)} (${shortenId(node.key)}), ${node.role}, version ${node.version}`],
     [
       "consensus",
@@ -67,6 +68,12 @@ function formatStatus(status: NodeStatus): string {
   for (const { severity, message, action } of problems)
     lines.push([severity, toPrintable(message)], ["", toPrintable(action)]);
   return formatFields(lines);
+}
+
+function listApplicationFields({ application }: NodeStatus): [string, string][] {
+  if (application === undefined) return [];
+  const { name, version, code } = application;
+  return [["application", `${toPrintable(name)}, version ${version}${code === undefined ? "" : `, code ${code}`}`]];
 }
 
 /** Maximum number of members, authors or operations listed in one line of the resource usage report. */

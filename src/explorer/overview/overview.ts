@@ -31,6 +31,7 @@ function renderStatusTiles(status: Status): HTMLElement[] {
   const since = engineFrom === 0 ? "" : `, since block ${engineFrom}`;
   return [
     renderTile("This node", node.name, node.role),
+    ...renderApplicationTile(status),
     renderTile("Engine", consensus.engine, `view\u00a0${consensus.view}${since}`),
     leader === undefined ? renderTile("Leader", "none", "no leader is reachable", "bad") : renderTile("Leader", leader),
     renderTile("Irreversible block", irreversible.height.toLocaleString(), `head ${head.height.toLocaleString()}`),
@@ -38,6 +39,14 @@ function renderStatusTiles(status: Status): HTMLElement[] {
     renderTile("Peers", String(peers), "connected"),
     renderTile("Mempool", mempool.count.toLocaleString(), mempool.count === 1 ? "transaction" : "transactions"),
   ];
+}
+
+function renderApplicationTile({ application }: Status): HTMLElement[] {
+  if (application === undefined) return [];
+  const { name, version, code } = application;
+  const tile = renderTile("Application", name, `version\u00a0${version}`);
+  if (code !== undefined) tile.append(createElement("span", "", renderShortId(code)));
+  return [tile];
 }
 
 function renderSyncTile({ sync, head, health, peers }: Status): HTMLElement {
