@@ -103,12 +103,14 @@ const FOUND_HELP = `
 One organisation runs it, and needs no key for it. Send the genesis to all members. Each of them runs cairn join, and compares
 the fingerprint with all others over another channel, such as a call. BFT needs four producers to tolerate one failure.
 
+In a project, the command packs the application that package.json names, and writes the file beside the genesis.
+
 Administrators in the member files become "organisations" of the initial state. An initial state above 1 MiB, or a .jsonl file,
 becomes the file genesis.state beside the genesis. Send both.
 
 Examples:
   cairn found acme.member.json bolt.member.json cora.member.json --name trade
-  cairn found *.member.json --name trade --application ./app.js --initial-state state.json --limit signaturesRequired=true`;
+  cairn found *.member.json --name trade --application trade-1.cairn --initial-state state.json --limit signaturesRequired=true`;
 
 const JOIN_HELP = `
 On a terminal the command asks before it changes anything. It refuses a genesis in which the entry of this member is missing or

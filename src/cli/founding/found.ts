@@ -3,8 +3,8 @@
  * is needed.
  */
 import { existsSync, rmSync } from "node:fs";
-import { basename, resolve } from "node:path";
-import { err } from "../../../base/result.ts";
+import { basename, dirname, join, resolve } from "node:path";
+import { err, ok } from "../../../base/result.ts";
 import { parseStrictJson } from "../../application/parseJson.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { STATE_FILE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
@@ -19,9 +19,12 @@ import { parseLimitValue } from "../../governance/proposedClauses.ts";
 import { getSystemErrorCode, describeWriteError } from "../../system/systemError.ts";
 import { TooLarge } from "../../system/textFile.ts";
 import { writeExclusive } from "../../system/atomicFile.ts";
+import { type Packed, PACKED_SUFFIX, readPacked } from "../../runtime/loading/packedFile.ts";
+import { shortenId } from "../../system/displayText.ts";
+import { writePackedFile } from "../code/packedOutput.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { parseRulesFlag } from "../setup/init.ts";
-import { chooseGenesisApplication, expandKeyNamesForGenesis } from "../setup/project.ts";
+import { chooseGenesisApplication, expandKeyNamesForGenesis, packProjectApplication } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
 import { toGenesisSummaryJson, formatGenesisSummary } from "./genesisSummary.ts";
 import { type ChosenApplication, toGenesisApplication } from "../../directory/genesisApplication.ts";
@@ -42,7 +45,8 @@ export function foundCommand(files: readonly string[], flags: Flags["found"]): E
   if (isPrivate && (rules ?? 1) < TERMS_RULES)
     throw new CliError(EXIT.usage, `--rules: a private chain needs version ${TERMS_RULES} or later; or add --open`);
   if (flags.initialState === undefined) tuneV8ForShortRuns();
-  const chosen = chooseGenesisApplication(flags.application);
+  const ofProject = flags.application === undefined ? packProjectApplication(rules ?? 1) : undefined;
+  const chosen = ofProject ?? chooseGenesisApplication(flags.application);
   const isKv = (chosen?.packed?.name ?? chosen?.application.name ?? "kv") === "kv";
   const takesFile = (rules ?? 1) >= STATE_FILE_RULES;
   const given = flags.initialState === undefined ? undefined : readInitialState(flags.initialState, isKv && takesFile);
@@ -56,16 +60,17 @@ export function foundCommand(files: readonly string[], flags: Flags["found"]): E
   const genesis = isInGenesis
     ? writeGenesisWithInlineState({ ...plan, initialState: state.value }, code, out)
     : writeGenesisWithStateFile(plan, state, code, out);
-  const packedFile = chosen?.packed && basename(chosen.module);
+  const written = ofProject?.packed && writeBesideGenesis(ofProject.packed, out);
+  const packedFile = written ?? (chosen?.packed && basename(chosen.module));
   const stateFile = genesis.firstState && getGenesisStatePath(out);
   const sent = new Intl.ListFormat("en-GB").format(["it", stateFile ?? [], packedFile ?? []].flat());
   const needsFlag = chosen !== undefined && chosen.packed?.isIsolated !== true;
   const flag = needsFlag ? ` --application ${packedFile ?? "FILE"}` : "";
-  return printResult(flags, { file: out, stateFile, ...toGenesisSummaryJson(genesis) }, () =>
+  return printResult(flags, { file: out, stateFile, packedFile: written, ...toGenesisSummaryJson(genesis) }, () =>
     [
       formatGenesisSummary(genesis, chosen?.packed),
       "",
-      `wrote ${out}`,
+      `wrote ${out}${written === undefined ? "" : ` and ${written}`}`,
       `next: send ${sent} to every member. Each runs: cairn join DIR ${out}${flag}`,
       "Compare the fingerprint with all members over another channel, such as a call.",
     ].join("\n"),
@@ -193,6 +198,15 @@ function writeGenesis(file: string, genesis: GenesisFile): void {
     const remedy = error instanceof TooLarge ? "; leave --rules out, so that the state gets a file of its own" : "";
     throw new CliError(EXIT.unreachable, describeWriteError(file, error) + remedy);
   }
+}
+
+/** Writes a packed file to the folder of the genesis, where `cairn join` finds it. It replaces no other file. */
+function writeBesideGenesis(packed: Packed, genesisFile: string): string {
+  const stem = join(dirname(genesisFile), `${packed.name}-${packed.version}`);
+  const usual = stem + PACKED_SUFFIX;
+  const present = existsSync(usual) ? readPacked(usual) : ok(packed);
+  const isFree = present.ok && present.value.code === packed.code;
+  return writePackedFile(isFree ? usual : `${stem}-${shortenId(packed.code)}${PACKED_SUFFIX}`, packed);
 }
 
 function createFileExistsError(file: string): CliError {

@@ -1,6 +1,6 @@
 /** `cairn join`: shows what a genesis says, checks the member's own entry in it, and completes the node's directory. */
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { tuneV8ForShortRuns } from "../../runtime/isolation/runtime.ts";
 import { loadConfig } from "../../directory/config.ts";
 import {
@@ -26,7 +26,7 @@ import {
   readGenesis,
   toNodeSettings,
 } from "../setup/init.ts";
-import { chooseApplicationForJoin } from "../setup/project.ts";
+import { chooseApplicationForJoin, packGenesisCode } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import { FINGERPRINT_DIGITS, formatFingerprint, toGenesisSummaryJson, formatGenesisSummary } from "./genesisSummary.ts";
@@ -61,9 +61,13 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
 
   const config = readSavedConfig(dir);
   const name = flags.name ?? config?.name ?? own?.name ?? deriveNodeName(dir);
-  const keepsModule = flags.application === undefined && config?.applicationModule !== undefined;
-  const { chosen, fetchesCode = false } = keepsModule
-    ? {}
+  const keptModule = flags.application === undefined ? config?.applicationModule : undefined;
+  const {
+    chosen,
+    firstCode,
+    fetchesCode = false,
+  } = keptModule !== undefined
+    ? { firstCode: packGenesisCode(keptModule, resolve(dir), genesis) }
     : chooseApplicationForJoin(flags.application, genesis, genesisFile);
   const settings = toNodeSettings(dir, name, flags, chosen);
   const { code } = (chosen?.packed && orThrow(readInitialCode(dir, chosen.module, genesis), EXIT.usage)) ?? {};
@@ -73,14 +77,14 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
   }
   const firstState = findInitialStateFile(genesisFile, genesis);
   const facts = { dir, role, key: key.publicKey, name, isRecordLost: isLost, ...toGenesisSummaryJson(genesis) };
-  const summary = `${formatGenesisSummary(genesis, chosen?.packed, key.publicKey)}\n`;
+  const summary = `${formatGenesisSummary(genesis, firstCode ?? chosen?.packed, key.publicKey)}\n`;
   const asking = { ...flags, yes: flags.yes === true || flags.dryRun === true || flags.fingerprint !== undefined };
   printBeforeConfirm(summary, asking);
   if (flags.dryRun) return printResult(flags, facts, () => `${dir} would be a ${role}; nothing was changed`);
   const question = `Do the other members see the same fingerprint, and shall ${dir} join as a ${role}?`;
   await confirm(question, "not joined; nothing was changed", asking);
 
-  const node = { genesis, key, settings, isRecordLost: isLost, firstState, isPrepared, fetchesCode };
+  const node = { genesis, key, settings, isRecordLost: isLost, firstState, isPrepared, firstCode, fetchesCode };
   const made = createNodeDirectory(dir, node, config?.applicationModule);
   if (!made.ok && made.error.code === "APPLICATION_UNKNOWN")
     throw new CliError(EXIT.usage, [...made.error.messages, "--application FILE names the application"].join("\n"));

@@ -1,0 +1,53 @@
+/** `cairn found` and `cairn join` in the project of an application. */
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { listCodeHashes } from "../../../src/directory/codeFiles.ts";
+import { answerOf } from "../../fixtures/commandLine.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
+
+const SOURCE = 'import { application } from "cairn-ledger/application"; export default application("shop", {});';
+
+/** Makes a project with the directory of one member, and founds a chain in its folder `out`. */
+async function openProject() {
+  const root = scratchDirectory();
+  const write = (path: string, text: string): void => writeFileSync(join(root, path), text);
+  const cairn = (line: string) => answerOf(line.split(" "), root);
+  write("package.json", '{"type":"module","cairn":{"application":"./shop.js"}}');
+  write("shop.js", SOURCE);
+  mkdirSync(join(root, "out"));
+  await cairn("member north --address 127.0.0.1:26600");
+  const found = (flags = "") => cairn(`found north/north.member.json --name c --out out/genesis.json --json${flags}`);
+  return { root, write, cairn, found };
+}
+
+test("found packs the project's application, and a member who has only the genesis and the sources gets that code", async () => {
+  const { root, write, cairn, found } = await openProject();
+  write("out/shop-1.cairn", "an earlier file");
+  const { out, err } = await found();
+  const { application, packedFile } = JSON.parse(out);
+  expect({ err, packedFile }).toEqual({ err: "", packedFile: `out/shop-1-${application.code.slice(0, 12)}.cairn` });
+  expect(existsSync(join(root, packedFile))).toBe(true);
+  expect(readFileSync(join(root, "out/shop-1.cairn"), "utf8")).toBe("an earlier file");
+
+  cpSync(join(root, "out/genesis.json"), join(root, "genesis.json"));
+  expect(await cairn("join north genesis.json --yes")).toMatchObject({ status: 0 });
+  expect(listCodeHashes(join(root, "north"), "installed")).toEqual([application.code]);
+});
+
+test("A member may name the sources, if they give the code of the genesis", { tags: ["release"] }, async () => {
+  const { root, write, cairn, found } = await openProject();
+  const { code } = JSON.parse((await found()).out).application;
+  expect(await cairn("init reader --genesis out/genesis.json --application ./shop.js")).toMatchObject({ status: 0 });
+  write("north/config.toml", '[application]\nmodule = "../shop.js"\n');
+  expect(await cairn("join north out/genesis.json --yes")).toMatchObject({ status: 0 });
+  for (const dir of ["reader", "north"]) expect(listCodeHashes(join(root, dir), "installed")).toEqual([code]);
+  write("shop.js", `${SOURCE} // edited`);
+  expect(await cairn("join other out/genesis.json --application ./shop.js")).toMatchObject({ status: 2 });
+});
+
+test("found warns, and names no code, where the application cannot run isolated", { tags: ["release"] }, async () => {
+  const { out, err } = await (await openProject()).found(" --rules 5");
+  expect(JSON.parse(out).application).toEqual({ name: "shop", version: 1 });
+  expect(err).toMatch(/cannot run as isolated code: that needs version 6[^]*is trusted code/);
+});
