@@ -17,10 +17,10 @@ import { findFieldName } from "./contextCalls.ts";
 export async function checkNewCollections(entry: string, removed: readonly string[] = []): Promise<void> {
   const [frozen, folder] = [listFrozenVersions(entry), findProjectFolder(entry)];
   const last = frozen.at(-1);
-  if (last?.seal === undefined || join(folder, last.seal.upgrade) !== entry) return;
+  if (last?.manifest === undefined || join(folder, last.manifest.upgrade) !== entry) return;
   const sources = await readTypedSources(entry);
   const editable = sources.filter(({ file }) => !frozen.some((each) => isWithin(file, each)));
-  const today = listReachedSources(editable, join(folder, last.seal.application));
+  const today = listReachedSources(editable, join(folder, last.manifest.application));
   const earlier = sources.filter(({ file }) => isWithin(file, last));
   const upgradeNames = collectFieldNames(toPrograms(editable.filter((each) => !today.includes(each))));
   if (upgradeNames.has("migrate")) return;

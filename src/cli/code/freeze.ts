@@ -3,11 +3,10 @@ import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { basename, dirname, extname, join, relative, sep } from "node:path";
 import {
   FROZEN_FOLDER,
-  hashSource,
   isWithin,
   listFrozenVersions,
-  type Seal,
-  SEAL_FILE,
+  type Manifest,
+  MANIFEST_FILE,
   UPGRADE_NAME,
 } from "../../runtime/packing/frozenVersions.ts";
 import { isPath } from "../../runtime/packing/resolver.ts";
@@ -41,7 +40,7 @@ export async function freezeCommand(flags: Flags["freeze"]): Promise<ExitStatus>
   if (last !== undefined && version <= last.version)
     throw new CliError(EXIT.usage, `this is version ${version}, but version ${last.version} is frozen already`);
   if (existsSync(dir)) throw new CliError(EXIT.usage, `${relative("", dir)} exists already; move it away`);
-  const application = last?.seal ? join(folder, last.seal.application) : entry;
+  const application = last?.manifest ? join(folder, last.manifest.application) : entry;
   const upgrade = last ? entry : join(dirname(entry), UPGRADE_NAME + extname(entry));
   if (last === undefined && existsSync(upgrade))
     throw new CliError(EXIT.usage, `${relative("", upgrade)} would be overwritten; give that file another name`);
@@ -52,20 +51,21 @@ export async function freezeCommand(flags: Flags["freeze"]): Promise<ExitStatus>
     throw new CliError(
       EXIT.usage,
       `${relative("", entry)} does not import ${relative("", application)}. If that file has moved, ` +
-        `correct "application" in ${relative("", join(last.dir, SEAL_FILE))}`,
+        `correct "application" in ${relative("", join(last.dir, MANIFEST_FILE))}`,
     );
   const places = new Map(sources.map(({ file }) => [file, join(dir, relative(folder, file))]));
   const copies = sources.map((source) => [toPath(folder, source.file), moveSource(source, places)] as const);
-  const files = Object.fromEntries(copies.map(([path, text]) => [path, hashSource(text)]));
-  const seal: Seal = { application: toPath(folder, application), upgrade: toPath(folder, upgrade), files };
-  const manifest = join(folder, "package.json");
+  const manifest: Manifest = { application: toPath(folder, application), upgrade: toPath(folder, upgrade) };
+  // Release 0.6.0 reads a manifest only if it has the field `files`.
+  const manifestText = `${JSON.stringify({ ...manifest, files: {} }, null, 2)}\n`;
+  const packageFile = join(folder, "package.json");
   try {
-    for (const [path, text] of [...copies, [SEAL_FILE, `${JSON.stringify(seal, null, 2)}\n`] as const]) {
+    for (const [path, text] of [...copies, [MANIFEST_FILE, manifestText] as const]) {
       mkdirSync(dirname(join(dir, path)), { recursive: true });
       writeAtomically(join(dir, path), text);
     }
     writeAtomically(upgrade, formatUpgrade(upgrade, application, places.get(entry) as string, version));
-    if (upgrade !== entry) writeAtomically(manifest, replaceApplication(manifest, `./${seal.upgrade}`));
+    if (upgrade !== entry) writeAtomically(packageFile, replaceApplication(packageFile, `./${manifest.upgrade}`));
   } catch (error) {
     for (const made of upgrade === entry ? [dir] : [dir, upgrade])
       if (existsSync(made)) rmSync(made, { recursive: true });
@@ -77,13 +77,13 @@ export async function freezeCommand(flags: Flags["freeze"]): Promise<ExitStatus>
       printError(
         `warning: ${toPrintable(toPath(folder, file))} lies outside the project, so it is not frozen, and all versions share it like a package`,
       );
-  const result = { name, version, folder: toPath(folder, dir), ...seal, files: Object.keys(files) };
+  const result = { name, version, folder: toPath(folder, dir), ...manifest, files: copies.map(([path]) => path) };
   const inherits = last === undefined && version > 1;
   return printResult(flags, result, () =>
     formatFields([
       ["frozen", `${name}, version ${version}, in ${result.folder}`],
-      ["edit", `${seal.application}${inherits ? ": rewrite it as one application(), without nextVersion" : ""}`],
-      ["convert", `the stored data in ${seal.upgrade}, which package.json names as the application`],
+      ["edit", `${manifest.application}${inherits ? ": rewrite it as one application(), without nextVersion" : ""}`],
+      ["convert", `the stored data in ${manifest.upgrade}, which package.json names as the application`],
     ]),
   );
 }
@@ -116,8 +116,8 @@ export default application.upgradeFrom(previous, {});
 }
 
 /** Returns the text of a package.json that names another application, with the same indentation. */
-function replaceApplication(manifest: string, application: string): string {
-  const json = readPackageJson(manifest);
-  const indent = /^[ \t]+/m.exec(readLossyText(manifest))?.[0] ?? "  ";
+function replaceApplication(packageFile: string, application: string): string {
+  const json = readPackageJson(packageFile);
+  const indent = /^[ \t]+/m.exec(readLossyText(packageFile))?.[0] ?? "  ";
   return `${JSON.stringify({ ...json, cairn: { ...(json["cairn"] as object), application } }, null, indent)}\n`;
 }

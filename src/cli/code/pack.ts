@@ -18,7 +18,7 @@ import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import { checkNewCollections } from "./emptyCollections.ts";
 import { toPackedJson, listPackedFileSummary, writePackedFile } from "./packedOutput.ts";
-import { assertTypesFit, assertUnedited } from "./projectChecks.ts";
+import { assertManifestIntact, assertTypesFit } from "./projectChecks.ts";
 import { checkCalls } from "./wrongCalls.ts";
 
 export async function packCommand(module: string | undefined, flags: Flags["pack"]): Promise<ExitStatus> {
@@ -68,7 +68,7 @@ export async function pack(
   const refusal = (why: string | PackFailure): CliError =>
     new CliError(EXIT.usage, `application ${file}: ${typeof why === "string" ? why : explain(why)}`);
   const frozen = listFrozenVersions(file);
-  assertUnedited(frozen);
+  assertManifestIntact(frozen);
   if (frozen.length > 0 && !frozen.some((each) => isWithin(file, each))) assertTypesFit(file);
   const result = isIsolated ? packIsolated({ file, findsOldForm: true }) : await packTrusted(file);
   if (!result.ok) throw refusal(result.error);

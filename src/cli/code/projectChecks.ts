@@ -1,10 +1,10 @@
-/** Checks the seals and the types of a project with frozen versions, for `cairn pack` and `cairn freeze`. */
+/** Checks the manifest and the types of a project with frozen versions, for `cairn pack` and `cairn freeze`. */
 import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join, relative, resolve } from "node:path";
-import { type FrozenVersion, listEditedFiles } from "../../runtime/packing/frozenVersions.ts";
+import { type FrozenVersion, MANIFEST_FILE } from "../../runtime/packing/frozenVersions.ts";
 import { findProjectFolder, isInProject } from "../../runtime/packing/sourceFiles.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
 import { toPrintable } from "../../system/displayText.ts";
@@ -14,12 +14,12 @@ import { printError } from "../terminal.ts";
 
 const OUTPUT_MAX_BYTES = 64 << 20;
 
-export function assertUnedited(frozen: readonly FrozenVersion[]): void {
-  const edited = frozen.flatMap(listEditedFiles);
-  if (edited.length === 0) return;
-  const lines = edited.map((file) => `${toPrintable(relative("", file))} is frozen, and was edited or deleted`);
-  const remedy = "Undo that, as with git restore frozen, and make your change in the files outside that folder";
-  throw new CliError(EXIT.usage, [...lines, remedy].join("\n"));
+/** Throws a usage error if the newest frozen version does not say which files are the project's entries. */
+export function assertManifestIntact(frozen: readonly FrozenVersion[]): void {
+  const last = frozen.at(-1);
+  if (last === undefined || last.manifest !== undefined) return;
+  const file = toPrintable(relative("", join(last.dir, MANIFEST_FILE)));
+  throw new CliError(EXIT.usage, `${file} is missing or damaged; restore it, as with git restore ${file}`);
 }
 
 /** Runs `tsc` on the project of a module. Throws a usage error if the module or one of its imports has an error. */
@@ -35,9 +35,9 @@ export function assertTypesFit(file: string): void {
   // Only the compiler beside this command runs, because packing somebody's project must not run that project's packages.
   const compiler = findPackage("typescript", import.meta.url);
   if (compiler === undefined)
-    throw new CliError(
-      EXIT.usage,
-      "this installation has no TypeScript to check the upgrade. Run the project's own with npx cairn, or npm install -g typescript",
+    return printError(
+      "warning: types are not checked, because this installation has no TypeScript. The packed file is the same either way. " +
+        "To check them, install typescript beside cairn, as with npm install -g typescript",
     );
   const project = runCompiler(compiler, join(folder, "tsconfig.json"));
   // Other files may need generated types that a fresh clone lacks, as the pages of Next.js do.

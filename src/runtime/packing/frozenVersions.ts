@@ -1,38 +1,29 @@
-/** The copies of earlier versions in a project's folder `frozen`, each with a seal that shows whether it was edited. */
+/** The copies of earlier versions in a project's folder `frozen`, each with a manifest that names its entries. */
 import { existsSync, readdirSync } from "node:fs";
 import { join, parse, sep } from "node:path";
 import { z } from "zod";
-import { utf8 } from "../../../base/bytes.ts";
-import { sha256Hex } from "../../../base/hash.ts";
 import { readLossyText } from "../../system/textFile.ts";
 import { normalizeText } from "../loading/packedFile.ts";
 import { findProjectFolder, isInProject } from "./sourceFiles.ts";
 
 export const FROZEN_FOLDER = "frozen";
-export const SEAL_FILE = "frozen.json";
+export const MANIFEST_FILE = "frozen.json";
 /** Name of the module that converts the earlier data, without its extension. */
 export const UPGRADE_NAME = "upgrade";
 
 /** Paths are relative to the project, and to the version's folder alike. */
-const sealSchema = z.object({
+const manifestSchema = z.object({
   /** The module that describes the application in whole, and the one that converts the earlier data. */
   application: z.string(),
   upgrade: z.string(),
-  /** The result of {@link hashSource} for each file. */
-  files: z.record(z.string(), z.string()),
 });
-export type Seal = z.output<typeof sealSchema>;
+export type Manifest = z.output<typeof manifestSchema>;
 
 export interface FrozenVersion {
   readonly version: number;
   readonly dir: string;
   /** Undefined if it is missing or damaged. */
-  readonly seal: Seal | undefined;
-}
-
-/** The hash does not depend on the line endings or the encoding with which git or an editor has saved the file. */
-export function hashSource(text: string): string {
-  return sha256Hex(utf8(normalizeText(text)));
+  readonly manifest: Manifest | undefined;
 }
 
 /** Lists the frozen versions of the project to which a file belongs, oldest first. */
@@ -40,10 +31,14 @@ export function listFrozenVersions(file: string): FrozenVersion[] {
   const root = join(findProjectFolder(file), FROZEN_FOLDER, sep);
   const versions = (existsSync(root) ? readdirSync(root) : [])
     .filter((name) => /^[1-9]\d*$/.test(name))
-    .map((name) => ({ version: Number(name), dir: join(root, name), seal: readSeal(join(root, name, SEAL_FILE)) }))
+    .map((name) => ({
+      version: Number(name),
+      dir: join(root, name),
+      manifest: readManifest(join(root, name, MANIFEST_FILE)),
+    }))
     .sort((a, b) => a.version - b.version);
   // A project that has never frozen a version may use a folder of this name for something else.
-  return versions.some(({ seal }) => seal) || parse(file).name === UPGRADE_NAME ? versions : [];
+  return versions.some(({ manifest }) => manifest) || parse(file).name === UPGRADE_NAME ? versions : [];
 }
 
 export function isWithin(file: string, { dir }: FrozenVersion): boolean {
@@ -57,21 +52,12 @@ export function leadsToUnfrozenFile(importer: string, imported: string): boolean
   return versions.some((each) => isWithin(importer, each)) && !versions.some((each) => isWithin(imported, each));
 }
 
-function readSeal(file: string): Seal | undefined {
+function readManifest(file: string): Manifest | undefined {
   try {
-    return sealSchema.parse(JSON.parse(normalizeText(readLossyText(file))));
+    return manifestSchema.parse(JSON.parse(normalizeText(readLossyText(file))));
   } catch {
     return undefined;
   }
-}
-
-/** Lists the files of a frozen version that were edited or deleted. */
-export function listEditedFiles({ dir, seal }: FrozenVersion): string[] {
-  if (seal === undefined) return [join(dir, SEAL_FILE)];
-  return Object.entries(seal.files).flatMap(([path, hash]) => {
-    const file = join(dir, path);
-    return existsSync(file) && hashSource(readLossyText(file)) === hash ? [] : file;
-  });
 }
 
 /**
@@ -79,7 +65,7 @@ export function listEditedFiles({ dir, seal }: FrozenVersion): string[] {
  * Without its upgrade, the entry would pass for version 1 with today's forms.
  */
 export function followUpgrade(file: string): string {
-  const { seal } = listFrozenVersions(file).at(-1) ?? {};
+  const { manifest } = listFrozenVersions(file).at(-1) ?? {};
   const folder = findProjectFolder(file);
-  return seal && join(folder, seal.application) === file ? join(folder, seal.upgrade) : file;
+  return manifest && join(folder, manifest.application) === file ? join(folder, manifest.upgrade) : file;
 }

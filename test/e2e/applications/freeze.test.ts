@@ -1,8 +1,10 @@
 /** `cairn freeze`, and what `cairn pack` and `tsc` check in a project with frozen versions. */
 // @module-tag release
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import { expect } from "vitest";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -69,13 +71,29 @@ step("The earlier entry stands for the upgrade, so it cannot pass for version 1"
   expect(JSON.parse(read("net/node0/genesis.json")).application.version).toBe(2);
 });
 
-step("An edited frozen file is refused, even if only a type differs", async () => {
-  const text = read("frozen/1/src/types.ts");
-  write("frozen/1/src/types.ts", text.replace("cents", "euros"));
-  expect(await cairn("pack")).toEqual(refusal(/frozen\/1\/src\/types.ts is frozen/));
-  expect(await cairn("freeze")).toEqual(refusal(/is frozen/));
-  expect(existsSync(join(root, "frozen/2"))).toBe(false);
-  write("frozen/1/src/types.ts", `\ufeff${text.replaceAll("\n", "\r\n")}`);
+step("A frozen file may be formatted, also under a manifest of release 0.6.0, but the manifest is needed", async () => {
+  const manifest = JSON.parse(read("frozen/1/frozen.json"));
+  write("frozen/1/frozen.json", "{");
+  expect(await cairn("pack")).toEqual(refusal(/frozen\/1\/frozen.json is missing or damaged/));
+  write("frozen/1/frozen.json", JSON.stringify({ ...manifest, files: { "src/types.ts": "ab".repeat(32) } }));
+  write("frozen/1/src/types.ts", "export interface Item {\n  cents: number;\n}\n");
+  expect(await cairn("pack")).toMatchObject({ status: 0, err: "" });
+});
+
+step("An installation without TypeScript packs the same file, and says that it has not checked the types", async () => {
+  const installed = join(scratchDirectory(), "node_modules/cairn-ledger");
+  for (const name of ["package.json", "bin", "dist"])
+    cpSync(join(REPOSITORY, name), join(installed, name), { recursive: true });
+  for (const name of Object.keys(JSON.parse(readFileSync(join(installed, "package.json"), "utf8")).dependencies)) {
+    mkdirSync(dirname(join(installed, "node_modules", name)), { recursive: true });
+    symlinkSync(join(REPOSITORY, "node_modules", name), join(installed, "node_modules", name));
+  }
+  const packWith = (folder: string) =>
+    promisify(execFile)(process.execPath, [join(folder, "bin/cairn.js"), "pack"], { cwd: root });
+  expect(await packWith(installed)).toEqual({
+    stdout: (await packWith(REPOSITORY)).stdout,
+    stderr: expect.stringContaining("types are not checked, because this installation has no TypeScript"),
+  });
 });
 
 step("Types demand a conversion exactly where stored data would not fit", async () => {
