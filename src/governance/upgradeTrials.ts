@@ -34,11 +34,15 @@ export async function* findUpgradeTrialConcerns(
     trials = await runUpgradeTrials(nodes, { application: applicationVersion, ...rules });
   else if (rulesVersion >= SANDBOX_RULES)
     trials = (await runUpgradeTrials(nodes, { only: "rules" })).filter(({ trial }) => trial?.unfit);
+  if (nodes.length === 0 && (code ?? applicationVersion) !== undefined)
+    yield { code: "NOT_TRIED", node: "this command", why: "no node of the chain answers; name one with --url" };
   for (const { node, untried } of trials) if (untried !== undefined) yield { code: "NOT_TRIED", node, why: untried };
   if (trials.some(({ trial }) => trial?.works === false)) yield { code: "TRIAL_FAILED", trials };
   for (const { node, trial } of trials) {
     const stepMs = trial?.longestStepMs ?? 0;
-    if (stepMs > SLOW_STEP_MS) yield { code: "MIGRATION_BLOCKS", node, stepMs };
+    // Without a migration, the only step is the first call of the code.
+    const migrates = applicationVersion !== undefined || (trial?.collections ?? []).length > 0;
+    if (migrates && stepMs > SLOW_STEP_MS) yield { code: "MIGRATION_BLOCKS", node, stepMs };
   }
   const [waiting, failed] = (["waitingCalls", "failedCalls"] as const).map((kind) =>
     trials.map(({ trial }) => trial?.[kind]).find((calls) => calls !== undefined && calls.refused > 0),

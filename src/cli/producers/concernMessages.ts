@@ -123,7 +123,7 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
       };
     }
     case "MIGRATION_BLOCKS": {
-      const why = `the migration runs for ${concern.stepMs} ms without a yield, and blocks its node meanwhile`;
+      const why = `one step of the migration takes ${concern.stepMs} ms, and blocks its node meanwhile`;
       return buildWarning(`${concern.node}: ${why}; this can cause an election`);
     }
     case "CALLS_REFUSED": {
