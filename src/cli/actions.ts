@@ -100,6 +100,7 @@ function addUserCommands(program: Command, runs: ActionFactory): void {
     pack: runs(() => import("./code/pack.ts"), "packCommand"),
     freeze: runs(() => import("./code/freeze.ts"), "freezeCommand"),
     fetch: runs(() => import("./code/code.ts"), "codeFetchCommand"),
+    diff: runs(() => import("./code/code.ts"), "codeDiffCommand"),
     install: runs(() => import("./code/code.ts"), "codeInstallCommand"),
   });
   attach(documents.addCommands(program), {

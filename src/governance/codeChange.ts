@@ -1,7 +1,9 @@
-/** The operations, queries and collections that proposed code adds, removes and changes. */
+/** What proposed code adds, removes and changes, and what of that cannot be told. */
 import { isDeepStrictEqual } from "node:util";
 import type { ApplicationDescription } from "../../chain/execution/application.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
+import { toHistoryName } from "../application/history/entryVersions.ts";
+import { splitCollections } from "../application/libraryCollections.ts";
 import { loadPackedApplication } from "../runtime/loading/loadApplication.ts";
 import type { Packed } from "../runtime/loading/packedFile.ts";
 import { findCode } from "../directory/codeFiles.ts";
@@ -9,7 +11,8 @@ import { loadConfig } from "../directory/config.ts";
 import { openInstalledCode } from "../directory/findApplication.ts";
 import { Failure } from "../system/failure.ts";
 import { toPrintable } from "../system/displayText.ts";
-import { compareSources, type SourceComparison } from "./sourceComparison.ts";
+import { type DifferenceSummary, summarizeDifference } from "./packedDifference.ts";
+import { compareSources, listsWholeType, type SourceComparison } from "./sourceComparison.ts";
 
 export const NAME_KINDS = ["operations", "queries", "collections"] as const;
 type NameKind = (typeof NAME_KINDS)[number];
@@ -26,45 +29,34 @@ export type CodeChange = {
   readonly warnings?: SourceComparison["warnings"];
   /** The problems that `--force` has overridden. */
   readonly overridden?: readonly string[];
-} & {
-  readonly [Kind in NameKind]?: {
-    readonly added: readonly string[];
-    readonly removed: readonly string[];
-    /** Operations or queries whose input schema changes; absent if there are none. */
-    readonly changed?: readonly string[];
+  /** What could not be compared with the code in force, each with its reason. */
+  readonly notCompared?: readonly string[];
+} & Partial<DifferenceSummary> & {
+    readonly [Kind in NameKind]?: {
+      readonly added: readonly string[];
+      readonly removed: readonly string[];
+      /** Operations or queries whose input schema changes; absent if there are none. */
+      readonly changed?: readonly string[];
+    };
   };
-};
+
+export interface ComparisonOptions {
+  readonly force?: boolean | undefined;
+  /** The version that serves after a failed migration. */
+  readonly serving?: number | undefined;
+}
 
 /**
- * Compares proposed code with the code currently in force at a node's directory. Throws a Failure for code that cannot
- * work there.
+ * Compares proposed code with the code in force, which `dir` should have. Throws a Failure for code that cannot work.
  * @param proposed the packed code; it is executed, so unsandboxed (trusted) code needs the operator's consent first
+ * @param difference undefined if the code in force is unknown
  */
 export function computeCodeChange(
   dir: string,
   proposed: Packed,
   difference: ProducerDifference | undefined,
-  force = false,
+  { force = false, serving }: ComparisonOptions = {},
 ): CodeChange {
-  const change = compareDescriptions(dir, proposed, difference);
-  const hash = difference?.code?.from;
-  const current = hash ? findCode(dir, hash) : undefined;
-  const { frozen, mistakes, warnings } = compareSources(current, proposed, change.collections?.removed ?? []);
-  if (mistakes.length > 0 && !force)
-    throw new Failure(
-      "refused",
-      mistakes.map(({ problem, remedy }) => `${toPrintable(problem)}\n${remedy}`).join("\n"),
-    );
-  const overridden = mistakes.map(({ problem }) => problem);
-  return {
-    ...change,
-    ...(warnings && { warnings }),
-    ...(frozen.length > 0 && { frozen }),
-    ...(overridden.length > 0 && { overridden }),
-  };
-}
-
-function compareDescriptions(dir: string, proposed: Packed, difference: ProducerDifference | undefined): CodeChange {
   const { isIsolated: isolated, changesProducers, version } = proposed;
   const loaded = loadPackedApplication(proposed);
   const unfit = loaded.ok ? loaded.value.unfit : loaded.error;
@@ -73,23 +65,96 @@ function compareDescriptions(dir: string, proposed: Packed, difference: Producer
       "refused",
       `${toPrintable(unfit)}\nNo node could run the proposed code. Fix it, and pack it again`,
     );
-  const described = (asked: number) => (loaded.ok ? loaded.value.describe?.(asked) : undefined);
-  const after = described(version);
-  const before = after && difference && describeCurrentCode(dir, proposed, difference);
-  if (after === undefined || before === undefined) return { isolated, changesProducers };
+  const hash = difference && (difference.code ? difference.code.from : proposed.code);
+  const current = hash ? findCode(dir, hash) : undefined;
   const inForce = difference?.application?.from ?? version;
-  if (isolated || inForce !== version) requireNoUnmigratedIndexes(before, described(inForce) ?? after, inForce);
+  const describe = (asked: number) => (loaded.ok ? loaded.value.describe?.(asked) : undefined);
+  const after = describe(version);
+  const before = after && hash !== undefined ? describeCurrentCode(dir, proposed.name, hash, inForce) : undefined;
+  if (before && (isolated || inForce !== version))
+    requireNoUnmigratedIndexes(before, describe(inForce) ?? after ?? before, inForce);
+  const names = before && after && compareNames(before, after);
+  const { frozen, mistakes, warnings } = compareSources(current, proposed, names?.collections?.removed ?? [], serving);
+  if (mistakes.length > 0 && !force)
+    throw new Failure(
+      "refused",
+      mistakes.map(({ problem, remedy }) => `${toPrintable(problem)}\n${remedy}`).join("\n"),
+    );
+  const overridden = mistakes.map(({ problem }) => problem);
+  const notCompared = listGaps(dir, { hash, file: current, description: before }, proposed, after);
+  return {
+    isolated,
+    changesProducers,
+    ...names,
+    ...(current && summarizeDifference(current, proposed)),
+    ...(warnings && { warnings }),
+    ...(frozen.length > 0 && { frozen }),
+    ...(overridden.length > 0 && { overridden }),
+    ...(notCompared.length > 0 && { notCompared }),
+  };
+}
+
+function compareNames(before: ApplicationDescription, after: ApplicationDescription): Pick<CodeChange, NameKind> {
   const changes = NAME_KINDS.map((kind) => {
     const [old, next] = [collectDefinitionNames(before, kind), collectDefinitionNames(after, kind)];
-    const changed = [...old.intersection(next)].filter(
-      (name) => kind !== "collections" && !isDeepStrictEqual(before[kind][name], after[kind][name]),
-    );
+    const changed = [...old.intersection(next)].filter((name) => {
+      if (kind === "collections") return false;
+      const inputs = [before[kind][name], after[kind][name]] as const;
+      return inputs.every(isDescribed) && !isDeepStrictEqual(...inputs);
+    });
     return [
       kind,
       { added: [...next.difference(old)], removed: [...old.difference(next)], ...(changed.length > 0 && { changed }) },
     ] as const;
   });
-  return { isolated, changesProducers, ...Object.fromEntries(changes) };
+  return Object.fromEntries(changes);
+}
+
+/** A description has an empty object for an input whose schema gives no JSON Schema. */
+function isDescribed(input: unknown): boolean {
+  return !isDeepStrictEqual(input, {});
+}
+
+/** What a directory has of the code in force. The hash is null if the chain names none, and undefined if unknown. */
+interface CodeInForce {
+  readonly hash: string | null | undefined;
+  readonly file: Packed | undefined;
+  readonly description: ApplicationDescription | undefined;
+}
+
+/** Says what could not be compared with the code in force, and why. */
+function listGaps(
+  dir: string,
+  { hash, file, description: before }: CodeInForce,
+  proposed: Packed,
+  after: ApplicationDescription | undefined,
+): string[] {
+  if (hash === undefined) return ["anything, because the code in force is unknown; name a node with --url"];
+  const install = `cairn code install ${dir} FILE`;
+  if (hash !== null && file === undefined)
+    return [`anything, because ${dir} lacks the code in force; name a node with --url, or run ${install}`];
+  const gaps = file ? [] : ["files, packages and stored types, because the code in force is not packed"];
+  if (before === undefined || after === undefined) {
+    const why =
+      after && file?.isIsolated === false
+        ? `the code in force is trusted code, which runs here only after ${install}`
+        : `${after ? "the code in force" : "the proposed code"} cannot be described here`;
+    return [...gaps, `operations, queries, collections and indexes, because ${why}`];
+  }
+  const listKept = (kind: NameKind): string[] => [
+    ...collectDefinitionNames(before, kind).intersection(collectDefinitionNames(after, kind)),
+  ];
+  const inputs = (["operations", "queries"] as const).flatMap((kind) =>
+    listKept(kind).filter((name) => !isDescribed(before[kind][name]) || !isDescribed(after[kind][name])),
+  );
+  if (inputs.length > 0) gaps.push(`the inputs of ${inputs.join(", ")}, whose schemas give no JSON Schema`);
+  const histories = after.versioned?.map(toHistoryName) ?? [];
+  const untyped = splitCollections(listKept("collections")).own.filter(
+    (name) => file && !histories.includes(name) && !(listsWholeType(file, name) && listsWholeType(proposed, name)),
+  );
+  if (untyped.length > 0 && file?.version === proposed.version)
+    gaps.push(`the stored types of ${untyped.join(", ")}, which cannot be read from the sources in whole`);
+  return gaps;
 }
 
 /**
@@ -119,21 +184,17 @@ function requireNoUnmigratedIndexes(
   throw new Failure("refused", `${lacking}. ${remedy}. Run cairn freeze before you add indexes or counted()`);
 }
 
-/**
- * Returns the description of the chain's current application code; undefined if this directory has no runnable copy of
- * it.
- */
+/** Returns the description of the code in force; undefined if this directory has no runnable copy of it. */
 function describeCurrentCode(
   dir: string,
-  proposed: Packed,
-  { code, application }: ProducerDifference,
+  name: string,
+  hash: string | null,
+  version: number,
 ): ApplicationDescription | undefined {
   const config = loadConfig(dir, {});
-  if (code === undefined || !config.ok) return undefined;
-  const [hash, version] = [code.from ?? undefined, application?.from ?? proposed.version];
-  const installed = openInstalledCode(proposed.name, config.value.config.applicationModule, dir);
-  if (hash !== undefined && installed.findRunnable(hash) === undefined) return undefined;
-  const found = installed.loadByHash(hash, version);
+  const installed = openInstalledCode(name, config.ok ? config.value.config.applicationModule : undefined, dir);
+  if (hash === null ? !config.ok : installed.findRunnable(hash) === undefined) return undefined;
+  const found = installed.loadByHash(hash ?? undefined, version);
   return found.ok ? found.value.describe?.(version) : undefined;
 }
 

@@ -4,6 +4,7 @@
  */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
+import type { CairnClient } from "../client/index.ts";
 import { APPLICATION_NAMES } from "../runtime/loading/applicationByName.ts";
 import { isPackedFile, type Packed, matchPackedHash, readPacked } from "../runtime/loading/packedFile.ts";
 import {
@@ -19,7 +20,7 @@ import { getGovernanceKey } from "../../consensus/gossip/storedProposals.ts";
 import { isLive } from "../../consensus/gossip/signedProposal.ts";
 import { Failure, unwrapOrFail } from "../system/failure.ts";
 import { describeWriteError } from "../system/systemError.ts";
-import { pollForCode } from "./pollForCode.ts";
+import { downloadCode, pollForCode } from "./pollForCode.ts";
 import type { NodeContext } from "./proposalSafetyChecks.ts";
 import { type CodeChange, computeCodeChange } from "./codeChange.ts";
 import { fetchProposals } from "./publishedProposals.ts";
@@ -43,6 +44,8 @@ export interface ConsentSteps<T> {
   /** The proposal's effect on the chain; absent if the code in force is unknown. */
   readonly difference?: ProducerDifference | undefined;
   readonly force?: boolean | undefined;
+  /** The node that supplies the packed files which the signer's directory lacks. */
+  readonly client?: CairnClient | undefined;
   readonly check: () => Promise<T>;
   /**
    * Shows what the code changes. Called before the confirmation for sandboxed code, and after it for unsandboxed code,
@@ -60,7 +63,7 @@ export interface ConsentSteps<T> {
 export async function withOperatorConsent<T extends object>(
   proposal: ProducerProposal,
   dirs: readonly string[],
-  { application, difference, force, check, showCodeChange, confirm }: ConsentSteps<T>,
+  { application, difference, force, client, check, showCodeChange, confirm }: ConsentSteps<T>,
 ): Promise<T & { readonly codeChange?: CodeChange }> {
   const { code } = proposal;
   if (dirs.length === 0 && application !== undefined)
@@ -70,12 +73,17 @@ export async function withOperatorConsent<T extends object>(
     await confirm(undefined);
     return told;
   }
-  const packed = await loadProposedCode(code, dirs, application);
+  const packed = await loadProposedCode(code, dirs, application, client);
   requireCompatibleCode(packed, proposal, dirs);
+  const [own] = dirs as [string];
+  const inForce = difference?.code?.from;
+  if (inForce) await findOrDownloadCode(inForce, [own], client);
+  const { migration } = (await client?.status()) ?? {};
+  const serving = migration?.phase === "failed" ? migration.serving : undefined;
   const added = dirs.filter((dir) => !readCode(dir, "installed", code).ok);
   const [first] = added;
   const shown = (): CodeChange => {
-    const change = computeCodeChange(dirs[0] as string, packed, difference, force);
+    const change = computeCodeChange(own, packed, difference, { force, serving });
     showCodeChange(change);
     return change;
   };
@@ -103,6 +111,7 @@ async function loadProposedCode(
   code: string,
   dirs: readonly string[],
   application: string | undefined,
+  client: CairnClient | undefined,
 ): Promise<Packed> {
   if (application !== undefined) {
     const given = readPackedFile(application);
@@ -113,10 +122,27 @@ async function loadProposedCode(
       `--application ${application} has the hash ${given.code}, and the proposal names ${code}`,
     );
   }
-  const found = await pollForCode(() => dirs.flatMap((dir) => findCode(dir, code) ?? [])[0]);
+  const found = await pollForCode(() => findOrDownloadCode(code, dirs, client));
   if (found !== undefined) return found;
   const remedy = `Wait, or get it from another node (cairn code fetch ${code} --url URL) and name it with --application`;
   throw new Failure("refused", `${dirs.join(", ")} has not received the proposed code\n${remedy}`);
+}
+
+/** Finds a packed file in the directories, or downloads it to `code/received` of the first, which is no consent. */
+async function findOrDownloadCode(
+  code: string,
+  dirs: readonly string[],
+  client: CairnClient | undefined,
+): Promise<Packed | undefined> {
+  const [stored] = dirs.flatMap((dir) => findCode(dir, code) ?? []);
+  if (stored !== undefined || client === undefined) return stored;
+  const [downloaded, dir] = [await downloadCode(client, code), dirs[0] as string];
+  try {
+    if (downloaded !== undefined) writeCode(dir, "received", downloaded);
+  } catch (error) {
+    throw new Failure("unavailable", describeWriteError(getCodePath(dir, "received", code), error));
+  }
+  return downloaded;
 }
 
 /** Throws a Failure if the code's application name or version does not match the chain and the proposal. */

@@ -1,11 +1,8 @@
 /** Compares the frozen copies and the stored types of a proposed file with the code in force, without running either. */
-import { posix } from "node:path";
-import type { AnyNode } from "acorn";
-import type { PackedContent, PackedModule } from "../runtime/loading/packedFile.ts";
-import { toJavaScript } from "../runtime/packing/guestLibrary.ts";
-import { getFrozenVersion, readTypes, toFrozenPath, TYPES_MODULE } from "../runtime/packing/reviewLayout.ts";
-import { isMembers, type Members, type StoredType, UNKNOWN } from "../runtime/packing/storedTypes.ts";
-import { createUseTest, parseModule } from "../runtime/packing/syntax.ts";
+import type { PackedContent } from "../runtime/loading/packedFile.ts";
+import { getFrozenVersion, readTypes } from "../runtime/packing/reviewLayout.ts";
+import { isMembers, type StoredType, UNKNOWN } from "../runtime/packing/storedTypes.ts";
+import { diffFrozenCopy } from "./packedDifference.ts";
 
 export interface SourceComparison {
   /** Whether each frozen version of the proposed file is known to equal the chain's code for that version. */
@@ -19,128 +16,70 @@ export interface SourceComparison {
 /**
  * Compares by the versions in the two files, because the chain can name a version that does not serve.
  * @param removed the collections that only the code in force has
+ * @param serving the version that serves after a failed migration; the later ones have stored nothing
  */
 export function compareSources(
   current: PackedContent | undefined,
   proposed: PackedContent,
   removed: readonly string[],
+  serving = Number.POSITIVE_INFINITY,
 ): SourceComparison {
   const mistakes: { problem: string; remedy: string }[] = [];
+  const warnings: string[] = [];
   const versions = [...new Set(proposed.modules.map(({ path }) => getFrozenVersion(path)))];
   const frozen = versions
     .filter((version) => version > 0 && version < proposed.version)
     .map((version) => {
-      const differing = current && listDifferences(current, proposed, version);
-      if (differing?.length)
+      const differing = current && diffFrozenCopy(current, proposed, version);
+      if (current === undefined || differing === undefined) return { version, verified: false };
+      const { changed, isCertain } = compareTypes(current, proposed, version);
+      const problem = `the frozen copy of version ${version} differs from the code in force, in`;
+      const places = changed.map((name) => `the type of ${name}`);
+      const remedy = `${version === current.version ? "run cairn freeze on" : "check out"} the sources that are in force and take that copy`;
+      if (isCertain && version <= serving)
         mistakes.push({
-          problem: `the frozen copy of version ${version} differs from the code in force, in ${differing.join(", ")}`,
-          remedy: `${version === current?.version ? "Run cairn freeze on" : "Check out"} the sources that are in force and take that copy, or override with --force`,
+          problem: `${problem} ${places.join(", ")}`,
+          remedy: `Nothing would convert the entries, so ${remedy}, or override with --force`,
         });
-      return { version, verified: differing?.length === 0 };
+      else if (differing.length > 0)
+        warnings.push(
+          `${problem} ${[...differing, ...places].join(", ")}. If it was frozen after an edit, or lacks a bug fix, ${remedy}`,
+        );
+      return { version, verified: differing.length === 0 };
     });
-  const before = current?.version === proposed.version ? readTypes(current, 0) : undefined;
-  const after = readTypes(proposed, 0);
-  const changed = listMisfits(before, after, removed);
-  if (Object.entries(before ?? {}).some(([name, old]) => !canFit(old, after?.[name] ?? UNKNOWN)))
-    mistakes.push({
-      problem: `the stored form of ${changed.join(", ")} changes within version ${proposed.version}, so nothing converts the entries`,
-      remedy:
-        "If the migration to this version has failed and the earlier one serves, or all stored entries fit, override with --force. " +
-        "Otherwise put your edits aside, run cairn freeze, and bring them back",
-    });
-  else if (changed.length > 0) {
-    const doubt = `the type of ${changed.join(", ")} changes within version ${proposed.version}, and nothing converts the entries`;
-    return { frozen, mistakes, warnings: [`${doubt}. Unless all of them fit, run cairn freeze before this edit`] };
+  if (current?.version === proposed.version && proposed.version <= serving) {
+    const { changed, isCertain } = compareTypes(current, proposed, proposed.version);
+    const names = [...new Set([...removed, ...changed])].join(", ");
+    if (isCertain)
+      mistakes.push({
+        problem: `the stored form of ${names} changes within version ${proposed.version}, so nothing converts the entries`,
+        remedy:
+          "Put your edits aside, run cairn freeze, and bring them back. If all stored entries fit, override with --force",
+      });
+    else if (names !== "")
+      warnings.push(
+        `the type of ${names} changes within version ${proposed.version}, and nothing converts the entries. ` +
+          "Unless all of them fit, run cairn freeze before this edit",
+      );
   }
-  return { frozen, mistakes };
+  return { frozen, mistakes, ...(warnings.length > 0 && { warnings }) };
 }
 
-/** Lists the files and types in which a frozen version differs; undefined if the code in force lacks that version. */
-function listDifferences(current: PackedContent, proposed: PackedContent, version: number): string[] | undefined {
-  const [originals, copies] = [readVersion(current, version), readVersion(proposed, version)];
-  if (originals.size === 0) return undefined;
-  const paths = [...new Set([...originals.keys(), ...copies.keys()])];
-  const types = readTypes(current, version === current.version ? 0 : version);
-  // Releases up to 0.5.0 also packed the modules from which only types are imported, so a copy may lack those.
-  const optional = new Set([...originals.values()].flatMap((each) => each?.unusedImports ?? []));
-  for (const target of optional)
-    for (const each of originals.get(target.replace(/^file /, ""))?.imports ?? []) optional.add(each);
-  // The code in force may be the frozen copy itself, behind a module that only exports it.
-  if (current.modules.some(({ path }) => getFrozenVersion(path) === current.version))
-    for (const [path, syntax] of originals) if (syntax?.isAlias) optional.add(`file ${path}`);
-  const isSame = (path: string): boolean => {
-    const [original, copy] = [originals.get(path), copies.get(path)];
-    if (!copies.has(path)) return optional.has(`file ${path}`);
-    if (copy === undefined || copy.tree !== original?.tree) return false;
-    return copy.imports.every((each) => original.imports.includes(each));
+/** Whether a packed file lists the type of a collection of its own version, without an unknown part. */
+export function listsWholeType(packed: PackedContent, collection: string): boolean {
+  const isWhole = (type: StoredType): boolean =>
+    typeof type === "string" ? type !== UNKNOWN : Object.values(type).every(isWhole);
+  return isWhole(readTypes(packed, 0)?.[collection] ?? UNKNOWN);
+}
+
+/** Lists where the types of one version differ in two files. `isCertain` means that no entry of a collection fits. */
+function compareTypes(current: PackedContent, proposed: PackedContent, version: number) {
+  const [before, after] = [current, proposed].map((each) => readTypes(each, each.version === version ? 0 : version));
+  const pairs = Object.entries(before ?? {}).map(([name, old]) => ({ name, old, next: after?.[name] ?? UNKNOWN }));
+  return {
+    changed: pairs.flatMap(({ name, old, next }) => findMisfit(old, next, name) ?? []),
+    isCertain: pairs.some(({ old, next }) => !canFit(old, next)),
   };
-  return [
-    ...paths.filter((path) => !isSame(path)),
-    ...listMisfits(types, readTypes(proposed, version), []).map((name) => `the type of ${name}`),
-  ];
-}
-
-/** Returns the syntax of a version's own modules, by the paths that they have once it is frozen. */
-function readVersion(packed: PackedContent, version: number): Map<string, Syntax | undefined> {
-  const locate = (path: string): string =>
-    path.startsWith("node_modules/") || getFrozenVersion(path) > 0 ? path : toFrozenPath(packed.version, path);
-  const isTypes = ({ path }: PackedModule): boolean =>
-    locate(path) === toFrozenPath(version, TYPES_MODULE) && readTypes(packed, getFrozenVersion(path)) !== undefined;
-  const modules = packed.modules.filter((each) => getFrozenVersion(locate(each.path)) === version && !isTypes(each));
-  return new Map(modules.map((each) => [locate(each.path), readSyntax(each, packed.isIsolated, locate)]));
-}
-
-interface Syntax {
-  /** The syntax tree as text, without unused imports, and with the targets of imports for their specifiers. */
-  readonly tree: string;
-  /** The targets of all imports, and of those whose names the module does not use. */
-  readonly imports: readonly string[];
-  readonly unusedImports: readonly string[];
-  /** Whether the module only exports what other modules export. */
-  readonly isAlias: boolean;
-}
-
-/** Returns undefined for a module with a syntax error. */
-function readSyntax(module: PackedModule, isIsolated: boolean, locate: (path: string) => string): Syntax | undefined {
-  const resolve = (specifier: string): string => {
-    const relative = specifier.startsWith(".") ? posix.join(posix.dirname(module.path), specifier) : undefined;
-    const path = Object.hasOwn(module.imports, specifier) ? module.imports[specifier] : relative;
-    if (path === undefined) return `library ${specifier}`;
-    // The bundler numbers the packages in the order in which it meets them.
-    return `file ${locate(path).replace(/^node_modules\/\d+-/, () => `package ${relative ? "" : specifier} `)}`;
-  };
-  function normalize(this: AnyNode, key: string, value: unknown): unknown {
-    if (key === "start" || key === "end") return undefined;
-    if (this.type === "Literal" && key === "raw") return typeof this.value;
-    if (this.type === "Literal" && key === "value") return String(value);
-    if (Array.isArray(value)) return value.filter((each: AnyNode | null) => each?.type !== "EmptyStatement");
-    const node = value as AnyNode | null;
-    return key === "source" && node?.type === "Literal" ? resolve(String(node.value)) : value;
-  }
-  try {
-    const { text } = isIsolated ? module : toJavaScript(module);
-    const program = parseModule(text);
-    const isUsed = createUseTest(program);
-    const [imports, unusedImports]: [string[], string[]] = [[], []];
-    const body = program.body.flatMap((node): AnyNode | [] => {
-      if ("source" in node && node.source) imports.push(resolve(String(node.source.value)));
-      if (node.type !== "ImportDeclaration" || !text.slice(node.start, node.source.start).includes("from")) return node;
-      const specifiers = node.specifiers.filter(({ local }) => isUsed(local.name));
-      if (specifiers.length > 0) return { ...node, specifiers };
-      unusedImports.push(resolve(String(node.source.value)));
-      return [];
-    });
-    const isAlias = body.every((node) => node.type === "ExportNamedDeclaration" && node.source);
-    return { tree: JSON.stringify(body, normalize), imports, unusedImports, isAlias };
-  } catch {
-    return undefined;
-  }
-}
-
-function listMisfits(before: Members | undefined, after: Members | undefined, removed: readonly string[]): string[] {
-  return Object.entries(before ?? {}).flatMap(([name, old]) =>
-    removed.includes(name) ? name : (findMisfit(old, after?.[name] ?? UNKNOWN, name) ?? []),
-  );
 }
 
 /** Returns the path of a member at which a value of the old type does not fit the new one, or is lost to it. */

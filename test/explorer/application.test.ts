@@ -4,7 +4,7 @@ import { documents } from "../../src/accounts/documents/documents.ts";
 import { accounts as accounts1 } from "../../src/accounts/v1/index.ts";
 import { accounts, keepRequests } from "../../src/accounts/v2/index.ts";
 import { application, collection } from "../../src/application/index.ts";
-import { splitCollections } from "../../src/explorer/application/collectionRequests.ts";
+import { splitCollections } from "../../src/application/libraryCollections.ts";
 import { computeColumns, formatCsv } from "../../src/client/columns.ts";
 import { isTimestamp, listChangedFields } from "../../src/explorer/application/values.ts";
 import { listPartiesYetToApprove } from "../../src/explorer/application/pendingRequests.ts";

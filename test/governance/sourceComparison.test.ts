@@ -8,6 +8,7 @@ import { arrangeForReview, listOmissibleFields, TYPES_MODULE } from "../../src/r
 import { readTypedSources } from "../../src/runtime/packing/typedSources.ts";
 import { writeCode } from "../../src/directory/codeFiles.ts";
 import { computeCodeChange } from "../../src/governance/codeChange.ts";
+import { diffFiles } from "../../src/governance/packedDifference.ts";
 import { compareSources } from "../../src/governance/sourceComparison.ts";
 import { unwrapOrFail } from "../../src/system/failure.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
@@ -25,7 +26,9 @@ async function pack(version: number, files: Files, imports: Files = {}): Promise
     writeFileSync(join(dir, path), text);
   }
   const entry = own[0]!.path;
-  const modules = arrangeForReview(join(dir, entry), await readTypedSources(join(dir, entry)), own);
+  const packages = Object.values(imports).filter((path) => path.startsWith("node_modules/"));
+  const all = [...own, ...packages.map((path) => ({ path, text: "", imports: {} }))];
+  const modules = arrangeForReview(join(dir, entry), await readTypedSources(join(dir, entry)), all);
   return unwrapOrFail(encodePackedFile({ name: "shop", version, isIsolated: false, entry, modules }), "invalid");
 }
 
@@ -33,6 +36,9 @@ const listProblems = (current: Packed, proposed: Packed, removed: string[] = [])
   compareSources(current, proposed, removed)
     .mistakes.map(({ problem }) => problem)
     .join();
+
+const listWarnings = (current: Packed, proposed: Packed): string =>
+  compareSources(current, proposed, []).warnings?.join() ?? "";
 
 /** Packs a collection with the given type arguments, or with the type of the given schema. */
 function packCollection(type: string): Promise<Packed> {
@@ -131,7 +137,8 @@ function packSecond(files: Files = {}, imports: Files = {}, version = 2): Promis
 test("A copy is verified despite its layout, against trusted and isolated code, and after a failed migration", async () => {
   const first = await packFirst();
   const modules = first.modules.filter(({ path }) => path !== TYPES_MODULE).map(toJavaScript);
-  const copy = `// A comment.\n${APP.replaceAll(";", "\n").replace('"./rate.json"', "'../1/rate.json'")}`;
+  const respelled = APP.replace('"./rate.json"', "'../1/rate.json'").replace("{ c:", '{ "c":');
+  const copy = `// A comment.\n${respelled.replaceAll(";", "\n")}`;
   const proposed = await packSecond({ "frozen/1/app.ts": copy }, {}, 3);
   for (const current of [first, { ...first, isIsolated: true, modules }, await packSecond()])
     expect(compareSources(current, proposed, [])).toEqual({ frozen: [{ version: 1, verified: true }], mistakes: [] });
@@ -143,34 +150,32 @@ test("A copy is verified despite its layout, against trusted and isolated code, 
 test.each<[string, Files, Files, string]>([
   ["another value", { "frozen/1/rate.json": '["1"]' }, {}, "frozen/1/rate.json"],
   ["a line break after return", { "frozen/1/app.ts": APP.replace("return", "return\n") }, {}, "frozen/1/app.ts"],
-  ["another type", { "frozen/1/app.ts": APP.replace("number", "string") }, {}, "the type of c.value"],
   ["a further file", { "frozen/1/more.ts": "" }, {}, "frozen/1/more.ts"],
   ["an import of today's file", {}, { "./rate.json": "rate.json" }, "frozen/1/app.ts"],
   ["a redirected package", {}, { zod: "node_modules/2-other.js" }, "frozen/1/app.ts"],
-])("A copy with %s differs from the version in force, and from its earlier copy", async (_, files, imports, place) => {
-  for (const current of [await packFirst(), await packSecond()])
-    expect(listProblems(current, await packSecond(files, imports)).split(", in ")[1]).toBe(place);
+])("A copy with %s gets a warning, and is shown for review", async (_, files, imports, place) => {
+  const proposed = await packSecond(files, imports);
+  for (const current of [await packFirst(), await packSecond()]) {
+    expect(compareSources(current, proposed, [])).toEqual({
+      frozen: [{ version: 1, verified: false }],
+      mistakes: [],
+      warnings: [expect.stringContaining(`in force, in ${place}. If`)],
+    });
+    const shown = diffFiles(current, proposed).map(({ to }) => to);
+    expect(shown.filter((path) => path?.startsWith("frozen/"))).toEqual([place]);
+  }
 });
 
-test("A copy may lack an entry that only exports the frozen version, but none with code of its own", async () => {
-  const compare = async (entry: string) =>
-    listProblems(
-      await pack(1, { "node_modules/serve.js": "", "first.ts": entry, "frozen/1/app.ts": "" }),
-      await pack(2, { "up.ts": "", "frozen/1/app.ts": "" }),
-    );
-  const alias = 'export { default } from "./frozen/1/app.ts";';
-  expect(await compare(alias)).toBe("");
-  expect(await compare(`${alias} export const more = change();`)).toContain("frozen/1/first.ts");
+test("A copy whose type is narrower gets a warning", async () => {
+  const proposed = await packSecond({ "frozen/1/app.ts": APP.replace("number", "1 | 2") });
+  expect(listProblems(await packFirst(), proposed)).toBe("");
+  expect(listWarnings(await packFirst(), proposed)).toContain("the type of c.value");
 });
 
-test("A copy may lack the imports of types that release 0.5.0 has packed, but no import for side effects", async () => {
-  const others = { "types.ts": 'import "./more.ts";', "more.ts": "" };
-  const packOriginal = (line: string) => pack(1, { "app.ts": `import { a, B } from "p"; ${line} a();`, ...others });
-  const packCopy = (line = "") => pack(2, { "up.ts": "", "frozen/1/app.ts": `import { a } from "p"; ${line} a();` });
-  const original = await packOriginal('import { type T } from "./types.ts";');
-  expect(listProblems(original, await packCopy())).toBe("");
-  expect(listProblems(original, await packCopy('import {} from "../../up.ts";'))).toContain("app.ts");
-  expect(listProblems(await packOriginal('import "./types.ts";'), await packCopy())).toContain("app.ts");
+test("A version may change its types while the earlier one serves after a failed migration", async () => {
+  const packTyped = (type: string) => packSecond({ "upgrade.ts": `f({ c: collection<${type}>() });` });
+  const [failed, corrected] = [await packTyped("string"), await packTyped("boolean")];
+  expect([1, 2].map((serving) => compareSources(failed, corrected, [], serving).mistakes.length)).toEqual([0, 1]);
 });
 
 test("An enum that loses a value changes the stored form", async () => {
@@ -179,14 +184,14 @@ test("An enum that loses a value changes the stored form", async () => {
   expect(compareSources(await packEnum("A, B"), await packEnum("A = 1, B"), []).warnings?.[0]).toContain("c.value");
 });
 
-test("Only --force lets a differing copy be signed, and it stays unverified", async () => {
-  const [first, second] = [await packFirst(), await packSecond({ "frozen/1/rate.json": "[2]" })];
+test("Only --force lets a copy with another stored type be signed, and it stays unverified", async () => {
+  const [first, second] = [await packFirst(), await packSecond({ "frozen/1/app.ts": APP.replace("number", "string") })];
   writeCode(root, "installed", first);
   const difference = { code: { from: first.code, to: second.code } } as never;
-  expect(() => computeCodeChange(root, second, difference)).toThrow(/rate.json\nRun cairn freeze/);
+  expect(() => computeCodeChange(root, second, difference)).toThrow(/the type of c.value\n.*run cairn freeze/);
   const { force } = createConfirmationCallbacks([root], { force: true }, difference);
-  expect(computeCodeChange(root, second, difference, force)).toMatchObject({
+  expect(computeCodeChange(root, second, difference, { force })).toMatchObject({
     frozen: [{ version: 1, verified: false }],
-    overridden: [expect.stringContaining("frozen/1/rate.json")],
+    overridden: [expect.stringContaining("the type of c.value")],
   });
 });

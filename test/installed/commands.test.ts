@@ -174,6 +174,7 @@ test("Every command runs", limit, async () => {
   const flags = `--dir other --producers 1 --followers 0 --base-port ${otherPort} --application ${file}`;
   const devnet = await start(`devnet ${flags}`, "ready http");
   await cairn(`code fetch ${code} --url http://127.0.0.1:${otherPort + 1}`);
+  await cairn(`code diff ${code} ${file} --dir other/node0`);
   await cairn(`code install other/node0 ${code}`);
   await devnet.stop();
   const dev = await start(`dev --base-port ${port}`, "ready http");

@@ -1,30 +1,71 @@
-/** `cairn code`: fetches a packed application from a node, and installs it in a node's directory. */
+/** `cairn code`: fetches packed applications from a node, compares them, and installs them in a node's directory. */
 import { existsSync } from "node:fs";
-import { codeRoute } from "../../api/upgrade.ts";
-import { decodePackedFile, type Packed, readPacked } from "../../runtime/loading/packedFile.ts";
+import { type Packed, readPacked } from "../../runtime/loading/packedFile.ts";
 import { callRoute } from "../../client/callRoute.ts";
 import { producersRoute } from "../../api/node.ts";
-import { ClientError } from "../../client/index.ts";
-import { getCodePath, findCode } from "../../directory/codeFiles.ts";
-import { pollForCode } from "../../governance/pollForCode.ts";
+import { getCodePath, findCode, listCodeHashes } from "../../directory/codeFiles.ts";
+import { downloadCode, pollForCode } from "../../governance/pollForCode.ts";
+import { diffFiles, summarizeDifference } from "../../governance/packedDifference.ts";
 import { installCode } from "../../governance/codeConsent.ts";
 import { fetchProposals } from "../../governance/publishedProposals.ts";
 import { normalizeHex } from "../../system/displayText.ts";
+import { formatHunks } from "../../system/lineDiff.ts";
 import { type ClientFlags, createCliClient } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { formatFields, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
-import { toPackedJson, listPackedFileSummary, writePackedFile } from "./packedOutput.ts";
+import { formatDifferenceSummary, formatFileDifference } from "./formatDifference.ts";
+import { describeIsolation, toPackedJson, listPackedFileSummary, writePackedFile } from "./packedOutput.ts";
 
 const HASH_PATTERN = /^[0-9a-f]{64}$/;
+const HASH_PREFIX_PATTERN = /^[0-9a-f]{12,64}$/;
 
 export async function codeFetchCommand(hash: string, flags: Flags["fetch"]): Promise<ExitStatus> {
-  if (!/^[0-9a-f]{12,64}$/.test(normalizeHex(hash)))
+  if (!HASH_PREFIX_PATTERN.test(normalizeHex(hash)))
     throw new CliError(EXIT.usage, `${hash}: the hash of a packed application has 64 hex digits; give at least 12`);
   const code = await expandHashPrefix(normalizeHex(hash), flags);
   const packed = await fetchCode(code, flags);
   const file = writePackedFile(flags.out ?? `${packed.name}-${packed.version}-${code.slice(0, 12)}.cairn`, packed);
   return printResult(flags, toPackedJson(file, packed), () => formatFields(listPackedFileSummary(file, packed)));
+}
+
+export async function codeDiffCommand(old: string, next: string, flags: Flags["diff"]): Promise<ExitStatus> {
+  const [before, after] = [await readFileOrHash(old, flags), await readFileOrHash(next, flags)];
+  const [summary, files] = [summarizeDifference(before, after), diffFiles(before, after)];
+  const [from, to] = [toPackedJson(old, before), toPackedJson(next, after)];
+  const hunks = files.map(({ lines }) => formatHunks(lines));
+  const json = { from, to, ...summary, files: summary.files.map((each, at) => ({ ...each, diff: hunks[at] })) };
+  return printResult(flags, json, () => {
+    const sides = [
+      ["old", before],
+      ["new", after],
+    ] as const;
+    const fields = sides.map(
+      ([side, packed]) =>
+        [
+          side,
+          `${packed.name}, version ${packed.version}, runs ${describeIsolation(packed)}, code ${packed.code}`,
+        ] as const,
+    );
+    return [
+      [formatFields(fields), ...formatDifferenceSummary(summary)].join("\n"),
+      ...files.map(formatFileDifference),
+    ].join("\n\n");
+  });
+}
+
+/** Reads a packed file by its path, or by its hash from `--dir` or a node. Throws CliError. */
+async function readFileOrHash(given: string, flags: Flags["diff"]): Promise<Packed> {
+  const [start, { dir }] = [normalizeHex(given), flags];
+  if (existsSync(given) || !HASH_PREFIX_PATTERN.test(start)) return orThrow(readPacked(given), EXIT.usage);
+  if (dir === undefined) return fetchCode(await expandHashPrefix(start, flags), flags);
+  const stored = [...listCodeHashes(dir, "installed"), ...listCodeHashes(dir, "received")];
+  const [code, other] = new Set(stored.filter((each) => each.startsWith(start)));
+  const packed = code === undefined || other !== undefined ? undefined : findCode(dir, code);
+  if (packed !== undefined) return packed;
+  const remedy = other === undefined ? "leave --dir out to ask a node" : "give all 64 digits";
+  const what = other === undefined ? "no intact file" : "more than one file";
+  throw new CliError(EXIT.no, `${dir} has ${what} whose hash begins with ${start}; ${remedy}`);
 }
 
 export async function codeInstallCommand(dir: string, given: string, flags: ClientFlags): Promise<ExitStatus> {
@@ -63,20 +104,9 @@ async function expandHashPrefix(start: string, flags: ClientFlags): Promise<stri
 
 /** Fetches a packed application from a node, and verifies its hash. Throws CliError. */
 async function fetchCode(code: string, flags: ClientFlags): Promise<Packed> {
-  const unlessMissing = (error: unknown): undefined => {
-    if (error instanceof ClientError && error.details.nodeCode === "NO_CODE") return undefined;
-    throw error;
-  };
   const client = createCliClient(flags);
-  const answer = await pollForCode(() => callRoute(client, codeRoute, { params: { hash: code } }).catch(unlessMissing));
-  if (answer === undefined) {
-    const remedy = "Compare the hash with the proposal in cairn producers, or ask another node with --url";
-    throw new CliError(EXIT.no, `the node has no packed application with the hash ${code}\n${remedy}`);
-  }
-  const packed = decodePackedFile(Buffer.from(answer.text));
-  if (packed.ok && packed.value.code === code) return packed.value;
-  throw new CliError(
-    EXIT.no,
-    `the node has sent a file that does not have the hash ${code}; ask another node with --url`,
-  );
+  const packed = await pollForCode(() => downloadCode(client, code));
+  if (packed !== undefined) return packed;
+  const remedy = "Compare the hash with the proposal in cairn producers, or ask another node with --url";
+  throw new CliError(EXIT.no, `the node has no packed application with the hash ${code}\n${remedy}`);
 }

@@ -1,5 +1,5 @@
-/** Declares the commands for packed applications: `pack`, `freeze`, `code fetch` and `code install`. */
-import type { Command } from "@commander-js/extra-typings";
+/** Declares the commands for packed applications: `pack`, `freeze`, `code fetch`, `code diff` and `code install`. */
+import { type Command, Option } from "@commander-js/extra-typings";
 import { DEFAULT_URL, formatExamples, type InferFlags } from "../flags.ts";
 
 const URL_HELP = `a node that has the file (default: CAIRN_URL, or ${DEFAULT_URL})`;
@@ -22,7 +22,7 @@ export function addCommands(program: Command) {
     .option("--trusted", "load the application as trusted code, as cairn pack --trusted does")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn freeze"));
-  const code = program.command("code").description("fetch and install packed applications");
+  const code = program.command("code").description("fetch, compare and install packed applications");
   const fetch = code
     .command("fetch")
     .description("download a packed application from a node for review, without running it")
@@ -31,8 +31,18 @@ export function addCommands(program: Command) {
     .option("--url <url>", URL_HELP)
     .option("--token <token>", TOKEN_HELP)
     .option("--json", "print JSON")
+    .addHelpText(...formatExamples("cairn code fetch HASH --out proposed.cairn"));
+  const diff = code
+    .command("diff")
+    .description("show the files and packages in which two packed applications differ, without running them")
+    .argument("<old>", "a packed file, or the hash of one")
+    .argument("<new>", "a packed file, or the hash of one")
+    .addOption(new Option("--dir <dir>", "a node's or signer's directory that has the files").conflicts("url"))
+    .option("--url <url>", URL_HELP)
+    .option("--token <token>", TOKEN_HELP)
+    .option("--json", "print JSON")
     .addHelpText(
-      ...formatExamples("cairn code fetch HASH --out proposed.cairn && diff tickets-1.cairn proposed.cairn"),
+      ...formatExamples("cairn code diff tickets-1.cairn tickets-2.cairn", "cairn code diff HASH HASH --dir node1"),
     );
   const install = code
     .command("install")
@@ -43,5 +53,5 @@ export function addCommands(program: Command) {
     .option("--token <token>", TOKEN_HELP)
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn code install node4 tickets-2.cairn", "cairn code install node4 HASH"));
-  return { pack, freeze, fetch, install };
+  return { pack, freeze, fetch, diff, install };
 }

@@ -20,19 +20,16 @@ export function toPackedJson(file: string, { name, version, isIsolated, code, by
   return { file, name, version, isolated: isIsolated, code, bytes: bytes.length };
 }
 
-export function listPackedFileSummary(
-  file: string,
-  { name, version, isIsolated, changesProducers, code, bytes }: Packed,
-): [string, string][] {
+export function listPackedFileSummary(file: string, packed: Packed): [string, string][] {
   return [
-    ["file", `${file}, ${Math.ceil(bytes.length / 1000)} kB`],
-    ["application", `${name}, version ${version}`],
-    [
-      "runs",
-      isIsolated
-        ? `isolated${changesProducers ? ", and may change the producers" : ""}`
-        : "as trusted code, with all rights of the node",
-    ],
-    ["code", code],
+    ["file", `${file}, ${Math.ceil(packed.bytes.length / 1000)} kB`],
+    ["application", `${packed.name}, version ${packed.version}`],
+    ["runs", describeIsolation(packed)],
+    ["code", packed.code],
   ];
+}
+
+export function describeIsolation({ isIsolated, changesProducers }: Packed): string {
+  if (!isIsolated) return "as trusted code, with all rights of the node";
+  return `isolated${changesProducers ? ", and may change the producers" : ""}`;
 }

@@ -92,9 +92,10 @@ async function approvePublishedProposal(id: string, dir: string, given: ApproveF
   const { client, status, now } = asked;
   const { json } = flags;
   if (json !== true && (isLive(view) || view.state === "accepted")) print(formatProposalHeadline(view));
-  const steps = createConfirmationCallbacks([dir], flags, view.difference);
   if (view.state === "approved" || view.state === "accepted") {
     // The chain needs no further approval, but this node's operator must still allow it to run the proposed code.
+    // A refusal would only stop this node, so mistakes are warnings.
+    const steps = { ...createConfirmationCallbacks([dir], flags, view.difference), client, force: true };
     if (proposal.code !== undefined)
       await withOperatorConsent(proposal, [dir], { ...steps, check: () => Promise.resolve({}) });
     return awaitSubmissionByNodes({ asked, proposal, told: { difference: view.difference }, json }, view);
@@ -108,11 +109,8 @@ async function approvePublishedProposal(id: string, dir: string, given: ApproveF
   printBeforeConfirm(formatProposalDiff(difference, proposal.expiresAt, view.expiresAt), flags);
   const shown = await printProposalImpact(proposal, difference, { client, dir }, flags);
   const check = () => checkProposal(proposal, asked, [dir], flags);
-  const told = {
-    ...(await withOperatorConsent(proposal, [dir], { ...steps, difference, check })),
-    difference,
-    ...shown,
-  };
+  const steps = { ...createConfirmationCallbacks([dir], flags, difference), client, check };
+  const told = { ...(await withOperatorConsent(proposal, [dir], steps)), difference, ...shown };
   const { approvals } = await signWithAsyncSigner(key, (each) =>
     addApproval({ chainId: status.chainId, proposal, approvals: [] }, each),
   );
@@ -149,7 +147,8 @@ async function approveProposalFile(file: string, dir: string, flags: ApproveFlag
   if (engine !== undefined) printError(`cairn: ${describeFaultTolerance(proposal.producers, engine)}`);
   const tried = await withOperatorConsent(proposal, [dir], {
     ...createConfirmationCallbacks([dir], flags, difference),
-    check: () => runUpgradeTrial(proposal, dir, flags),
+    client,
+    check: () => runUpgradeTrial(proposal, dir, client, flags),
   });
   const signed = await signWithAsyncSigner(key, (each) => addApproval(read, each));
   const out = flags.out ?? file;

@@ -2,16 +2,18 @@
 import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import { type CodeChange, NAME_KINDS } from "../../governance/codeChange.ts";
 import type { ConsentSteps, NewConsent } from "../../governance/codeConsent.ts";
-import { toPrintable } from "../../system/displayText.ts";
+import { shortenId, toPrintable } from "../../system/displayText.ts";
+import { formatDifferenceSummary } from "../code/formatDifference.ts";
 import { type ConfirmFlags, confirm, printBeforeConfirm } from "../confirm.ts";
-import { printError } from "../terminal.ts";
+import { colourize, printError } from "../terminal.ts";
 import { formatIndentedFields } from "./formatProposals.ts";
 
 const TRUSTED_CODE_NOTE = "trusted code: it runs with all rights of the node";
 
 const NO_CALLS_NOTE = "With several producers it has no scheduled calls, and those that wait will fail";
 
-function formatCodeChange(change: CodeChange): string {
+/** @param diffCommand the command that shows the changed lines */
+function formatCodeChange(change: CodeChange, diffCommand: string): string {
   const reach = change.changesProducers
     ? "the chain's state, and CAN REPLACE THE PRODUCERS without their approval"
     : "only the chain's state";
@@ -24,21 +26,23 @@ function formatCodeChange(change: CodeChange): string {
       [`${name} with another input`, changed.join(", ")],
     ];
   }).filter(([, names]) => names !== "");
-  const otherwise =
-    change.operations === undefined
-      ? "  its operations, queries and collections cannot be compared with those in force"
-      : "  it has the same operations, queries and collections";
-  const notes = [
-    ...(change.frozen ?? []).map(({ version, verified }) =>
-      verified
-        ? `  the files in frozen/${version} equal the chain's version ${version}, so you can skip them in your review\n`
-        : `  the files in frozen/${version} are not verified as the chain's code, so review them, too\n`,
+  const otherwise = change.operations && "  it adds and removes no operation, query or collection";
+  const { files, packages = [], frozen = [], overridden = [], warnings = [], notCompared = [] } = change;
+  const isChanged = files !== undefined && files.length + packages.length > 0;
+  return [
+    `The proposed code ${kind}`,
+    (lines.length > 0 ? formatIndentedFields(lines) : otherwise) ?? [],
+    files ? formatDifferenceSummary({ files, packages }) : [],
+    frozen.flatMap(({ version, verified }) =>
+      verified ? `The files in frozen/${version} equal the chain's version ${version}, so they need no review` : [],
     ),
-    ...[...(change.overridden ?? []), ...(change.warnings ?? [])].map(
-      (problem) => `  warning: ${toPrintable(problem)}\n`,
-    ),
-  ];
-  return `The proposed code ${kind}\n${lines.length > 0 ? formatIndentedFields(lines) : otherwise}\n${notes.join("")}`;
+    isChanged ? `Read the changes with: ${diffCommand}` : [],
+    notCompared.map((gap) => `not compared: ${toPrintable(gap)}`),
+    [...overridden, ...warnings].map((problem) => colourize("yellow", `warning: ${toPrintable(problem)}`)),
+    "",
+  ]
+    .flat()
+    .join("\n");
 }
 
 /** Creates the callbacks by which `withOperatorConsent` shows the proposed code, and asks for confirmation. */
@@ -55,6 +59,8 @@ export function createConfirmationCallbacks(
     const whose = flags.key ?? `of ${dirs.join(", ")}`;
     return confirm(`Approve this with the key ${whose}?`, "nothing was signed", flags, flags.key !== undefined);
   };
-  const show = (change: CodeChange): void => printBeforeConfirm(formatCodeChange(change), flags);
+  const { from, to } = difference?.code ?? {};
+  const diffCommand = `cairn code diff ${shortenId(from ?? "")} ${flags.application ?? shortenId(to ?? "")} --dir ${dirs[0]}`;
+  const show = (change: CodeChange): void => printBeforeConfirm(formatCodeChange(change, diffCommand), flags);
   return { application: flags.application, difference, force: flags.force, showCodeChange: show, confirm: ask };
 }

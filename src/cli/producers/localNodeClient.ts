@@ -52,7 +52,7 @@ export function findP2pProxy(dirs: readonly string[]): Config["p2p"]["proxy"] {
     .flatMap((loaded) => (loaded.ok && loaded.value.config.p2p.proxy) || [])[0];
 }
 
-function hasExplicitUrl(flags: ClientFlags): boolean {
+export function hasExplicitUrl(flags: ClientFlags): boolean {
   return (flags.url ?? process.env["CAIRN_URL"]) !== undefined;
 }
 

@@ -4,6 +4,7 @@
  */
 import type { EngineName } from "../../../chain/genesis.ts";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
+import type { CairnClient } from "../../client/index.ts";
 import type { Producers } from "../../client/responseGuards.ts";
 import { type NodeContext, findSafetyConcerns } from "../../governance/proposalSafetyChecks.ts";
 import type { CodeChange } from "../../governance/codeChange.ts";
@@ -72,9 +73,20 @@ export function checkProposal(
   );
 }
 
-/** Dry-runs the proposed upgrade on the node of `dir`. Throws CliError (exit status 1) if the dry run fails. */
-export function runUpgradeTrial(proposal: ProducerProposal, dir: string, flags: CheckFlags): Promise<CheckResultJson> {
-  return reportSafetyConcerns(findUpgradeTrialConcerns(proposal, createLocalNodeClients(dir, flags)), proposal, flags);
+/**
+ * Dry-runs the proposed upgrade on the node of `dir`, and on the one that `--url` names. Throws CliError (exit status 1)
+ * if the dry run fails.
+ * @param reached the node that has answered the command, if any
+ */
+export function runUpgradeTrial(
+  proposal: ProducerProposal,
+  dir: string,
+  reached: CairnClient | undefined,
+  flags: CheckFlags,
+): Promise<CheckResultJson> {
+  const own = createLocalNodeClients(dir, flags);
+  const named = reached && (flags.url !== undefined || own.length === 0) ? [{ name: "the node", client: reached }] : [];
+  return reportSafetyConcerns(findUpgradeTrialConcerns(proposal, [...named, ...own]), proposal, flags);
 }
 
 /** Throws CliError (exit status 1) if the chain's rules version is too old to support private chains. */

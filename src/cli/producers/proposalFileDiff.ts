@@ -21,7 +21,7 @@ import { StorageError } from "../../storage/types.ts";
 import { shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { type ClientFlags, createCliClient } from "../client.ts";
 import { colourize, printError, formatTable } from "../terminal.ts";
-import { resolveUrlAndTokenFlags, createLocalNodeClient } from "./localNodeClient.ts";
+import { resolveUrlAndTokenFlags, createLocalNodeClient, hasExplicitUrl } from "./localNodeClient.ts";
 import { computeProposalDiff, toProducerCells } from "./formatProposals.ts";
 
 const REQUEST_TIMEOUT_MS = 2_500;
@@ -73,12 +73,14 @@ function compareWithConfiguration(
   return { before, difference: diffProposal(before, proposal) };
 }
 
-/** Returns a client for `--url`, or else for the directory's node. Undefined if no node of this chain answers there. */
+/**
+ * Returns a client for `--url`, or else for the directory's node, or else for CAIRN_URL. Undefined if no node of this
+ * chain answers there.
+ */
 export async function findReachableNode(dir: string, flags: ClientFlags): Promise<CairnClient | undefined> {
+  const own = flags.url === undefined ? createLocalNodeClient(dir, flags) : undefined;
   const client =
-    flags.url === undefined
-      ? createLocalNodeClient(dir, flags)
-      : createCliClient(await resolveUrlAndTokenFlags([dir], flags));
+    own ?? (hasExplicitUrl(flags) ? createCliClient(await resolveUrlAndTokenFlags([dir], flags)) : undefined);
   try {
     return (await client?.status({ timeoutMs: REQUEST_TIMEOUT_MS }))?.chainId === readDirectoryGenesis(dir).chainId
       ? client

@@ -121,6 +121,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   const shown = await printProposalImpact(proposal, difference, { client, dir: dirs[0] }, asking);
   const checked = await withOperatorConsent(proposal, dirs, {
     ...createConfirmationCallbacks(dirs, asking, difference),
+    client,
     check: () => checkProposal(proposal, asked, dirs, flags),
   });
   const told = { ...checked, difference, ...shown };

@@ -67,7 +67,7 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
   const consented = async (name: "withdrawn" | "replaced"): Promise<string> => {
     await cairn(`code install net/node2 files/${name}`);
     const { out } = await cairn(`producers propose net/node0 --application files/${name} --json`);
-    expect(JSON.parse(out).codeChange).toEqual({ isolated: false });
+    expect(JSON.parse(out).codeChange).toMatchObject({ isolated: false });
     await until(() => readCodeHashList(dirOf(2), "proposed")?.includes(files[name].code) === true);
     return JSON.parse(out).proposal;
   };

@@ -12,8 +12,7 @@ import { Terminal } from "./terminal.ts";
 
 const terminal = new Terminal({ basePort: await reservePorts() });
 const programmer = new Programmer(terminal);
-// diff ends with status 1 if the files differ.
-const guide = new Guide("applications", { type: (line) => programmer.type(line.replace(/^diff .*/, "$&; [ $? = 1 ]")) })
+const guide = new Guide("applications", { type: (line) => programmer.type(line) })
   .learn("HASH", /^code +([0-9a-f]{64})/m)
   .learn("PROPOSAL", /producers approve ([0-9a-f]{8,})/);
 const debugging = new Guide("debugging", {

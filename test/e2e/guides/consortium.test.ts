@@ -1,5 +1,5 @@
 /** The commands of docs/guides/consortium.md, taken from its text. Files move between folders only where it hands them over. */
-import { copyFileSync, readFileSync, symlinkSync } from "node:fs";
+import { copyFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect } from "vitest";
@@ -62,7 +62,7 @@ step("All nodes change to the second version of the application", async () => {
   await suspend(true);
   expect(said).toContain("version 2 of the application is in force");
   expect(said).toMatch(/new operations +suspend/);
-  expect(readFileSync(join(of("south").dir, "changes"), "utf8")).toContain('"suspend"');
+  expect(said).toMatch(/^\+.*"suspend"/m);
   for (const name of ["north", "west", "east", "auditor"])
     expect(await of(name).type(`cairn query certificate '{"id": "south/1"}' --linearizable`)).toMatch(
       /"status": "suspended"/,

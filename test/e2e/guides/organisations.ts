@@ -56,8 +56,8 @@ export class Organisations implements Reader {
     }
     if (this.#typists.length === 0) throw new Error(`no comment says who types ${line}`);
     let said = "";
-    // Status 1 of diff means that the files differ. A script answers questions by --yes.
-    const typed = line.replace(/^diff .*/, "$& >changes; test $? = 1").replace(/ --key governance$/, "$& --yes");
+    // A script answers questions by --yes.
+    const typed = line.replace(/ --key governance$/, "$& --yes");
     for (const name of this.#typists) said += await this.of(name).type(typed);
     // A new node fetches the application once it is admitted, and does not answer for a moment while it starts with it.
     const [, admitted] = /^cairn followers admit \S+ (\w+)\.member\.json/.exec(line) ?? [];
