@@ -258,6 +258,10 @@ const changesSchema = z.object({
     .record(z.string(), z.array(z.string()))
     .optional()
     .describe("after an upgrade of packed code: for each collection, the declared fields that an entry may lack"),
+  fields: z
+    .record(z.string(), z.record(z.string(), z.string()))
+    .optional()
+    .describe("for each collection with a schema, its fields and their types: string, number, boolean or json"),
 });
 
 export const changesRoute = route({

@@ -8,6 +8,11 @@ export type UpgradeTrial = AnswerOf<typeof trialSchema>;
 export type BackgroundTrial = AnswerOf<typeof backgroundSchema>;
 export type LateRepetition = AnswerOf<typeof lateRepetitionSchema>;
 export type CheckedCalls = AnswerOf<typeof checkedCallsSchema>;
+export type EntryCheck = AnswerOf<typeof entryCheckSchema>;
+export type Misfits = AnswerOf<typeof misfitsSchema>;
+export type ChangedEntry = AnswerOf<typeof changedEntrySchema>;
+export type TrialProgress = AnswerOf<typeof progressSchema>;
+export type TrialStep = Omit<TrialProgress, "application" | "code">;
 
 const codeHash = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 lower-case hex digits");
 
@@ -42,7 +47,7 @@ export const codeRoute = route({
   errors: ["NO_CODE"],
 });
 
-const isFullCountSchema = z.boolean().describe("false: there are more than the trial could count in its time");
+const isFullCountSchema = z.boolean().describe("false: a node up to release 0.6.0 has not counted all in its time");
 
 const backgroundSchema = z.object({
   switchMs: count.describe("estimated time for which the old version still serves, on an idle chain"),
@@ -50,7 +55,7 @@ const backgroundSchema = z.object({
   counted: isFullCountSchema,
   collections: z
     .array(z.object({ name: z.string(), entries: count, tried: count }))
-    .describe("a large collection is tried by samples"),
+    .describe("nodes up to release 0.6.0 try only a part of a large collection"),
 });
 
 const checkedCallsSchema = z.object({
@@ -67,6 +72,25 @@ const requestsSchema = z.object({
   outlasting: z.record(z.string(), count),
   partiesChecked: z.boolean().describe("false: an outlasting request still ends if it gets other parties"),
   counted: isFullCountSchema,
+});
+
+const misfitsSchema = z.object({ count, examples: z.array(z.string()).describe("the first few") });
+
+const entryCheckSchema = z.object({
+  collections: z
+    .array(z.object({ name: z.string(), entries: count, schema: z.boolean(), indexes: z.array(z.string()) }))
+    .describe("the collections whose entries were all checked, and against what"),
+  withoutSchema: z.array(z.string()).describe("the collections that have entries, but no schema to check them"),
+  unchecked: z.array(z.string()).describe("what else was left out, and why"),
+  misfits: misfitsSchema.describe("the faults that make the trial fail"),
+  earlierMisfits: misfitsSchema.describe("the faults that the code in force has, too"),
+});
+
+const changedEntrySchema = z.object({
+  collection: z.string(),
+  key: z.unknown(),
+  before: z.string().optional().describe("JSON, cut after 1,000 characters; absent if the entry is added"),
+  after: z.string().optional().describe("absent if the entry is deleted"),
 });
 
 const trialSchema = z.object({
@@ -87,7 +111,11 @@ const trialSchema = z.object({
   corrupts: z
     .boolean()
     .optional()
-    .describe("true: it would convert entries twice, write them in two ways, or misread an index"),
+    .describe("true: it would convert entries twice, write them in two ways, or misread entries or an index"),
+  entryCheck: entryCheckSchema
+    .optional()
+    .describe("the check of all entries after the migration. Absent up to release 0.6.0"),
+  changedEntries: z.array(changedEntrySchema).optional().describe("the first few entries that the migration changes"),
   waitingCalls: checkedCallsSchema.optional().describe("scheduled calls, repeating calls and running jobs"),
   lateRepetitions: z
     .array(lateRepetitionSchema)
@@ -105,8 +133,9 @@ export const tryUpgradeRoute = route({
   tag: "application",
   summary: "Tries the migration of a version of the application on a copy of the irreversible state",
   description:
-    "The chain does not change. The trial runs in a thread, and ends after 4 minutes at the latest. One " +
-    "runs at a time; concurrent requests for the same version share its result.",
+    "The chain does not change. The trial runs in a thread, and checks all entries. One runs at a time; " +
+    "concurrent requests for the same version share its result, so repeat a request that has timed out. " +
+    "A trial ends if no request has waited for it for 10 s, or if it makes no progress for 4 minutes.",
   query: z.strictObject({
     application: wholeNumber(1, VERSION_MAX)
       .optional()
@@ -133,4 +162,24 @@ export const tryUpgradeRoute = route({
     collections: [{ name: "tickets", added: 0, changed: 1, deleted: 0 }],
   },
   errors: ["NO_VERSION", "NOT_IMPLEMENTED"],
+});
+
+const progressSchema = z.object({
+  application: count.describe("the version that is tried"),
+  code: hex.optional(),
+  phase: z.string().describe("starting, calls, building, converting or checking"),
+  collection: z.string().optional(),
+  done: count.describe("entries or calls of this phase"),
+  total: count.describe("0 if it is unknown"),
+});
+
+export const trialProgressRoute = route({
+  method: "GET",
+  path: "/v1/upgrade/progress",
+  right: "read",
+  operationId: "trialProgress",
+  tag: "application",
+  summary: "How far the running trial of an upgrade has come",
+  answer: z.object({ trial: progressSchema.nullable().describe("null if none runs") }),
+  example: { trial: { application: 2, phase: "checking", collection: "tickets", done: 1_200, total: 30_000 } },
 });

@@ -4,7 +4,7 @@ import type { History } from "./history/entryVersions.ts";
 import { type Indexed, type Kept, NO_INDEXES } from "./indexes.ts";
 import type { Job, JobPart, JobView } from "./jobs/types.ts";
 import type { Key } from "./key.ts";
-import { type InputOf, toJsonSchema, type Schema } from "./schema.ts";
+import { type InputOf, isSchema, toJsonSchema, type Schema } from "./schema.ts";
 
 /** A collection of the state, ordered by key. `I` has the types of its indexes by name. */
 export interface CollectionPart<V, K extends Key, I = {}> {
@@ -13,6 +13,14 @@ export interface CollectionPart<V, K extends Key, I = {}> {
   /** The collection's indexes and counters; absent if it has neither. */
   readonly kept?: Kept;
   readonly keyNames?: readonly string[] | undefined;
+  /** @internal */
+  readonly schemas?: EntrySchemas | undefined;
+}
+
+/** @internal The schemas of a collection. Without one for the key, keys are strings. */
+export interface EntrySchemas {
+  readonly value: Schema;
+  readonly key: Schema | undefined;
 }
 
 export interface CollectionOptions<K extends Key> {
@@ -44,15 +52,32 @@ export interface EventPart<T> {
 }
 
 /**
- * Declares a collection of JSON values `V`, ordered by keys `K`. An operation gets it as a `Collection`.
+ * Declares a collection whose values have a schema, and whose keys are strings. An operation gets it as a `Collection`.
+ *
+ * A value fits if the schema accepts it and returns it unchanged. Tests and `cairn dev` check each write, and the trial of
+ * proposed code checks all stored entries. Other chains do not run the schema, so it costs no steps.
  * @example
  * import { application, collection } from "cairn-ledger/application";
  * import { z } from "zod";
  *
- * type Line = { product: string; amount: number };
- * const lines = collection<Line, [order: string, position: number]>().index("product", (line) => line.product);
+ * const ticket = z.object({ title: z.string(), owner: z.string() });
  *
- * export default application("shop", { lines })
+ * export default application("tickets", { tickets: collection(ticket).index("owner", ({ owner }) => owner) });
+ */
+export function collection<V>(
+  schema: Schema<unknown, V>,
+  options?: CollectionOptions<string>,
+): NewCollection<V, string>;
+/**
+ * Declares a collection with a schema for its values, and another for its keys.
+ * @example
+ * import { application, collection } from "cairn-ledger/application";
+ * import { z } from "zod";
+ *
+ * const line = z.object({ product: z.string(), amount: z.int() });
+ * const lines = collection(line, { key: ["order", "position"], keySchema: z.tuple([z.string(), z.int()]) });
+ *
+ * export default application("shop", { lines: lines.index("product", ({ product }) => product) })
  *   .query("ofOrder", z.object({ order: z.string() }), ({ order }, state) => [
  *     ...state.lines.values({ prefix: [order], limit: 100 }),
  *   ])
@@ -60,21 +85,33 @@ export interface EventPart<T> {
  *     ...state.lines.by("product", product).entries({ limit: 100 }),
  *   ]);
  */
-export function collection<V, K extends Key = string>({ key }: CollectionOptions<K> = {}): NewCollection<V, K> {
+export function collection<V, K extends Key>(
+  schema: Schema<unknown, V>,
+  options: NoInfer<CollectionOptions<K>> & { readonly keySchema: Schema<unknown, K> },
+): NewCollection<V, K>;
+/** Declares a collection of JSON values `V` and keys `K` without a schema. Only the compiler checks its entries. */
+export function collection<V, K extends Key = string>(options?: CollectionOptions<K>): NewCollection<V, K>;
+export function collection(first: object = {}, second?: object): unknown {
+  const schema = isSchema(first) ? first : undefined;
+  const { key, keySchema } = (schema ? (second ?? {}) : first) as CollectionOptions<Key> & { keySchema?: Schema };
+  if (schema && keySchema !== undefined && !isSchema(keySchema))
+    throw new TypeError("collection: keySchema does not implement Standard Schema, as Zod 4 does");
   const keyNames = key === undefined ? undefined : ([key].flat() as readonly string[]);
   for (const name of keyNames ?? []) requireValidName("key", name);
-  return createCollectionPart(NO_INDEXES, keyNames) as NewCollection<V, K>;
+  return createCollectionPart(NO_INDEXES, keyNames, schema && { value: schema, key: keySchema });
 }
 
 function createCollectionPart(
   kept: Kept,
   keyNames: readonly string[] | undefined,
+  schemas: EntrySchemas | undefined,
   isVersioned = false,
 ): NewCollection<unknown, Key> {
   return {
     kind: "collection",
     kept,
     keyNames,
+    schemas,
     isVersioned,
     index: (name: string, of: (value: never, key: never) => Indexed) => {
       requireValidName("index", name);
@@ -82,11 +119,12 @@ function createCollectionPart(
       return createCollectionPart(
         { ...kept, indexes: { ...kept.indexes, [name]: of } },
         keyNames,
+        schemas,
         isVersioned,
       ) as never;
     },
-    counted: () => createCollectionPart({ ...kept, isCounted: true }, keyNames, isVersioned),
-    versioned: () => createCollectionPart(kept, keyNames, true) as never,
+    counted: () => createCollectionPart({ ...kept, isCounted: true }, keyNames, schemas, isVersioned),
+    versioned: () => createCollectionPart(kept, keyNames, schemas, true) as never,
   };
 }
 
@@ -219,6 +257,11 @@ export type Migration<Old, New> =
 /** Returns a collection's indexes, and whether it has counters. */
 export function getIndexDefinitions(parts: Parts, name: string): Kept {
   return (parts[name] as Partial<CollectionPart<unknown, Key>> | undefined)?.kept ?? NO_INDEXES;
+}
+
+/** @internal */
+export function getEntrySchemas(parts: Parts, name: string): EntrySchemas | undefined {
+  return (parts[name] as Partial<CollectionPart<unknown, Key>> | undefined)?.schemas;
 }
 
 /** Returns the names of the key's elements for each collection that declares them. */

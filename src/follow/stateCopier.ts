@@ -3,11 +3,18 @@
  * first all entries, then incremental changes.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import { type ChangesAnswer, changesRoute, collectionsRoute } from "../api/collections.ts";
 import type { ClientParams } from "../api/route.ts";
 import { callRoute } from "../client/callRoute.ts";
 import { type CairnClient, ClientError } from "../client/index.ts";
-import { groupByCollection, type CollectionTables, type KeyNames, type StoredForms } from "./collectionTables.ts";
+import {
+  addDeclaredFields,
+  groupByCollection,
+  type CollectionTables,
+  type KeyNames,
+  type StoredForms,
+} from "./collectionTables.ts";
 
 /** Polling interval while the node has not written the requested state yet, which takes about 0.1 s. */
 const POLL_MS = 50;
@@ -98,15 +105,17 @@ export class StateCopier {
     }
   }
 
-  async #writePage({ entries, convertedBy = {}, optionalFields = {} }: ChangesAnswer, isFirst: boolean): Promise<void> {
-    this.#forms = { convertedBy, optionalFields };
+  async #writePage(page: ChangesAnswer, isFirst: boolean): Promise<void> {
+    const { entries, convertedBy = {}, optionalFields = {}, fields = {} } = page;
+    const hasNewFields = !isDeepStrictEqual(fields, this.#forms.fields);
+    this.#forms = { convertedBy, optionalFields, fields };
     const { size } = this.#knownCollections;
     for (const { collection } of entries) this.#knownCollections.add(collection);
     if (this.#knownCollections.size > size) this.#keyNames = (await this.#askKeyNames()) ?? {};
     if (!this.#isOpen) await this.#tables.begin();
     this.#isOpen = true;
     if (isFirst) await this.#tables.clear();
-    await this.#tables.put(groupByCollection(entries, this.#keyNames));
+    await this.#tables.put(addDeclaredFields(groupByCollection(entries, this.#keyNames), fields, hasNewFields));
     this.#onEntries(entries.length);
   }
 

@@ -1,15 +1,17 @@
 /** Test-runs a proposed application version on the nodes of the approving producers. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { PIECE_RULES, SANDBOX_RULES } from "../../chain/versions.ts";
 import type { ClientParams } from "../api/route.ts";
-import { tryUpgradeRoute } from "../api/upgrade.ts";
+import { type TrialProgress, trialProgressRoute, tryUpgradeRoute, type UpgradeTrial } from "../api/upgrade.ts";
 import { callRoute } from "../client/callRoute.ts";
 import { type CairnClient, ClientError } from "../client/index.ts";
 import { toPrintable } from "../system/displayText.ts";
 import type { Concern, NodeTrialResult } from "./safetyConcern.ts";
 
-/** Timeout of a request to test-run an upgrade, slightly above the longest test run. */
+/** Timeout of a request to test-run an upgrade, slightly above the longest time without progress. */
 const TRIAL_TIMEOUT_MS = 250_000;
+const PROGRESS_POLL_MS = 1_000;
 /** A migration step that takes longer than this causes a warning. It is half of the default election timeout. */
 const SLOW_STEP_MS = 300;
 
@@ -19,6 +21,8 @@ type TrialQuery = ClientParams<typeof tryUpgradeRoute, "query">;
 export interface NamedClient {
   readonly name: string;
   readonly client: CairnClient;
+  /** Is told about once a second how far the node's trial has come, and gets undefined at its end. */
+  readonly onTrialProgress?: (node: string, progress: TrialProgress | undefined) => void;
 }
 
 /** Asks each node to test-run the application under the proposed versions, and yields the problems found. */
@@ -59,7 +63,7 @@ async function runUpgradeTrials(nodes: readonly NamedClient[], query: TrialQuery
 }
 
 async function runTrialAtNode(
-  { name, client }: NamedClient,
+  { name, client, onTrialProgress }: NamedClient,
   query: TrialQuery,
 ): Promise<{ readonly key: string; readonly tried: NodeTrialResult }> {
   let [key, node] = [name, name];
@@ -67,10 +71,46 @@ async function runTrialAtNode(
     const status = await client.status();
     key = status.node.key;
     node = toPrintable(status.node.name);
-    const trial = await callRoute(client, tryUpgradeRoute, { query, timeoutMs: TRIAL_TIMEOUT_MS });
+    const trial = await awaitTrial(client, query, (progress) => onTrialProgress?.(node, progress));
     return { key, tried: { node, trial } };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
     return { key, tried: { node, untried: error.message } };
+  }
+}
+
+/** Asks for a trial, and asks again if the request ends without an answer while the trial advances. */
+async function awaitTrial(
+  client: CairnClient,
+  query: TrialQuery,
+  onProgress: (progress: TrialProgress | undefined) => void,
+): Promise<UpgradeTrial> {
+  const ended = new AbortController();
+  const { signal } = ended;
+  let latest: string | undefined;
+  const poll = async (): Promise<void> => {
+    while (await sleep(PROGRESS_POLL_MS, true, { signal }).catch(() => false)) {
+      // Nodes up to release 0.6.0 lack the route.
+      const { trial } = await callRoute(client, trialProgressRoute, { signal }).catch(() => ({ trial: null }));
+      const isOwn = query.code === undefined ? trial?.application === query.application : trial?.code === query.code;
+      if (trial === null || !isOwn) continue;
+      latest = JSON.stringify(trial);
+      onProgress(trial);
+    }
+  };
+  const polling = poll();
+  try {
+    for (;;) {
+      const before = latest;
+      try {
+        return await callRoute(client, tryUpgradeRoute, { query, timeoutMs: TRIAL_TIMEOUT_MS });
+      } catch (error) {
+        if (!(error instanceof ClientError) || error.details.nodeCode !== undefined || latest === before) throw error;
+      }
+    }
+  } finally {
+    ended.abort();
+    await polling;
+    onProgress(undefined);
   }
 }

@@ -3,15 +3,23 @@
  * They run in a thread, one at a time.
  */
 import { getHeapStatistics } from "node:v8";
+import type { TrialProgress, TrialStep } from "../api/upgrade.ts";
 import { getAvailableMemoryBytes } from "../system/memoryLimits.ts";
 import { getErrorMessage, getSystemErrorCode } from "../system/systemError.ts";
 import { locateWorker, Thread } from "../system/thread.ts";
 import type { UpgradeReport, UpgradeTask } from "./upgradeWorker.ts";
 
+type TrialMessage = TrialStep | UpgradeReport;
+
 const WORKER = locateWorker("./upgradeWorker.js", import.meta.url);
 
-/** Time limit of a trial, ms. A real migration of that length would delay the new version's first block equally. */
+/**
+ * Time after which a trial without progress fails, ms. Only a migration in one step takes so long, and on the chain it would
+ * delay the new version's first block equally.
+ */
 const TRIAL_MAX_MS = 240_000;
+/** Time for which a trial goes on while nobody waits for it, so that a client can repeat its request, ms. */
+const ABANDONED_MS = 10_000;
 /** Bounds of the thread's heap. */
 const HEAP_MIN_MB = 32;
 const HEAP_MAX_MB = 2_048;
@@ -26,12 +34,20 @@ interface TrialBounds {
   readonly getFreeMemoryBytes?: () => number;
 }
 
+interface RunningTrial {
+  readonly id: string;
+  readonly worker: Thread;
+  readonly report: Promise<UpgradeReport>;
+  progress: TrialProgress;
+  waiting: number;
+  abandonment?: NodeJS.Timeout;
+}
+
 export class UpgradeTrials {
   readonly #maxMs: number;
   readonly #memoryMb: number | undefined;
   readonly #getFreeMemoryBytes: () => number;
-  #running:
-    { readonly application: string; readonly worker: Thread; readonly report: Promise<UpgradeReport> } | undefined;
+  #running: RunningTrial | undefined;
 
   /**
    * Creates the trial runner. By default, a trial's memory limit is derived from the memory available to the process.
@@ -47,7 +63,7 @@ export class UpgradeTrials {
    * Never rejects.
    */
   run(task: UpgradeTask): Promise<UpgradeReport> | undefined {
-    const application = `${task.tried.application} ${task.tried.rules} ${task.packed}`;
+    const id = `${task.tried.application} ${task.tried.rules} ${task.packed}`;
     if (this.#running === undefined) {
       // Allow half of the free memory: the real migration needs about twice as much, because it also writes the
       // changes.
@@ -56,9 +72,29 @@ export class UpgradeTrials {
       const resourceLimits = { maxOldGenerationSizeMb: memoryMb, maxYoungGenerationSizeMb: 8 };
       const worker = new Thread(WORKER, task, resourceLimits);
       const report = this.#awaitReport(worker, memoryMb, growthMb).finally(() => (this.#running = undefined));
-      this.#running = { application, worker, report };
+      const tried = { application: task.tried.application, ...(task.packed !== undefined && { code: task.packed }) };
+      const progress = { ...tried, phase: "starting", done: 0, total: 0 };
+      const running: RunningTrial = (this.#running = { id, worker, report, progress, waiting: 0 });
+      worker.on("message", (message: TrialMessage) => {
+        if ("phase" in message) running.progress = { ...tried, ...message };
+      });
     }
-    return this.#running.application === application ? this.#running.report : undefined;
+    const running = this.#running;
+    if (running?.id !== id) return undefined;
+    running.waiting++;
+    clearTimeout(running.abandonment);
+    return running.report;
+  }
+
+  /** Says that one caller of {@link run} has stopped waiting for its report. */
+  leave(report: Promise<UpgradeReport>): void {
+    const running = this.#running;
+    if (running?.report === report && --running.waiting === 0)
+      running.abandonment = setTimeout(() => void running.worker.terminate(), ABANDONED_MS).unref();
+  }
+
+  get progress(): TrialProgress | undefined {
+    return this.#running?.progress;
   }
 
   async stop(): Promise<void> {
@@ -79,10 +115,12 @@ export class UpgradeTrials {
         fail(describeOutOfMemory(growthMb));
         void worker.terminate();
       }, MEMORY_POLL_MS);
-      worker.on("message", resolve);
+      worker.on("message", (message: TrialMessage) => ("phase" in message ? timer.refresh() : resolve(message)));
       worker.on("error", (error) => {
         const isFull = getSystemErrorCode(error) === "ERR_WORKER_OUT_OF_MEMORY";
-        fail(isFull ? describeOutOfMemory(memoryMb) : `the trial ended: ${getErrorMessage(error)}`);
+        const remedy =
+          getSystemErrorCode(error) === "SQLITE_FULL" ? "; set the node's TMPDIR to a folder with more space" : "";
+        fail(isFull ? describeOutOfMemory(memoryMb) : `the trial ended: ${getErrorMessage(error)}${remedy}`);
       });
       worker.on("exit", () => {
         clearTimeout(timer);

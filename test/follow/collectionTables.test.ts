@@ -8,7 +8,12 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { sha256Hex } from "../../base/hash.ts";
 import { fromBinaryString, utf8 } from "../../base/bytes.ts";
 import { encodeKey, type Key } from "../../src/application/key.ts";
-import { groupByCollection, computeColumns, defineTable } from "../../src/follow/collectionTables.ts";
+import {
+  addDeclaredFields,
+  groupByCollection,
+  computeColumns,
+  defineTable,
+} from "../../src/follow/collectionTables.ts";
 import { openPostgres } from "../../src/follow/postgres.ts";
 import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
@@ -220,6 +225,24 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       await target.close();
     }
   }
+
+  test.skipIf(!isThere)(
+    "The fields of a schema have their columns before an entry has them, and keep them",
+    async () => {
+      const target = await databases.open("declared");
+      const tables = await target.openCollections();
+      const copy = async (lots: Record<string, string>, ...entries: readonly Entry[]) => {
+        await tables.begin();
+        await tables.put(addDeclaredFields(groupByCollection(entries, {}), { lots }, true));
+        await tables.commit((tables.height ?? -1) + 1, { convertedBy: { lots: 2 }, fields: { lots } });
+      };
+      await copy({ note: "string", size: "number" }, { collection: "lots", key: "a", value: { size: 1 } });
+      await copy({ note: "string", size: "number", soldAt: "number" });
+      await target.close();
+      const [row] = await databases.query("declared", "SELECT key, note, soldat + 1 AS later FROM lots");
+      expect(row).toEqual({ key: "a", note: null, later: null });
+    },
+  );
 
   test.skipIf(!isThere)("Tables hold every entry that an application can have", async () => {
     let run = 0;

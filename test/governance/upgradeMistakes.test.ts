@@ -2,14 +2,8 @@
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
-import { z } from "zod";
-import { State } from "../../chain/state/state.ts";
-import { RULES_VERSION } from "../../chain/versions.ts";
-import { application, collection } from "../../src/application/index.ts";
-import type { Indexed } from "../../src/application/indexes.ts";
 import { checkNewCollections } from "../../src/cli/code/emptyCollections.ts";
 import { findApplication } from "../../src/directory/findApplication.ts";
-import { findStaleIndex } from "../../src/node/trial/staleIndexes.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const root = scratchDirectory();
@@ -53,28 +47,4 @@ test("A node whose settings name the entry from before the freeze loads the upgr
   const found = findApplication("shop", "./app.ts", dirname(entry));
   if (!found.ok) throw new Error(found.error);
   expect([1, 2].map((version) => found.value.describe?.(version).removed)).toEqual([undefined, ["a"]]);
-});
-
-const indexBy = (find: (price: number) => Indexed) =>
-  application("shop", { prices: collection<number, number>().index("size", find).counted() }).genesis(
-    z.null(),
-    (_, { prices }) => {
-      for (let id = 0; id < 300; id++) prices.set(id, id);
-    },
-  );
-
-test.each<[string, (price: number) => Indexed, boolean]>([
-  ["gives the same values", (price) => new Set(price === 0 ? [] : [price]), false],
-  ["gives the last entry another value", (price) => Math.min(price, 298) || null, true],
-  ["takes a further entry", (price) => price, true],
-  ["leaves an entry out", (price) => (price > 1 ? price : null), true],
-  ["throws", (price) => price || JSON.parse(""), true],
-])("The trial of a bug fix judges an index function that %s", (_, find, isStale) => {
-  const [inForce, proposed] = [indexBy((price) => price || null), indexBy(find)];
-  const state = new State({ get: () => undefined, range: () => [] }, 0);
-  state.beginBlock(1);
-  inForce.initialize(null, state, 1);
-  const context = { height: 1, time: 0, now: 0, version: 1, rules: RULES_VERSION };
-  expect(findStaleIndex(proposed, () => inForce, state, context) ?? "").toMatch(isStale ? /prices.size/ : /^$/);
-  expect(findStaleIndex(proposed, () => proposed, state, context)).toBeUndefined();
 });

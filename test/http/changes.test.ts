@@ -1,4 +1,6 @@
 import { expect, test } from "vitest";
+import { z } from "zod";
+import { application, collection } from "../../src/application/index.ts";
 import { fromBase64Url } from "../../base/base64url.ts";
 import { fromBinaryString, utf8 } from "../../base/bytes.ts";
 import { application, collection } from "../../src/application/index.ts";
@@ -48,6 +50,24 @@ test("GET /v1/changes names no conversion that the code does not describe, so th
   expect((await app.inject("/v1/changes")).json().convertedBy).toEqual({ byId: 2 });
   Object.assign(node, { listOptionalFields: () => ({ byId: ["note"] }) });
   expect((await app.inject("/v1/changes")).json().optionalFields).toEqual({ byId: ["note"] });
+});
+
+test("GET /v1/changes lists the fields of the collections that have a schema", async () => {
+  const part = z.object({ n: z.int() }).meta({ id: "part" });
+  const lot = z.discriminatedUnion("kind", [
+    z.object({ kind: z.literal("sale"), size: z.int().nullable(), isOpen: z.boolean().optional(), part }),
+    z.object({ kind: z.enum(["gift"]), size: z.number(), either: z.string().or(z.int()) }),
+  ]);
+  const node = makeNode();
+  node.description = application("lots", {
+    lots: collection(lot),
+    parts: collection(part),
+    plain: collection(),
+  }).describe();
+  expect((await (await appOf(node)).inject("/v1/changes")).json().fields).toEqual({
+    lots: { kind: "string", size: "number", isOpen: "boolean", part: "json", either: "json" },
+    parts: { n: "number" },
+  });
 });
 
 test("GET /v1/changes continues after a cursor of its own chain, and refuses that of another", async () => {

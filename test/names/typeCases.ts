@@ -14,6 +14,13 @@ declare const texts: readonly string[];
 declare function help(context: CallContext, base?: OperationContext, schedule?: CallContext["schedule"]): void;
 const id = z.object({ id: z.string() });
 
+const priced = z.object({ cents: z.int().default(0) });
+const typed = testChain(application("typed", { plain: collection(priced, { key: "id" }), paired: collection(priced, { key: ["a", "b"], keySchema: z.tuple([z.string(), z.int()]) }) })).state;
+const [firstPlain, firstPaired] = [[...typed.plain.entries()][0]!, [...typed.paired.keys()][0]!];
+true satisfies Equal<[typeof firstPlain, typeof firstPaired], [[string, { cents: number }], [string, number]]>;
+typed.plain.set("a", {}); // error: 'cents' is missing
+export type Untouched = ReturnType<typeof collection<{ cents: number }, number>>;
+
 const shop = application("shop", { items: collection<{ cents: number; note?: string }>() })
   .use(accounts({ inbox: true }))
   .use(documents())

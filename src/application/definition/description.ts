@@ -5,7 +5,7 @@ import { toHistoryName } from "../history/entryVersions.ts";
 import type { Kept } from "../indexes.ts";
 import { toOriginal } from "../inheritance/inherit.ts";
 import { listJobParts } from "../jobs/definition.ts";
-import { listEventSchemas, getIndexDefinitions, listKeyNames, type Parts } from "../parts.ts";
+import { listEventSchemas, getEntrySchemas, getIndexDefinitions, listKeyNames, type Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
 import { toJsonSchema, type Schema } from "../schema.ts";
 import { listRemovedCollections } from "./changes.ts";
@@ -55,6 +55,7 @@ export function describeApplication(definition: VersionDefinition, version: numb
   );
   const removed = earlier === undefined ? listRemovedCollections(definition.parts) : (earlier.removed ?? []);
   const versionedNow = earlier === undefined ? versioned : (earlier.versioned ?? []);
+  const valueSchemas = earlier === undefined ? listValueSchemas(definition.parts, removed) : earlier.valueSchemas;
   return {
     operations: earlier?.operations ?? toJsonSchemas(definition.operations),
     queries: earlier?.queries ?? toJsonSchemas(definition.queries),
@@ -65,6 +66,7 @@ export function describeApplication(definition: VersionDefinition, version: numb
     ...(removed.length > 0 && { removed }),
     ...(earlier && { upcoming: collections.filter((name) => earlier.collections?.includes(name) === false) }),
     keyNames,
+    ...(valueSchemas && { valueSchemas }),
     ...(versionedNow.length > 0 && { versioned: versionedNow }),
     ...(definition.previous && { conversions: listConversions(definition) }),
     indexes:
@@ -73,6 +75,14 @@ export function describeApplication(definition: VersionDefinition, version: numb
         listIndexNames(name, getIndexDefinitions(definition.parts, name)),
       ),
   };
+}
+
+function listValueSchemas(parts: Parts, removed: readonly string[]): ApplicationDescription["valueSchemas"] {
+  const all = Object.keys(parts).flatMap((name) => {
+    const schemas = removed.includes(name) ? undefined : getEntrySchemas(parts, name);
+    return schemas ? [[name, toJsonSchema(schemas.value) ?? {}] as const] : [];
+  });
+  return all.length > 0 ? Object.fromEntries(all) : undefined;
 }
 
 function listConversions(definition: VersionDefinition): ApplicationDescription["conversions"] {

@@ -1,6 +1,7 @@
 /** Answers a query with the active version of the application. */
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { ApplicationRefusal, QueryContext, StateView } from "../../../chain/execution/application.ts";
+import { findSchemaProblems, SCHEMA_QUERY } from "../entrySchemas.ts";
 import { HISTORY_QUERY, VersionedCollection } from "../history/versionedCollection.ts";
 import type { VersionRange } from "../history/entryVersions.ts";
 import { IDEMPOTENCY_KEY } from "../idempotency/keyedCalls.ts";
@@ -57,6 +58,7 @@ function runQuery(
   const query = definition.queries.get(name);
   if (query === undefined) {
     if (name === INDEX_QUERY) return ok(computeIndexValues(definition.parts, view, input as never));
+    if (name === SCHEMA_QUERY) return ok(findSchemaProblems(definition.parts, view, input as never));
     if (name === IDEMPOTENCY_KEY && definition.hasIdempotencyKeys)
       return ok(
         findUse(input, view, context.time, { accounts: application.signerAccounts, state: states.getView(view) }),

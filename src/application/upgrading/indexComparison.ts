@@ -19,7 +19,9 @@ export function computeIndexValues(
   const kept = getIndexDefinitions(parts, collection);
   return keys.map((key) => {
     const stored = state.get(toCollectionPrefix(collection) + key);
-    return stored ? (tryIndexFunction(kept, index, parseValue<never>(stored), decodeKey(key) as never) ?? null) : [];
+    if (!stored) return [];
+    const decoded = tryDecodeKey(key) ?? decodeKey(key);
+    return tryIndexFunction(kept, index, parseValue<never>(stored), decoded as never) ?? null;
   });
 }
 

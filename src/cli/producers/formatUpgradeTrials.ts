@@ -1,7 +1,8 @@
 /** Formats the results of an upgrade's trial runs. */
-import type { BackgroundTrial, CheckedCalls, UpgradeTrial } from "../../api/upgrade.ts";
+import type { BackgroundTrial, ChangedEntry, CheckedCalls, EntryCheck, UpgradeTrial } from "../../api/upgrade.ts";
 import type { NodeTrialResult } from "../../governance/safetyConcern.ts";
 import { describeLateRepetition } from "../../node/trial/lateRepetitions.ts";
+import { describeMisfits } from "../../node/trial/misfits.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { formatTable } from "../terminal.ts";
 
@@ -18,12 +19,15 @@ export function describeUpgradeTrials(subject: string, trials: readonly NodeTria
   const stopMs = Math.max(0, ...working.map((trial) => trial.stopMs ?? 0));
   const [slowest] = working.flatMap(({ background }) => background ?? []).sort((a, b) => b.totalMs - a.totalMs);
   const { waitingCalls, failedCalls, requests, lateRepetitions = [] } = working[0] ?? {};
+  const changedEntries = trials.find(({ trial }) => trial?.changedEntries !== undefined)?.trial?.changedEntries;
   return [
     changes.length > 0 && `${subject} would change\n${formatTable(CHANGES_HEADER, changes)}`,
     stopMs >= 1_000 && `All writes stop for about ${describeDuration(stopMs)} while the nodes migrate.`,
     slowest &&
       `${subject} would migrate in the background\n${formatTable(BACKGROUND_HEADER, trials.flatMap(listBackgroundMigrationRows))}`,
     ...(slowest ? describeBackgroundMigration(slowest) : []),
+    changedEntries && `The first entries that change:${changedEntries.map(describeChangedEntry).join("")}`,
+    ...new Set(trials.flatMap(describeEntryCheck)),
     waitingCalls && describeAcceptedCalls("Scheduled calls and jobs that wait", waitingCalls),
     ...lateRepetitions.map((each) => toPrintable(describeLateRepetition(each))),
     failedCalls && describeAcceptedCalls("Failed calls and jobs", failedCalls),
@@ -37,6 +41,34 @@ export function describeRejectedCalls(subject: string, kind: "waiting" | "failed
   const share = `${checked < count ? "at least " : ""}${refused} of ${count}`;
   const lines = examples.map(({ key, message }) => `\n  ${toPrintable(`${key}: ${message}`)}`);
   return `${subject} refuses ${share} ${kind} calls and jobs, ${harm}:${lines.join("")}`;
+}
+
+function describeChangedEntry({ collection, key, before = "none", after = "none" }: ChangedEntry): string {
+  const lines = [`${collection} ${JSON.stringify(key)}`, `  before  ${before}`, `  after   ${after}`];
+  return lines.map((line) => `\n  ${toPrintable(line)}`).join("");
+}
+
+/** Says what a node has checked in the stored data, and what it has left out. */
+function describeEntryCheck({ node, trial }: NodeTrialResult): string[] {
+  if (trial?.entryCheck === undefined)
+    return trial?.stopMs === undefined
+      ? []
+      : [`Not checked by ${node}: the stored entries. Its release is 0.6.0 or older.`];
+  const { collections, withoutSchema, unchecked, earlierMisfits } = trial.entryCheck;
+  const checked = collections.filter(({ entries, schema, indexes }) => entries > 0 && (schema || indexes.length > 0));
+  return [
+    checked.length > 0 &&
+      `Checked all stored entries of ${toPrintable(checked.map(describeCheckedCollection).join(", "))}.`,
+    withoutSchema.length > 0 &&
+      `Not checked, for lack of a schema: the values of ${toPrintable(withoutSchema.join(", "))}.`,
+    ...unchecked.map((what) => `Not checked: ${toPrintable(what)}.`),
+    earlierMisfits.count > 0 && `These faults exist under the code in force, too:${describeMisfits(earlierMisfits)}`,
+  ].filter((line) => typeof line === "string");
+}
+
+function describeCheckedCollection({ name, entries, schema, indexes }: EntryCheck["collections"][number]): string {
+  const against = [schema && "schema", indexes.length > 0 && "indexes"].filter(Boolean).join(" and ");
+  return `${name} (${entries}, ${against})`;
 }
 
 function describeBackgroundMigration({ switchMs, totalMs, counted, collections }: BackgroundTrial): string[] {

@@ -23,6 +23,7 @@ import { type ClientFlags, createCliClient, narrowFlagsToNode, resolveUrls } fro
 import { CliError, EXIT } from "../error.ts";
 import { colourize, print, printError, printJson } from "../terminal.ts";
 import { type ConcernMessages, type ProposalSubject, describeConcern } from "./concernMessages.ts";
+import { showTrialProgress } from "./trialProgress.ts";
 import { createLocalNodeClient, findP2pProxy } from "./localNodeClient.ts";
 
 /** The results of a proposal's safety checks, as fields of the `--json` output. */
@@ -96,13 +97,17 @@ export async function requirePrivateChainSupport(now: Producers, flags: CheckFla
 
 /** Creates a client for each `--url`. */
 function createUrlClients(flags: ClientFlags): NamedClient[] {
-  return resolveUrls(flags).map((url) => ({ name: url, client: createCliClient(narrowFlagsToNode(flags, url)) }));
+  return resolveUrls(flags).map((url) => ({
+    name: url,
+    client: createCliClient(narrowFlagsToNode(flags, url)),
+    onTrialProgress: showTrialProgress,
+  }));
 }
 
 /** Returns a list with a client for a directory's node, or an empty list if the node's settings cannot be read. */
 function createLocalNodeClients(dir: string, flags: ClientFlags): NamedClient[] {
   const client = createLocalNodeClient(dir, flags);
-  return client === undefined ? [] : [{ name: dir, client }];
+  return client === undefined ? [] : [{ name: dir, client, onTrialProgress: showTrialProgress }];
 }
 
 async function reportSafetyConcerns(

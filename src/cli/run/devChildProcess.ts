@@ -24,6 +24,7 @@ import { makeNetwork, parseNetworkPlan } from "../setup/init.ts";
 import { expandKeyNamesForGenesis, readProject, readProjectChain, resolveApplicationChoice } from "../setup/project.ts";
 import { print } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
+import { findStoredMisfit } from "./devSchemaCheck.ts";
 
 const importReplayModule = () => import("../../../tools/network/replayChain.ts");
 
@@ -137,12 +138,15 @@ async function createOrReplayChain(dir: string, flags: Flags["dev"]): Promise<bo
   const kind = flags.trusted === true ? "trusted" : "isolated";
   let isEmpty = true;
   (await importReplayModule()).rollBackInterruptedReplay(dir);
-  if (existsSync(dir)) {
+  const isNew = !existsSync(dir);
+  if (!isNew) {
     writeSourceTrustMode(dir, kind);
     isEmpty = (await replayDevChain(dir, flags)) === 0;
   } else await createDevNodeDirectory(flags);
   // A replay replaces the directory, so record again whether the code runs as trusted or isolated.
   for (const each of [dir, locatePartner(flags)]) if (each !== undefined) writeSourceTrustMode(each, kind);
+  const misfit = findStoredMisfit(dir, isNew);
+  if (misfit !== undefined) print(`warning: ${misfit}`);
   return isEmpty;
 }
 

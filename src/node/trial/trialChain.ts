@@ -7,6 +7,7 @@ import {
   type ExecutionEnvironment,
 } from "../../../chain/execution/execution.ts";
 import { type BlockUndo, NO_STATE_HASH } from "../../../chain/state/state.ts";
+import type { TrialState } from "./trialState.ts";
 
 type NextBlockContext = Pick<BlockExecutionContext, "height" | "time" | "sets" | "setsBefore">;
 
@@ -17,14 +18,16 @@ type NextBlockContext = Pick<BlockExecutionContext, "height" | "time" | "sets" |
 const IDLE_BLOCKS_MAX = 4;
 
 export class TrialChain {
+  readonly copy: TrialState;
   readonly #setting: Omit<ExecutionEnvironment, "duplicates">;
   #next: NextBlockContext;
   #idleBlocks = 0;
   /** The exception thrown during the last scheduled call, even if a retry with fewer entries then succeeded. */
   thrown: unknown;
 
-  constructor(setting: Omit<ExecutionEnvironment, "duplicates">, first: NextBlockContext) {
-    this.#setting = { ...setting, isTrial: true, threw: (error) => (this.thrown = error) };
+  constructor(setting: Omit<ExecutionEnvironment, "duplicates" | "state">, copy: TrialState, first: NextBlockContext) {
+    this.copy = copy;
+    this.#setting = { ...setting, state: copy.state, isTrial: true, threw: (error) => (this.thrown = error) };
     this.#next = first;
   }
 
@@ -43,23 +46,20 @@ export class TrialChain {
     }
     const preparedAt = performance.now();
     const written = block.finish(NO_STATE_HASH).undo;
-    return { written, durationMs: performance.now() - began, longestStepMs, endMs: performance.now() - preparedAt };
+    const endedAt = performance.now();
+    this.copy.onBlock(this.#next.height - 1, written);
+    return { written, durationMs: endedAt - began, longestStepMs, endMs: endedAt - preparedAt };
   }
 
-  /**
-   * Executes one block with the next scheduled call, if one is due.
-   * @returns the state values that the block wrote
-   */
-  runNextScheduledCall(): ReadonlyMap<string, Uint8Array | null> {
+  /** Executes one block with the next scheduled call, if one is due. */
+  runNextScheduledCall(): void {
     const block = this.#beginBlock();
     this.thrown = undefined;
     const call = block.findNextCall();
     if (call !== undefined) block.apply(call.bytes, computeTransactionId(call.bytes), 0);
-    const written = this.#setting.state.getBlockChanges();
-    block.finish(NO_STATE_HASH);
+    this.copy.onBlock(this.#next.height - 1, block.finish(NO_STATE_HASH).undo);
     this.#idleBlocks = block.count === 0 ? this.#idleBlocks + 1 : 0;
     if (this.#idleBlocks > IDLE_BLOCKS_MAX) throw new Error("no block runs the next piece of the migration");
-    return written;
   }
 
   #beginBlock(): BlockExecution {

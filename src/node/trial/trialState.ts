@@ -1,23 +1,19 @@
-/** The state of an upgrade trial: state.db as of one block, with an in-memory overlay that is discarded afterwards. */
-import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
+/** The state of an upgrade trial: state.db as of one block, with the trial's writes, which are discarded afterwards. */
+import { equalBytes, fromBinaryString, fromUtf8 } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
-import { State } from "../../../chain/state/state.ts";
-import type { MigrationRecord } from "../../application/upgrading/migrationRecord.ts";
-import { saveMigrationRecord } from "../../application/upgrading/migrationScans.ts";
+import { type BlockUndo, State } from "../../../chain/state/state.ts";
+import type { ChangedEntry } from "../../api/upgrade.ts";
+import { decodeKey, isEncodedKey } from "../../application/key.ts";
 import { type StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
+import { TemporaryOverlay } from "./temporaryOverlay.ts";
 
-/** When a key range is counted, one in this many stored keys is recorded as a sample key. */
-const LANDMARK_KEYS = 500;
-const SURVEY_MAX_MS = 5_000;
-
-/** The number of stored keys in a range, with sample keys. */
-export interface KeySurvey {
-  readonly count: number;
-  /** Evenly spaced sample keys. */
-  readonly landmarks: readonly string[];
-  /** False if counting the keys timed out before the end of the range. */
-  readonly isComplete: boolean;
-}
+/** Memory of the writes at which they move to a temporary file. */
+const FLUSH_BYTES = 4 * 2 ** 20;
+/** The changed entries that a report shows: of each collection, and in all. */
+const SHOWN_ENTRIES = { each: 3, all: 12 } as const;
+const SHOWN_CHARACTERS = 1_000;
+/** Matches the state key of an entry. The group is its collection. */
+const ENTRY_KEY_PATTERN = /^([A-Za-z]\w*)\0/;
 
 /** The changes that a migration would make to the entries of a collection. */
 export interface CollectionChange {
@@ -34,62 +30,89 @@ export class TrialState {
   /** The state without the trial's writes. */
   readonly stored: StateView;
   readonly #database: Database;
-  readonly #hidden: string[] = [];
-  readonly #surveys = new Map<string, KeySurvey>();
+  readonly #overlay: TemporaryOverlay;
+  readonly #flushBytes: number;
+  #unflushed: BlockUndo[] = [];
+  #unflushedBytes = 0;
+  /** The state keys of the first changed entries, by collection. */
+  readonly #shownKeys = new Map<string, Set<string>>();
+  readonly #counts = new Map<string, number>();
 
-  constructor(database: Database, height: number) {
+  constructor(database: Database, height: number, flushBytes = FLUSH_BYTES) {
     this.#database = database;
-    const stored = (this.stored = toCoreStateReader(database));
-    const isHidden = (key: string): boolean => this.#hidden.some((prefix) => key.startsWith(prefix));
-    const get: StateView["get"] = (key) => (isHidden(key) ? undefined : stored.get(key));
-    const range: StateView["range"] = (start, ...rest) => (isHidden(start) ? [] : stored.range(start, ...rest));
-    this.state = new State({ get, range }, height);
+    this.#flushBytes = flushBytes;
+    this.stored = toCoreStateReader(database);
+    this.#overlay = new TemporaryOverlay(this.stored);
+    this.state = new State(this.#overlay, height);
   }
 
-  /** Hides the keys with a prefix, except those that the trial has written. */
-  hideStoredKeys(prefix: string): void {
-    this.#hidden.push(prefix);
-  }
-
-  /** Overwrites the migration's progress record, between two blocks of the trial. */
-  setMigrationProgress(record: MigrationRecord): void {
-    this.state.beginBlock(Number.MAX_SAFE_INTEGER);
-    saveMigrationRecord(this.state, record);
-    this.state.commitTransaction();
-    this.state.endBlock();
-  }
-
-  /** Counts and samples the keys with a prefix that follow `prefix + after`. The sample keys omit the prefix. */
-  countAndSampleKeys(prefix: string, after = ""): KeySurvey {
-    const known = this.#surveys.get(prefix + after);
-    if (known !== undefined) return known;
-    const [end, until] = [fromBinaryString(`${prefix}\xff`), performance.now() + SURVEY_MAX_MS];
-    const landmarks: string[] = [];
-    let [count, isComplete] = [0, false];
-    while (!isComplete && performance.now() < until) {
-      const start = fromBinaryString(`${prefix}${landmarks.at(-1) ?? after}\0`);
-      const run = this.#database.countKeys(start, end, LANDMARK_KEYS);
-      count += run.count;
-      isComplete = run.count < LANDMARK_KEYS;
-      if (run.last !== null && !isComplete) landmarks.push(toBinaryString(run.last).slice(prefix.length));
+  /** Takes note of a finished block. The writes of the blocks before it may leave the memory. */
+  onBlock(height: number, undo: BlockUndo): void {
+    for (const key of undo.keys()) this.#noteWrite(key);
+    if (this.#unflushedBytes >= this.#flushBytes) {
+      this.#overlay.write(this.state.computeNetChanges(this.#unflushed, [undo], height - 1));
+      this.state.onFlushed(height - 1, this.#unflushed);
+      [this.#unflushed, this.#unflushedBytes] = [[], 0];
     }
-    const survey = { count, landmarks, isComplete };
-    this.#surveys.set(prefix + after, survey);
-    return survey;
+    this.#unflushed.push(undo);
+    this.#unflushedBytes += undo.writtenBytes;
+  }
+
+  close(): void {
+    this.#overlay.close();
+  }
+
+  /** Counts the keys with a prefix in the state before the trial. */
+  countStoredKeys(prefix: string): number {
+    const [start, end] = [fromBinaryString(prefix), fromBinaryString(`${prefix}\xff`)];
+    const count = this.#counts.get(prefix) ?? this.#database.countKeys(start, end);
+    this.#counts.set(prefix, count);
+    return count;
   }
 
   /** Counts the added, changed and deleted entries per collection. Keys of indexes and internal records are ignored. */
   countChanges(keys: Iterable<string>): CollectionChange[] {
     const counts = new Map<string, { added: number; changed: number; deleted: number }>();
     for (const key of keys) {
-      const name = /^([A-Za-z]\w*)\0/.exec(key)?.[1];
-      if (name === undefined) continue;
-      const [old, now] = [this.stored.get(key), this.state.get(key)];
-      if (old === now || (old !== undefined && now !== undefined && Buffer.compare(old, now) === 0)) continue;
+      const name = ENTRY_KEY_PATTERN.exec(key)?.[1];
+      const change = name === undefined ? undefined : this.#findChange(key);
+      if (name === undefined || change === undefined) continue;
       const count = counts.get(name) ?? { added: 0, changed: 0, deleted: 0 };
       counts.set(name, count);
-      count[old === undefined ? "added" : now === undefined ? "deleted" : "changed"]++;
+      count[change]++;
     }
     return [...counts].map(([name, count]) => ({ name, ...count }));
+  }
+
+  /** Lists the first entries that the trial has changed. @param omitted collections that are left out */
+  listChangedEntries(omitted: readonly string[]): ChangedEntry[] {
+    const show = (value: Uint8Array): string => {
+      const text = fromUtf8(value) ?? "";
+      return text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS)}...` : text;
+    };
+    return [...this.#shownKeys]
+      .filter(([collection]) => !omitted.includes(collection))
+      .flatMap(([collection, keys]) =>
+        Array.from(keys, (place) => {
+          const [before, after] = [this.stored.get(place), this.state.get(place)];
+          const key = decodeKey(place.slice(collection.length + 1));
+          return { collection, key, ...(before && { before: show(before) }), ...(after && { after: show(after) }) };
+        }),
+      )
+      .slice(0, SHOWN_ENTRIES.all);
+  }
+
+  #noteWrite(key: string): void {
+    const name = ENTRY_KEY_PATTERN.exec(key)?.[1];
+    if (name === undefined) return;
+    const keys = this.#shownKeys.get(name) ?? new Set();
+    if (keys.size === SHOWN_ENTRIES.each || this.#findChange(key) === undefined) return;
+    if (isEncodedKey(key.slice(name.length + 1))) this.#shownKeys.set(name, keys.add(key));
+  }
+
+  #findChange(key: string): "added" | "changed" | "deleted" | undefined {
+    const [old, now] = [this.stored.get(key), this.state.get(key)];
+    if (old === undefined) return now === undefined ? undefined : "added";
+    return now === undefined ? "deleted" : equalBytes(old, now) ? undefined : "changed";
   }
 }

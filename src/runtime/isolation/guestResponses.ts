@@ -42,6 +42,7 @@ const RESPONSE_SCHEMAS = {
     removed: z.array(nameSchema).max(NAMES_MAX).optional(),
     upcoming: z.array(nameSchema).max(NAMES_MAX).optional(),
     keyNames: z.record(nameSchema, z.array(textSchema).max(NAMES_MAX)),
+    valueSchemas: schemas.optional(),
     versioned: z.array(nameSchema).max(NAMES_MAX).optional(),
     conversions: z.array(z.object({ version: z.int().positive(), collections: z.array(nameSchema) })).optional(),
     indexes: z.array(textSchema).max(NAMES_MAX).default([]),

@@ -68,7 +68,11 @@ function readCollection(node: Node | null, scope: Scope, given: readonly StoredT
   const call = node?.type === "CallExpression" ? node : undefined;
   const names = toNames(call?.callee ?? node);
   const types = call?.typeArguments?.params.map((each) => readType(each, scope)) ?? [];
-  if (names.at(-1) === "collection") return types[0] ? { key: types[1] ?? "string", value: types[0] } : undefined;
+  if (names.at(-1) === "collection") {
+    if (types[0]) return { key: types[1] ?? "string", value: types[0] };
+    // A collection with a schema is only named, because the trial checks its entries.
+    return call?.arguments.length ? { key: UNKNOWN, value: UNKNOWN } : undefined;
+  }
   const declared = findDeclaration(names, false, scope);
   if (declared !== undefined) return readCollection(...declared, types);
   return call?.callee.type === "MemberExpression" ? readCollection(call.callee.object, scope) : undefined;

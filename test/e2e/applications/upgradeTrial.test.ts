@@ -75,6 +75,8 @@ test(
     const repaired = await propose("fixed.cairn --force");
     expect(repaired).toContain('"next report" sooner, but its waiting run stays at');
     expect(repaired).toMatch(/in the background\n.*\nloans +510 +\d+ +node0[^]*status 0$/);
+    expect(repaired).toMatch(/loans 1\n +before +1\n +after +100\n/);
+    expect(repaired).toContain("Not checked, for lack of a schema: the values of loans.");
     await vi.waitFor(() => expect(api.status().migration).toBeUndefined(), 60_000);
 
     await pack("again", `.nextVersion({}, { loans: (sum) => 100 * sum }, { version: 3 })`);
@@ -82,5 +84,31 @@ test(
     expect(await propose("again.cairn --key net/node0/node.key")).toMatch(
       /form of version 2, which this code leaves out[^]*wrong values[^]*status 1$/,
     );
+  },
+);
+
+test(
+  "A running application gets a schema without a migration, if all its entries fit",
+  { timeout: 300_000 },
+  async () => {
+    const packNotes = async (name: string, notes: string) => {
+      const fill = "for (let id = 0; id < 600; id++) notes.set(`n${id}`, { size: id, ...(id === 400 && { tag: 1 }) })";
+      const source = `application("notes", { notes: ${notes} }).operation("fill", z.object({}), (_, { notes }) => { ${fill} })`;
+      writeFileSync(join(root, `${name}.ts`), `${HEAD}\nexport default ${source};`);
+      expect(await cairn(`pack ${name}.ts --out ${name}.cairn`)).toMatch(/status 0$/);
+    };
+    await packNotes("typed", "collection<{ size: number; tag?: number }>()");
+    await cairn(`testnet notes --producers 1 --base-port ${await reservePorts()} --application typed.cairn`);
+    const { client, url, api } = await start(join(root, "notes/node0"));
+    const propose = (file: string) => cairn(`producers propose notes/node0 --url ${url} --application ${file}`);
+    await client.for("notes").outcome({ fill: {} });
+
+    await packNotes("narrow", "collection(z.object({ size: z.int() }))");
+    expect(await propose("narrow.cairn")).toMatch(
+      /entry "n400" of notes .* drop the stored field tag\n.*freeze[^]*status 1$/,
+    );
+    await packNotes("wide", "collection(z.object({ size: z.int(), tag: z.int().optional() }))");
+    expect(await propose("wide.cairn")).toMatch(/Checked all stored entries of notes \(600, schema\)[^]*status 0$/);
+    expect(api.describe()?.valueSchemas).toHaveProperty("notes");
   },
 );

@@ -1,29 +1,22 @@
-/** The trial of a background migration, on a state that is too large for its budget. */
-import { expect, test } from "vitest";
-import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
-import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
-import type { Application, StateView } from "../../../chain/execution/application.ts";
-import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
+/** The trial of a background migration, on a state whose writes do not all stay in memory. */
+import * as fc from "fast-check";
+import { expect, onTestFinished, test } from "vitest";
+import { z } from "zod";
+import { utf8 } from "../../../base/bytes.ts";
+import type { Application } from "../../../chain/execution/application.ts";
 import { State } from "../../../chain/state/state.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
+import type { TrialStep } from "../../../src/api/upgrade.ts";
 import { application, collection } from "../../../src/application/index.ts";
 import { readMigrationProgress, readStateVersion } from "../../../src/application/upgrading/migrationRecord.ts";
-import { BackgroundMigrationTrial } from "../../../src/node/trial/migrationTrial.ts";
-import { TrialState } from "../../../src/node/trial/trialState.ts";
+import { runBackgroundMigration } from "../../../src/node/trial/migrationTrial.ts";
 import { findMigrationMismatch, findMissingStoredVersion } from "../../../src/node/trial/storageFormatChecks.ts";
-import { TrialChain } from "../../../src/node/trial/trialChain.ts";
-import { z } from "zod";
+import { TemporaryOverlay } from "../../../src/node/trial/temporaryOverlay.ts";
+import type { TrialChain } from "../../../src/node/trial/trialChain.ts";
+import { beginTrial, foundState } from "./trialFixture.ts";
 
-const ENTRIES = 20_000;
-const LIMITS = {
-  ...GENESIS_DEFAULTS,
-  blockBytes: 2 ** 20,
-  blockTransactions: 1_000,
-  transactionBytes: 2 ** 16,
-  signaturesRequired: false,
-};
-const SMALL_BYTES = 700_000;
+const ENTRIES = 5_000;
+const ODD_ENTRY = 3_217;
 
 const first = application("parcels", { parcels: collection<{ kilos: number }, number>() }).genesis(
   z.any(),
@@ -31,122 +24,97 @@ const first = application("parcels", { parcels: collection<{ kilos: number }, nu
     for (let id = 0; id < ENTRIES; id++) parcels.set(id, { kilos: id });
   },
 );
+const founded = foundState(first);
 
-function defineSecond(isFaulty: (kilos: number) => boolean = () => false) {
+function defineSecond(toGrams = (kilos: number) => 1_000 * kilos) {
   const parcels = collection<{ grams: number }, number>().index("weight", ({ grams }) => grams);
-  return first.nextVersion(
-    { parcels },
-    {
-      parcels: ({ kilos }) => {
-        if (isFaulty(kilos)) throw new Error("too heavy");
-        return { grams: 1_000 * kilos };
-      },
-    },
-  );
+  return first.nextVersion({ parcels }, { parcels: ({ kilos }) => ({ grams: toGrams(kilos) }) });
 }
 
-const founded = new State({ get: () => undefined, range: () => [] }, 0);
-founded.beginBlock(1);
-first.initialize(null, founded, 1);
+const finish = (chain: TrialChain) => runBackgroundMigration(chain, () => undefined);
 
-let codes = 0;
-
-/** Runs the upgrade's block on a copy of a state, with code of a new hash. */
-function begin(tried: Application, stored: StateView = founded, rules = RULES_VERSION) {
-  const range = (start: Uint8Array, end: Uint8Array | undefined, limit: number, reverse?: boolean) =>
-    stored
-      .range(toBinaryString(start), end && toBinaryString(end), limit, reverse)
-      .map(({ key, value }) => ({ key: Buffer.from(fromBinaryString(key)), value }));
-  const countKeys = (...bounds: Parameters<typeof range>) => {
-    const rows = range(...bounds);
-    return { count: rows.length, last: rows.at(-1)?.key ?? null };
-  };
-  const copy = new TrialState({ get: (key) => stored.get(toBinaryString(key)), range, countKeys }, 1);
-  const versions = { rules, application: 1 };
-  const makeSets = (version: number) =>
-    makeSingleSet(
-      makeConfiguration(["ab".repeat(32)], { application: version }, undefined, {
-        code: `${++codes}`.padStart(64, "0"),
-      }),
-    );
-  const chain = new TrialChain(
-    { application: tried, engine: "raft", limits: LIMITS, versions, terms: undefined, state: copy.state },
-    { height: 1_000 * (codes + 1), time: 1_000 * (codes + 1), sets: makeSets(tried.version), setsBefore: makeSets(1) },
-  );
-  chain.runUpgrade();
-  const finish = (bytes = SMALL_BYTES) => {
-    const run = new BackgroundMigrationTrial(copy, chain, { ms: Number.POSITIVE_INFINITY, bytes });
-    return { failure: run.run(), ...run.summarize() };
-  };
-  return { state: copy.state, copy, chain, finish };
+function beginConverting(): State {
+  const chain = beginTrial(defineSecond(), founded);
+  while (readMigrationProgress(chain.copy.state)?.phase === "building") chain.runNextScheduledCall();
+  return chain.copy.state;
 }
 
-test("A sample leads through all phases in little memory, and the report claims no more than was converted", () => {
-  const seen = new Set<number>();
-  const { state, finish } = begin(defineSecond((kilos) => !seen.add(kilos)));
-  const report = finish();
-  expect(report).toMatchObject({
-    failure: undefined,
-    counted: true,
-    collections: [{ name: "parcels", entries: ENTRIES }],
-  });
-  expect(report.collections[0]?.tried).toBeGreaterThan(seen.size / 2);
-  expect(report.collections[0]?.tried).toBeLessThanOrEqual(seen.size);
-  expect(state.overlayKeys).toBeLessThan(ENTRIES / 2);
-  expect(readStateVersion(state)).toBe(2);
+test.each([7, RULES_VERSION])("Under rules %i, the trial converts every entry in little memory", (rules) => {
+  const second = defineSecond();
+  const chain = beginTrial(second, founded, rules);
+  const { state } = chain.copy;
+  const steps: (TrialStep & { keys: number })[] = [];
+  const report = runBackgroundMigration(chain, (step) => steps.push({ ...step, keys: state.overlayKeys }));
+  expect(report).toMatchObject({ value: { collections: [{ name: "parcels", entries: ENTRIES, tried: ENTRIES }] } });
+  expect(Math.max(...steps.map(({ keys }) => keys))).toBeLessThan(ENTRIES / 2);
+  expect(steps.at(-1)).toMatchObject({ phase: "converting", total: ENTRIES });
+  const grams = Array.from(second.view(state).parcels.by("weight").values(), (each) => each.grams);
+  expect(grams).toEqual(Array.from({ length: ENTRIES }, (_, id) => 1_000 * id));
+  expect(chain.copy.listChangedEntries([])).toEqual(
+    [0, 1, 2].map((key) => ({
+      collection: "parcels",
+      key,
+      before: `{"kilos":${key}}`,
+      after: `{"grams":${1_000 * key}}`,
+    })),
+  );
 });
 
-test("Without a rehearsal, only entries that the trial has rewritten count as tried", () => {
-  const { state, finish } = begin(defineSecond(), founded, 7);
-  const [parcels] = finish().collections;
-  const rows = state.range("parcels\0", "parcels\x01", ENTRIES);
-  expect(parcels?.tried).toBeGreaterThan(0);
-  expect(parcels?.tried).toBeLessThanOrEqual(rows.filter(({ value }) => Buffer.from(value).includes("grams")).length);
-});
-
-test("The samples reach the late entries", () => {
-  expect(begin(defineSecond((kilos) => kilos > 0.6 * ENTRIES)).finish().failure).toContain("too heavy");
-});
-
-test("The trial of a repair includes the entry at which the chain has failed", () => {
-  const faulty = defineSecond((kilos) => kilos === 12_480);
-  expect(begin(faulty).finish().failure).toBeUndefined();
-  const chain = begin(faulty);
-  expect(chain.finish(Number.POSITIVE_INFINITY).failure).toContain("12480");
-  expect(begin(faulty, chain.state).finish().failure).toContain("12480");
-  expect(begin(defineSecond(), chain.state).finish().failure).toBeUndefined();
+test("The trial finds the one entry on which a conversion throws, and passes its repair", () => {
+  const faulty = defineSecond((kilos) => (kilos === ODD_ENTRY ? JSON.parse("") : kilos));
+  const failed = beginTrial(faulty, founded);
+  expect(finish(failed)).toMatchObject({ error: expect.stringContaining(`entry ${ODD_ENTRY} of parcels`) });
+  expect(finish(beginTrial(faulty, failed.copy.state)).ok).toBe(false);
+  expect(finish(beginTrial(defineSecond(), failed.copy.state)).ok).toBe(true);
 });
 
 test("A version that follows an unfinished migration sees only converted entries", () => {
-  const second = defineSecond();
-  const { state, chain } = begin(second);
-  while (readMigrationProgress(state)?.phase === "building") chain.runNextScheduledCall();
-  const third = second.nextVersion(
-    { parcels: collection<string, number>() },
-    { parcels: ({ grams }) => grams.toFixed() },
-  );
-  const trial = begin(third, state);
-  const { failure, collections } = trial.finish();
-  expect(failure).toBeUndefined();
-  expect(collections[0]?.tried).toBeLessThan(ENTRIES / 2);
-  expect(readStateVersion(trial.state)).toBe(3);
+  const parcels = collection<string, number>();
+  const third = defineSecond().nextVersion({ parcels }, { parcels: ({ grams }) => grams.toFixed() });
+  const chain = beginTrial(third, beginConverting());
+  expect(finish(chain).ok).toBe(true);
+  expect(readStateVersion(chain.copy.state)).toBe(3);
 });
 
 test("While entries are rewritten, the trial finds an edited conversion and a version that is left out", () => {
-  const second = defineSecond();
-  const { state, chain } = begin(second);
-  const sibling = first.nextVersion({}, {}, { version: 3 });
-  expect(findMissingStoredVersion(sibling, state, RULES_VERSION)).toBeUndefined();
-  while (readMigrationProgress(state)?.phase === "building") chain.runNextScheduledCall();
+  const [second, sibling] = [defineSecond(), first.nextVersion({}, {}, { version: 3 })];
+  expect(findMissingStoredVersion(sibling, beginTrial(second, founded).copy.state, RULES_VERSION)).toBeUndefined();
+  const state = beginConverting();
   expect(findMissingStoredVersion(sibling, state, RULES_VERSION)).toContain("the form of version 2");
   expect(findMissingStoredVersion(second.nextVersion(), state, RULES_VERSION)).toBeUndefined();
 
   const compare = (proposed: Application) =>
-    findMigrationMismatch(begin(second, state).copy, [() => begin(second, state), () => begin(proposed, state)]);
-  const edited = first.nextVersion(
-    { parcels: collection<{ grams: number }, number>() },
-    { parcels: ({ kilos }) => ({ grams: 1_000 * Math.min(kilos, 0.8 * ENTRIES) }) },
-  );
-  expect(compare(edited)).toMatch(/converts entry \d+ of parcels differently/);
-  expect(compare(defineSecond().nextVersion())).toBeUndefined();
+    findMigrationMismatch(state, () => [beginTrial(second, state), beginTrial(proposed, state)]);
+  const edited = defineSecond((kilos) => (kilos === ODD_ENTRY ? 0 : 1_000 * kilos));
+  expect(compare(edited)).toContain(`converts entry ${ODD_ENTRY} of parcels differently`);
+  expect(compare(defineSecond().nextVersion({}, { parcels: () => ({ grams: 0 }) }))).toBeUndefined();
+});
+
+test("The temporary writes of a trial read like the same writes in memory", () => {
+  const key = fc.nat(150).map(String);
+  const writes = fc.array(fc.tuple(key, fc.boolean()), { size: "large" });
+  const read = fc.tuple(key, fc.option(key, { nil: undefined }), fc.integer({ min: 1, max: 80 }), fc.boolean());
+  const property = fc.property(writes, writes, fc.array(read), (stored, written, reads) => {
+    const open = (): State => {
+      const state = new State({ get: () => undefined, range: () => [] }, 0);
+      state.beginBlock(1);
+      for (const [each] of stored) state.put(each, utf8("old"));
+      return state;
+    };
+    const [model, overlay] = [open(), new TemporaryOverlay(open())];
+    onTestFinished(() => overlay.close());
+    for (const [each, isKept] of written) {
+      overlay.write([{ key: each, value: isKept ? utf8("new") : null }]);
+      if (isKept) model.put(each, utf8("new"));
+      else model.delete(each);
+    }
+    for (const bounds of reads) {
+      const [found, expected] = [overlay, model].map((state) => [
+        state.get(bounds[0])?.[0],
+        state.range(...bounds).map((row) => [row.key, row.value[0]]),
+      ]);
+      expect(found).toEqual(expected);
+    }
+  });
+  fc.assert(property, { numRuns: 60 });
 });

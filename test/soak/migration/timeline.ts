@@ -144,9 +144,17 @@ export class Timeline {
       ? JSON.stringify(migration.failure)
       : migration
         ? `${migration.entries} entries`
-        : "";
+        : await this.#describeTrials();
     if (text !== this.#progress.text) this.#progress = { text, since: performance.now() };
     if (name !== this.phase) this.#enter(name);
+  }
+
+  async #describeTrials(): Promise<string> {
+    if (this.phase !== "proposal") return "";
+    const answers = await Promise.all(
+      this.#nodes.map(async ({ url }) => (await fetch(`${url}/v1/upgrade/progress`)).json()),
+    );
+    return answers.flatMap(({ trial }) => (trial ? `trial: ${trial.phase} ${trial.done}` : [])).join();
   }
 
   #describeWrites(writes: readonly Write[]): string {

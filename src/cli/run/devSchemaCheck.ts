@@ -1,0 +1,39 @@
+/** Checks the entries of a development chain that its node has not seen being written: the initial and replayed ones. */
+import type { StateView } from "../../../chain/execution/application.ts";
+import { State } from "../../../chain/state/state.ts";
+import { RULES_VERSION } from "../../../chain/versions.ts";
+import { findNodeApplication } from "../../directory/findApplication.ts";
+import { toGenesis } from "../../directory/genesisFile.ts";
+import { readNodeDirectory } from "../../directory/nodeDirectory.ts";
+import { findSchemaMisfit, listCollectionsWithSchemas, listEntryKeys } from "../../node/trial/entryQueries.ts";
+import { StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
+import { orThrow } from "../error.ts";
+
+/**
+ * Describes the first entry of a stopped node that does not fit its schema.
+ * @param isNew whether the node has no state yet, so that its initial state is checked
+ */
+export function findStoredMisfit(dir: string, isNew: boolean): string | undefined {
+  const { genesis } = orThrow(readNodeDirectory(dir, {}));
+  const application = orThrow(findNodeApplication(genesis.application.name, dir));
+  const names = listCollectionsWithSchemas(application);
+  if (names.length === 0 || (isNew && genesis.application.stateFile !== undefined)) return undefined;
+  const context = { height: 0, time: Date.now(), now: Date.now(), version: application.version, rules: RULES_VERSION };
+  const check = (state: StateView): string | undefined =>
+    findSchemaMisfit(
+      { application, state, context },
+      names.values().flatMap((name) => listEntryKeys(state, name)),
+    );
+  if (isNew) {
+    const state = new State({ get: () => undefined, range: () => [] }, -1);
+    state.beginBlock(0);
+    application.initialize(toGenesis(genesis).initialState, state, application.version, RULES_VERSION);
+    return check(state);
+  }
+  const reader = StateReader.open(dir);
+  try {
+    return check(toCoreStateReader(reader));
+  } finally {
+    reader.close();
+  }
+}

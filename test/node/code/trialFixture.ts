@@ -1,0 +1,60 @@
+/** Runs the parts of an upgrade's trial in the test's thread, on a state in memory. */
+import { onTestFinished } from "vitest";
+import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
+import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
+import type { Application, StateView } from "../../../chain/execution/application.ts";
+import { makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
+import { State } from "../../../chain/state/state.ts";
+import { RULES_VERSION } from "../../../chain/versions.ts";
+import { TrialChain } from "../../../src/node/trial/trialChain.ts";
+import { TrialState } from "../../../src/node/trial/trialState.ts";
+
+const LIMITS = {
+  ...GENESIS_DEFAULTS,
+  blockBytes: 2 ** 20,
+  blockTransactions: 1_000,
+  transactionBytes: 2 ** 16,
+  signaturesRequired: false,
+};
+/** Writes leave the memory so early that every background migration uses the temporary database. */
+const FLUSH_BYTES = 50_000;
+
+export function foundState(first: Application, initialState: unknown = null): State {
+  const state = new State({ get: () => undefined, range: () => [] }, 0);
+  state.beginBlock(1);
+  first.initialize(initialState, state, 1);
+  return state;
+}
+
+let codes = 0;
+
+/** Runs the upgrade's block on a copy of a state, with code of a new hash. */
+export function beginTrial(tried: Application, stored: StateView, rules = RULES_VERSION): TrialChain {
+  const range = (start: Uint8Array, end: Uint8Array | undefined, limit: number, reverse?: boolean) =>
+    stored
+      .range(toBinaryString(start), end && toBinaryString(end), limit, reverse)
+      .map(({ key, value }) => ({ key: Buffer.from(fromBinaryString(key)), value }));
+  const countKeys = (start: Uint8Array, end: Uint8Array) => range(start, end, 1e9).length;
+  const copy = new TrialState({ get: (key) => stored.get(toBinaryString(key)), range, countKeys }, 1, FLUSH_BYTES);
+  onTestFinished(() => copy.close());
+  const versions = { rules, application: 1 };
+  const makeSets = (version: number) =>
+    makeSingleSet(
+      makeConfiguration(["ab".repeat(32)], { application: version }, undefined, {
+        code: `${++codes}`.padStart(64, "0"),
+      }),
+    );
+  const chain = new TrialChain(
+    { application: tried, engine: "raft", limits: LIMITS, versions, terms: undefined },
+    copy,
+    {
+      height: 1_000 * (codes + 1),
+      time: 1_000 * (codes + 1),
+      sets: makeSets(tried.version),
+      setsBefore: makeSets(1),
+    },
+  );
+  chain.runUpgrade();
+  return chain;
+}
