@@ -3,16 +3,16 @@ import { accounts, allow } from "cairn-ledger/accounts/v2";
 import { application, collection, fail } from "cairn-ledger/application";
 import { acceptEntry, chainProof, chains } from "cairn-ledger/chains/v1";
 import { z } from "zod";
-import type { Statement } from "./pair.ts";
 
 const month = z.string().regex(/^\d{4}-\d\d$/);
 const statement = z.object({ debtor: z.string(), creditor: z.string(), cents: z.int().min(0).max(1e13) });
 const entry = z.object({ key: month, value: statement });
+const keySchema = z.tuple([month, z.string()]);
 
 export default application("netting", {
-  statements: collection<Statement, [string, string]>({ key: ["month", "pair"] }),
+  statements: collection(statement, { key: ["month", "pair"], keySchema }),
   /** The cents that an organisation receives for a month, or pays if they are negative. */
-  positions: collection<number, [string, string]>({ key: ["month", "organisation"] }),
+  positions: collection(z.int(), { key: ["month", "organisation"], keySchema }),
 })
   .strict()
   .idempotencyKeys()

@@ -4,22 +4,18 @@ import { application, collection, fail } from "cairn-ledger/application";
 import { attachDocument, type DocumentReference, documents, isDocument } from "cairn-ledger/documents/v1";
 import { z } from "zod";
 
-interface Claim {
-  respondent: string;
-  cents: number;
+const claimSchema = z.object({
+  respondent: z.string(),
+  cents: z.int(),
   /** A random value. A statement's proof shows hashes of other entries, against which a rival could try every amount. */
-  salt: string;
-  status: "open" | "accepted";
+  salt: z.string(),
+  status: z.enum(["open", "accepted"]),
   /** The id of the document with the evidence. */
-  evidence?: string;
-}
+  evidence: z.string().optional(),
+});
 
 /** A month's net amount. It never changes, and it is all that the common chain gets to see. */
-export interface Statement {
-  debtor: string;
-  creditor: string;
-  cents: number;
-}
+const statementSchema = z.object({ debtor: z.string(), creditor: z.string(), cents: z.int() });
 
 const newClaim = z.object({
   number: z.string().min(1).max(64),
@@ -36,10 +32,10 @@ function findPartner(organisations: { keys(): Iterable<string> }, own: string): 
 }
 
 export default application("claims", {
-  claims: collection<Claim>({ key: "id" }),
+  claims: collection(claimSchema, { key: "id" }),
   /** The cents that each organisation has accepted since the last statement. */
-  debts: collection<{ cents: number; salt: string }>({ key: "organisation" }),
-  statements: collection<Statement>({ key: "month" }),
+  debts: collection(z.object({ cents: z.int(), salt: z.string() }), { key: "organisation" }),
+  statements: collection(statementSchema, { key: "month" }),
 })
   .strict()
   .idempotencyKeys()

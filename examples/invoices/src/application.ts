@@ -10,23 +10,25 @@ import {
 import { z } from "zod";
 import { findDueTime, findMonthStart, findNextMonth, findRetentionEnd, formatMonth } from "./dates.ts";
 
-export interface Invoice {
-  issuer: string;
-  debtor: string;
-  cents: number;
-  dueAt: number;
-  status: "open" | "disputed" | "accepted" | "netted";
+const invoiceSchema = z.object({
+  issuer: z.string(),
+  debtor: z.string(),
+  cents: z.int(),
+  dueAt: z.int(),
+  status: z.enum(["open", "disputed", "accepted", "netted"]),
   /** The id of the document. An imported invoice has none. */
-  pdf?: string;
-  acceptedAt?: number;
-  nettedIn?: string;
-}
+  pdf: z.string().optional(),
+  acceptedAt: z.int().optional(),
+  nettedIn: z.string().optional(),
+});
+export type Invoice = z.infer<typeof invoiceSchema>;
 
-interface Statement {
-  count: number;
+const statementSchema = z.object({
+  count: z.int(),
   /** The cents that each company receives, or pays if they are negative. Text keeps sums of any size exact. */
-  positions: Record<string, string>;
-}
+  positions: z.record(z.string(), z.string()),
+});
+type Statement = z.infer<typeof statementSchema>;
 
 const name = z.string().min(1).max(64);
 const id = z.string().max(129);
@@ -46,11 +48,11 @@ function addPosition({ positions }: Statement, company: string, cents: number): 
 }
 
 export default application("invoices", {
-  invoices: collection<Invoice>({ key: "id" })
+  invoices: collection(invoiceSchema, { key: "id" })
     .index("inbox", ({ status, debtor }) => (status === "open" ? debtor : null))
     .index("toNet", ({ status, acceptedAt }) => (status === "accepted" ? acceptedAt : null))
     .versioned(),
-  statements: collection<Statement>({ key: "month" }),
+  statements: collection(statementSchema, { key: "month" }),
   accepted: event<{ id: string; issuer: string; debtor: string; cents: number }>(),
   netted: event<{ month: string }>(),
 })

@@ -4,23 +4,24 @@ import { z } from "zod";
 
 const kind = z.enum(["diploma", "inspection"]);
 
-export interface Certificate {
-  organisation: string;
-  issuer: string;
-  title: string;
-  kind: z.infer<typeof kind>;
+const certificateSchema = z.object({
+  organisation: z.string(),
+  issuer: z.string(),
+  title: z.string(),
+  kind,
   /** `sha256` of the document. The document itself stays with the organisation. */
-  documentHash: string;
+  documentHash: z.string(),
   /** `saltedHash` of the holder's name. Name and salt never reach the chain. */
-  holderHash: string;
-  issuedAt: number;
-  expiresAt: number;
-  revoked: { at: number; reason: string } | null;
-  suspended: boolean;
-}
+  holderHash: z.string(),
+  issuedAt: z.int(),
+  expiresAt: z.int(),
+  revoked: z.object({ at: z.int(), reason: z.string() }).nullable(),
+  suspended: z.boolean(),
+});
+export type Certificate = z.infer<typeof certificateSchema>;
 
 const parts = {
-  certificates: collection<Certificate>({ key: "id" })
+  certificates: collection(certificateSchema, { key: "id" })
     .index("issuedAt", ({ issuedAt }) => issuedAt)
     .index("document", ({ documentHash }) => documentHash)
     .index("expiresAt", ({ expiresAt }) => expiresAt),

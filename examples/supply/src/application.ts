@@ -4,32 +4,28 @@ import { z } from "zod";
 const STATES = ["created", "accepted", "inTransit", "delivered", "disputed", "cancelled"] as const;
 type State = (typeof STATES)[number];
 
-export interface Shipment {
-  goods: string;
-  quantity: number;
-  urgent: boolean;
-  from: string; // the key of the company that created it
-  to: string; // who is to receive it
-  carrier: string; // who has it on the way
-  holder: string;
-  state: State;
-  createdAt: number;
-}
+const shipmentSchema = z.object({
+  goods: z.string(),
+  quantity: z.int(),
+  urgent: z.boolean(),
+  from: z.string(), // the key of the company that created it
+  to: z.string(), // who is to receive it
+  carrier: z.string(), // who has it on the way
+  holder: z.string(),
+  state: z.enum(STATES),
+  createdAt: z.int(),
+});
+export type Shipment = z.infer<typeof shipmentSchema>;
 
-interface Step {
-  what: State;
-  by: string;
-  at: number;
-  note?: string;
-}
+const stepSchema = z.object({ what: z.enum(STATES), by: z.string(), at: z.int(), note: z.string().optional() });
 
 const parts = {
-  companies: collection<{ name: string }>(),
-  shipments: collection<Shipment>()
+  companies: collection(z.object({ name: z.string() })),
+  shipments: collection(shipmentSchema)
     .index("state", ({ state }) => state)
     .index("party", ({ from, to, carrier }) => new Set([from, to, carrier]))
     .index("goods", ({ goods }) => goods),
-  steps: collection<Step, [id: string, number: number]>({ key: ["shipment", "number"] })
+  steps: collection(stepSchema, { key: ["shipment", "number"], keySchema: z.tuple([z.string(), z.int()]) })
     .index("month", ({ at, by, what }) => [new Date(at).toISOString().slice(0, 7), by, what])
     .counted(),
   moved: event<{ id: string; state: State; by: string }>(),

@@ -3,11 +3,6 @@ import { application, type Collection, collection, event, fail, onlyScheduled } 
 import type { StateOf, ViewOf } from "cairn-ledger/application";
 import { z } from "zod";
 
-type Sale = { kind: "sale"; buyer: string; price: Sealed<string> };
-type Auction = { kind: "auction"; deposit: string; bidsUntil: number; best: { bidder: string; amount: string } | null };
-/** A lot is in at most one deal at a time. `round` numbers its deals, so that no consent or bid serves for a later one. */
-export type Lot = { title: string; owner: string; round: number; deal: Sale | Auction | null };
-
 const BANK = "bank";
 const name = z.string().regex(/^[a-z0-9-]{1,40}$/);
 /** Money is a number of cents, as text, because JSON numbers are not exact beyond 2^53. */
@@ -18,15 +13,33 @@ const ofDeal = z.object({ lot: z.string().max(81), round: z.int() });
 const disclosure = ofDeal.extend({ value: cents, salt: z.string().max(64) });
 type OfDeal = z.infer<typeof ofDeal>;
 
+const saleSchema = z.object({ kind: z.literal("sale"), buyer: z.string(), price: sealedCents });
+const auctionSchema = z.object({
+  kind: z.literal("auction"),
+  deposit: cents,
+  bidsUntil: z.int(),
+  best: z.object({ bidder: z.string(), amount: cents }).nullable(),
+});
+/** A lot is in at most one deal at a time. `round` numbers its deals, so that no consent or bid serves for a later one. */
+const lotSchema = z.object({
+  title: z.string(),
+  owner: z.string(),
+  round: z.int(),
+  deal: z.discriminatedUnion("kind", [saleSchema, auctionSchema]).nullable(),
+});
+type Sale = z.infer<typeof saleSchema>;
+type Auction = z.infer<typeof auctionSchema>;
+export type Lot = z.infer<typeof lotSchema>;
+
 /** The subject of the sealed values of a deal. It also names the deal's escrow and its scheduled end. */
 export const about = ({ lot, round }: OfDeal) => `${lot}/${round}`;
 
 const parts = {
-  lots: collection<Lot>({ key: "lot" })
+  lots: collection(lotSchema, { key: "lot" })
     .index("owner", ({ owner }) => owner)
     .versioned(),
-  bids: collection<Sealed<string>, [string, string]>({ key: ["deal", "bidder"] }),
-  balances: collection<string>({ key: "holder" }).versioned(),
+  bids: collection(sealedCents, { key: ["deal", "bidder"], keySchema: z.tuple([z.string(), z.string()]) }),
+  balances: collection(z.string(), { key: "holder" }).versioned(),
   paid: event<{ from: string; to: string; amount: string }>(),
   closed: event<{ lot: string; round: number; owner: string }>(),
 };

@@ -1,11 +1,12 @@
 import { application, collection, event, fail } from "cairn-ledger/application";
 import { z } from "zod";
 
-interface Account {
-  balance: number;
+const accountSchema = z.object({
+  balance: z.int().min(0),
   /** Number of the next transfer. It makes each transfer happen once, and in the order that the owner chose. */
-  sequence: number;
-}
+  sequence: z.int().min(0),
+});
+type Account = z.infer<typeof accountSchema>;
 
 const key = z.string().regex(/^[0-9a-f]{64}$/, "must be a public key, 64 hex digits");
 const amount = z.int().positive();
@@ -13,8 +14,8 @@ const NEW: Account = { balance: 0, sequence: 0 };
 
 /** Accounts with money that one key issues, and that every owner can send. */
 export default application("accounts", {
-  accounts: collection<Account>(),
-  issuers: collection<{ issued: number }>(),
+  accounts: collection(accountSchema),
+  issuers: collection(z.object({ issued: z.int() })),
   sent: event<{ from: string; to: string; amount: number }>(),
 })
   .strict()

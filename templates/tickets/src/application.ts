@@ -1,13 +1,13 @@
 import { application, collection, event, fail } from "cairn-ledger/application";
 import { z } from "zod";
 
-interface Ticket {
-  title: string;
-  owner: string;
-}
+const ticketSchema = z.object({
+  title: z.string(),
+  owner: z.string(),
+});
 
 export default application("tickets", {
-  tickets: collection<Ticket>(),
+  tickets: collection(ticketSchema),
   opened: event<{ id: string }>(),
 })
   .strict()

@@ -2,18 +2,15 @@ import { accounts, allow } from "cairn-ledger/accounts/v2";
 import { application, collection, fail } from "cairn-ledger/application";
 import { z } from "zod";
 
-export interface Notice {
-  text: string;
-  by: string;
-  until: number;
-}
+const noticeSchema = z.object({ text: z.string(), by: z.string(), until: z.int() });
+export type Notice = z.infer<typeof noticeSchema>;
 
 const MINUTE_MS = 60_000;
 const newNotice = z.object({ text: z.string().min(1).max(280), minutes: z.int().min(1).max(100_000) });
 
 export default application("board", {
-  notices: collection<Notice, number>().index("until", ({ until }) => until),
-  counters: collection<number>(),
+  notices: collection(noticeSchema, { keySchema: z.int() }).index("until", ({ until }) => until),
+  counters: collection(z.int()),
 })
   .strict()
   .idempotencyKeys()

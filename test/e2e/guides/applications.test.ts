@@ -93,8 +93,8 @@ step("Two producers run the packed application, and upgrade it", async () => {
   await terminal.type(`cairn call open '{"id": "a", "title": "It leaks"}' --key me`);
   await guide.follow("Upgrade an application");
   const edited = read("src/application.ts")
-    .replace("owner: string;", "$& priority: number;")
-    .replace("title: z.string()", "$&, priority: z.int().default(1)")
+    .replace("owner: z.string(),", "$& priority: z.int(),")
+    .replace("id: z.string(), title: z.string()", "$&, priority: z.int().default(1)")
     .replace("{ id, title", "$&, priority")
     .replace("owner: author", "$&, priority");
   write("src/application.ts", edited);
