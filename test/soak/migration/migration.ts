@@ -17,6 +17,7 @@ import { checkFinalState } from "./finalState.ts";
 import { Issuers } from "./issuers.ts";
 import { provideRegistry, SECOND_VERSION } from "./registry.ts";
 import { Timeline } from "./timeline.ts";
+import { measureTrial } from "./trialCost.ts";
 
 const COMMAND_TIMEOUT_MS = 7_200_000;
 const CATCH_UP_TIMEOUT_MS = 900_000;
@@ -34,7 +35,9 @@ export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport
   const consortium = copyChain(kept, dir);
   const operator = new Operator(consortium, options.port);
   try {
-    await Promise.all([operator.pack(), consortium.startAll()]);
+    const packedFile = await operator.pack();
+    if (!options.isLight) note(`  one trial alone: ${await measureTrial(kept, packedFile, entries)}`);
+    await consortium.startAll();
     const issuers = new Issuers(consortium);
     await issuers.register();
     const { figures, faults } = await measureUpgrade(operator, issuers, options);
@@ -117,8 +120,10 @@ class Operator {
     this.#basePort = basePort;
   }
 
-  async pack(): Promise<void> {
+  /** @returns the packed file */
+  async pack(): Promise<string> {
     await this.#run("pack", SECOND_VERSION, "--out", PACKED);
+    return join(this.#home, PACKED);
   }
 
   async upgrade(note: SoakOptions["note"]): Promise<void> {
