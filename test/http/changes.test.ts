@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { application, collection } from "../../src/application/index.ts";
 import { fromBase64Url } from "../../base/base64url.ts";
 import { fromBinaryString, utf8 } from "../../base/bytes.ts";
 import { application, collection } from "../../src/application/index.ts";

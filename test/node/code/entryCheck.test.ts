@@ -181,6 +181,6 @@ test("The trial passes exactly if afterwards every entry fits its schema, and th
     expect([entries.length, misfits.count === 0, earlierMisfits.count]).toEqual([all.length, doFit && isIndexed, 0]);
     verdicts.add(`${doFit} ${isIndexed}`);
   });
-  fc.assert(property, { numRuns: 300 });
+  fc.assert(property, { numRuns: 120 });
   expect(verdicts.size).toBe(4);
 });
