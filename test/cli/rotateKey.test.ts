@@ -56,4 +56,8 @@ test("cairn wait says what a node lacks to answer, to be synced, or to vote", ()
   );
   expect(findUnmetCondition("votes", status("synced", "producer", { status: "recovering" }))).toBe("a is recovering");
   expect(findUnmetCondition("votes", status("synced", "producer", {}))).toBeUndefined();
+  const settle = (producers: number, voting: number, spare: number) =>
+    findUnmetCondition("settled", status("synced", "follower", { quorum: { producers, voting, spare } }));
+  expect([settle(3, 3, 0), settle(7, 6, 1)]).toEqual([undefined, undefined]);
+  expect([settle(3, 2, -1), settle(4, 3, 0)]).toEqual(["only 2 of 3 producers vote", "only 3 of 4 producers vote"]);
 });

@@ -28,6 +28,17 @@ test.for([PREVIOUS, RELEASE_0_5])(
   },
 );
 
+test.for([2, 3])(
+  "A BFT chain of %i producers, which pauses at each restart, is upgraded by the same commands",
+  { timeout: 900_000 },
+  async (producers, { skip }) => {
+    const shape = { engine: "bft", producers, followers: 0, port: await reservePorts() } as const;
+    const { faults, skipped } = await upgrade({ ...shape, note: () => undefined, load: { batch: 10, isLight: true } });
+    if (skipped !== undefined) skip(skipped);
+    expect(faults).toEqual([]);
+  },
+);
+
 test("A new version of kv is in force only when the producers have voted for it", async () => {
   const earlier = withFirstKvVersion(scratchDirectory());
   const network = await makeWith(earlier, { engine: "raft", producers: 1, followers: 0, port: await reservePorts() });

@@ -23,7 +23,12 @@ export function addCommands(program: Command) {
   const wait = withClientFlags(program.command("wait"))
     .description("wait until a node answers, is synced, or votes; exit status 1 on timeout")
     .addOption(
-      new Option("--until <state>", "the status to wait for").choices(["answers", "synced", "votes"]).default("synced"),
+      new Option(
+        "--until <state>",
+        "the status to wait for; settled: the chain survives one more failure, or all producers vote",
+      )
+        .choices(["answers", "synced", "votes", "settled"])
+        .default("synced"),
     )
     .option("--timeout <duration>", "maximum time to wait; a bare number is seconds", "60s")
     .addHelpText(...formatExamples("cairn wait --until votes --timeout 5m --url http://127.0.0.1:26611"));
