@@ -22,6 +22,7 @@ export type HaltReason =
       readonly cause: InvalidReason;
     }
   | { readonly code: "FINALITY_CONFLICT"; readonly own: string; readonly other: string }
+  | TwoHistories
   | { readonly code: "PREPARE_CONFLICT"; readonly view: number; readonly own: string; readonly other: string }
   | {
       readonly code: "STATE_DIFFERS";
@@ -35,6 +36,16 @@ export type HaltReason =
   | { readonly code: "TRUSTED_BLOCK_DIFFERS"; readonly height: number; readonly own: string; readonly other: string }
   | { readonly code: "FALSE_CHAIN"; readonly own: string; readonly end: ProducerSetEnd }
   | { readonly code: "INVARIANT_VIOLATED"; readonly invariant: string };
+
+/** This producer's key has signed a commit that contradicts its own chain. The halt outlasts restarts [S17]. */
+export interface TwoHistories {
+  readonly code: "SIGNED_TWO_HISTORIES";
+  /** This node's committed block, and the certified block of the other history. */
+  readonly own: { readonly height: number; readonly id: string };
+  readonly other: { readonly height: number; readonly id: string };
+  /** The height from which the other history is known to lack this node's blocks. */
+  readonly ownFrom: number;
+}
 
 /** Two ends of one producer set, which neighbours have proven. */
 export interface TwoChains {

@@ -185,6 +185,32 @@ export function findViewToJoin(views: readonly number[], view: number, faults: n
   return joined !== undefined && joined > view ? joined : undefined;
 }
 
+/**
+ * Finds the view in which a producer rejoins after a lost record, where a quorum needs every producer [S18]. All others
+ * must have requested a view that is free of its forgotten votes, and its high QC must cover their reports.
+ * @param requests the newest view change of each other producer
+ */
+export function findViewToRejoin(
+  { view, votesFrom = 0, highQc }: VotingState,
+  requests: readonly (ViewChangeReport | undefined)[],
+): number | undefined {
+  let highest = view;
+  for (const request of requests) {
+    if (request === undefined || request.view < votesFrom || isRankGreater(request.highQc, highQc)) return undefined;
+    highest = Math.max(highest, request.view);
+  }
+  return highest;
+}
+
+/**
+ * Returns the lowest view in which a producer votes after a lost record: f + 2 above the highest view that the others
+ * report [S13]. The lost record may have been that far ahead: one view for a leader handoff that only this producer
+ * received, one for each Byzantine leader, and one for its own view as leader.
+ */
+export function computeVotesFrom(highestReported: number, faults: number): number {
+  return highestReported + faults + 2;
+}
+
 // Headers
 
 /** Proof that a block may open a view. */

@@ -49,6 +49,11 @@ export class ViewChangeTable {
     return true;
   }
 
+  /** Returns a producer's newest view change. */
+  getNewest(signer: string): CheckedViewChange | undefined {
+    return this.#held.get(signer);
+  }
+
   /** Returns the view in a producer's newest view change. */
   getRequestedView(signer: string): number | undefined {
     return this.#held.get(signer)?.view;

@@ -4,10 +4,16 @@
  *
  * The producer's earlier votes are unknown. So the new record forbids voting in all views found on its disk, and later
  * in the views that the other producers report [S13]. The other producers open a later view without this producer.
+ * Where a quorum needs every producer, they only request that view [S18].
  */
 import type { EngineName } from "../../chain/genesis.ts";
 import type { BlockRef } from "../../chain/block/header.ts";
-import { listConfigurations, type ProducerSets, computeQuorumSize } from "../../chain/producers/producerSets.ts";
+import {
+  listConfigurations,
+  type ProducerSets,
+  computeQuorumSize,
+  needsEveryProducer,
+} from "../../chain/producers/producerSets.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { bftRecordMessage, createBftRecord } from "../bft/bftVoteRecord.ts";
 import { raftRecordMessage } from "../raft/raftVoteRecord.ts";
@@ -30,7 +36,7 @@ export interface SurvivingData {
 
 export type LossRefusal =
   | { readonly code: "RECORD_IS_WHOLE" }
-  /** The other producers cannot commit blocks without this one. */
+  /** The producers are changing, and the others of one set cannot commit blocks without this one. */
   | { readonly code: "OTHERS_ARE_TOO_FEW"; readonly producers: number }
   /** The stored chain lists no other producer, but it may lack the blocks that added producers. */
   | { readonly code: "SEEMS_ALONE"; readonly producers: number };
@@ -62,7 +68,8 @@ export function buildRecordAfterLoss(
     (each) => computeQuorumSize(engine, each) > each.producers.length - 1,
   );
   // VSR is exempt: the other replicas report the missing state, even if they are too few to open a view.
-  if (engine !== "vsr" && producers > 1 && areTooFew) return err({ code: "OTHERS_ARE_TOO_FEW", producers });
+  if (engine !== "vsr" && producers > 1 && areTooFew && !needsEveryProducer(engine, sets))
+    return err({ code: "OTHERS_ARE_TOO_FEW", producers });
   const view = Math.max(left.view, old?.view ?? 0);
   const record = encodeReplacementRecord(engine, { view, head, root: genesis }, producers === 1);
   return ok({ engine, unknownUpTo: view, record });
@@ -83,5 +90,8 @@ export function encodeReplacementRecord(
   if (engine === "vsr") return vsrRecordMessage.encode({ view, ackedHead, incarnations: [], ...memory });
   const fresh = { view: view + 1, ackedHead, ...memory, ...(!isAlone && { unknownUpTo: view }) };
   if (engine === "raft") return raftRecordMessage.encode(fresh);
-  return bftRecordMessage.encode({ ...createBftRecord(root), ...fresh, viewChangeSent: view + 1 });
+  // A sole producer signs the votes for its head again when it starts. No peer has the prepare certificate that it needs
+  // to open a view.
+  const votes = isAlone && ackedHead.height > 0 ? { lastPrepared: ackedHead, lastCommitted: ackedHead } : {};
+  return bftRecordMessage.encode({ ...createBftRecord(root), ...fresh, ...votes, viewChangeSent: view + 1 });
 }

@@ -12,15 +12,19 @@ import type { Engine } from "../engine.ts";
 import type { ConsensusMessage } from "../messages/engineMessages.ts";
 import { LatestVoteCache } from "../record/latestVoteCache.ts";
 import { isBindingVote } from "../record/voteRecord.ts";
+import type { Core } from "../protocol/context.ts";
+import { type OwnHistory, showsOtherOwnHistory, toTwoHistories } from "./twoHistories.ts";
 
 export class StaleVoteRecordDetector {
+  readonly #core: OwnHistory & Pick<Core, "effects">;
   readonly #self: string;
   readonly #engine: () => Engine;
   /** This node's newest vote or ack of each kind that a peer has sent back. */
   readonly #latestVotes = new LatestVoteCache<ConsensusMessage>();
 
-  constructor(self: string, engine: () => Engine) {
-    this.#self = self;
+  constructor(core: OwnHistory & Pick<Core, "effects">, engine: () => Engine) {
+    this.#core = core;
+    this.#self = core.options.self;
     this.#engine = engine;
   }
 
@@ -32,13 +36,18 @@ export class StaleVoteRecordDetector {
   }
 
   /**
-   * Treats this producer's signature in an irreversible block's certificate as its ack of that block, and checks it
-   * against the vote record.
+   * Checks this producer's signature in an irreversible block's verified certificate: against the chain [S17], and as an
+   * ack or commit vote against the vote record.
    */
-  onCertificate({ height, id, header: { view }, claims }: Certificate): void {
+  onCertificate(certificate: Certificate): void {
+    const core = this.#core;
+    if (showsOtherOwnHistory(core, certificate))
+      return core.effects.halt(toTwoHistories(core, certificate), [certificate.bytes.slice()]);
+    const { height, id, header, claims } = certificate;
     const signature = claims.find(({ key }) => key === this.#self)?.signature;
     if (signature === undefined) return;
-    const content = { view, height, id };
+    const content = { view: header.view, height, id };
+    this.#engine().bft?.onOwnCommitCertified({ commit: true, vote: content, signature });
     this.onOwnVoteReturned({ kind: "ack", signer: this.#self, signature, content, attachment: EMPTY_BYTES });
   }
 

@@ -23,6 +23,8 @@ import { encodeCertificatePayload } from "../sync/messages.ts";
 import { BLOCK_PREFIX, BLOCK_RESPONSE_PREFIX, STREAM_MESSAGES } from "../sync/streamMessages.ts";
 import type { RawBlock } from "../sync/bestChain.ts";
 import { BlockSync } from "../sync/stream/blockSync.ts";
+import type { SyncConnection } from "../sync/stream/syncConnection.ts";
+import { SEARCH_STALL_MS } from "../sync/constants.ts";
 import type { BlockAdmission } from "../sync/stream/blockAdmission.ts";
 import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
 import type { SecondKey } from "../protocol/options.ts";
@@ -248,6 +250,7 @@ export function makeSync(
   const { options, getEngineAdapter, ledger, finality, chain, effects } = core;
   const { links } = transport;
   const sendBlock = createBlockSender(core);
+  const conflictsSince = new WeakMap<SyncConnection, number>();
   const sync: BlockSync = new BlockSync({
     chain,
     links: {
@@ -289,7 +292,13 @@ export function makeSync(
     findMissingAncestor: (id) => ledger.findMissingAncestor(id),
     getNewestCertificate: () => engine().bft?.highestPrepared?.bytes ?? finality.shown,
     reportFault: (peer, what, detail) => peerScore.reportFault(peer, what, detail),
-    onFinalityConflict: (peer, detail) => effects.disconnect(peer, "finalityConflict", detail),
+    onFinalityConflict: (peer, detail) => {
+      // The link lasts until a later hello, so that a producer can fetch the proof of a history that it forgot [S17].
+      const connection = sync.getConnections().get(peer) as SyncConnection;
+      const since = conflictsSince.get(connection) ?? core.now();
+      conflictsSince.set(connection, since);
+      if (core.now() >= since + SEARCH_STALL_MS) effects.disconnect(peer, "finalityConflict", detail);
+    },
   });
   return sync;
 }

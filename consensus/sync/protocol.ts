@@ -52,7 +52,7 @@ export const SYNC_PROTOCOL: Protocol<typeof MESSAGES, SyncContext & SyncParts> =
       else if (!("fault" in validated)) validated.take?.(from);
     };
     return {
-      hello: (message) => streamValidator.validateHello(message),
+      hello: (message, { from }) => streamValidator.validateHello(from, message),
       block: (message, { from }) => streamValidator.validateBlock(from, message),
       blockResponse: (message, { from }) => streamValidator.validateBlock(from, message),
       blockRequest: (message) => streamValidator.accept(message),

@@ -14,6 +14,7 @@ import { mayBeProducerChange } from "../../chain/producers/transactionSignatures
 import type { Certificate, CertificateError } from "../certificate.ts";
 import type { Engine } from "../engine.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
+import { areOutOfOrder, showsOtherOwnHistory } from "../peers/twoHistories.ts";
 import { type RefusedFrame, type ValidatedFrame, toRefusal } from "../protocol/protocol.ts";
 import type { CatchUp } from "./catchUp/catchUp.ts";
 import type { SyncContext } from "./context.ts";
@@ -175,15 +176,28 @@ export class StreamValidator {
     return continuesStream || admission.isKnown(parent) || sync.wasRequested(id);
   }
 
-  validateHello(message: Extract<SyncMessage, { kind: "hello" }>): StreamFrame | RefusedFrame {
+  validateHello(from: PeerKey, message: Extract<SyncMessage, { kind: "hello" }>): StreamFrame | RefusedFrame {
     const { certificate, certified } = message.hello;
     const decoded = certificate && this.#parts.getEngineAdapter().decodeCertificate(certificate);
-    if (decoded?.ok === false && decoded.error.code === "PRODUCERS_UNKNOWN")
+    if (decoded?.ok === false && decoded.error.code === "PRODUCERS_UNKNOWN") {
       this.#parts.catchUp.onUnknownProducers(certified.height);
+      if (this.#mayBeOtherOwnHistory(decoded.error.header)) this.#parts.catchUp.requestProof(from);
+    }
     const opened = decoded && this.#dropKnownCertificate(decoded);
     if (opened === undefined || opened === "drop") return this.accept(message);
     if ("fault" in opened) return opened;
     return { ...this.accept(message, opened), claims: this.#parts.verified.filterUnverified(opened.claims) };
+  }
+
+  /**
+   * Whether a block of unknown producers is off this producer's chain. The producers may then have changed in a history
+   * that it has forgotten, and only the proof of that change shows its signature [S17].
+   */
+  #mayBeOtherOwnHistory(header: Block["header"] | undefined): boolean {
+    const { ledger, options } = this.#parts;
+    const own = ledger.committed.block.header;
+    if (header === undefined || !ledger.isVoter(options.self)) return false;
+    return header.height <= own.height || areOutOfOrder(header, own);
   }
 
   /** Validates a standalone certificate. It is never resent, so it is retained while its producers are unknown. */
@@ -209,6 +223,7 @@ export class StreamValidator {
   #isNewCertificate(certificate: Certificate): boolean {
     const { getEngine, catchUp, admission } = this.#parts;
     if (!certificate.isFinal) return getEngine().bft?.isNewCertificate(certificate) === true;
+    if (showsOtherOwnHistory(this.#parts, certificate)) return true;
     // Ignore the certificate if it is far ahead, or if this node may have missed a producer change. The node then
     // compares its neighbours' chain proofs instead.
     return !catchUp.isFarAhead(certificate) && !catchUp.mayBeSuperseded && admission.isNewCertificate(certificate);

@@ -4,6 +4,7 @@ import { type BlockRank, isRankGreater } from "../../chain/block/header.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { computeQuorumSize, hasQuorumInEachSet } from "../../chain/producers/producerSets.ts";
 import { readLastRecoveryLogLine, type NodeDirectory } from "../directory/nodeDirectory.ts";
+import { hasTwoHistories } from "../directory/twoHistoriesFile.ts";
 import type { LastBlock } from "./lastBlock.ts";
 import { finishDatabaseSwap } from "../snapshot/swapDatabases.ts";
 import { replayJournal } from "../storage/chain/journalReplay.ts";
@@ -45,7 +46,8 @@ export async function withStoppedNode<T>(
 }
 
 /**
- * Refuses the recovery if the remaining producers still form a quorum, or if this node's producer is listed as lost.
+ * Refuses the recovery if the remaining producers still form a quorum, or if this node's producer is listed as lost. A
+ * quorum cannot continue a chain on which this node has signed two histories.
  */
 export function checkQuorumLost({
   node,
@@ -53,6 +55,7 @@ export function checkQuorumLost({
   lost,
 }: Pick<Recovery, "node" | "last" | "lost">): RecoveryRefusal | undefined {
   if (lost.includes(node.key.publicKey)) return { code: "OWN_PRODUCER_LOST" };
+  if (hasTwoHistories(node.dir)) return undefined;
   const isLeft = (key: string): boolean => !lost.includes(key);
   if (!hasQuorumInEachSet(last.sets, (set) => computeQuorumSize(node.genesis.engine, set), isLeft)) return undefined;
   const left = last.producers.filter(({ key }) => isLeft(key)).length;

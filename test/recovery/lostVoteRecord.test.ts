@@ -169,21 +169,23 @@ test("A record that is damaged in chain.db is not lost if the journal has a newe
   rmSync(crashed, { recursive: true });
 });
 
+test.each([
+  ["raft", 2],
+  ["bft", 2],
+  ["bft", 3],
+] as const)(
+  "Under %s, one of %i producers gets a new record, although a quorum needs it",
+  async (engine, producers) => {
+    const dir = directory(engine, producers);
+    edit(dir, LOSE);
+    expect(await replaceLostVoteRecord(dir, true, 0)).toMatchObject({ ok: true, value: { verdict: "missing" } });
+  },
+);
+
 describe("confirm-lost-record refuses", () => {
   test("confirm-lost-record does not replace an intact vote record", async () => {
     expect(await refusal(directory("raft", 3))).toBe("RECORD_IS_WHOLE");
   });
-  test.each([
-    ["raft", 2],
-    ["bft", 3],
-  ] as const)(
-    "Under %s, one of %i producers gets no new record, since the others cannot open a view alone",
-    async (engine, producers) => {
-      const dir = directory(engine, producers);
-      edit(dir, LOSE);
-      expect(await refusal(dir)).toBe("OTHERS_ARE_TOO_FEW");
-    },
-  );
   test("During a change, no new record is made if the others of one set cannot open a view alone", () => {
     const keys = ["1", "2", "3", "4"].map((digit) => digit.repeat(64));
     const set = (count: number) => makeConfiguration(keys.slice(0, count));

@@ -183,6 +183,11 @@ export class CatchUp {
     this.#selector.onUnknownProducers(height);
   }
 
+  /** Asks a neighbour that need not be ahead for the proof of its chain. */
+  requestProof(peer: PeerKey): void {
+    this.#selector.requestProof(peer);
+  }
+
   /** Whether a certified block is so far ahead that its chain is fetched in ranges instead of streamed. */
   isFarAhead({ height, id }: { readonly height: number; readonly id: string }): boolean {
     const { ledger, syncLimits } = this.#core;

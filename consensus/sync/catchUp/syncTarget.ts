@@ -284,6 +284,18 @@ export class SyncTargetSelector {
     return passed.length === 0 ? chain : { ...chain, ends: chain.ends.slice(passed.length) };
   }
 
+  /** Asks a neighbour that need not be ahead for the proof of its chain, unless it was asked a moment ago. */
+  requestProof(peer: PeerKey): void {
+    const neighbour = this.#neighbours.get(peer);
+    if (neighbour !== undefined && neighbour.chain === undefined && this.#core.now() >= neighbour.askAt)
+      this.#sendProofRequest(peer, neighbour, this.#producersSince);
+  }
+
+  #sendProofRequest(peer: PeerKey, neighbour: Neighbour, above: number): void {
+    neighbour.askAt = this.#core.now() + computeBackoffMs(PROOF_RETRY_MS, PROOF_RETRY_MAX_MS, neighbour.asks++);
+    this.#transport.sendToNeighbour(peer, "bulk", SYNC_MESSAGES.proofRequest.encode({ above }));
+  }
+
   /** Whether a proof request to this neighbour is unanswered, even if it has timed out. */
   awaitsProof(peer: PeerKey): boolean {
     return (this.#neighbours.get(peer)?.asks ?? 0) > 0;
@@ -343,8 +355,7 @@ export class SyncTargetSelector {
       if (above === undefined) continue;
       if (!hasNextProofPage(neighbour)) neighbour.proof = { height: 0, compared: 0 };
       else if (neighbour.asks > 0) this.#hasNewProof = true;
-      neighbour.askAt = now + computeBackoffMs(PROOF_RETRY_MS, PROOF_RETRY_MAX_MS, neighbour.asks++);
-      this.#transport.sendToNeighbour(peer, "bulk", SYNC_MESSAGES.proofRequest.encode({ above }));
+      this.#sendProofRequest(peer, neighbour, above);
     }
     if (now < this.#linkedAt + CHAIN_PROOF_WAIT_MS) this.#haveAllResponded ||= this.#hasAllResponses(isCompared);
     const isUsedUp = this.#chosen === undefined || this.#chosen.newest.height <= planned;

@@ -169,7 +169,9 @@ vote (status: recovering), because a second, conflicting vote could make two his
 
 This command creates a new record. The producer stays out of every view that is known to its disk or that another
 producer is in. It votes again once all other producers have reported their views and have begun a later view without
-it. They do so automatically, within seconds.
+it. They do so automatically, within seconds. Where a quorum needs every producer (two under Raft, two or three under
+BFT), this producer takes the newest block from the others, and begins that view with them. It has to trust them: if all
+of them hide irreversible blocks, the chain continues without those blocks.
 
 Do it only if
   - no other copy of this directory runs, or will ever run: two nodes with one key vote against each other;
@@ -179,7 +181,7 @@ Under VSR a node rebuilds a lost record automatically from a majority of the oth
 only if so many records are lost that no such majority is left. The node then treats the remaining records as complete,
 so anything that only the lost records held is gone. Confirm one producer at a time, until the rest recover.
 
-It is safer to remove this producer from the set, and to add the machine again with a new key.
+If the others form a quorum, it is safer to remove this producer, and to add the machine again with a new key.
 
 Example:
   cairn producers confirm-lost-record node3 --confirm`;

@@ -37,8 +37,9 @@ function describeRefusal(refusal: LossRefusal): string {
       );
     case "OTHERS_ARE_TOO_FEW":
       return (
-        `with ${refusal.producers} producers, the others cannot begin a later view without this producer: create ` +
-        "a new chain with cairn recover"
+        "the blocks in this directory end during a change of the producers, which the others cannot finish without " +
+        "this one. Start the node, wait until `cairn status` says synced, stop it, and try again. If the change " +
+        "does not end, create a new chain with cairn recover"
       );
   }
 }

@@ -12,6 +12,7 @@ import {
   type NodeDirectory,
   readNodeDirectory,
 } from "../../directory/nodeDirectory.ts";
+import { hasTwoHistories } from "../../directory/twoHistoriesFile.ts";
 import { findNodeApplication } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
 import { findAddressFault } from "../../directory/publicAddress.ts";
@@ -59,7 +60,7 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   const refuse = (refusal: RecoveryRefusal | undefined): void => {
     if (refusal !== undefined) throw createRefusalError(dir, refusal);
   };
-  const lost = resolveLostProducers(last, flags);
+  const lost = flags.lost === undefined && hasTwoHistories(dir) ? [] : resolveLostProducers(last, flags);
   refuse(checkQuorumLost({ node, last, lost }));
   const named = resolveNewProducers(last, flags);
   const typed = named.filter((each) => !last.producers.includes(each)).map(({ key }) => key);

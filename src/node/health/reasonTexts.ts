@@ -23,6 +23,12 @@ export function describeHalt(halt: HaltReason): string {
       return `block ${halt.id} is certified and not valid here: ${halt.cause.code}: ${halt.cause.detail}`;
     case "FINALITY_CONFLICT":
       return `FINALITY_CONFLICT: block ${halt.own} is irreversible here, and so is the conflicting block ${halt.other}`;
+    case "SIGNED_TWO_HISTORIES":
+      return (
+        "this producer's key has signed two histories, as happens after a start from an older disk image. A peer has " +
+        `the irreversible block ${halt.other.height} ${halt.other.id}, and that history lacks the blocks ` +
+        `${halt.ownFrom} to ${halt.own.height} of this node`
+      );
     case "PREPARE_CONFLICT":
       return `blocks ${halt.other} and ${halt.own} of view ${halt.view} are both certified`;
     case "STATE_DIFFERS": {
@@ -43,9 +49,15 @@ export function describeHalt(halt: HaltReason): string {
   }
 }
 
-/** Returns advice to append to the halt message if this node's execution result differed; otherwise an empty string. */
-export function getHaltAdvice({ code }: HaltReason): string {
-  if (code !== "EXECUTION_DIFFERS") return "";
+/** Returns advice to append to the halt message; an empty string if the reason has none of its own. */
+export function getHaltAdvice(halt: HaltReason): string {
+  if (halt.code === "SIGNED_TWO_HISTORIES")
+    return (
+      ". Stop this node, and go on from the longer history with cairn recover, in the directory of a node that has " +
+      `it: docs/guides/recovery.md, "Two histories". cairn inspect DIR transactions --from ${halt.ownFrom} lists the ` +
+      "writes that only the history in DIR has confirmed"
+    );
+  if (halt.code !== "EXECUTION_DIFFERS") return "";
   const commands =
     "cairn status --all shows the code of each node, and cairn inspect DIR verify --against OTHER the transaction";
   return `. Compare the application's files and packages with those of the other nodes: ${commands}`;
@@ -125,7 +137,7 @@ export function explainWhyNotVoting(
     case "AWAITS_VIEW":
       return {
         message: "it waits until the other producers have begun a new view",
-        action: "Wait. The other producers need a quorum without this one: cairn status --all.",
+        action: "Wait. If that takes over a minute, see whether the other producers vote: cairn status --all.",
       };
     case "AWAITS_BLOCK":
       return {

@@ -62,6 +62,12 @@ export const NOT_RUN: readonly NotRun[] = [
   },
   {
     guide: "recovery",
+    commands: ["cairn inspect one/", "cairn recover one/"],
+    reason: "The guide's other commands use a chain of four producers, which does not fork.",
+    coveredBy: "test/e2e/guides/smallChains.test.ts",
+  },
+  {
+    guide: "recovery",
     commands: ["cairn audit verify "],
     reason: "An honest cluster has no evidence.",
     coveredBy: "test/inspect/evidence.test.ts",

@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import { MODEL_MUTATIONS } from "./mutations.ts";
 import { searchAll } from "../worlds.ts";
 import { searchRuns } from "./search.ts";
-import { FAST, FAST_RUNS, LARGE, MAX_WORLDS, MUTATION_RUNS } from "./searches.ts";
+import { FAST, FAST_RUNS, LARGE, MAX_WORLDS, MUTATION_RUNS, PAIR } from "./searches.ts";
 import { Model } from "./world.ts";
 
 describe("no two conflicting blocks are committed", () => {
@@ -32,4 +32,12 @@ describe("a broken rule is found", () => {
     const model = new Model({ ...LARGE, ...bounds }, changed, wiring);
     expect(searchRuns(model, MUTATION_RUNS, 1).counterexample).toBeDefined();
   });
+});
+
+it("A Byzantine one of two producers can undo a commit only once the other has lost its record [S18]", () => {
+  const begin = ["block 0.1a", "0 prepares 0.1a", "0 commits 0.1a"];
+  const search = (losses: number) =>
+    searchAll(new Model({ ...PAIR, views: 2, blocks: 2, byzantine: 1, losses, begin }), MAX_WORLDS);
+  expect(search(0)).toMatchObject({ isWhole: true, counterexample: undefined });
+  expect(search(1).counterexample).toContain("0 loses its record");
 });

@@ -1,0 +1,70 @@
+/**
+ * Detects that this producer has signed two histories, as it does after a start from an older copy of its disk [S17]
+ * (docs/design/protocol.md, section 4, "Two histories").
+ */
+import { type Header, headerMessage } from "../../chain/block/header.ts";
+import { findAncestorAt } from "../../chain/forkDatabase.ts";
+import type { Certificate } from "../certificate.ts";
+import type { Core } from "../protocol/context.ts";
+import type { TwoHistories } from "../reasonCodes.ts";
+
+type Place = Pick<Header, "height" | "view" | "time">;
+
+/** This node's key and chain. `blockLog` has the irreversible blocks that have left the memory. */
+export interface OwnHistory extends Pick<Core, "ledger"> {
+  readonly options: {
+    readonly self: string;
+    readonly blockLog: {
+      getIdAt(height: number): string | undefined;
+      getBlockAt(height: number): { readonly headerBytes: Uint8Array } | undefined;
+    };
+  };
+}
+
+/** Whether two blocks cannot be on one chain, along which the time rises and the view never falls. */
+export function areOutOfOrder(a: Place, b: Place): boolean {
+  if (a.height === b.height) return a.view !== b.view || a.time !== b.time;
+  const [lower, higher] = a.height < b.height ? [a, b] : [b, a];
+  return higher.view < lower.view || higher.time <= lower.time;
+}
+
+/**
+ * Whether this producer is among the signers of a commit that contradicts its committed chain. The caller verifies the
+ * signatures. Former producers do not count, because they could complete a certificate around an honest vote for a
+ * block that lost [P2].
+ */
+export function showsOtherOwnHistory(own: OwnHistory, { isFinal, claims, header, id }: Certificate): boolean {
+  const { ledger, options } = own;
+  if (!isFinal || !claims.some(({ key }) => key === options.self)) return false;
+  const mine = header.height > ledger.committed.height ? undefined : findCommittedId(own, header.height);
+  const contradicts = mine === undefined ? areOutOfOrder(header, ledger.committed.block.header) : mine !== id;
+  return contradicts && !ledger.isFormerProducerSet(header.configuration);
+}
+
+/** Builds the reason to halt for a certificate for which {@link showsOtherOwnHistory} holds. */
+export function toTwoHistories(own: OwnHistory, { height, id, header }: Certificate): TwoHistories {
+  const { committed } = own.ledger;
+  // The blocks that this node has made since it forgot are dated after the forgotten ones.
+  let [low, high] = [1, Math.min(height, committed.height)];
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    if ((findCommittedTime(own, middle) ?? 0) > header.time) high = middle;
+    else low = middle + 1;
+  }
+  return {
+    code: "SIGNED_TWO_HISTORIES",
+    own: { height: committed.height, id: committed.id },
+    other: { height, id },
+    ownFrom: high,
+  };
+}
+
+function findCommittedId({ ledger, options }: OwnHistory, height: number): string | undefined {
+  return findAncestorAt(ledger.committed, height)?.id ?? options.blockLog.getIdAt(height);
+}
+
+function findCommittedTime({ ledger, options }: OwnHistory, height: number): number | undefined {
+  const block = findAncestorAt(ledger.committed, height)?.block ?? options.blockLog.getBlockAt(height);
+  const header = block && headerMessage.decode(block.headerBytes);
+  return header?.ok === true ? header.value.time : undefined;
+}

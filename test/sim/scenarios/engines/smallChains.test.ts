@@ -1,0 +1,142 @@
+/** Lost disks and older disk images on chains of one to three producers (docs/design/protocol.md, section 4). */
+import { describe, expect, it } from "vitest";
+import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
+import { RULES_VERSION } from "../../../../chain/versions.ts";
+import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
+import { certificateMessage } from "../../../../consensus/certificate.ts";
+import { encodeCertificatePayload } from "../../../../consensus/sync/messages.ts";
+import { runAccident } from "../../../../tools/sim/accident/accident.ts";
+import { type AccidentPlan, drawAccidentPlan } from "../../../../tools/sim/accident/plan.ts";
+import { Cluster, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
+
+function run(engine: EngineName, given: Partial<AccidentPlan>) {
+  const calm = { followers: 1, latencyMs: 5, transactionsPerSecond: 2, restarts: 0, upgrades: false, apartMs: 0 };
+  const { violation, accident } = runAccident({ ...drawAccidentPlan(1, engine), ...calm, ...given });
+  expect(violation).toBeUndefined();
+  return accident;
+}
+
+describe.each(ENGINE_NAMES)("Under %s, the only producer returns to an older image [S17]", (engine) => {
+  it.each([
+    ["at once", {}],
+    ["after it has made the longer history", { apartMs: 15_000 }],
+    ["after it has forgotten several views", { restarts: 3 }],
+    ["after it has forgotten an upgrade of the rules", { upgrades: true, apartMs: 500 }],
+  ])("It halts when a follower shows the other history %s", (_, given) => {
+    expect(run(engine, { producers: 1, kind: "oldImages", forgottenMs: 4_000, ...given }).halted).toBe(1);
+  });
+
+  it("It confirms nothing more if its clock has gone back with the image", () => {
+    const cluster = Cluster.open(1, { engine, followers: 1, backsUp: true });
+    for (let i = 0; i < 3; i++) {
+      cluster.advance(5_000);
+      cluster.commit(0);
+    }
+    cluster.crash(0);
+    const image = { disk: cluster.node(0).disk.copy(), stateDisk: cluster.node(0).stateDisk.copy() };
+    for (let i = 0; i < 3; i++) {
+      cluster.simulation.restart(0);
+      cluster.advance(5_000);
+      cluster.commit(0, 1);
+    }
+    cluster.awaitConvergence();
+    cluster.crash(0);
+    cluster.simulation.hasForgetfulQuorum = true;
+    Object.assign(cluster.node(0), image).jumpClock(-15_000);
+    cluster.start(0);
+    cluster.advance(5_000);
+    const height = cluster.height(0);
+    cluster.submit(0);
+    cluster.advance(5_000);
+    expect([cluster.engineStatus(0).status, cluster.height(0)]).toEqual(["recovering", height]);
+  });
+});
+
+describe("A peer cannot halt a producer by a certificate of another block [S17]", () => {
+  it.each(ENGINE_NAMES)("Under %s, a forged signature counts against its sender", (engine) => {
+    const cluster = Cluster.open(1, { engine, followers: 1 });
+    cluster.commit(0, 2);
+    cluster.awaitConvergence();
+    const { block, view } = cluster.head(0);
+    const { headerBytes } = createByzantineToolkit(cluster, 1).withHeaderFields(block, { time: block.header.time + 1 });
+    const signature = new Uint8Array(64).fill(1);
+    const acks = [{ signer: cluster.node(0).key, position: 0, signature }];
+    const forged =
+      engine === "bft"
+        ? encodeQuorumCertificate(true, headerBytes, [{ signer: 0, signature }])
+        : certificateMessage.encode({ view, path: [headerBytes], acks });
+    const peer = cluster.replaceWithScriptedPeer(1);
+    peer.connect(0);
+    peer.unicast(0, "urgent", encodeCertificatePayload(forged));
+    cluster.advance(1_000);
+    expect(cluster.status(0).faults.badSignature + cluster.status(0).faults.invalidCertificate).toBeGreaterThan(0);
+    cluster.commit(0);
+  });
+
+  it("The signatures of a former set prove nothing, even with the producer's own among them", () => {
+    const cluster = Cluster.open(4, { engine: "bft", followers: 1, rules: RULES_VERSION - 1, changes: "proposed" });
+    cluster.commit(0);
+    const { block } = cluster.head(0);
+    cluster.upgrade(0, { rules: RULES_VERSION });
+    const lost = createByzantineToolkit(cluster, 1).withHeaderFields(block, { time: block.header.time + 1 });
+    const signatures = [0, 1, 2].map((signer) => ({
+      signer,
+      signature: createByzantineToolkit(cluster, signer).signVote(true, { ...lost.header, id: lost.id }).signature,
+    }));
+    const peer = cluster.replaceWithScriptedPeer(4);
+    peer.connect(0);
+    peer.unicast(0, "urgent", encodeCertificatePayload(encodeQuorumCertificate(true, lost.headerBytes, signatures)));
+    cluster.advance(1_000);
+    expect(cluster.status(0).halted).toBeUndefined();
+  });
+});
+
+describe.each([
+  ["bft", 2],
+  ["bft", 3],
+  ["raft", 2],
+] as const)("Under %s, a quorum needs each of %i producers [S18]", (engine, producers) => {
+  it.each([
+    ["a lost disk", { kind: "lostDisk", confirmsAtOnce: false }],
+    ["a lost disk that is confirmed in an empty directory", { kind: "lostDisk", confirmsAtOnce: true, upgrades: true }],
+    ["an older image", { kind: "oldImage" }],
+  ] as const)("The chain goes on after %s, and after the next loss", (_, given) => {
+    expect(run(engine, { producers, ...given }).halted).toBe(0);
+  });
+
+  function loseDisks(lost: readonly number[]): Cluster {
+    const cluster = Cluster.open(producers, { engine });
+    cluster.commit(0, 3);
+    cluster.awaitConvergence();
+    for (const index of lost) {
+      cluster.crash(index);
+      cluster.damageDisk(index, "replaced");
+    }
+    return cluster;
+  }
+
+  it("The producer does not rejoin before it has the newest block", () => {
+    const cluster = loseDisks([1]);
+    cluster.simulation.network.clog(1);
+    cluster.start(1);
+    cluster.advance(30_000);
+    expect(cluster.status(1).knowsPromises).toBe(false);
+    cluster.simulation.network.unclog(1);
+    cluster.runUntil("its record is whole", () => cluster.status(1).knowsPromises, 30_000);
+    cluster.commit(1);
+  });
+
+  it("Two producers that have lost their records do not vouch for each other", () => {
+    const cluster = loseDisks([0, 1]);
+    cluster.startAll();
+    cluster.advance(30_000);
+    expect([0, 1].map((index) => cluster.status(index).knowsPromises)).toEqual([false, false]);
+  });
+});
+
+it.each([["vsr", 2], ["vsr", 3], ...ENGINE_NAMES.map((engine) => [engine, 1] as const)] as const)(
+  "Under %s, a chain of %i survives a lost disk, and nobody halts",
+  (engine, producers) => {
+    expect(run(engine, { producers, kind: "lostDisk", confirmsAtOnce: false }).halted).toBe(0);
+  },
+);

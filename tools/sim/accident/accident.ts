@@ -1,0 +1,151 @@
+/**
+ * A run of one to three producers whose disks are lost, or return to an older image. If another producer remembers, the
+ * chain must go on under all oracles [S18]. If none does, it may fork, but never in silence [S17].
+ */
+import { RULES_VERSION } from "../../../chain/versions.ts";
+import { DEFAULT_WORKLOAD, NO_FAULTS } from "../faultProfiles.ts";
+import { TwoHistoriesOracle } from "../oracles/twoHistories.ts";
+import { awaitQuiescence, checkCommitAfterIdle, runAndCollectResult, type SimulationResult } from "../run.ts";
+import { Cluster } from "../scenarios/cluster.ts";
+import type { SimulatedNode } from "../world/simulatedNode.ts";
+import { ACCIDENT, type AccidentPlan } from "./plan.ts";
+
+export interface AccidentResult extends SimulationResult {
+  /** `halted` counts the producers that have found two histories. */
+  readonly accident: AccidentPlan & { halted: number };
+}
+
+/** Time within which a chain commits again after a restart or a confirmed loss, ms. */
+const RESUME_MS = 45_000;
+/** Time for which clients write to a chain that may have forked, before and after a restart of its producers, ms. */
+const FORKED_MS = 5_000;
+
+/** Runs a plan. The result is deterministic. */
+export function runAccident(plan: AccidentPlan, print?: (line: string) => void): AccidentResult {
+  const run = new AccidentRun(plan, print);
+  const result = runAndCollectResult(run.cluster.simulation, () => run.runPhases());
+  const halted = run.cluster.simulation.nodes.filter(({ twoHistories }) => twoHistories !== undefined).length;
+  return { ...result, accident: { ...plan, halted } };
+}
+
+class AccidentRun {
+  readonly cluster: Cluster;
+  readonly #plan: AccidentPlan;
+  readonly #producers: readonly number[];
+  readonly #oracle: TwoHistoriesOracle;
+
+  constructor(plan: AccidentPlan, print?: (line: string) => void) {
+    const { seed, engine, producers, followers, latencyMs, transactionsPerSecond, upgrades } = plan;
+    this.#plan = plan;
+    this.#producers = Array.from({ length: producers }, (_, index) => index);
+    this.#oracle = new TwoHistoriesOracle(() => this.cluster.simulation.nowMs);
+    this.cluster = Cluster.closed(producers, {
+      seed,
+      engine,
+      followers,
+      rules: upgrades ? RULES_VERSION - 1 : RULES_VERSION,
+      ...(upgrades && { changes: "proposed" }),
+      faults: {
+        ...NO_FAULTS,
+        name: ACCIDENT,
+        latency: { ...NO_FAULTS.latency, lowMs: latencyMs / 2, highMs: latencyMs },
+      },
+      workload: { ...DEFAULT_WORKLOAD, transactionsPerSecond },
+      syncLimits: "default",
+      backsUp: true,
+      listener: this.#oracle,
+      ...(print && { print }),
+    });
+  }
+
+  runPhases(): void {
+    const { cluster } = this;
+    const { simulation } = cluster;
+    const { kind, forgottenMs, restarts, upgrades } = this.#plan;
+    cluster.startAll();
+    simulation.beginWorkload();
+    this.#awaitCommit();
+    cluster.advance(simulation.random.between(0, 2_000));
+    const images = this.#producers.map((index) => makeImage(cluster.node(index)));
+    const restore = (index: number): void => {
+      Object.assign(cluster.node(index), images[index]);
+      simulation.oracles.onDiskDamage(cluster.node(index), "backup");
+      this.#oracle.onDiskReplaced(index);
+    };
+    for (let i = 0; i < restarts; i++) {
+      simulation.restart(simulation.random.pick(this.#producers));
+      this.#awaitCommit();
+    }
+    if (upgrades) cluster.upgrade(0, { rules: RULES_VERSION }, RESUME_MS);
+    cluster.advance(forgottenMs);
+    this.#awaitCommit();
+    if (kind === "oldImages") return this.#restoreAll(restore);
+    this.#loseOne(simulation.random.pick(this.#producers), kind === "oldImage" ? restore : undefined);
+    // The producer that has returned must be the witness for the next loss.
+    this.#loseOne(simulation.random.pick(this.#producers));
+    simulation.endWorkload();
+    simulation.run(awaitQuiescence(simulation));
+    simulation.run(checkCommitAfterIdle(simulation, simulation.nodes));
+  }
+
+  #restoreAll(restore: (index: number) => void): void {
+    const { cluster } = this;
+    cluster.simulation.hasForgetfulQuorum = true;
+    for (const index of this.#producers) cluster.crash(index);
+    cluster.advance(1_000);
+    cluster.part(this.#producers, cluster.listOtherNodes(...this.#producers));
+    for (const index of this.#producers) restore(index);
+    cluster.startAll();
+    cluster.advance(this.#plan.apartMs);
+    cluster.heal();
+    cluster.advance(FORKED_MS);
+    // Nobody shows the other history a second time.
+    for (const index of cluster.up) cluster.crash(index);
+    for (const index of this.#producers) cluster.start(index);
+    cluster.advance(FORKED_MS);
+  }
+
+  /** Lets a producer forget, and follows docs/guides/recovery.md until it votes again. */
+  #loseOne(index: number, restore?: (index: number) => void): void {
+    const { cluster } = this;
+    const { simulation } = cluster;
+    const { producers, engine, confirmsAtOnce } = this.#plan;
+    // The blocks of an only producer survive only if a follower has them.
+    if (producers === 1) {
+      simulation.endWorkload();
+      cluster.awaitConvergence();
+    }
+    cluster.crash(index, simulation.random.chance(0.5));
+    if (restore !== undefined) restore(index);
+    else cluster.damageDisk(index, confirmsAtOnce && engine !== "vsr" ? "replaced" : "disk");
+    this.#oracle.onDiskReplaced(index);
+    cluster.advance(simulation.random.between(3_000, 10_000));
+    cluster.start(index);
+    cluster.advance(5_000);
+    if (cluster.status(index).abstention?.code === "RECORD_LOST") {
+      cluster.runUntil("it catches up", () => cluster.status(index).sync.state === "synced", RESUME_MS);
+      cluster.crash(index);
+      cluster.damageDisk(index, "confirmed");
+      cluster.start(index);
+    }
+    if (simulation.random.chance(0.5)) {
+      cluster.advance(simulation.random.between(0, 8_000));
+      simulation.restart(simulation.random.pick(this.#producers));
+    }
+    if (producers === 1) simulation.beginWorkload();
+    const votes = (each: number): boolean => cluster.engineStatus(each).status !== "recovering";
+    cluster.runUntil("a producer that has forgotten votes again", () => this.#producers.every(votes), RESUME_MS);
+    this.#awaitCommit();
+  }
+
+  /** Waits until every node has a new irreversible block. */
+  #awaitCommit(): void {
+    const { cluster } = this;
+    const { height } = cluster.simulation.oracles.finality;
+    cluster.runUntil("the chain goes on", () => cluster.up.every((index) => cluster.height(index) > height), RESUME_MS);
+  }
+}
+
+function makeImage({ disk, stateDisk }: SimulatedNode): Pick<SimulatedNode, "disk" | "stateDisk"> {
+  return { disk: disk.copy(), stateDisk: stateDisk.copy() };
+}
