@@ -44,7 +44,7 @@ function renderStatusTiles(status: Status): HTMLElement[] {
 function renderApplicationTile({ application }: Status): HTMLElement[] {
   if (application === undefined) return [];
   const { name, version, code } = application;
-  const tile = renderTile("Application", name, `version\u00a0${version}`);
+  const tile = renderTile("Application", `version\u00a0${version}`, name);
   if (code !== undefined) tile.append(createElement("span", "", renderShortId(code)));
   return [tile];
 }
