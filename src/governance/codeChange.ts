@@ -149,8 +149,10 @@ function listGaps(
   );
   if (inputs.length > 0) gaps.push(`the inputs of ${inputs.join(", ")}, whose schemas give no JSON Schema`);
   const histories = after.versioned?.map(toHistoryName) ?? [];
+  // The trial checks the entries of a collection that has a schema.
+  const skipped = [...histories, ...Object.keys(after.valueSchemas ?? {})];
   const untyped = splitCollections(listKept("collections")).own.filter(
-    (name) => file && !histories.includes(name) && !(listsWholeType(file, name) && listsWholeType(proposed, name)),
+    (name) => file && !skipped.includes(name) && !(listsWholeType(file, name) && listsWholeType(proposed, name)),
   );
   if (untyped.length > 0 && file?.version === proposed.version)
     gaps.push(`the stored types of ${untyped.join(", ")}, which cannot be read from the sources in whole`);
