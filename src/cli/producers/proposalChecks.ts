@@ -86,7 +86,10 @@ export function runUpgradeTrial(
   flags: CheckFlags,
 ): Promise<CheckResultJson> {
   const own = createLocalNodeClients(dir, flags);
-  const named = reached && (flags.url !== undefined || own.length === 0) ? [{ name: "the node", client: reached }] : [];
+  const named =
+    reached && (flags.url !== undefined || own.length === 0)
+      ? [{ name: "the node", client: reached, onTrialProgress: showTrialProgress }]
+      : [];
   return reportSafetyConcerns(findUpgradeTrialConcerns(proposal, [...named, ...own]), proposal, flags);
 }
 
