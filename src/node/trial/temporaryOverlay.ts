@@ -1,5 +1,5 @@
 /**
- * Writes that lie over a read-only state, in a temporary SQLite database. SQLite unlinks its file at once, so nothing
+ * Writes on top of a read-only state, in a temporary SQLite database. SQLite unlinks its file at once, so nothing
  * remains after a crash.
  */
 import { existsSync, statfsSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** `cairn dev` with scheduled calls: its clock, replays after an edit, and its end. */
+/** `cairn dev`: its clock for scheduled calls, replays after an edit, its check of schemas, and its end. */
 // @module-tag release
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -90,4 +90,21 @@ test("SIGTERM ends cairn dev while the application never returns", async () => {
   const dev = startDev(dir, "--trusted");
   await dev.awaitOutput("stuck");
   expect(await dev.end()).toBe(0);
+});
+
+test("cairn dev reports the initial, written and replayed entries that do not fit their schema", async () => {
+  const [dir, port] = [scratchDirectory(), await reservePorts()];
+  const makeSizes = (least: number): string => `
+import { application, collection } from "cairn-ledger/application";
+import { z } from "zod";
+export default application("sizes", { sizes: collection(z.int().min(${least})) })
+  .genesis(z.any(), (_, { sizes }) => sizes.set("initial", 1))
+  .operation("put", z.int(), (size, { sizes }) => sizes.set("written", size));`;
+  const module = writeProject(dir, makeSizes(2));
+  const dev = startDev(dir, "--base-port", `${port}`);
+  expect(await dev.awaitOutput("ready http")).toContain('entry "initial" of sizes does not fit its schema');
+  await new CairnClient(`http://127.0.0.1:${port + 1}`).for("sizes").submit.put(0);
+  await dev.awaitOutput('entry "written" of sizes does not fit its schema');
+  writeFileSync(module, makeSizes(1));
+  expect(await dev.awaitOutput("ready http")).toContain('warning: entry "written" of sizes does not fit its schema');
 });
