@@ -100,7 +100,7 @@ export const REHEARSAL_RULES = 8;
 /** First rules version in which a history of isolated code can hold every value that its collection can. */
 export const HISTORY_ROOM_RULES = 8;
 
-/** First rules version in which inherited code fails if it uses the earlier form of a collection. */
+/** First rules version in which code that release 0.6.0 has packed fails if it inherits a use of an earlier form. */
 export const INHERITANCE_RULES = 8;
 
 /** First rules version in which the node verifies Ed25519 signatures for isolated code. */

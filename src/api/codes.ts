@@ -24,7 +24,7 @@ const TRANSACTION_CODES = {
   NOT_ISOLATED: "With several producers, trusted code can neither schedule nor run a call. Pack it as isolated code.",
   NOT_SCHEDULED: "The operation runs only as a scheduled call. Submit the operation that schedules it.",
   OLD_FORM:
-    "`asOf` cannot convert a value of an earlier version. Give `upgradeFrom` the option `history`. If the message names inherited code, define that code again.",
+    "`asOf` cannot convert a value of an earlier version. Give `upgradeFrom` the option `history`. If the message names inherited code, release 0.6.0 has packed it: pack it again.",
   NOT_SIGNED: "The operation needs an author, and the transaction is not signed.",
   IDEMPOTENCY_KEY_USED:
     "An earlier transaction has executed the same operations with this idempotency key. The client returns the outcome of that one instead.",

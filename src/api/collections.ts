@@ -257,7 +257,9 @@ const changesSchema = z.object({
   optionalFields: z
     .record(z.string(), z.array(z.string()))
     .optional()
-    .describe("after an upgrade of packed code: for each collection, the declared fields that an entry may lack"),
+    .describe(
+      "after an upgrade of packed code: for each collection of a known type, the fields that an entry may lack",
+    ),
   fields: z
     .record(z.string(), z.record(z.string(), z.string()))
     .optional()

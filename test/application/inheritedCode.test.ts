@@ -1,4 +1,7 @@
-/** Code that `nextVersion` inherits fails if it uses the earlier form of an entry, and runs as before otherwise. */
+/**
+ * Code that `nextVersion` inherits runs as it is. Only in a trusted file of release 0.6.0 does it fail if it uses the
+ * earlier form of an entry.
+ */
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import type { Application } from "../../chain/execution/application.ts";
@@ -38,8 +41,16 @@ const weighNames: Convert = (row) => ({
 const create: Use = (_, rows) => rows.set("b", ROW);
 const update: Use = (row, rows) => rows.set("a", { ...row, status: row.note ?? "closed" });
 
+/** Makes an application behave as a trusted file of release 0.6.0 does in the blocks that name it. */
+function withChecks<A extends Application & { setOptionalFields(fields: []): void }>(code: A): A {
+  const execute = code.execute.bind(code);
+  code.setOptionalFields([]);
+  code.execute = (payload, state, context) => execute(payload, state, { ...context, isCodeUnnamed: false });
+  return code;
+}
+
 describe.each(["function", "generator"])("After a migration by a %s", (kind) => {
-  function run(converters: readonly Convert[], use: Use): void {
+  function run(converters: readonly Convert[], use: Use, isChecked = true): unknown {
     let newest = begin().operation("use", z.null(), (_, { rows }) => use(rows.get("a"), rows));
     for (const convert of converters) {
       const generator = function* ({ rows }: Row) {
@@ -47,8 +58,17 @@ describe.each(["function", "generator"])("After a migration by a %s", (kind) => 
       };
       newest = newest.nextVersion(declare(), kind === "function" ? { rows: convert } : generator);
     }
-    testChain(newest.nextVersion()).as("ann").use(null);
+    const code = newest.nextVersion();
+    return testChain(isChecked ? withChecks(code) : code)
+      .as("ann")
+      .use(null).result;
   }
+
+  test("Inherited code gets plain objects", () => {
+    const isPlain: Use = (row) => row instanceof Object && Object.getPrototypeOf(row) === Object.prototype;
+    expect(run([move], isPlain, false)).toBe(true);
+    expect(run([move], isPlain)).toBe(false);
+  });
 
   test.each<[string, Convert[], Use]>([
     ["reads rows.cents, which version 2 removes", [move, add], (row) => row.cents > 1],
@@ -64,8 +84,9 @@ describe.each(["function", "generator"])("After a migration by a %s", (kind) => 
     ["writes an entry without rows.currency", [add], create],
     ["writes an entry without rows.iso", [add, rename], create],
     ["writes an entry without rows.cents.value", [box], create],
-  ])("An inherited operation fails if it %s", (message, converters, use) => {
+  ])("Only with the checks does an inherited operation fail if it %s", (message, converters, use) => {
     expect(() => run(converters, use)).toThrow(`the inherited operation use ${message}`);
+    expect(() => run(converters, use, false)).not.toThrow();
   });
 
   test.each<[string, Convert[], Use]>([
@@ -89,7 +110,7 @@ describe.each(["function", "generator"])("After a migration by a %s", (kind) => 
 test("A collection that is not declared again keeps its type, so nothing is checked", () => {
   const first = begin().operation("use", z.null(), (_, { rows }) => create(null, rows));
   expect(() =>
-    testChain(first.nextVersion({}, { rows: add }))
+    testChain(withChecks(first.nextVersion({}, { rows: add })))
       .as("ann")
       .use(null),
   ).not.toThrow();
@@ -114,7 +135,7 @@ test("Policies, admit, queries and jobs are checked in each way of reading, unle
     .operation("start", z.null(), (_, { sum }) => sum.start("all", null));
   const organisations = { north: { title: "North", admins: { ann: keyOf("ann"), bob: keyOf("bob") } } };
   const upgrade = () => first.nextVersion(declare(), { rows: move });
-  const chain = testChain(first, { initialState: { organisations } }).upgrade(upgrade());
+  const chain = testChain(first, { initialState: { organisations } }).upgrade(withChecks(upgrade()));
   expect(() => chain.as("ann").accept(null)).toThrow("operation accept reads rows.cents");
   expect(() => chain.as("ann").screened(null)).toThrow("admit reads rows.cents");
   for (const way of [0, 1, 2, 3]) expect(() => chain.query.read(way)).toThrow("query read reads rows.cents");
@@ -124,10 +145,10 @@ test("Policies, admit, queries and jobs are checked in each way of reading, unle
   const repaired = upgrade()
     .job("sum", z.null(), { over: (_, { rows }) => rows, each: () => undefined })
     .query("read", z.int(), (_, { rows }) => rows.get("a").cents ?? 0);
-  expect(testChain(repaired, { initialState: { organisations } }).query.read(0)).toBe(0);
+  expect(testChain(withChecks(repaired), { initialState: { organisations } }).query.read(0)).toBe(0);
 });
 
-/** Both runtimes refuse the converter of `dates` on a stub, which is no time zone. */
+/** The sandbox refuses the converter of `dates` on a stub, which is no time zone. */
 const SOURCE = `export default application("odd", { rows: collection(), dates: collection() })
   .genesis(any, (_, { rows }) => rows.set("a", { cents: 5 }))
   .operation("read", any, (field, { rows }) => rows.get("a")[field] ?? null)
@@ -142,14 +163,14 @@ function loadTrusted(): Application {
     "cairn-ledger/application",
     new URL("../../src/application/index.ts", import.meta.url).href,
   );
-  // A packed file would need the built library, so this source keeps the loader from turning the checks off.
-  const main = 'import app from "./app.js"; export default Object.assign(app, { setOptionalFields: undefined });';
+  // A packed file would need the built library, so this source turns the checks on.
+  const main = 'import app from "./app.js"; app.setOptionalFields([]); export default app;';
   const loaded = loadApplication("./main.js", write(scratchDirectory(), { "main.js": main, "app.js": head + SOURCE }));
   return loaded.ok ? loaded.value : expect.fail(loaded.error);
 }
 
-test.each(["isolated", "trusted"])("In %s code, the checks begin with version 8 of the rules", async (kind) => {
-  const code = kind === "trusted" ? loadTrusted() : loadIsolatedApplication(await packSource(SOURCE, 2));
+test("The checks begin with version 8 of the rules", () => {
+  const code = loadTrusted();
   const state = newState();
   code.initialize(null, state, 2);
   const run = (json: object, rules: number): string =>
@@ -158,4 +179,13 @@ test.each(["isolated", "trusted"])("In %s code, the checks begin with version 8 
   expect(() => run({ read: "cents" }, 8)).toThrow(expect.objectContaining({ code: "OLD_FORM" }) as Error);
   expect(run({ read: "note" }, 8)).toBe('{"ok":true,"result":null}');
   expect(run({ date: null }, 8)).toBe('{"ok":true}');
+});
+
+test("Isolated code has no checks", async () => {
+  const [packed, state] = [await packSource(SOURCE, 2), newState()];
+  const code = loadIsolatedApplication(packed);
+  code.initialize(null, state, 2);
+  const receipt = code.execute(encodePayload({ read: "cents" }), state, { ...BLOCK, version: 2, rules: 8 });
+  expect(new TextDecoder().decode(receipt)).toBe('{"ok":true,"result":null}');
+  expect(packed.modules.some(({ text }) => text.includes("the inherited"))).toBe(false);
 });

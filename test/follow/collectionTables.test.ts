@@ -377,8 +377,8 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     const put = (version: number, value?: object) =>
       writeConverted(
         "removed",
-        { items: version },
-        ...["items", "others"].map((collection) => ({ collection, key: "a", value })),
+        { items: version, untyped: version },
+        ...["items", "others", "untyped"].map((collection) => ({ collection, key: "a", value })),
       );
     await put(1, { cents: 1, note: "a", tag: "b" });
     await query("CREATE INDEX cheap ON items (cents)");
@@ -388,6 +388,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     await put(2, { amount: 1, note: null });
     await expect(query("SELECT sum(cents) FROM items")).rejects.toThrow("cents");
     expect(await query("SELECT cents FROM others")).toEqual([{ cents: null }]);
+    expect(await query("SELECT cents FROM untyped")).toEqual([{ cents: null }]);
     await put(2, { amount: 2 });
     expect(await query("SELECT note, tag FROM items")).toEqual([{ note: null, tag: null }]);
     await put(3);

@@ -120,7 +120,8 @@ test("A packed file tells which fields an entry may lack, without those that an 
   const packed = await pack(2, {
     "app.ts": `import "./frozen/1/app.ts";
       const parts = { a: collection<{ cents: 1 }>(), b: collection<{ kind: 1 } | { kind: 2; why: string }>() };
-      const next = { a: collection<{ amount: 1; note?: string }>() };`,
+      const next = { a: collection<{ amount: 1; note?: string }>() };
+      const open = { c: collection<TypeOfPackage>(), d: collection<Record<string, 1>>() };`,
     "frozen/1/app.ts": "const parts = { a: collection<{ tag?: string }>() };",
   });
   expect(listOmissibleFields(packed)).toEqual({ a: ["note"], b: ["why"] });

@@ -108,7 +108,13 @@ shop.nextVersion({ items: amounts }, {}); // error: MigrationThatConverts<"items
 shop.nextVersion({ items: amounts }, { items: (old) => old }); // error: 'amount' is missing
 shop.nextVersion({ items: amounts }, undefined, { version: 3 }); // error: 'undefined'
 shop.nextVersion({ items: collection<{ cents: number; tag?: string }>() });
-shop.nextVersion({ items: collection<{ cents: number; note: string }>() }); // error: give nextVersion a converter
+shop.nextVersion({ items: collection<{ cents: number; note: string }>() });
+shop.nextVersion({ items: collection<{ cents: 1 | 2; note?: "a" }>() }, {});
+shop.nextVersion({ items: collection<{ cents: number; tag: string }>() }); // error: give nextVersion a converter
+shop.nextVersion({ items: collection<{ cents: string }>() }); // error: give nextVersion a converter
+const loose = application("a", { a: collection<Record<string, number>>(), b: collection<{ kg: number }[] | null>(), c: collection<string>() });
+loose.nextVersion({ a: collection<{ EUR: number }>(), b: collection<[{ kg: 1 }]>(), c: collection<string & { is: "id" }, "a" | "b">() });
+loose.nextVersion({ b: collection<{ grams: number }[]>() }); // error: give nextVersion a converter
 type Json = string | Json[] | { [name: string]: Json };
 application("a", { a: collection<readonly Json[], readonly [string]>() }).nextVersion({ a: collection<Json[], [string]>() });
 shop.nextVersion({ items: collection<{ cents: number }, number>() }); // error: give nextVersion a generator
@@ -117,6 +123,7 @@ const ordered = chain.as().order({ id: "a" }).result satisfies Approval;
 if (ordered.status === "executed") true satisfies Equal<typeof ordered.result, number>;
 const approved = (await app.submit.approve({ request: "" })).result;
 if (approved.status === "executed") true satisfies Equal<typeof approved.result, number | string | void | undefined>;
+void [ordered.result as number, approved.result as number, approved as Approval, approved as { result: number }];
 for (const each of chain.as().approveEach({ requests: [] }).result)
   if (each.status === "executed") true satisfies Equal<typeof each.result, number | string | void | undefined>;
 for (const { operation, input } of ((await app.query.pendingApprovals()) satisfies PendingPage).requests) {

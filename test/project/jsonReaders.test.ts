@@ -12,7 +12,8 @@ const LENIENT_READER = /\bJSON\.parse\b|\b(?:parseJson|parseJsonText|decodeJson)
 const LENIENT_FILES = {
   "They are the readers themselves.": ["application/{parseJson,json}.ts", "system/textFile.ts"],
   "The rules of a chain fix how its genesis, payloads and state are read.": [
-    "application/{definition,documents,history,inheritance,jobs,upgrading}/*.ts",
+    "application/{definition,documents,history,jobs,upgrading}/*.ts",
+    "application/legacy/formCheck.ts",
     "runtime/{guest,isolation}/*.ts",
     "application/{authorNames,displayJson,scheduling,shortcuts}.ts",
     "accounts/chains/verifier.ts",

@@ -11,7 +11,7 @@ import type {
 } from "../../../chain/execution/application.ts";
 import { NOT_ADMITTED } from "../failureCode.ts";
 import { describeMissingSupport, IDEMPOTENCY_KEY, isValidKey, KEY_RULE, splitKey } from "../idempotency/keyedCalls.ts";
-import { toOriginal } from "../inheritance/inherit.ts";
+import { toOriginal } from "../legacy/checkedInheritance.ts";
 import { JOB_OPERATION, NO_STATE } from "../jobs/jobRecords.ts";
 import { refuseSubmittedJobPiece } from "../jobs/runJob.ts";
 import { DEPTH_MAX, encodePayload, findNonJsonValue, type NamedValue, readOperations } from "../json.ts";

@@ -12,7 +12,7 @@ type LostFields<Old, New, Depth extends readonly unknown[] = []> = unknown exten
     ? never
     : Old extends readonly (infer Element)[]
       ? LostFields<Element, FieldOf<New, number>, [...Depth, 0]>
-      : Old extends string | number | boolean | null | undefined
+      : Old extends Primitive
         ? never
         : {
             [F in keyof Old]-?: F extends FieldsOf<New> ? LostFields<Old[F], FieldOf<New, F>, [...Depth, 0]> : F;
@@ -77,30 +77,44 @@ export interface UpgradeOptions<Old, New> {
   readonly history?: ValueConverters<Old, New>;
 }
 
-/** A type as JSON stores it, where a list is the same with and without `readonly`. */
-type DeepReadonly<T> = T extends string | number | boolean
-  ? T
-  : [T, number] extends [readonly (infer Element)[], FieldOf<T, "length">]
-    ? readonly DeepReadonly<Element>[]
-    : T extends object
-      ? { readonly [F in keyof T]: DeepReadonly<T[F]> }
-      : T;
-
-/** Unlike `Fits`, this lets a type give up fields, as a version that is in force may have done. */
-type StaysReadable<Old, New> = unknown extends Old
+/** Has `true` if some `Old` is a `New`. Which values are stored, only the data can tell. */
+type Overlaps<Old, New, Depth extends readonly unknown[] = []> = unknown extends Old | New
   ? true
   : [Old] extends [New]
     ? true
-    : [Old] extends [DeepReadonly<New>]
+    : Depth["length"] extends 4
       ? true
-      : false;
+      : Old extends Primitive
+        ? New extends Old
+          ? true
+          : Old extends New
+            ? true
+            : false
+        : New extends Primitive
+          ? false
+          : [keyof Old] extends [never]
+            ? true
+            : [ClashingFields<Old, New, [...Depth, 0]>] extends [never]
+              ? true
+              : false;
 
-/** The migration that `nextVersion` needs to replace a collection; `never` if the stored entries fit. */
+type Primitive = string | number | boolean | null | undefined;
+
+type ClashingFields<Old, New, Depth extends readonly unknown[]> = {
+  [F in FieldNames<New>]: true extends Overlaps<F extends keyof Old ? Old[F] : undefined, FieldOf<New, F>, Depth>
+    ? never
+    : F;
+}[FieldNames<New>];
+
+/** A list has its elements and its length, and a record has none that it demands. */
+type FieldNames<T> = T extends readonly unknown[] ? number | "length" : string extends keyof T ? never : keyof T;
+
+/** The migration that `nextVersion` needs to replace a collection; `never` if the stored entries may fit. */
 type NeededMigration<Old, New> =
   New extends CollectionPart<infer V, infer K, infer _I>
     ? Old extends CollectionPart<infer W, infer L, infer _J>
-      ? StaysReadable<L, K> extends true
-        ? StaysReadable<W, V> extends true
+      ? true extends Overlaps<L, K>
+        ? true extends Overlaps<W, V>
           ? never
           : "converter"
         : "generator"

@@ -3,7 +3,6 @@ import type { ApplicationDescription } from "../../../chain/execution/applicatio
 import { listHistoryKeyNames, listVersionedCollections } from "../history/declarations.ts";
 import { toHistoryName } from "../history/entryVersions.ts";
 import type { Kept } from "../indexes.ts";
-import { toOriginal } from "../inheritance/inherit.ts";
 import { listJobParts } from "../jobs/definition.ts";
 import { listEventSchemas, getEntrySchemas, getIndexDefinitions, listKeyNames, type Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
@@ -18,13 +17,13 @@ export interface Lineage {
   readonly version: number;
   readonly parts: Parts;
   readonly calls: readonly (Operation & { readonly title: string })[];
-  readonly migrations: VersionDefinition["migrations"];
+  readonly inherited: VersionDefinition["inherited"];
   readonly previous: Lineage | undefined;
 }
 
 export function describeVersionHistory(definition: VersionDefinition): Lineage {
   const listCalls = (what: string, all: ReadonlyMap<string, Operation | Query>): Lineage["calls"] =>
-    Array.from(all, ([name, call]) => ({ ...toOriginal(call as Operation), title: `${what} ${name}` }));
+    Array.from(all, ([name, call]) => ({ ...(call as Operation), title: `${what} ${name}` }));
   let lineage: Lineage | undefined;
   for (const each of definition.listVersions((later) => later.inherited !== undefined))
     lineage = {
@@ -35,7 +34,7 @@ export function describeVersionHistory(definition: VersionDefinition): Lineage {
         ...listCalls("query", each.queries),
         ...listCalls("job", listJobParts(each.parts)),
       ],
-      migrations: each.migrations,
+      inherited: each.inherited,
       previous: lineage,
     };
   return lineage as Lineage;

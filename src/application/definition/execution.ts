@@ -114,7 +114,6 @@ export function prepareExecution(
 ): (payload: Uint8Array) => Uint8Array {
   const scope = beginTransaction(definition, access, context);
   definition.states.cacheView(access);
-  for (const warmUp of definition.warmUps) warmUp([scope.state as object, definition.states.getView(access)]);
   const calls = new Map(
     Array.from(definition.operations.keys(), (name) => [name, preallocateOperationCall(scope, name, true)]),
   );

@@ -3,7 +3,7 @@ import type { Application, OperationWatcher, QueryContext } from "../../../chain
 import type { AdmissionContext } from "../guard.ts";
 import type { Converters, FormChangesByCollection } from "../history/versionConversion.ts";
 import type { SignerAccounts } from "../idempotency/usedKeys.ts";
-import type { CollectionMigration } from "../inheritance/formChange.ts";
+import type { Inheritance } from "../inheritance/inherit.ts";
 import type { Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
 import type { Schema } from "../schema.ts";
@@ -53,12 +53,8 @@ export class VersionDefinition {
   previous: Application | undefined;
   /** The definition of {@link previous}; undefined if that version implements `Application` directly. */
   earlier: VersionDefinition | undefined;
-  /** Operations and queries of the previous version; undefined if this version does not inherit. */
-  inherited: ReadonlySet<unknown> | undefined;
-  /** The migrations of this version against which inherited code is checked. */
-  migrations: readonly CollectionMigration[] = [];
-  /** Functions that prepare these checks for the states in the runtime's memory snapshot. */
-  readonly warmUps: ((states: readonly object[]) => void)[] = [];
+  /** Undefined if this version does not inherit. */
+  inherited: Inheritance | undefined;
   migrate: ((state: never) => Iterator<unknown>) | undefined;
   converters: Converters | undefined;
   /** The names in the second argument of `upgradeFrom`; undefined if that has not made this version. */

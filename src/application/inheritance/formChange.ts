@@ -1,15 +1,13 @@
 /**
  * Infers from a migration how it changes the form of a collection's entries, since types do not exist at run time. A
  * first run records the fields that the migration reads. A second run converts a sample that has these fields.
+ * Old blocks depend on the result, through `../legacy/formCheck.ts`.
  */
-import type { Converters } from "../history/versionConversion.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
+import type { AnyMigration } from "./inherit.ts";
 import { ANY_MEMBER, ANY_STUB, countStubAccess, createCollectionStub, createStateStub, tryOnStubs } from "./stubs.ts";
 
 export type Fields = Record<string, unknown>;
-export type AnyMigration = Converters | ((state: never) => Iterator<unknown>);
-/** For each call of `nextVersion`, oldest first, the paths of the optional fields, such as `orders.lines.*.note`. */
-export type OptionalFields = readonly (readonly string[])[];
 
 /** The changes to one object within an entry. */
 export interface ObjectChange {
@@ -32,24 +30,15 @@ export interface ObjectChange {
 export class CollectionMigration {
   readonly collection: string;
   readonly version: number;
-  /** The fields that an entry may have or lack. Only packed code knows them. */
-  optionalFields: readonly string[] = [];
+  readonly #optionalFields: readonly string[];
   readonly #migration: AnyMigration;
   #changes: readonly ObjectChange[] | undefined;
 
-  constructor(collection: string, version: number, migration: AnyMigration) {
+  constructor(collection: string, version: number, migration: AnyMigration, optionalFields: readonly string[] = []) {
     this.collection = collection;
     this.version = version;
     this.#migration = migration;
-  }
-
-  get isGenerator(): boolean {
-    return typeof this.#migration === "function";
-  }
-
-  /** Lets inherited code run without the checks for this migration. */
-  ignoreChanges(): void {
-    this.#changes = [];
+    this.#optionalFields = optionalFields;
   }
 
   listChanges(): readonly ObjectChange[] {
@@ -82,7 +71,7 @@ export class CollectionMigration {
     if (isList || !isObject(result) || Array.isArray(result)) return;
     const removed: string[] = [];
     const isChecked = (name: string): boolean =>
-      !name.includes(ANY_MEMBER) && !this.optionalFields.includes(formatField(this.collection, [...path, name]));
+      !name.includes(ANY_MEMBER) && !this.#optionalFields.includes(formatField(this.collection, [...path, name]));
     fields.forEach((field, name) => {
       if (name in result) this.#compare(field, result[name], [...path, name], changes);
       else if (isChecked(name)) removed.push(name);

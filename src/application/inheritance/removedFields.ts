@@ -1,11 +1,11 @@
 /**
- * Lets `cairn pack` refuse inherited code that uses a removed field or index in a trial on stubs. A use that the trial
- * does not reach fails when it runs.
+ * Lets `cairn pack` warn of inherited code that uses a removed field or index in a trial on stubs. The trial misses uses
+ * that it does not reach, and cannot tell whether the code expects the field.
  */
 import type { Lineage } from "../definition/description.ts";
 import { getIndexDefinitions } from "../parts.ts";
 import { toJsonSchema } from "../schema.ts";
-import type { ObjectChange, OptionalFields } from "./formChange.ts";
+import { CollectionMigration, type ObjectChange } from "./formChange.ts";
 import { ANY_STUB, countStubAccess, createCollectionStub, createStateStub, tryOnStubs } from "./stubs.ts";
 
 export interface RemovedFieldUse {
@@ -21,12 +21,19 @@ export interface RemovedFieldUse {
 type RemovedField = Omit<RemovedFieldUse, "call">;
 type Attempt = (run: () => void) => void;
 
-/** Tries an exported application with the optional fields that its packed file lists. */
-export function tryInheritedCode(exported: unknown, fields: OptionalFields, limited: Attempt): RemovedFieldUse[] {
-  const application = exported as { readonly lineage?: Lineage; setOptionalFields?(fields: OptionalFields): void };
-  application.setOptionalFields?.(fields);
-  const { lineage } = application;
-  return lineage === undefined ? [] : findRemovedFieldUses(lineage, limited);
+export interface InheritanceReport {
+  /** The collections that were migrated after the compiler had checked the code that uses them. */
+  readonly migrated: readonly string[];
+  readonly uses: readonly RemovedFieldUse[];
+}
+
+/** Tries the inherited code of an exported application. */
+export function tryInheritedCode(exported: unknown, limited: Attempt): InheritanceReport {
+  const { lineage } = exported as { readonly lineage?: Lineage };
+  const migrated = new Set<string>();
+  for (let each = lineage; each !== undefined; each = each.previous)
+    for (const name of each.inherited?.migrated ?? []) migrated.add(name);
+  return { migrated: [...migrated], uses: lineage === undefined ? [] : findRemovedFieldUses(lineage, limited) };
 }
 
 /** @param limited runs code of the application, and throws if that takes too long */
@@ -48,10 +55,10 @@ export function findRemovedFieldUses(newest: Lineage, limited: Attempt): Removed
 
 /** @param addedLater the fields that later versions add, which this function extends by those of `next` */
 function listRemovedFields(next: Lineage, addedLater: Set<string>, attempt: Attempt): RemovedField[] {
-  return next.migrations.flatMap((migration) => {
-    const { collection, version } = migration;
+  const { version, inherited: { migrated = [], migration = {} } = {} } = next;
+  return migrated.flatMap((collection) => {
     let changes: readonly ObjectChange[] = [];
-    attempt(() => (changes = migration.listChanges()));
+    attempt(() => (changes = new CollectionMigration(collection, version, migration).listChanges()));
     const { removed = [], added = [] } = changes.find(({ path }) => path.length === 0) ?? {};
     for (const name of added) addedLater.add(`${collection}.${name}`);
     return removed

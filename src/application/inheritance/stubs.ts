@@ -7,7 +7,7 @@ let stubAccesses = 0;
 /** The name that stands for any member of a list or a record. It is also the text of a stub. */
 export const ANY_MEMBER = "\u{FFFC}";
 
-/** Each runtime replaces `run`, so that code which it refuses on a stub does not fail the running call. */
+/** The sandbox of trusted code replaces `run`, so that code which it refuses on a stub does not fail the running call. */
 export const stubSandbox = { run: (run: () => unknown): unknown => run() };
 
 /** Returns the result of code that gets stubs, or undefined if it throws. */

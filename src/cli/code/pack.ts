@@ -5,7 +5,7 @@ import type { Application } from "../../../chain/execution/application.ts";
 import { tuneV8ForShortRuns } from "../../runtime/isolation/runtime.ts";
 import { APPLICATION_NAMES } from "../../runtime/loading/applicationByName.ts";
 import { loadPackedApplication, resolveSource } from "../../runtime/loading/loadApplication.ts";
-import type { RemovedFieldUse } from "../../application/inheritance/removedFields.ts";
+import type { InheritanceReport } from "../../application/inheritance/removedFields.ts";
 import type { PackedApplication } from "../../runtime/packing/bundle.ts";
 import { isWithin, listFrozenVersions } from "../../runtime/packing/frozenVersions.ts";
 import { explainPackFailure, type PackFailure, packIsolated } from "../../runtime/packing/packIsolated.ts";
@@ -78,7 +78,7 @@ export async function pack(
   const loaded = orThrow(loadPackedApplication(made.packed), EXIT.usage);
   if (isIsolated && loaded.unfit !== undefined)
     throw refusal({ code: "notIsolated", message: toPrintable(loaded.unfit) });
-  assertNoRemovedFieldUses(made.oldForm ?? []);
+  warnOfInheritedCode(made.oldForm);
   if (isIsolated && loaded.describe?.().collections === undefined)
     printError(
       "warning: nodes cannot describe this application, so they list none of its collections, and run it slowly. " +
@@ -87,16 +87,15 @@ export async function pack(
   return { ...made, loaded };
 }
 
-/**
- * Throws a usage error if an operation or query inherited from an earlier version uses a field or index that a later
- * version removes.
- */
-function assertNoRemovedFieldUses(uses: readonly RemovedFieldUse[]): void {
-  const formatUse = ({ call, kind, name, collection, version }: RemovedFieldUse): string =>
-    toPrintable(`the inherited ${call} uses the ${kind} ${name} of ${collection}, which version ${version} removes`);
-  if (uses.length > 0)
-    throw new CliError(
-      EXIT.usage,
-      [...uses.map(formatUse), "Define each of them again in the newest version"].join("\n"),
+/** Warns of code that `nextVersion` inherits across a migration. That code may well be right, so it is never refused. */
+function warnOfInheritedCode(report: InheritanceReport | undefined): void {
+  const warn = (text: string): void => printError(`warning: ${toPrintable(text)}`);
+  if (report === undefined) return warn("inherited code was not tried, because the runtime has stopped it too often");
+  for (const { call, kind, name, collection, version } of report.uses)
+    warn(`the inherited ${call} uses the ${kind} ${name} of ${collection}, which version ${version} removes`);
+  if (report.migrated.length > 0)
+    warn(
+      `tsc does not check inherited code against the new types of ${report.migrated.join(", ")}, and pack finds only ` +
+        "some uses of removed fields. Define again whatever reads or writes the earlier form, or move to cairn freeze",
     );
 }

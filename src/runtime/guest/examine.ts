@@ -4,7 +4,6 @@
  */
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Lineage } from "../../application/definition/description.ts";
-import type { OptionalFields } from "../../application/inheritance/formChange.ts";
 import { tryInheritedCode } from "../../application/inheritance/removedFields.ts";
 import { isPromise, type Schema } from "../../application/schema.ts";
 import { isApplicationFrame, listCallers } from "./callers.ts";
@@ -55,8 +54,7 @@ export async function examine(loadApplication: Loader, loadPackages: readonly Lo
     },
   };
   defineGlobals({
-    cairnGuest: (kind: keyof typeof calls, exported: string, input: string): string =>
-      JSON.stringify(calls[kind](exports[exported], input)),
+    cairnGuest: (kind: keyof typeof calls, exported: string): string => JSON.stringify(calls[kind](exports[exported])),
   });
 }
 
@@ -103,8 +101,8 @@ function listApplications(exports: Exports): object[] {
  * Probes inherited operations for uses of removed fields. A probe that aborts the runtime cannot be caught, so the host
  * says which probes to skip.
  */
-function probeInheritedHandlers(application: unknown, optionalFields: string): unknown {
-  return tryInheritedCode(application, JSON.parse(optionalFields) as OptionalFields, (run) => {
+function probeInheritedHandlers(application: unknown): unknown {
+  return tryInheritedCode(application, (run) => {
     if (host.get("attempt") !== undefined) run();
   });
 }

@@ -9,12 +9,3 @@ export const fatalRefusal: { error: Error | undefined } = { error: undefined };
 export function failCallUncatchably(why: string): never {
   throw (fatalRefusal.error ??= new TransactionFailed("NOT_DETERMINISTIC", why));
 }
-
-export function runWithCatchableRefusals<T>(run: () => T): T {
-  const { error } = fatalRefusal;
-  try {
-    return run();
-  } finally {
-    fatalRefusal.error = error;
-  }
-}

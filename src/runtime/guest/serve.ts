@@ -15,14 +15,12 @@ import type {
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { DefinedApplication } from "../../application/define.ts";
 import { PLAIN_SUCCESS } from "../../application/json.ts";
-import type { OptionalFields } from "../../application/inheritance/formChange.ts";
-import { stubSandbox } from "../../application/inheritance/stubs.ts";
 import { readFixedTime } from "../../application/running/fixedClock.ts";
 import { isApplicationFrame, listCallers } from "./callers.ts";
 import { clock } from "./clock.ts";
 import type { Zod } from "./compiledSchemas.ts";
 import { defineGlobals, host } from "./host.ts";
-import { fatalRefusal, failCallUncatchably, runWithCatchableRefusals } from "./refusals.ts";
+import { fatalRefusal, failCallUncatchably } from "./refusals.ts";
 import { warmUp } from "./warmUp.ts";
 
 type ServedApplication = DefinedApplication<never, never, never>;
@@ -116,10 +114,6 @@ class BlockContext implements ExecutionContext {
 
   get isDryRun(): boolean {
     return host.fact("dryRun") === "true";
-  }
-
-  get isCodeUnnamed(): boolean {
-    return runningFacts[7] === true;
   }
 
   get producers(): ExecutionContext["producers"] {
@@ -244,14 +238,12 @@ function stringifyError(error: unknown): string {
 }
 
 /** Installs `cairnGuest`, the entry point through which the node calls an application. */
-export function serve(application: unknown, zods: readonly Zod[], optionalFields: OptionalFields): void {
+export function serve(application: unknown, zods: readonly Zod[]): void {
   if (!(application instanceof DefinedApplication) || !application.isAllDefined)
     throw new TypeError("every version of isolated code is made by application() of cairn-ledger/application");
-  application.setOptionalFields(optionalFields);
   const calls = createCallHandlers(application as ServedApplication, zods);
   if (fatalRefusal.error) throw fatalRefusal.error;
   let runningKind = "";
-  stubSandbox.run = runWithCatchableRefusals;
   clock.read = () => readFixedTime() ?? readCallTime(runningKind, runningFacts);
   defineGlobals({
     cairnGuest: (kind: string, input: string, facts: string): string => {

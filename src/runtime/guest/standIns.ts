@@ -1,5 +1,5 @@
 /**
- * Replaces the library functions that handle bytes or need Node.js. In the runtime, UTF-8 data is represented as
+ * Replaces the library functions that handle bytes or serve only Node.js. In the runtime, UTF-8 data is represented as
  * strings. `../packing/guestLibrary.ts` lists the replaced modules.
  */
 import { err, ok, type Result } from "../../../base/result.ts";
@@ -13,6 +13,8 @@ export const fromUtf8KeepingBom = identity;
 export const toBinaryString = textToBinary;
 export const fromBinaryString = binaryToText;
 export const noteDefinition = identity;
+export const toOriginal = identity;
+export const checkInheritedCode = identity;
 
 export function fromUtf8(text: string): string {
   return text.charCodeAt(0) === 0xfeff ? text.slice(1) : text;

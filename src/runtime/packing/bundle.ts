@@ -7,7 +7,7 @@ import { stripVTControlCharacters } from "node:util";
 import type { Plugin } from "rolldown";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { type Packed, type PackedModule, normalizeText } from "../loading/packedFile.ts";
-import type { RemovedFieldUse } from "../../application/inheritance/removedFields.ts";
+import type { InheritanceReport } from "../../application/inheritance/removedFields.ts";
 import { LIBRARY } from "./guestLibrary.ts";
 import { createStableIdPlugin } from "./stableModuleIds.ts";
 import { memoizeResult } from "./packCache.ts";
@@ -46,7 +46,7 @@ export interface PackedApplication extends Pick<Bundle, "packages" | "outside"> 
    * Uses of removed fields and indexes by operations inherited from earlier versions; undefined if the search did not
    * finish.
    */
-  readonly oldForm: readonly RemovedFieldUse[] | undefined;
+  readonly oldForm: InheritanceReport | undefined;
 }
 
 interface BundleOptions {

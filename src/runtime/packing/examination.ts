@@ -8,8 +8,7 @@ import { createHostFunctions } from "../isolation/hostFunctions.ts";
 import { loadProgram, type Program } from "../isolation/largeStackLoading.ts";
 import type { Host, Machine } from "../isolation/machine.ts";
 import { Stopped } from "../isolation/runtimeErrors.ts";
-import type { OptionalFields } from "../../application/inheritance/formChange.ts";
-import type { RemovedFieldUse } from "../../application/inheritance/removedFields.ts";
+import type { InheritanceReport } from "../../application/inheritance/removedFields.ts";
 import type { Bundle } from "./bundle.ts";
 import { buildExaminationProgram } from "./guestLibrary.ts";
 import { loadWithParsedPackages } from "./parsedPackages.ts";
@@ -32,22 +31,21 @@ const exportsSchema = z.object({
     z.object({ name: z.string(), version: z.number(), exported: z.tuple([z.string()], z.string()), stack: z.string() }),
   ),
 });
-const removedFieldsSchema = z.array(
-  z.object({
-    call: z.string(),
-    collection: z.string(),
-    kind: z.enum(["field", "index"]),
-    name: z.string(),
-    version: z.number(),
-  }),
-);
+const removedFieldSchema = z.object({
+  call: z.string(),
+  collection: z.string(),
+  kind: z.enum(["field", "index"]),
+  name: z.string(),
+  version: z.number(),
+});
+const inheritanceSchema = z.object({ migrated: z.array(z.string()), uses: z.array(removedFieldSchema) });
 
 export interface Examination extends z.output<typeof exportsSchema> {
   /**
    * Finds inherited handlers that use fields which a later version removed; undefined if the runtime aborts too many
    * trial runs.
    */
-  readonly findOldForm: (exported: string, optionalFields: OptionalFields) => RemovedFieldUse[] | undefined;
+  readonly findOldForm: (exported: string) => InheritanceReport | undefined;
   readonly loadsDeeply: Program["loadsDeeply"];
   /** Lists the operations, queries and jobs whose schemas always validate asynchronously. */
   readonly listAsynchronous: (exported: string) => readonly string[];
@@ -67,7 +65,7 @@ export async function examineBundle(bundle: Bundle, packages: readonly string[],
   const answer = exportsSchema.parse(JSON.parse(machine.call(["exports", "", ""], CALL_STEPS_MAX, HOST)));
   return {
     ...answer,
-    findOldForm: (exported, fields) => searchRemovedFieldUses(machine, exported, JSON.stringify(fields)),
+    findOldForm: (exported) => searchRemovedFieldUses(machine, exported),
     loadsDeeply,
     listAsynchronous: (exported) => z.array(z.string()).parse(tryCallGuest(machine, "asynchronous", exported) ?? []),
     readValues: () => z.record(z.string(), z.string()).parse(tryCallGuest(machine, "values", "") ?? {}),
@@ -94,7 +92,7 @@ function tryCallGuest(machine: Machine, kind: string, input: string): unknown {
   }
 }
 
-function searchRemovedFieldUses(machine: Machine, exported: string, fields: string): RemovedFieldUse[] | undefined {
+function searchRemovedFieldUses(machine: Machine, exported: string): InheritanceReport | undefined {
   const stopped = new Set<number>();
   while (stopped.size < SEARCHES_MAX) {
     let attempt = 0;
@@ -105,7 +103,7 @@ function searchRemovedFieldUses(machine: Machine, exported: string, fields: stri
     };
     machine.reset();
     try {
-      return removedFieldsSchema.parse(JSON.parse(machine.call(["oldForm", exported, fields], CALL_STEPS_MAX, host)));
+      return inheritanceSchema.parse(JSON.parse(machine.call(["oldForm", exported, ""], CALL_STEPS_MAX, host)));
     } catch (error) {
       if (!(error instanceof Stopped)) throw error;
       if (stopped.has(attempt)) break;

@@ -5,7 +5,6 @@
 import { extname, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { InputOptions, Plugin } from "rolldown";
-import type { OptionalFields } from "../../application/inheritance/formChange.ts";
 import { toPackagePath } from "../isolation/guestModules.ts";
 import { getPackageRelease } from "./sourceFiles.ts";
 import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
@@ -23,6 +22,7 @@ const REPLACED_MODULES = [
   "../base/bytes",
   "../base/byteAllocators",
   "application/callSites",
+  "application/legacy/checkedInheritance",
   "application/parseJson",
   "application/saltedHash",
 ];
@@ -99,14 +99,13 @@ type Program = Pick<PackedContent, "entry" | "modules">;
 export async function buildIsolatedContent(
   content: Omit<PackedContent, "isIsolated">,
   exported: string,
-  optionalFields: OptionalFields = [],
 ): Promise<PackedContent> {
   const zods = findZodModules(content.modules);
   const program = await addGuestLibrary(content, SERVE_MODULE, [
     `import { serve } from "${SERVE_MODULE.name}";`,
     `import { ${JSON.stringify(exported)} as application } from "application";`,
     ...zods.map((path, index) => `import * as zod${index} from ${JSON.stringify(`../../${path}`)};`),
-    `serve(application, [${zods.map((_, index) => `zod${index}`).join(", ")}], ${JSON.stringify(optionalFields)});`,
+    `serve(application, [${zods.map((_, index) => `zod${index}`).join(", ")}]);`,
   ]);
   const changesProducers = content.modules.some(({ text }) => text.includes("proposeProducers")) || undefined;
   return { ...content, ...program, isIsolated: true, changesProducers };

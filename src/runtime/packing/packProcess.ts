@@ -17,7 +17,6 @@ import { type Examination, examineBundle } from "./examination.ts";
 import { findImports, simplifyIsolated } from "./findImports.ts";
 import { buildIsolatedContent } from "./guestLibrary.ts";
 import { findTimeDependentValue } from "./loadTimeClockCheck.ts";
-import { listOptionalFields } from "./optionalFields.ts";
 import type { PackFailure, PackResponse, PackRequest, PackResult } from "./packIsolated.ts";
 import { enableParsedPackageCache } from "./parsedPackages.ts";
 import { PackageChangeDetector, enableResultCache } from "./packCache.ts";
@@ -84,11 +83,10 @@ async function packExamined(
     if (findsOldForm === true) throw error;
     return [];
   });
-  const optionalFields = version > 1 ? listOptionalFields(sources) : [];
-  const content = await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported, optionalFields);
+  const content = await buildIsolatedContent({ name, version, entry, modules, loadsDeeply }, exported);
   const packed = encodePackedFile({ ...content, modules: arrangeForReview(file, sources, content.modules) });
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
-  const oldForm = findsOldForm === true ? findOldForm(exported, optionalFields) : undefined;
+  const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
   // Cache a snapshot of the loaded application's memory for the caller, because this process has already compiled the
   // runtime.
   cacheImage(packed.value);

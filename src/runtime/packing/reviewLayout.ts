@@ -4,7 +4,7 @@ import { z } from "zod";
 import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
 import { FROZEN_FOLDER } from "./frozenVersions.ts";
 import { findProjectFolder } from "./sourceFiles.ts";
-import { isMembers, type Members, readStoredTypes, type StoredType } from "./storedTypes.ts";
+import { isMembers, type Members, readStoredTypes, type StoredType, UNKNOWN } from "./storedTypes.ts";
 import type { TypedSource } from "./typedSources.ts";
 
 /** The module with the types of a version's collections. Nothing imports it, so no node runs it. */
@@ -53,14 +53,18 @@ export function readTypes({ modules }: PackedContent, frozenVersion: number): Me
 
 const omissibleFields = new WeakMap<PackedContent, Record<string, string[]>>();
 
-/** Lists by collection the declared fields that an entry may lack: optional ones, and those of a part of a union. */
+/**
+ * Lists by collection the declared fields that an entry may lack: optional ones, and those of a part of a union. It
+ * leaves out a collection whose fields are not known.
+ */
 export function listOmissibleFields(packed: PackedContent): Record<string, string[]> {
   const listed =
     omissibleFields.get(packed) ??
     Object.fromEntries(
-      Object.entries(readTypes(packed, 0) ?? {}).map(([collection, declarations]) => {
+      Object.entries(readTypes(packed, 0) ?? {}).flatMap(([collection, declarations]) => {
         const values = listVariants(declarations).map(({ value = [] }) => value);
-        return [collection, [...new Set(values.flatMap(listOmissibleMembers))]];
+        const isOpen = values.flat().some((each) => each === UNKNOWN || (isMembers(each) && "[key]" in each));
+        return isOpen ? [] : [[collection, [...new Set(values.flatMap(listOmissibleMembers))]]];
       }),
     );
   omissibleFields.set(packed, listed);

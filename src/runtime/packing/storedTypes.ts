@@ -47,7 +47,7 @@ export function readStoredTypes(files: readonly TypedSource[], sources: readonly
 }
 
 /** Reads a property such as `name: collection<Value, Key>()`; undefined for any other syntax. */
-export function readDeclaredCollection(
+function readDeclaredCollection(
   node: Node | undefined,
   source: TypedSource,
   sources: readonly TypedSource[],

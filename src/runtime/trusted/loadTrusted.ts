@@ -28,7 +28,7 @@ import {
   toCairnSpecifier,
 } from "../packing/sourceFiles.ts";
 import { byRules, withStepLimit } from "./sandbox.ts";
-import type { OptionalFields } from "../../application/inheritance/formChange.ts";
+import type { OptionalFields } from "../../application/legacy/checkedInheritance.ts";
 import { parseStrictJson } from "../../application/parseJson.ts";
 import { installEarlierGlobals } from "./legacy/globals.ts";
 import { instrumentEarlier } from "./legacy/instrument.ts";
@@ -40,7 +40,7 @@ import { digestOf, filesFrom, noteImport } from "./importGraph.ts";
 import { shallow } from "./steps.ts";
 import { mount, packedText, packedUrl } from "./packedModules.ts";
 
-/** The module in which a packed upgrade lists its {@link OptionalFields}. Releases up to 0.5.0 neither write nor read it. */
+/** The module in which an upgrade lists its {@link OptionalFields}. Only release 0.6.0 writes it. */
 export const OPTIONAL_FIELDS_MODULE = "node_modules/cairn-optional-fields.json";
 const optionalFieldsSchema = z.array(z.array(z.string()));
 

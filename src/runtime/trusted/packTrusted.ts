@@ -3,16 +3,14 @@ import { createRequire } from "node:module";
 import { types } from "node:util";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
-import type { OptionalFields } from "../../application/inheritance/formChange.ts";
 import { encodePackedFile } from "../loading/packedFile.ts";
-import { type RemovedFieldUse, tryInheritedCode } from "../../application/inheritance/removedFields.ts";
+import { type InheritanceReport, tryInheritedCode } from "../../application/inheritance/removedFields.ts";
 import { bundleApplication, type PackedApplication } from "../packing/bundle.ts";
-import { listOptionalFields } from "../packing/optionalFields.ts";
 import { arrangeForReview } from "../packing/reviewLayout.ts";
 import { findProjectFolder, isInProject } from "../packing/sourceFiles.ts";
 import { readTypedSources } from "../packing/typedSources.ts";
 import { filesFrom } from "./importGraph.ts";
-import { loadForTest, loadTrustedSource, OPTIONAL_FIELDS_MODULE, simplifyTrusted } from "./loadTrusted.ts";
+import { loadForTest, loadTrustedSource, simplifyTrusted } from "./loadTrusted.ts";
 import { counted } from "./steps.ts";
 
 /**
@@ -45,17 +43,20 @@ async function loadAndPack(file: string): Promise<Result<PackedApplication, stri
     listMembers,
   });
   const sources = await readTypedSources(file);
-  const fields = listOptionalFields(sources);
-  const added = version > 1 ? [{ path: OPTIONAL_FIELDS_MODULE, imports: {}, text: JSON.stringify(fields) }] : [];
   const packed = encodePackedFile({
     name,
     version,
     isIsolated: false,
     entry,
-    modules: arrangeForReview(file, sources, [...modules, ...added]),
+    modules: arrangeForReview(file, sources, modules),
   });
   return packed.ok
-    ? ok({ packed: packed.value, packages, outside, oldForm: version > 1 ? tryInherited(file, fields) : [] })
+    ? ok({
+        packed: packed.value,
+        packages,
+        outside,
+        oldForm: version > 1 ? tryInherited(file) : { migrated: [], uses: [] },
+      })
     : packed;
 }
 
@@ -65,8 +66,8 @@ function listMembers(file: string): string[] | undefined {
   return types.isModuleNamespaceObject(exported) ? undefined : Object.keys(Object(exported) as object);
 }
 
-function tryInherited(file: string, fields: OptionalFields): RemovedFieldUse[] {
+function tryInherited(file: string): InheritanceReport {
   const exports = loadForTest(file);
   if (!exports.ok) throw new Error(exports.error);
-  return tryInheritedCode(exports.value["default"], fields, counted);
+  return tryInheritedCode(exports.value["default"], counted);
 }

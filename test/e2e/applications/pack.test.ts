@@ -170,11 +170,12 @@ test.each([
   expect(await answerOfBuilt(["pack"], root)).toMatchObject({ status: 2, err: expect.stringMatching(why) });
 });
 
-test("pack finds an inherited use of a removed field, although the runtime stops the trial of another operation", async () => {
+test("pack warns of an inherited use of a removed field, although the runtime stops the trial of another operation", async () => {
   const source = `${HEAD}export default application("work", { rows: collection() })
     .operation("deep", any, function deep() { return deep() + 1; })
     .query("old", any, (id, { rows }) => rows.get(id).kg)
     .nextVersion({ rows: collection() }, { rows: ({ kg }) => ({ grams: 1000 * kg }) });`;
   const { status, err } = await answerOfBuilt(["pack"], project({ ...FLAT, "src/application.ts": source }));
-  expect([status, err]).toEqual([2, expect.stringContaining("the inherited query old uses the field kg of rows")]);
+  expect([status, err]).toEqual([0, expect.stringContaining("the inherited query old uses the field kg of rows")]);
+  expect(err).toContain("tsc does not check inherited code against the new types of rows");
 });

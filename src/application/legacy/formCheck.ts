@@ -1,6 +1,6 @@
 /**
- * Fails a call in which inherited code reads or writes a collection's entries in their earlier form. A migration can
- * treat entries differently, so each finding is confirmed by converting the real entry. Receipts contain the messages.
+ * Fails a call in which inherited code reads or writes a collection's entries in their earlier form, as release 0.6.0
+ * does. Its mistakes stay, such as an entry that is no `instanceof Object`, because receipts and states depend on them.
  */
 import type { Collection } from "../collection.ts";
 import { failTransaction } from "../running/operations.ts";
@@ -11,8 +11,8 @@ import {
   hasField,
   isObject,
   type ObjectChange,
-} from "./formChange.ts";
-import { ANY_MEMBER, ANY_STUB, tryOnStubs } from "./stubs.ts";
+} from "../inheritance/formChange.ts";
+import { ANY_MEMBER, ANY_STUB, tryOnStubs } from "../inheritance/stubs.ts";
 
 type Method = (...given: unknown[]) => never;
 
@@ -39,11 +39,6 @@ export class FormCheck {
     this.#title = title;
     this.#collection = collection;
     this.#migrations = migrations;
-  }
-
-  /** Infers the changes ahead of a call, unless a generator would run: it may remember something for its real run. */
-  prepare(): void {
-    if (!this.#migrations.some(({ isGenerator }) => isGenerator)) this.#listChanges();
   }
 
   /** Returns a checked view of the collection, or of one of its indexes. */

@@ -1,4 +1,4 @@
-/** Packed files tell the checks of inherited code which fields are optional. Trusted ones import the built library. */
+/** What packed files do with the code that `nextVersion` inherits. Trusted ones import the built library. */
 // @module-tag release
 import { realpathSync } from "node:fs";
 import { join } from "node:path";
@@ -10,9 +10,7 @@ import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { loadApplication, loadPackedApplication } from "../../../src/runtime/loading/loadApplication.ts";
 import { encodePackedFile } from "../../../src/runtime/loading/packedFile.ts";
-import { listOptionalFields } from "../../../src/runtime/packing/optionalFields.ts";
 import { packIsolated } from "../../../src/runtime/packing/packIsolated.ts";
-import { readTypedSources } from "../../../src/runtime/packing/typedSources.ts";
 import { OPTIONAL_FIELDS_MODULE } from "../../../src/runtime/trusted/loadTrusted.ts";
 import { packTrusted } from "../../../src/runtime/trusted/packTrusted.ts";
 import { makeSetting } from "../../fixtures/memoryLedger.ts";
@@ -35,18 +33,6 @@ function writeUpgrade(upgrade: string): string {
   });
   return join(dir, "main.ts");
 }
-
-test.each([
-  ["first.nextVersion({ rows: collection<{ cents?: 1; lines: { kg?: 1 }[] }>() })", [["rows.lines.*.kg"]]],
-  [
-    "first.nextVersion({ rows: collection<{ a?: 1 }>() }).nextVersion({ rows: collection<{ a: 1 }>() })",
-    [["rows.a"], []],
-  ],
-  ["first.nextVersion().nextVersion({ rows: collection() })", [[], []]],
-  ["(() => first.nextVersion({ rows: collection<{ a?: 1 }>() }))()", []],
-])("The upgrade %s has the optional fields %j", async (upgrade, fields) => {
-  expect(listOptionalFields(await readTypedSources(writeUpgrade(upgrade)))).toEqual(fields);
-});
 
 describe("A migration sets and drops both optional and required fields", () => {
   const packings: Record<string, ReturnType<typeof packAnew>> = {};
@@ -83,44 +69,29 @@ describe("A migration sets and drops both optional and required fields", () => {
     });
   }
 
-  test.each(["isolated", "trusted"])(
-    "Packed %s code may use the fields that are optional in both forms",
-    async (kind) => {
-      const { packed, oldForm } = await pack(kind);
-      expect(oldForm).toMatchObject([{ call: "query texts", name: "tag" }]);
-      const call = start(loadPackedApplication(packed));
-      expect(call({ read: "cents" })).toThrow("reads rows.cents");
-      expect(call({ read: "tag" })).toThrow("reads rows.tag");
-      expect(call({ write: {} })).toThrow("without rows.currency");
-      expect(call({ read: "note" })).not.toThrow();
-      expect(call({ write: { currency: "EUR", note: "a" } })).not.toThrow();
-    },
-  );
-
-  test.each(["isolated", "trusted"])(
-    "Packed %s code gives the results of the source files in a block that names no code",
-    async (kind) => {
-      const { packed, source } = await pack(kind);
-      const loaded = loadPackedApplication(packed);
-      expect(executeBlock(loaded)).toEqual(executeBlock(source));
-      expect(executeBlock(loaded)).toEqual([SUCCESS, SUCCESS]);
-      expect(executeBlock(loaded, packed.code)).toEqual([SUCCESS, expect.stringContaining("OLD_FORM")]);
-    },
-  );
-
-  test("Trusted source files may use optional fields", async () => {
-    expect(start((await pack("trusted")).source)({ read: "note" })).not.toThrow();
+  test.each(["isolated", "trusted"])("Packed %s code gives the results of the source files", async (kind) => {
+    const { packed, source, oldForm } = await pack(kind);
+    expect(oldForm).toMatchObject({
+      migrated: ["rows"],
+      uses: [{ name: "note" }, { call: "query texts", name: "tag" }],
+    });
+    expect(executeBlock(source)).toEqual([SUCCESS, SUCCESS]);
+    expect(executeBlock(loadPackedApplication(packed), packed.code)).toEqual([SUCCESS, SUCCESS]);
   });
 
-  test("A trusted file without the list of optional fields, as of release 0.5.0, keeps its results", async () => {
+  test("A trusted file with the list of optional fields, as of release 0.6.0, keeps its checks", async () => {
     const { name, version, entry, modules } = (await pack("trusted")).packed;
-    const earlier = encodePackedFile({
-      name,
-      version,
-      entry,
-      isIsolated: false,
-      modules: modules.filter(({ path }) => path !== OPTIONAL_FIELDS_MODULE),
-    });
-    expect(start(earlier.ok ? loadPackedApplication(earlier.value) : earlier)({ write: {} })).not.toThrow();
+    const list = { path: OPTIONAL_FIELDS_MODULE, imports: {}, text: '[["rows.note","rows.isOld"]]' };
+    const earlier = encodePackedFile({ name, version, entry, isIsolated: false, modules: [...modules, list] });
+    const packed = earlier.ok ? earlier.value : expect.fail(earlier.error);
+    const loaded = loadPackedApplication(packed);
+    const call = start(loaded);
+    expect(call({ read: "cents" })).toThrow("reads rows.cents");
+    expect(call({ read: "tag" })).toThrow("reads rows.tag");
+    expect(call({ write: {} })).toThrow("without rows.currency");
+    expect(call({ read: "note" })).not.toThrow();
+    expect(call({ write: { currency: "EUR", note: "a" } })).not.toThrow();
+    expect(executeBlock(loaded)).toEqual([SUCCESS, SUCCESS]);
+    expect(executeBlock(loaded, packed.code)).toEqual([SUCCESS, expect.stringContaining("OLD_FORM")]);
   });
 });
