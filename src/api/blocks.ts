@@ -224,7 +224,8 @@ export const streamRoute = route({
     "without any sends no event; an id without data then reports the progress. Each event is followed by an " +
     "id without data that also names the chain, so a client that resumes with it gets an error from a node " +
     "of another chain. On a recovered chain, the event has that id, too, and a plain height is refused. " +
-    "A node that may lack newer blocks sends the field stale after its last one.",
+    "A node that may lack newer blocks sends the field stale after its last one. A transaction also has " +
+    "applicationVersion, if the node knows which version of the application has executed it.",
   query: streamQuery,
   headers: z.object({
     "last-event-id": eventId.meta({ description: "resumes after this event; overrides from and after", example: "1" }),

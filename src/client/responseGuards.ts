@@ -27,7 +27,12 @@ export type BlockHeader = AnyBlock["header"];
 
 export interface BlockAnswer extends Omit<AnyBlock, "transactions" | "receipts"> {
   /** Absent unless requested. A stream with a topic includes only the transactions of that topic. */
-  readonly transactions?: readonly (TransactionContent & { readonly id: string; readonly index: number })[];
+  readonly transactions?: readonly (TransactionContent & {
+    readonly id: string;
+    readonly index: number;
+    /** In a stream: the version of the application that has executed it, if the node knows that. */
+    readonly applicationVersion?: number;
+  })[];
   /** Receipts in the order of `transactions`; null if the node does not hold them. */
   readonly receipts?: readonly Receipt[] | null;
 }
@@ -111,7 +116,16 @@ const hasBlockMembers: Guard<BlockAnswer> = objectWith({
     time: isNonNegativeInteger,
   }),
   transactionCount: isNonNegativeInteger,
-  transactions: orAbsent(listOf(objectWith({ id: isHexId, index: isNonNegativeInteger, bytes: isText }))),
+  transactions: orAbsent(
+    listOf(
+      objectWith({
+        id: isHexId,
+        index: isNonNegativeInteger,
+        bytes: isText,
+        applicationVersion: orAbsent(isNonNegativeInteger),
+      }),
+    ),
+  ),
   receipts: orAbsent(orNull(listOf(isReceipt))),
 });
 

@@ -6,7 +6,8 @@ import { listBranch } from "../../../chain/forkDatabase.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import { type EngineHistoryEntry, buildEngineHistory } from "../../../chain/producers/engineHistory.ts";
-import type { ProducerSets, SetsFrom } from "../../../chain/producers/producerSets.ts";
+import { getProducerSetVersions, type ProducerSets, type SetsFrom } from "../../../chain/producers/producerSets.ts";
+import type { Versions } from "../../../chain/versions.ts";
 import type { ChainReader } from "../../storage/chain/chainReader.ts";
 import { decodeStoredProducerSets } from "../../storage/chain/storedBlocks.ts";
 
@@ -32,6 +33,12 @@ export class ProducerSetHistory {
 
   get engines(): readonly EngineHistoryEntry[] {
     return this.#getCurrent().engines;
+  }
+
+  /** Returns the versions that the chain names for a block. */
+  getVersionsAt(height: number): Versions {
+    const found = this.sets.findLast(({ from }) => from <= height);
+    return found ? getProducerSetVersions(found.sets, this.#genesis.versions) : this.#genesis.versions;
   }
 
   #getCurrent() {
