@@ -123,7 +123,7 @@ const ordered = chain.as().order({ id: "a" }).result satisfies Approval;
 if (ordered.status === "executed") true satisfies Equal<typeof ordered.result, number>;
 const approved = (await app.submit.approve({ request: "" })).result;
 if (approved.status === "executed") true satisfies Equal<typeof approved.result, number | string | void | undefined>;
-void [ordered.result as number, approved.result as number, approved as Approval, approved as { result: number }];
+if (approved.status === "executed") void [approved.result as number, approved as Approval, approved as { result: number }];
 for (const each of chain.as().approveEach({ requests: [] }).result)
   if (each.status === "executed") true satisfies Equal<typeof each.result, number | string | void | undefined>;
 for (const { operation, input } of ((await app.query.pendingApprovals()) satisfies PendingPage).requests) {
