@@ -3,7 +3,6 @@ import type { Application, OperationWatcher, QueryContext } from "../../../chain
 import type { AdmissionContext } from "../guard.ts";
 import type { Converters, FormChangesByCollection } from "../history/versionConversion.ts";
 import type { SignerAccounts } from "../idempotency/usedKeys.ts";
-import type { Inheritance } from "../inheritance/inherit.ts";
 import type { Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
 import type { Schema } from "../schema.ts";
@@ -26,6 +25,19 @@ export interface UpgradeHook {
   readonly query: string;
   /** Predicts the effects of the upgrade. The newest version answers, although the state may have an earlier form. */
   forecast(application: never, input: never, state: never, now: { time: number; version: number }): unknown;
+}
+
+export type AnyMigration = Converters | ((state: never) => Iterator<unknown>);
+
+/** What a version inherits, and what may have changed under that code. */
+export interface Inheritance {
+  /** The operations and queries of the previous version. */
+  readonly calls: ReadonlySet<unknown>;
+  /** Number of the previous version's `admit` functions. */
+  readonly admitCount: number;
+  readonly migration: AnyMigration;
+  /** The collections that are declared again and migrated. The compiler has checked the code against their old types. */
+  readonly migrated: readonly string[];
 }
 
 export class VersionDefinition {

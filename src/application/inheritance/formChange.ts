@@ -3,8 +3,8 @@
  * first run records the fields that the migration reads. A second run converts a sample that has these fields.
  * Old blocks depend on the result, through `../legacy/formCheck.ts`.
  */
+import type { AnyMigration } from "../definition/versionDefinition.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
-import type { AnyMigration } from "./inherit.ts";
 import { ANY_MEMBER, ANY_STUB, countStubAccess, createCollectionStub, createStateStub, tryOnStubs } from "./stubs.ts";
 
 export type Fields = Record<string, unknown>;

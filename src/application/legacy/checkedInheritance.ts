@@ -3,9 +3,8 @@
  * code gets a checked view of each collection that was declared again and migrated since.
  */
 import { INHERITANCE_RULES } from "../../../chain/versions.ts";
-import type { Query, VersionDefinition } from "../definition/versionDefinition.ts";
+import type { Inheritance, Query, VersionDefinition } from "../definition/versionDefinition.ts";
 import { CollectionMigration } from "../inheritance/formChange.ts";
-import type { Inheritance } from "../inheritance/inherit.ts";
 import { type DefinedJob, listJobParts } from "../jobs/definition.ts";
 import type { Operation, TransactionScope } from "../running/operations.ts";
 import { FormCheck } from "./formCheck.ts";
