@@ -11,7 +11,7 @@ import { loadConfig } from "../directory/config.ts";
 import { openInstalledCode } from "../directory/findApplication.ts";
 import { Failure } from "../system/failure.ts";
 import { toPrintable } from "../system/displayText.ts";
-import { type DifferenceSummary, summarizeDifference } from "./packedDifference.ts";
+import { type DifferenceSummary, diffUpgradeFiles, summarizeDifference } from "./packedDifference.ts";
 import { compareSources, listsWholeType, type SourceComparison } from "./sourceComparison.ts";
 
 export const NAME_KINDS = ["operations", "queries", "collections"] as const;
@@ -80,6 +80,8 @@ export function computeCodeChange(
       "refused",
       mistakes.map(({ problem, remedy }) => `${toPrintable(problem)}\n${remedy}`).join("\n"),
     );
+  const hasBegun = current?.version === version && version <= (serving ?? version);
+  const allWarnings = [...(warnings ?? []), ...(hasBegun ? checkBegunMigration(current, proposed, before, after) : [])];
   const overridden = mistakes.map(({ problem }) => problem);
   const notCompared = listGaps(dir, { hash, file: current, description: before }, proposed, after);
   return {
@@ -87,11 +89,31 @@ export function computeCodeChange(
     changesProducers,
     ...names,
     ...(current && summarizeDifference(current, proposed)),
-    ...(warnings && { warnings }),
+    ...(allWarnings.length > 0 && { warnings: allWarnings }),
     ...(frozen.length > 0 && { frozen }),
     ...(overridden.length > 0 && { overridden }),
     ...(notCompared.length > 0 && { notCompared }),
   };
+}
+
+/**
+ * Warns of a change to the migration of the version in force. It is no mistake for certain, because a faster conversion
+ * can free a stuck migration.
+ */
+function checkBegunMigration(
+  current: Packed,
+  proposed: Packed,
+  ...descriptions: readonly (ApplicationDescription | undefined)[]
+): string[] {
+  const { version } = proposed;
+  const [old, next] = descriptions.map((each) => each?.conversions?.find((it) => it.version === version)?.collections);
+  const added = old && next?.filter((name) => !old.includes(name) && descriptions[0]?.collections?.includes(name));
+  const places = [...diffUpgradeFiles(current, proposed), ...(added ?? []).map((name) => `the conversion of ${name}`)];
+  if (places.length === 0) return [];
+  return [
+    `the migration to version ${version} has begun or ended, and this code changes it, in ${places.join(" and ")}. ` +
+      "No conversion or setUp runs again, so such a change needs a new version: put it aside, run cairn freeze, and bring it back",
+  ];
 }
 
 function compareNames(before: ApplicationDescription, after: ApplicationDescription): Pick<CodeChange, NameKind> {

@@ -84,6 +84,16 @@ export function diffFrozenCopy(current: PackedContent, proposed: PackedContent, 
   });
 }
 
+/** Lists the files that call `upgradeFrom` for the proposed version, and whose code differs from that in force. */
+export function diffUpgradeFiles(current: PackedContent, proposed: PackedContent): string[] {
+  const originals = listFiles(current);
+  return [...listFiles(proposed).values()].flatMap((each) => {
+    if (getFrozenVersion(each.path) > 0 || !each.text.includes(".upgradeFrom(")) return [];
+    const original = originals.get(each.path);
+    return original && readSyntax(current, original) === readSyntax(proposed, each) ? [] : each.path;
+  });
+}
+
 function diffPackages(current: PackedContent, proposed: PackedContent): PackageDifference[] {
   const [before, after] = [groupByPackage(current), groupByPackage(proposed)];
   return [...new Set([...before.keys(), ...after.keys()])].sort().flatMap((name) => {

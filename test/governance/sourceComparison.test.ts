@@ -196,3 +196,20 @@ test("Only --force lets a copy with another stored type be signed, and it stays 
     overridden: [expect.stringContaining("the type of c.value")],
   });
 });
+
+test("A change to a migration that has begun is told to need a new version, unless that migration has failed", async () => {
+  const packUpgrade = (rest: string) =>
+    packSecond({ "upgrade.ts": `import "./frozen/1/app.ts"; a.upgradeFrom${rest}` });
+  const current = await packUpgrade("(b, {});");
+  writeCode(root, "installed", current);
+  const findWarnings = async (rest: string, serving?: number) => {
+    const proposed = await packUpgrade(rest);
+    const difference = { code: { from: current.code, to: proposed.code } } as never;
+    return computeCodeChange(root, proposed, difference, { serving }).warnings;
+  };
+  for (const rest of ["(b, { c: (n) => -n });", "(b, {}).setUp(fill);"]) {
+    expect(await findWarnings(rest)).toEqual([expect.stringMatching(/in upgrade.ts.*needs a new version/)]);
+    expect(await findWarnings(rest, 1)).toBeUndefined();
+  }
+  expect(await findWarnings("( b, {}, ) // A comment changes nothing.")).toBeUndefined();
+});
