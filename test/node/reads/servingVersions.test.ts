@@ -37,13 +37,15 @@ async function readEvents({ client }: SoleNode, last: number) {
 test("Events have the earlier version until a migration in the background switches, also after a restart", async () => {
   const dir = join(root, "background");
   const node = await startSoleNode(dir, begin(1_000).nextVersion({}, { rows: (n) => -n }), undefined, undefined, 1);
-  const readAll = async () => {
+  let events: Awaited<ReturnType<typeof readEvents>>;
+  try {
     await node.client.for("clock").outcome({ tick: null });
     await node.migrate(2);
     while ((await tell(node)) === 1);
-    return readEvents(node, 2);
-  };
-  const events = await readAll().finally(node.stop);
+    events = await readEvents(node, 2);
+  } finally {
+    await node.stop();
+  }
   const findAgain = async () => {
     const again = await node.startAgain();
     await vi.waitUntil(() => again.api.status().irreversible.height >= events.at(-1)!.height, 60_000);
