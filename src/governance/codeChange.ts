@@ -25,6 +25,8 @@ export type CodeChange = {
   readonly isolated: boolean;
   /** True if the sandboxed application may replace the producers without their approval. */
   readonly changesProducers?: true | undefined;
+  /** Absent if no event differs. Only events that have a schema in both codes can be `changed`. */
+  readonly events?: Readonly<Record<"added" | "removed" | "changed", readonly string[]>>;
   readonly frozen?: SourceComparison["frozen"];
   readonly warnings?: SourceComparison["warnings"];
   /** The problems that `--force` has overridden. */
@@ -88,6 +90,7 @@ export function computeCodeChange(
     isolated,
     changesProducers,
     ...names,
+    ...(before?.events && after?.events && compareEvents(before.events, after.events)),
     ...(current && summarizeDifference(current, proposed)),
     ...(allWarnings.length > 0 && { warnings: allWarnings }),
     ...(frozen.length > 0 && { frozen }),
@@ -121,8 +124,7 @@ function compareNames(before: ApplicationDescription, after: ApplicationDescript
     const [old, next] = [collectDefinitionNames(before, kind), collectDefinitionNames(after, kind)];
     const changed = [...old.intersection(next)].filter((name) => {
       if (kind === "collections") return false;
-      const inputs = [before[kind][name], after[kind][name]] as const;
-      return inputs.every(isDescribed) && !isDeepStrictEqual(...inputs);
+      return differ(before[kind][name], after[kind][name]);
     });
     return [
       kind,
@@ -130,6 +132,21 @@ function compareNames(before: ApplicationDescription, after: ApplicationDescript
     ] as const;
   });
   return Object.fromEntries(changes);
+}
+
+function compareEvents(
+  before: Readonly<Record<string, unknown>>,
+  after: Readonly<Record<string, unknown>>,
+): Pick<CodeChange, "events"> {
+  const [old, next] = [new Set(Object.keys(before)), new Set(Object.keys(after))];
+  const changed = [...old.intersection(next)].filter((name) => differ(before[name], after[name]));
+  const events = { added: [...next.difference(old)], removed: [...old.difference(next)], changed };
+  return Object.values(events).some((names) => names.length > 0) ? { events } : {};
+}
+
+/** Whether two JSON Schemas are known and different. */
+function differ(before: unknown, after: unknown): boolean {
+  return isDescribed(before) && isDescribed(after) && !isDeepStrictEqual(before, after);
 }
 
 /** A description has an empty object for an input whose schema gives no JSON Schema. */

@@ -1,7 +1,8 @@
 /** What `propose`, `approve` and `code diff` show of proposed code, on a node's machine and away from it. */
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { createConfirmationCallbacks } from "../../src/cli/producers/formatCodeChange.ts";
 import { writeCode } from "../../src/directory/codeFiles.ts";
 import { computeCodeChange } from "../../src/governance/codeChange.ts";
 import { summarizeDifference } from "../../src/governance/packedDifference.ts";
@@ -74,6 +75,32 @@ test("A review names the inputs and stored types that it could not compare", () 
     expect([listGaps(known, other), listGaps(other, known)]).toEqual(Array(2).fill([inputs, types]));
   const trusted = packedToy(1, 0, "process.exit(1);");
   expect(listGaps(trusted, known)).toEqual([expect.stringContaining("runs here only after cairn code install")]);
+});
+
+test("A review names the events that are new, gone, or have another schema", () => {
+  const dir = scratchDirectory();
+  const packEvents = (events: object): Packed => {
+    const toy = isolatedToy(1, 1);
+    const statement = `answers.describe.events = ${JSON.stringify(events)};`;
+    const modules = toy.modules.map((each) => ({ ...each, text: each.text + statement }));
+    return unwrapOrFail(encodePackedFile({ ...toy, modules }), "invalid");
+  };
+  const compare = (current: Packed, proposed: Packed) => {
+    writeCode(dir, "received", current);
+    return computeCodeChange(dir, proposed, { code: { from: current.code, to: proposed.code } } as never);
+  };
+  const [number, text] = [{ type: "number" }, { type: "string" }];
+  const current = packEvents({ placed: {}, paid: number, sent: number, seen: {} });
+  const change = compare(current, packEvents({ ordered: {}, paid: text, sent: number, seen: text }));
+  expect(change).toMatchObject({ events: { added: ["ordered"], removed: ["placed"], changed: ["paid"] } });
+  expect(compare(current, current)).not.toHaveProperty("events");
+
+  const write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  createConfirmationCallbacks([dir], {}, undefined).showCodeChange(change);
+  expect(write.mock.calls.join("")).toMatch(
+    /new events +ordered\n +removed events +placed\n +events with other data +paid/,
+  );
 });
 
 test("An updated package is one line of a review, whatever the size of its code", () => {

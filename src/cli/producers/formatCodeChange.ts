@@ -18,14 +18,16 @@ function formatCodeChange(change: CodeChange, diffCommand: string): string {
     ? "the chain's state, and CAN REPLACE THE PRODUCERS without their approval"
     : "only the chain's state";
   const kind = change.isolated ? `is isolated: it reaches ${reach}` : `is ${TRUSTED_CODE_NOTE}`;
-  const lines = NAME_KINDS.flatMap((name): [string, string][] => {
-    const { added = [], removed = [], changed = [] } = change[name] ?? {};
-    return [
-      [`new ${name}`, added.join(", ")],
-      [`removed ${name}`, removed.join(", ")],
-      [`${name} with another input`, changed.join(", ")],
-    ];
-  }).filter(([, names]) => names !== "");
+  const lines = [...NAME_KINDS, "events" as const]
+    .flatMap((name): [string, string][] => {
+      const { added = [], removed = [], changed = [] } = change[name] ?? {};
+      return [
+        [`new ${name}`, added.join(", ")],
+        [`removed ${name}`, removed.join(", ")],
+        [`${name} with ${name === "events" ? "other data" : "another input"}`, changed.join(", ")],
+      ];
+    })
+    .filter(([, names]) => names !== "");
   const otherwise = change.operations && "  it adds and removes no operation, query or collection";
   const { files, packages = [], frozen = [], overridden = [], warnings = [], notCompared = [] } = change;
   const isChanged = files !== undefined && files.length + packages.length > 0;
