@@ -16,8 +16,16 @@ export function retainsAllBlocks({ keepBlocks, keepDays }: Retention): boolean {
 }
 
 /**
- * Whether either setting retains the block, and therefore all later blocks. Age is measured from the newest block's
- * time.
+ * Returns the point from which the age of blocks is measured: the newest block, or this machine's clock if that is
+ * earlier. So a block is old only if the chain and the clock agree.
+ */
+export function toRetentionOrigin({ height, time }: HeightAndTime, wallTime: number): HeightAndTime {
+  return { height, time: Math.min(time, wallTime) };
+}
+
+/**
+ * Whether either setting retains the block, and therefore all later blocks.
+ * @param newest see {@link toRetentionOrigin}
  */
 export function shouldRetainBlock(retention: Retention, block: HeightAndTime, newest: HeightAndTime): boolean {
   const { keepBlocks = 0, keepDays } = retention;

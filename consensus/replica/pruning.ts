@@ -2,7 +2,12 @@
  * Decides which irreversible blocks a node deletes when its operator wants to retain only the newest ones.
  * {@link computeRetainHeight} combines all reasons to retain old blocks.
  */
-import { type HeightAndTime, type Retention, shouldRetainBlock } from "../../chain/history/retention.ts";
+import {
+  type HeightAndTime,
+  type Retention,
+  shouldRetainBlock,
+  toRetentionOrigin,
+} from "../../chain/history/retention.ts";
 import { findDedupExtensionAt } from "../../chain/producers/producerSets.ts";
 
 export interface RetentionNeeds {
@@ -84,8 +89,9 @@ export class Pruning {
   /**
    * Recomputes the height below which blocks may be deleted.
    * @param applied height of the durable state
+   * @param wallTime this machine's clock, ms since the epoch
    */
-  updatePruneHeight(applied: number): void {
+  updatePruneHeight(applied: number, wallTime: number): void {
     const { expiryAheadMs, getBlockTime, getFirstHeight, getLowestRequestedHeight, getLowestProvenHeight } = this.#host;
     const newest = getBlockTime(applied);
     if (newest === undefined) return;
@@ -98,7 +104,7 @@ export class Pruning {
       this.#first,
       applied,
     );
-    this.#newest = { height: applied, time: newest };
+    this.#newest = toRetentionOrigin({ height: applied, time: newest }, wallTime);
     const isOld = (height: number): boolean => !this.shouldRetain({ height, time: getBlockTime(height) ?? newest });
     // With `keepDays`, also retain the last block before the retention period. From its timestamp the backfill can tell
     // that no wanted block is missing.

@@ -5,7 +5,12 @@
 import { statfs } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { VerifiedHistoryPage } from "../../../chain/history/historyPage.ts";
-import { type HeightAndTime, type Retention, shouldRetainBlock } from "../../../chain/history/retention.ts";
+import {
+  type HeightAndTime,
+  type Retention,
+  shouldRetainBlock,
+  toRetentionOrigin,
+} from "../../../chain/history/retention.ts";
 import type { HistoryStore } from "../../../consensus/sync/context.ts";
 import { LocalBackfill } from "../../storage/history/localBackfill.ts";
 import { type MissingBlock, BackfillWriter } from "../../storage/history/backfillWriter.ts";
@@ -139,7 +144,7 @@ export class BackfillService implements HistoryStore {
   }
 
   readonly #wants = (block: MissingBlock): boolean =>
-    shouldRetainBlock(this.#host.retention, block, this.#host.getNewestBlock());
+    shouldRetainBlock(this.#host.retention, block, toRetentionOrigin(this.#host.getNewestBlock(), Date.now()));
 
   #updateNextMissingBlock(): void {
     const { firstWithReceipts } = this.#writer;

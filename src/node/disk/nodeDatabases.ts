@@ -233,7 +233,7 @@ export function startPruningTimer(
     // Flush the index before pruning, because pruned blocks could not be reindexed after a crash.
     await derived.flushIndex();
     const applied = await derived.makeDurable();
-    if (applied !== undefined) pruning.updatePruneHeight(applied);
+    if (applied !== undefined) pruning.updatePruneHeight(applied, Date.now());
     if (archive !== undefined) await pruneArchive(pruning, archive);
   };
   const timer = setInterval(() => {

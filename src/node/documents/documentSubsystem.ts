@@ -158,7 +158,8 @@ export class DocumentSubsystem {
     this.store.dropIdleUploads(Date.now()).catch(onError);
     if (!this.#host.getView().isCurrent || Date.now() < this.#expireFinishedAt) return;
     this.#expireFinishedAt = Date.now() + EXPIRE_EVERY_MS.finished;
-    this.service.uploads.expire(Date.now()).catch(onError);
+    // An upload can be the only copy, so it expires only if this machine's clock and the chain's time agree.
+    this.service.uploads.expire(Math.min(Date.now(), this.#host.now())).catch(onError);
   }
 
   #onError(error: unknown): void {

@@ -21,7 +21,7 @@ function pruning(keepBlocks: number, applied: number, asked = applied, proven: n
     getLowestProvenHeight: () => proven,
   });
   expect(made.planNextPrune()).toBeUndefined();
-  made.updatePruneHeight(applied);
+  made.updatePruneHeight(applied, Infinity);
   return made;
 }
 
@@ -71,7 +71,7 @@ it("blocks that go with a proven snapshot stay, and without a snapshot all block
     getLowestRequestedHeight: () => 1_000,
     getLowestProvenHeight: () => undefined,
   });
-  unproven.updatePruneHeight(1_000);
+  unproven.updatePruneHeight(1_000, Infinity);
   expect(unproven.planNextPrune()).toBeUndefined();
 });
 
@@ -79,7 +79,7 @@ const hourly = [naiveGenesis(genesis)];
 for (let i = 1; i <= 100; i++) hourly.push(naiveChild(genesis, hourly.at(-1)!, { time: genesis.time + 3_600_000 * i }));
 const readHourly = (height: number) => toStoredBlock(hourly[height]!.block);
 
-function pruneHourly(retention: Retention, first = 1) {
+function pruneHourly(retention: Retention, first = 1, wallTime = Infinity) {
   const chain = { file: "chain.db", readFirstHeight: () => first, readProducerSets: () => [], readBlockAt: readHourly };
   const made = makePruning(chain, {
     ...retention,
@@ -87,7 +87,7 @@ function pruneHourly(retention: Retention, first = 1) {
     getLowestRequestedHeight: () => 100,
     getLowestProvenHeight: () => 100,
   });
-  made.updatePruneHeight(100);
+  made.updatePruneHeight(100, wallTime);
   return made;
 }
 
@@ -98,6 +98,12 @@ it.each([
   [{ keepDays: 5, keepBlocks: 1 }, undefined],
 ])("with %j, the first of 100 hourly blocks that stays is %s", (retention, first) => {
   expect(pruneHourly(retention).planNextPrune()).toBe(first);
+});
+
+it("a block that is old by the chain's time stays until it is old by the node's clock, too", () => {
+  const atHour = (hour: number) => pruneHourly({ keepDays: 1 }, 1, genesis.time + 3_600_000 * hour);
+  expect([20, 50, 100, 10_000].map((hour) => atHour(hour).planNextPrune())).toEqual([undefined, 25, 75, 75]);
+  expect(atHour(20).shouldRetain(hourly[1]!.block.header)).toBe(true);
 });
 
 it.each([
