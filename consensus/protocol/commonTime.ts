@@ -178,6 +178,11 @@ export class CommonTime {
     return Math.min(wallTime - agreed, Math.max(0, wallTime - latest));
   }
 
+  /** How far the irreversible block's time is ahead of the producers' clocks, ms; 0 while these are unknown. */
+  get chainAheadMs(): number {
+    return Math.max(0, this.#chainTime - (this.agreed ?? Number.POSITIVE_INFINITY));
+  }
+
   /**
    * The clock reading that this producer adds to its messages. Its `time` is the irreversible block's timestamp if that
    * is ahead of the clocks, because a BFT leader of release 0.3.0 advances the block time by more than 1 ms only if a

@@ -112,6 +112,14 @@ groups:
           summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off the other producers'"
           action: Set the clock, and check that NTP is running.
 
+      - alert: CairnChainTimeAhead
+        expr: cairn_problem{code="CHAIN_TIME_AHEAD"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The time of the chain of {{ $labels.instance }} is ahead of the producers' clocks, and almost stands still"
+          action: cairn status has both times. If the clocks are right, see "A chain that is ahead of the clocks" in recovery.md.
+
       - alert: CairnCertificate
         expr: max by (job, instance) (cairn_problem{code=~"CERTIFICATE_.*"}) == 1
         labels: { severity: warning }

@@ -206,6 +206,9 @@ export const PROBLEMS = {
   DOCUMENTS_NOT_HELD: defineNoticeProblem(
     "The node has, or agrees to hold, an organisation's documents, but is not its holder.",
   ),
+  CHAIN_TIME_AHEAD: defineWarningProblem(
+    "The chain's time is over a minute ahead of the producers' clocks. [What to do](../guides/recovery.md#a-chain-that-is-ahead-of-the-clocks).",
+  ),
   CLOCK_WRONG: defineWarningProblem("The clock is over a second off. Run NTP; the node needs no restart."),
   PEER_PORT_OPEN: defineWarningProblem(
     `HTTP needs a token, but the peer port lets anybody read and write. ${ACCESS_GUIDE_LINK}`,

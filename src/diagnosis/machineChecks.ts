@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { Config } from "../directory/config.ts";
 import { CONNECTIONS_MAX } from "../directory/httpLimits.ts";
 import { type Finding, toFinding } from "./finding.ts";
-import { listDiskProblems } from "../node/health/health.ts";
+import { CHAIN_AHEAD_ACTION, CHAIN_AHEAD_MAX_MS, listDiskProblems } from "../node/health/health.ts";
 import { formatUtcTime } from "../system/displayText.ts";
 import { getErrorMessage } from "../system/systemError.ts";
 import { countFileDescriptorsNeeded, readOpenFilesLimit } from "./openFiles.ts";
@@ -14,8 +14,6 @@ import { countFileDescriptorsNeeded, readOpenFilesLimit } from "./openFiles.ts";
 /** Number of test writes that measure the disk's latency. */
 const TEST_WRITE_COUNT = 20;
 const WRITE_BYTES = 4096;
-/** A clock that is behind the newest block by more than this is wrong, ms. */
-const CLOCK_BEHIND_MS = 60_000;
 /** Process names of time synchronization daemons, truncated to 15 characters as in /proc. */
 const TIME_SERVICES = new Set(["chronyd", "ntpd", "ntpd-rs", "openntpd", "systemd-timesyn", "timemaster", "phc2sys"]);
 
@@ -37,10 +35,9 @@ export function checkOpenFilesLimit({ p2p }: Config): Finding {
 
 export function* checkClock(blockTime: number): Generator<Finding> {
   const now = Date.now();
-  const action = "Set the clock, and check that NTP is running (chrony, ntpd).";
-  if (blockTime > now + CLOCK_BEHIND_MS) {
-    const message = `the clock shows ${formatUtcTime(now)}, and the newest block has the time ${formatUtcTime(blockTime)}`;
-    yield { check: "clock", severity: "critical", message, action };
+  if (blockTime > now + CHAIN_AHEAD_MAX_MS) {
+    const message = `the newest block has the time ${formatUtcTime(blockTime)}, and the clock shows ${formatUtcTime(now)}`;
+    yield { check: "clock", severity: "critical", message, action: CHAIN_AHEAD_ACTION };
   } else if (isNtpDaemonRunning() === false) {
     const message = `the clock shows ${formatUtcTime(now)}, and no NTP service was found`;
     yield {

@@ -17,6 +17,9 @@ export type RecoveryRefusal =
   | { readonly code: "JOURNAL_UNUSABLE"; readonly fault: string }
   | { readonly code: "OWN_PRODUCER_LOST" }
   | { readonly code: "QUORUM_LEFT"; readonly left: number; readonly producers: number }
+  /** `left` producers are neither stopped nor lost. */
+  | { readonly code: "QUORUM_RUNS"; readonly left: number; readonly producers: number }
+  | { readonly code: "TIME_NOT_AHEAD"; readonly time: number; readonly nowMs: number }
   /** `earlier` is the log entry of the previous recovery. */
   | { readonly code: "ALREADY_RECOVERED"; readonly earlier: string }
   | { readonly code: "LOST_PRODUCER_ANSWERS"; readonly node: NamedNode }
@@ -48,18 +51,25 @@ export async function withStoppedNode<T>(
 /**
  * Refuses the recovery if the remaining producers still form a quorum, or if this node's producer is listed as lost. A
  * quorum cannot continue a chain on which this node has signed two histories.
+ * To reset the time, operators stop a quorum that they still have, so this stopped node does not count then.
  */
 export function checkQuorumLost({
   node,
   last,
   lost,
-}: Pick<Recovery, "node" | "last" | "lost">): RecoveryRefusal | undefined {
+  resetsTime = false,
+}: Pick<Recovery, "node" | "last" | "lost" | "resetsTime">): RecoveryRefusal | undefined {
   if (lost.includes(node.key.publicKey)) return { code: "OWN_PRODUCER_LOST" };
   if (hasTwoHistories(node.dir)) return undefined;
-  const isLeft = (key: string): boolean => !lost.includes(key);
+  const isLeft = (key: string): boolean => !lost.includes(key) && !(resetsTime && key === node.key.publicKey);
   if (!hasQuorumInEachSet(last.sets, (set) => computeQuorumSize(node.genesis.engine, set), isLeft)) return undefined;
   const left = last.producers.filter(({ key }) => isLeft(key)).length;
-  return { code: "QUORUM_LEFT", left, producers: last.producers.length };
+  return { code: resetsTime ? "QUORUM_RUNS" : "QUORUM_LEFT", left, producers: last.producers.length };
+}
+
+/** Refuses to reset a time that is not ahead of this machine's clock, which may still be wrong. */
+export function checkTimeAhead({ time }: LastBlock, nowMs: number): RecoveryRefusal | undefined {
+  return time > nowMs ? undefined : { code: "TIME_NOT_AHEAD", time, nowMs };
 }
 
 /** Refuses a second recovery from the same directory, because the two new chains would conflict. */

@@ -6,7 +6,8 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { compareBytes, concatBytes, fromBinaryString } from "../../base/bytes.ts";
 import type { Application } from "../../chain/execution/application.ts";
-import { BLOCK_MAX_BYTES } from "../../chain/block/block.ts";
+import { type Block, BLOCK_MAX_BYTES } from "../../chain/block/block.ts";
+import { decodeTransaction } from "../../chain/block/transaction.ts";
 import { decodeList, listElements } from "../../chain/block/byteList.ts";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import type { ContinuedChain } from "../../chain/genesis.ts";
@@ -48,12 +49,26 @@ export interface Recovery {
   /** Directory for genesis.json and the state; new or empty. */
   readonly out: string;
   readonly nowMs: number;
+  /** Whether the new chain begins at `nowMs`, although the old chain's time is ahead of that. */
+  readonly resetsTime?: boolean;
+}
+
+/** What the new chain takes over from the old one. */
+export interface Inheritance {
+  readonly state: ContinuedChain["state"];
+  /**
+   * Latest expiry of an unsigned transaction in the old chain, ms. Signed ones do not count, because a signature is
+   * valid only on its own chain.
+   */
+  readonly unsignedExpiry: number;
+  /** Whether the table of outcomes has every transaction that has not expired at `nowMs`. */
+  readonly hasAllUnexpired: boolean;
 }
 
 /** The genesis of the new chain. Throws an Error for producers that a genesis cannot have. */
 export function buildRecoveryGenesis(
-  { node: { genesis }, last, producers, nowMs }: Omit<Recovery, "out" | "application" | "lost">,
-  state: ContinuedChain["state"],
+  { node: { genesis }, last, producers, nowMs, resetsTime }: Omit<Recovery, "out" | "application" | "lost">,
+  { state, unsignedExpiry }: Omit<Inheritance, "hasAllUnexpired">,
 ): GenesisFile {
   const { name, chainId, continues } = genesis;
   const { engine = genesis.engine } = last.sets.current;
@@ -66,9 +81,8 @@ export function buildRecoveryGenesis(
   const terms = getTermsInForce(last.sets.current, genesis.terms);
   const made = parseGenesis({
     name,
-    // Start after all of the old chain's transactions have expired, so that none executes twice and no old block is
-    // needed.
-    time: Math.max(nowMs, last.time + genesis.limits.expiryAheadMs + getDedupExtensionMs(current)),
+    // The rules then refuse every transaction of the old chain. After a reset, the table of outcomes has to do that.
+    time: resetsTime ? nowMs : Math.max(nowMs, last.time, unsignedExpiry),
     engine,
     producers: producers.map(({ name, key, address, governanceKey }) => ({
       name,
@@ -97,16 +111,18 @@ export function buildRecoveryGenesis(
  * Writes genesis.json, the state, and the packed application if the chain references one. The caller holds the lock of
  * the directory. Throws StorageError or a system error.
  */
-export async function writeSuccessorChainFiles(recovery: Recovery): Promise<GenesisFile> {
+export async function writeSuccessorChainFiles(
+  recovery: Recovery,
+): Promise<Inheritance & { readonly genesis: GenesisFile }> {
   const { node, application, last, lost, producers, out, nowMs } = recovery;
   makeDirectory(out, getTermsInForce(last.sets.current, node.genesis.terms).private);
   const stateFile = join(out, FIRST_STATE_FILE);
   const genesisFile = join(out, NODE_FILES.genesis);
   try {
-    const state = await withStateAfterLastBlock(node, application, (found) =>
-      writeInitialStateFile(node, found, stateFile),
+    const inheritance = await withStateAfterLastBlock(node, application, (found) =>
+      writeInitialStateFile(recovery, found, stateFile),
     );
-    const genesis = buildRecoveryGenesis(recovery, state);
+    const genesis = buildRecoveryGenesis(recovery, inheritance);
     appendOperatorDecision(node.dir, "recoveries", {
       time: new Date(nowMs).toISOString(),
       chainId: node.genesis.chainId,
@@ -120,18 +136,15 @@ export async function writeSuccessorChainFiles(recovery: Recovery): Promise<Gene
     if (packed !== undefined) writeAtomically(join(out, "application.cairn"), packed.bytes);
     writeAtomically(genesisFile, formatGenesisFile(genesis));
     chownNewFiles(out);
-    return genesis;
+    return { ...inheritance, genesis };
   } catch (error) {
     rmSync(stateFile, { force: true });
     throw error;
   }
 }
 
-function writeInitialStateFile(
-  { dir, genesis }: NodeDirectory,
-  found: LastState,
-  file: string,
-): ContinuedChain["state"] {
+function writeInitialStateFile(recovery: Recovery, found: LastState, file: string): Inheritance {
+  const { dir, genesis } = recovery.node;
   const { last, changes } = found;
   const { height, id } = last;
   const state = StateReader.open(dir, genesis.chainId);
@@ -143,7 +156,8 @@ function writeInitialStateFile(
     // neither.
     const deleted = { frontier: last.frontier, genesisPath: [] };
     const anchor = { header: last.block.headerBytes, deleted, firstHeight, producerSets: [] };
-    const earlier = { key: new Uint8Array(0), value: encodeOldChainOutcomes(dir, genesis, found, state) };
+    const { table, ...expiries } = collectOldChainOutcomes(recovery, found, state);
+    const earlier = { key: new Uint8Array(0), value: table };
     const made = writeStoredSnapshot(
       file,
       place,
@@ -151,7 +165,7 @@ function writeInitialStateFile(
       () => true,
     );
     const { parts, root } = made as SnapshotRoot;
-    return { parts, root };
+    return { state: { parts, root }, ...expiries };
   } finally {
     state.endRead();
     state.close();
@@ -200,39 +214,58 @@ function* mergeStateEntries(
 const SEARCHED_BLOCKS_MAX = 100_000;
 
 /** Encodes the outcomes of the newest transactions, up to the size limit. */
-function encodeOldChainOutcomes(
-  dir: string,
-  { chainId, continues, limits }: GenesisFile,
+function collectOldChainOutcomes(
+  { node: { dir, genesis }, nowMs }: Recovery,
   { last, uncommitted, chain }: LastState,
   state: StateReader,
-): Uint8Array {
+): Omit<Inheritance, "state"> & { readonly table: Uint8Array } {
+  const { chainId, continues, limits } = genesis;
   const collector = new PredecessorOutcomeCollector(chainId);
   const receiptsIn = (list: Uint8Array | undefined): readonly Uint8Array[] | undefined => {
     const bounds = { maxCount: HARD_LIMITS.blockTransactions, maxElementBytes: BLOCK_MAX_BYTES };
     const decoded = list && decodeList(list, bounds);
     return decoded?.ok ? listElements(decoded.value) : undefined;
   };
-  const horizon = last.block.header.time - limits.expiryAheadMs - getDedupExtensionMs(last.setsAfter.current);
+  const lifetimeMs = limits.expiryAheadMs + getDedupExtensionMs(last.setsAfter.current);
+  const horizon = Math.min(last.block.header.time, nowMs) - lifetimeMs;
+  let unsignedExpiry = 0;
+  /** @param from block time from which no transaction is omitted; 0 if none is */
+  const finish = (from: number): ReturnType<typeof collectOldChainOutcomes> => {
+    const omittedExpiry = from === 0 ? 0 : Math.min(from - 1, last.block.header.time) + lifetimeMs;
+    return {
+      table: collector.encode(from),
+      unsignedExpiry: Math.max(unsignedExpiry, omittedExpiry),
+      hasAllUnexpired: omittedExpiry < nowMs,
+    };
+  };
   let since = last.block.header.time + 1;
   for (let { height } = last; height > 0; height--) {
     const node = uncommitted[uncommitted.length - 1 - (last.height - height)];
     const stored = node === undefined ? chain.readBlockAt(height) : undefined;
     const block = node?.block ?? (stored && decodeStoredBlock(chain.file, stored));
-    if (block === undefined) return collector.encode(since); // The block was pruned.
+    if (block === undefined) return finish(since); // The block was pruned.
     const { time } = block.header;
-    if (last.height - height >= SEARCHED_BLOCKS_MAX && time < horizon) return collector.encode(since);
+    if (last.height - height >= SEARCHED_BLOCKS_MAX && time < horizon) return finish(time + 1);
     const receipts = node?.execution ? listElements(node.execution.receipts) : receiptsIn(state.readReceipts(height));
-    if (!collector.add(height, block.transactionIds, receipts)) return collector.encode(since);
+    if (!collector.add(height, block.transactionIds, receipts)) return finish(time + 1);
+    if (time >= horizon) unsignedExpiry = Math.max(unsignedExpiry, findLastUnsignedExpiry(block));
     since = time;
   }
-  if (continues === undefined) return collector.encode(0);
+  if (continues === undefined) return finish(0);
   let predecessors: PredecessorTransactions | undefined;
   try {
     predecessors = PredecessorTransactions.open(dir, continues);
   } catch {
     // If the outcomes of an earlier chain cannot be read, the new chain goes without them.
   }
-  return collector.encode(
+  return finish(
     predecessors !== undefined && collector.addInheritedOutcomes(predecessors) ? predecessors.since : since,
   );
+}
+
+function findLastUnsignedExpiry({ transactions }: Block): number {
+  return listElements(transactions).reduce((latest, bytes) => {
+    const decoded = decodeTransaction(bytes);
+    return decoded.ok && decoded.value.author === undefined ? Math.max(latest, decoded.value.expiresAt) : latest;
+  }, 0);
 }

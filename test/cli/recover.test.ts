@@ -112,6 +112,7 @@ describe("cairn recover refuses before it asks any node", () => {
       1,
       /3 of 5 producers are left, which is a quorum: start them/,
     ],
+    ["A reset of a time that is not ahead", [...LOST, "--reset-time"], 1, /If the clock is wrong, set it first/],
     ["The node itself as lost", [...LOST, "--lost", "node3"], 2, /own producer is not lost/],
     ["No --producer", LOST, 2, /name each producer of the new chain/],
     ["A producer without an address", [...LOST, "--producer", "ab".repeat(32)], 2, /is not a producer|64 hex digits/],
@@ -386,12 +387,15 @@ describe("The new chain", () => {
   });
 
   /** Makes the genesis of a chain that continues block 5 of another one. */
-  function continuing(genesis: GenesisFile, versions = { rules: 1, application: 2 }, nowMs = TIME): GenesisFile {
+  function continuing(genesis: GenesisFile, versions = { rules: 1, application: 2 }): GenesisFile {
     const { producers } = genesis;
     const node = { ...directoryOf("net/node3"), genesis };
     const sets = { current: {} };
     const last = { height: 5, id: "ab".repeat(32), time: TIME, unproven: 0, versions, producers, sets } as never;
-    return buildRecoveryGenesis({ node, last, producers, nowMs }, { parts: 1, root: "cd".repeat(32) });
+    return buildRecoveryGenesis(
+      { node, last, producers, nowMs: TIME },
+      { state: { parts: 1, root: "cd".repeat(32) }, unsignedExpiry: 0 },
+    );
   }
 
   test("After repeated recoveries, applications see heights that continue those of all earlier chains", () => {
@@ -407,14 +411,6 @@ describe("The new chain", () => {
     expect(getInitialVersions(continuing(genesis, versions))).toEqual(versions);
     expect(getInitialVersions(continuing(genesis))).toEqual({ rules: 1, application: 2 });
     expect(continuing(genesis).continues).not.toHaveProperty("rules");
-  });
-
-  test("A recovered chain begins only when all transactions of the old chain have expired", () => {
-    const node = directoryOf("net/node3");
-    const timeAfter = (nowMs: number): number => continuing(node.genesis, undefined, nowMs).time;
-    const { expiryAheadMs } = node.genesis.limits;
-    expect(timeAfter(TIME + 10)).toBe(TIME + expiryAheadMs);
-    expect(timeAfter(TIME + 2 * expiryAheadMs)).toBe(TIME + 2 * expiryAheadMs);
   });
 });
 

@@ -24,6 +24,7 @@ export function addCommands(program: Command) {
       "set the public key that decides for a producer of the new chain, or none; may be repeated (default: the old one)",
       collectRepeatedOption,
     )
+    .option("--reset-time", "begin the new chain at this machine's time, because the old chain's time is ahead of it")
     .option("--out <dir>", "a new or empty directory; receives genesis.json and the state", "recovered")
     .option("--confirm", "proceed: you have read the conditions below")
     .option("--json", "print JSON")
@@ -43,6 +44,13 @@ Do it only if
   - nobody needs the transactions that only the lost producers had.
 
 Without --confirm the command prints what it found, and changes nothing. docs/guides/recovery.md, "A lost majority", has every step.
+
+--reset-time also works for a chain that has lost no producer. Stop producers, one after the other, until the chain cannot
+commit. Recover from the directory of the last one, and name the other stopped ones with --lost. The section "A chain that is
+ahead of the clocks" of that guide says what happens to deadlines.
+
+Example, for the only producer of a chain whose time is ahead:
+  cairn recover node0 --reset-time --producer node0
 
 Example, for five producers of which node0, node1 and node2 are lost:
   cairn recover node3 --lost node0 --lost node1 --lost node2 \\

@@ -29,11 +29,13 @@ import { buildRecoveryGenesis, writeSuccessorChainFiles } from "../../recovery/s
 import {
   checkNoPreviousRecovery,
   checkQuorumLost,
+  checkTimeAhead,
   type SurveyedNode,
   type RecoveryRefusal,
   probeOldChainNodes,
   withStoppedNode,
 } from "../../recovery/recoverySafetyChecks.ts";
+import { CHAIN_AHEAD_MAX_MS } from "../../node/health/health.ts";
 import { getDocumentsDir } from "../../storage/documents/folder.ts";
 import { formatNameOrKey, formatUtcTime, toPrintable } from "../../system/displayText.ts";
 import { withProgress } from "../backup/progressLine.ts";
@@ -52,7 +54,7 @@ export async function recoverCommand(dir: string, flags: Flags["recover"]): Prom
 
 async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Promise<ExitStatus> {
   const { dir, genesis } = node;
-  const { out, json, confirm } = flags;
+  const { out, json, confirm, resetTime: resetsTime = false } = flags;
   const application = orThrow(findNodeApplication(genesis.application.name, dir), EXIT.usage);
   const last = await readLastBlock(node, application);
   if (last === undefined)
@@ -60,8 +62,15 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   const refuse = (refusal: RecoveryRefusal | undefined): void => {
     if (refusal !== undefined) throw createRefusalError(dir, refusal);
   };
+  const nowMs = Date.now();
+  if (resetsTime) refuse(checkTimeAhead(last, nowMs));
+  else if (last.time > nowMs + CHAIN_AHEAD_MAX_MS)
+    printError(
+      `warning: the last block has the time ${formatUtcTime(last.time)}, and this machine's clock shows ` +
+        `${formatUtcTime(nowMs)}. If the clock is right, add --reset-time, or the new chain is ahead, too`,
+    );
   const lost = flags.lost === undefined && hasTwoHistories(dir) ? [] : resolveLostProducers(last, flags);
-  refuse(checkQuorumLost({ node, last, lost }));
+  refuse(checkQuorumLost({ node, last, lost, resetsTime }));
   const named = resolveNewProducers(last, flags);
   const typed = named.filter((each) => !last.producers.includes(each)).map(({ key }) => key);
   const governed = withGovernanceKeys(
@@ -69,7 +78,7 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
     getClausesInForce(last.sets.current, genesis),
     flags.governanceKey ?? [],
   ).map(({ replaces: _, ...producer }) => producer);
-  const recovery = { node, application, last, lost, producers: governed, nowMs: Date.now(), out };
+  const recovery = { node, application, last, lost, producers: governed, nowMs, resetsTime, out };
   validateNewProducers(recovery);
   refuse(checkNoPreviousRecovery(dir));
   orThrow(checkDirectoryEmpty(out));
@@ -86,6 +95,7 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
     );
   else if (!confirm)
     printJson({ chainId: genesis.chainId, height, id, time, undecided: uncommitted, unproven, damaged, nodes });
+  if (!json && resetsTime) print(`its time goes back to this machine's clock, ${formatUtcTime(nowMs)}`);
   if (!json)
     for (const { name, governanceKey } of governed)
       if (governanceKey !== undefined) print(`governance key of ${toPrintable(name)}: ${governanceKey}`);
@@ -102,7 +112,12 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   const made = await writeSuccessorChainFiles({ ...recovery, producers }).catch((error: unknown) =>
     throwWriteError(out, error),
   );
-  const { chainId, continues, time: begins } = made;
+  const { chainId, continues, time: begins } = made.genesis;
+  if (resetsTime && !made.hasAllUnexpired)
+    printError(
+      `warning: ${FIRST_STATE_FILE} lacks some transactions that have not expired, because ${dir} has pruned them or they ` +
+        "are too many. If one of them is unsigned and is submitted again, the new chain can execute it",
+    );
   if (json) {
     printJson({ out, chainId, time: begins, continues, lost, producers });
     return EXIT.ok;
@@ -110,8 +125,8 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   print(`\nmade ${join(out, "genesis.json")} and ${join(out, FIRST_STATE_FILE)}: chain ${chainId}`);
   if (begins > Date.now())
     print(
-      `its time begins at ${formatUtcTime(begins)}, when all transactions of the old chain have expired. Until then, ` +
-        "it refuses programs that choose expiries by their own clock, but not Cairn's client and commands",
+      `its time begins at ${formatUtcTime(begins)}, when the old chain's unsigned transactions have expired. Until then, ` +
+        "scheduled calls can run early, and it refuses programs that choose expiries by their own clock, but not Cairn's client and commands",
     );
   print(`next: a directory for each node, made with cairn join (docs/guides/recovery.md, "A lost majority")`);
   if (existsSync(getDocumentsDir(dir)))
@@ -122,8 +137,8 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
 }
 
 /** Resolves `--lost` to producer keys. Throws CliError (exit status 2) if the flag is missing. */
-function resolveLostProducers({ producers }: LastBlock, { lost: given = [] }: Flags["recover"]): string[] {
-  if (given.length === 0) {
+function resolveLostProducers({ producers }: LastBlock, { lost: given = [], resetTime }: Flags["recover"]): string[] {
+  if (given.length === 0 && resetTime !== true) {
     const what = "name each permanently lost producer with --lost";
     throw new CliError(EXIT.usage, `${what}. The set: ${formatProducerList(producers)}`);
   }
@@ -155,7 +170,7 @@ function resolveNewProducers({ producers }: LastBlock, { producer: given = [] }:
 /** Validates the new producers by building a trial genesis. Throws CliError (exit status 2) if that fails. */
 function validateNewProducers(recovery: Parameters<typeof buildRecoveryGenesis>[0]): void {
   try {
-    buildRecoveryGenesis(recovery, { parts: 1, root: "0".repeat(64) });
+    buildRecoveryGenesis(recovery, { state: { parts: 1, root: "0".repeat(64) }, unsignedExpiry: 0 });
   } catch (error) {
     throw new CliError(EXIT.usage, `--producer: ${(error as Error).message}`);
   }
@@ -176,6 +191,14 @@ function describeRefusal(dir: string, refusal: RecoveryRefusal): string {
     case "QUORUM_LEFT": {
       const why = `without the lost producers, ${refusal.left} of ${refusal.producers} producers are left, which is a quorum`;
       return `${why}: start them, then replace the others (docs/guides/producers.md, "Replace a failed producer")`;
+    }
+    case "QUORUM_RUNS": {
+      const why = `${refusal.left} of ${refusal.producers} producers could go on committing blocks, which the new chain would lack`;
+      return `${why}: stop producers until the others are no quorum, and name each stopped one with --lost, except that of ${dir}`;
+    }
+    case "TIME_NOT_AHEAD": {
+      const times = `the last block has the time ${formatUtcTime(refusal.time)}, and this machine's clock shows ${formatUtcTime(refusal.nowMs)}`;
+      return `--reset-time: ${times}. If the clock is wrong, set it first. If it is right, there is nothing to reset`;
     }
     case "ALREADY_RECOVERED": {
       const what = `a chain was made from ${dir} already, and a second chain would contradict it: ${refusal.earlier}`;

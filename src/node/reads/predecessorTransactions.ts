@@ -32,6 +32,8 @@ const VALUE_MAX_BYTES = 60 * 1024 * 1024;
 /** Size limit of a receipt that is kept. Receipts of failed transactions are never longer. */
 const RECEIPT_MAX_BYTES = 300;
 const CHAINS_MAX = 1_000;
+/** Number of records that are read together. */
+const RECORDS_PER_READ = 32_768;
 
 export const earlierTransactionsMessage = message("EarlierTransactions", {
   /** Block time from which all transactions are recorded, ms; 0 if no transaction is omitted. */
@@ -156,14 +158,15 @@ function sortRecords(records: Buffer): Uint8Array {
 }
 
 /**
- * Looks up a predecessor chain's transaction outcomes. They are read from disk on demand, because there may be many and
- * lookups are rare.
+ * Looks up a predecessor chain's transaction outcomes. There may be many, and most lookups find none. So only the first
+ * four bytes of each id are in memory, and the outcomes are read from disk on demand.
  */
 export class PredecessorTransactions {
   readonly #file: string;
   readonly #head: Head;
   readonly #recordsAt: number;
   readonly #receiptsAt: number;
+  readonly #idPrefixes: Uint32Array;
   readonly receiptBytes: number;
 
   private constructor(file: string, head: Head, recordsAt: number, end: number) {
@@ -172,6 +175,15 @@ export class PredecessorTransactions {
     this.#recordsAt = recordsAt;
     this.#receiptsAt = recordsAt + head.records * RECORD_BYTES;
     this.receiptBytes = end - this.#receiptsAt;
+    this.#idPrefixes = this.#read((at) => {
+      const prefixes = new Uint32Array(head.records);
+      for (let first = 0; first < head.records; first += RECORDS_PER_READ) {
+        const count = Math.min(RECORDS_PER_READ, head.records - first);
+        const records = at(recordsAt + first * RECORD_BYTES, count * RECORD_BYTES);
+        for (let i = 0; i < count; i++) prefixes[first + i] = records.readUInt32BE(i * RECORD_BYTES);
+      }
+      return prefixes;
+    });
   }
 
   /**
@@ -215,18 +227,21 @@ export class PredecessorTransactions {
     return this.#head.records;
   }
 
-  /** Finds a transaction by binary search in the file. Throws a system error. */
+  /** Finds a transaction by binary search. Throws a system error. */
   find(id: Uint8Array): EarlierTransaction | undefined {
     const wanted = Buffer.from(id.subarray(0, ID_BYTES));
+    const [prefix, prefixes] = [wanted.readUInt32BE(0), this.#idPrefixes];
+    let low = 0;
+    for (let end = prefixes.length; low < end;) {
+      const middle = (low + end) >>> 1;
+      if ((prefixes[middle] as number) < prefix) low = middle + 1;
+      else end = middle;
+    }
+    if (prefixes[low] !== prefix) return undefined;
     return this.#read((at) => {
-      let [low, end] = [0, this.count];
-      while (low < end) {
-        const middle = (low + end) >>> 1;
-        const record = at(this.#recordsAt + middle * RECORD_BYTES, RECORD_BYTES);
-        const order = record.subarray(0, ID_BYTES).compare(wanted);
-        if (order === 0) return this.#decodeRecord(record, at);
-        if (order < 0) low = middle + 1;
-        else end = middle;
+      for (let index = low; prefixes[index] === prefix; index++) {
+        const record = at(this.#recordsAt + index * RECORD_BYTES, RECORD_BYTES);
+        if (record.subarray(0, ID_BYTES).equals(wanted)) return this.#decodeRecord(record, at);
       }
       return undefined;
     });
@@ -286,7 +301,7 @@ export class PredecessorChains {
   static open(dir: string, genesis: Genesis, failed: (why: string) => void): PredecessorChains | undefined {
     const { continues, limits, time } = genesis;
     if (continues === undefined) return undefined;
-    // Fallback for `absentFrom`: every transaction of the predecessor chains had expired by the genesis time.
+    // Fallback for `absentFrom`: the transactions that the table omits had expired by the genesis time.
     const unknown = time + 1;
     try {
       const transactions = PredecessorTransactions.open(dir, continues);
@@ -295,7 +310,8 @@ export class PredecessorChains {
       return new PredecessorChains(transactions, since === 0 ? 0 : Math.min(since + limits.expiryAheadMs, unknown));
     } catch (error) {
       failed(getErrorMessage(error));
-      return new PredecessorChains(undefined, unknown);
+      // A signed transaction in the table can outlive the genesis time.
+      return new PredecessorChains(undefined, unknown + limits.expiryAheadMs);
     }
   }
 

@@ -68,6 +68,12 @@ export const NOT_RUN: readonly NotRun[] = [
   },
   {
     guide: "recovery",
+    commands: ["cairn recover DIR --reset-time "],
+    reason: "The guide's chain has the true time. The other test makes one that is a year ahead.",
+    coveredBy: "test/cli/recoverTime.test.ts",
+  },
+  {
+    guide: "recovery",
     commands: ["cairn audit verify "],
     reason: "An honest cluster has no evidence.",
     coveredBy: "test/inspect/evidence.test.ts",

@@ -36,6 +36,7 @@ function replicaOf({ engine, ...changes }: ReplicaChanges = {}): ReplicaStatus {
     sync: { state: "synced", target: 100 },
     diskMs: 900,
     clockAheadMs: 0,
+    chainAheadMs: 0,
     mempool: { count: 0, bytes: 0 },
     peers: [{ peer: B, phase: "idle", height: 100, score: 0, slowed: false }] as unknown as ReplicaStatus["peers"],
     producers: [active(B), active(C)],
@@ -74,6 +75,24 @@ test("A node above its memory setting stays healthy, because its operator may ne
     summary: { state: "healthy" },
     notReadyBecause: undefined,
   });
+});
+
+test("A chain whose time is over a minute ahead of the producers' clocks needs attention, but is ready", () => {
+  const ahead = (chainAheadMs: number, recoveredAt?: number) =>
+    look({ replica: replicaOf({ chainAheadMs }), recoveredAt });
+  expect(ahead(60_000).codes).toEqual([]);
+  expect(ahead(365 * DAY_MS)).toMatchObject({
+    codes: ["CHAIN_TIME_AHEAD"],
+    summary: {
+      state: "attention",
+      text: expect.stringMatching(/365 days ahead.* 2027-01-15T08:00:00.000Z, .* clocks show 2026-01-15T08:00:00.000Z/),
+      action: expect.stringContaining("the producers' clocks were ahead earlier"),
+    },
+    notReadyBecause: undefined,
+    own: [],
+  });
+  expect(ahead(300_000, NOW - 1).summary.action).toContain("The recovery began this chain at");
+  expect(ahead(DAY_MS, NOW - 2 * DAY_MS).summary.action).not.toContain("The recovery began");
 });
 
 test("A producer that sees all others and commits with them has no problem", () => {

@@ -1,0 +1,123 @@
+/** The time at which `cairn recover` begins a chain, and what becomes of the old chain's transactions then. */
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
+import { encodeTransaction, prepareForSigning } from "../../chain/block/transaction.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
+import { readNodeDirectory } from "../../src/directory/nodeDirectory.ts";
+import { createNetwork } from "../../src/directory/testnetDirectories.ts";
+import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
+import { startNode } from "../../src/node/startNode.ts";
+import { SILENT } from "../../src/system/logging.ts";
+import { OfflineChainBuilder } from "../../tools/network/offlineChainBuilder.ts";
+import { answerOf } from "../fixtures/commandLine.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+
+const basePort = await reservePorts();
+const root = scratchDirectory();
+const YEAR_MS = 365 * 86_400_000;
+const LIFETIME_MS = 60_000;
+const cairn = (...words: string[]) => answerOf(words, root);
+
+function readDirectory(dir: string) {
+  const read = readNodeDirectory(join(root, dir), {});
+  if (!read.ok) throw new Error(read.error.messages.join());
+  return read.value;
+}
+
+async function start(dir: string) {
+  const onFatal = (error: Error): void => expect.fail(error.message);
+  const node = await startNode({ ...readDirectory(dir), log: SILENT, onFatal });
+  onTestFinished(() => node.stop());
+  return node;
+}
+
+const toPut = (key: string, expiresAt: number) => ({
+  payload: encodeKvPayload([{ kind: "put", key: utf8(key), value: utf8("value") }]),
+  nonce: utf8(key.padEnd(16)),
+  expiresAt,
+});
+
+interface OldChain {
+  readonly producers?: number;
+  readonly time: number;
+  readonly blockIntervalMs: number;
+  readonly isSigned?: boolean;
+}
+
+/** Makes a Raft chain whose node0 has two blocks. @returns their transactions, which have the longest lifetime */
+async function makeOldChain(name: string, { producers = 1, time, blockIntervalMs, isSigned }: OldChain) {
+  const plan = { name, rules: RULES_VERSION, producers, followers: 0, basePort, hosts: ["127.0.0.1"], time };
+  expect(createNetwork(join(root, name), { ...plan, engine: "raft" })).toMatchObject({ ok: true });
+  const { dir, genesis, key } = readDirectory(`${name}/node0`);
+  const keys = Array.from({ length: producers }, (_, index) => readDirectory(`${name}/node${index}`).key);
+  const transactions: Uint8Array[] = [];
+  const makeTransaction = (each: string, blockTime: number): Uint8Array => {
+    const put = toPut(each, blockTime + LIFETIME_MS);
+    const { digest, encode } = prepareForSigning(genesis.chainId, put, key.publicKey);
+    transactions.push(isSigned ? encode(key.sign(digest)) : encodeTransaction(put));
+    return transactions.at(-1)!;
+  };
+  const builder = await OfflineChainBuilder.open({ dir, genesis, keys, view: 1, blockIntervalMs, makeTransaction });
+  await builder.commitBlocks([builder.makeBlock(1), builder.makeBlock(1)], true);
+  await builder.close();
+  return transactions;
+}
+
+const recover = (name: string, ...flags: string[]) =>
+  cairn("recover", `${name}/node0`, "--producer", "node0", "--out", `${name}/out`, ...flags);
+
+test("A recovered chain waits until the old chain's unsigned transactions have expired, and not for signed ones", async () => {
+  // The old chains are an hour ahead, so that this machine's clock decides nothing.
+  const time = Date.now() + 3_600_000;
+  const findStart = async (name: string, isSigned: boolean): Promise<number> => {
+    await makeOldChain(name, { producers: 2, time, blockIntervalMs: 1, isSigned });
+    const { out, err } = await recover(name, "--lost", "node1", "--confirm", "--json");
+    expect(err).toContain("If the clock is right, add --reset-time");
+    return JSON.parse(out).time;
+  };
+  expect(await findStart("unsigned", false)).toBe(time + 2 + LIFETIME_MS);
+  expect(await findStart("signed", true)).toBe(time + 2);
+});
+
+test("--reset-time is refused while the other producers can commit", async () => {
+  await makeOldChain("three", { producers: 3, time: Date.now() + YEAR_MS, blockIntervalMs: 1 });
+  expect(await recover("three", "--reset-time", "--confirm")).toMatchObject({
+    status: 1,
+    err: expect.stringContaining("2 of 3 producers could go on committing blocks"),
+  });
+  const stopped = await recover("three", "--reset-time", "--lost", "node1", "--lost", "node2");
+  expect(stopped).toMatchObject({ status: 2, out: expect.stringContaining("its time goes back to this machine's") });
+});
+
+test("A chain that is a year ahead says so, and --reset-time brings it back without executing anything again", async () => {
+  // The first block is from just now, so that its transaction has not expired. The second is from next year.
+  const old = await makeOldChain("ahead", { time: Date.now() - YEAR_MS, blockIntervalMs: YEAR_MS });
+  const remedy = expect.stringContaining("A chain that is ahead of the clocks");
+  expect(await cairn("doctor", "ahead/node0")).toMatchObject({ status: 1, out: remedy });
+  const ahead = await start("ahead/node0");
+  await expect
+    .poll(() => ahead.api.status().problems)
+    .toContainEqual(expect.objectContaining({ code: "CHAIN_TIME_AHEAD", action: remedy }));
+  await ahead.stop();
+
+  expect(await recover("ahead", "--reset-time", "--confirm")).toMatchObject({ status: 0, err: "" });
+  const flags = ["--key", "ahead/node0/node.key", "--vote-record", "first"];
+  const ports = ["--listen", `127.0.0.1:${basePort}`, "--http", `127.0.0.1:${basePort + 1}`];
+  expect(await cairn("init", "new", "--genesis", "ahead/out/genesis.json", ...flags, ...ports)).toMatchObject({
+    status: 0,
+  });
+  const { api } = await start("new");
+  await expect.poll(() => api.status().irreversible.height).toBeGreaterThan(0);
+  const { chainId } = readDirectory("ahead/node0").genesis;
+  expect(
+    await api.submit([...old, encodeTransaction(toPut("new", Date.now() + LIFETIME_MS))], "irreversible", 60_000),
+  ).toMatchObject([
+    { status: "inChain", chainId, place: { height: 1 } },
+    { status: "inChain", chainId, place: { height: 2 } },
+    { status: "irreversible" },
+  ]);
+  expect(api.read(utf8("2.0"), "irreversible")).toBeDefined();
+  expect(api.status().irreversible.time).toBeLessThan(Date.now() + 1_000);
+  expect(api.status().problems).not.toContainEqual(expect.objectContaining({ code: "CHAIN_TIME_AHEAD" }));
+});
