@@ -25,8 +25,17 @@ export interface AffectedFollower {
   readonly hasNewKey: boolean;
 }
 
+/** A key that leaves the producers, and stays connected as a follower. */
+export interface RetainedAccess {
+  readonly key: string;
+  readonly name: string;
+  /** Names or keys of the remaining producers that admit it. */
+  readonly admittedBy: readonly string[];
+}
+
 export interface Dependents {
   readonly followers: readonly AffectedFollower[];
+  readonly keepAccess: readonly RetainedAccess[];
   readonly proposals: readonly { readonly id: string; readonly summary: string }[];
   readonly requests: readonly { readonly id: string; readonly operation: string; readonly requester: string }[];
   /** The lists that may be incomplete, because no source had them or they are too long. */
@@ -44,8 +53,8 @@ export async function findProposalImpact(
   difference: ProducerDifference,
   { client, dir }: DependentSources,
 ): Promise<Dependents> {
-  const [followers, proposals, requests] = await Promise.all([
-    findAffectedFollowers(proposal, difference, { client, dir }),
+  const [access, proposals, requests] = await Promise.all([
+    findAccessChanges(proposal, difference, { client, dir }),
     client && ignoreClientError(fetchOtherOpenProposals(proposal, client)),
     // An application upgrade ends pending approval requests unless the new version retains them. Only a test run can
     // tell which, so list them all.
@@ -54,31 +63,40 @@ export async function findProposalImpact(
       : client && ignoreClientError(fetchPendingApprovalRequests(client)),
   ]);
   const incomplete = [
-    ...(followers === undefined ? (["followers"] as const) : []),
+    ...(access === undefined ? (["followers"] as const) : []),
     ...(proposals === undefined ? (["proposals"] as const) : []),
     ...(requests?.isAll !== true ? (["requests"] as const) : []),
   ];
-  return { followers: followers ?? [], proposals: proposals ?? [], requests: requests?.list ?? [], incomplete };
+  const { followers = [], keepAccess = [] } = access ?? {};
+  return { followers, keepAccess, proposals: proposals ?? [], requests: requests?.list ?? [], incomplete };
 }
 
-async function findAffectedFollowers(
+async function findAccessChanges(
   { producers }: ProducerProposal,
   { leaves, newKeys, barred = [] }: ProducerDifference,
   sources: DependentSources,
-): Promise<AffectedFollower[] | undefined> {
+): Promise<Pick<Dependents, "followers" | "keepAccess"> | undefined> {
   const leaving = [...leaves, ...newKeys.map(({ from }) => from)];
-  if (leaving.length + barred.length === 0) return [];
+  if (leaving.length + barred.length === 0) return { followers: [], keepAccess: [] };
   const admissions = await fetchFollowerAdmissions(sources);
+  if (admissions === undefined) return undefined;
   const stays = (key: string): boolean => producers.some((each) => each.key === key);
-  const staying = new Set(admissions?.filter(({ producer }) => stays(producer)).map(({ key }) => key));
-  const losing = admissions?.flatMap(({ key, name, producer }): AffectedFollower[] => {
+  const staying = new Set(admissions.filter(({ producer }) => stays(producer)).map(({ key }) => key));
+  const losing = admissions.flatMap(({ key, name, producer }): AffectedFollower[] => {
     if (stays(key) || leaving.some((each) => each.key === key && !leaves.includes(each))) return [];
     if (barred.includes(key)) return [{ key, name, hasNewKey: false }];
     const by = leaving.find((each) => each.key === producer);
     if (by === undefined || staying.has(key)) return [];
     return [{ key, name, producer: by.name || by.key, hasNewKey: !leaves.includes(by) }];
   });
-  return losing && [...new Map(losing.map((each) => [each.key, each])).values()];
+  // A producer revokes a follower's admission when that node becomes a producer, but not while it is down.
+  const keepAccess = leaving.flatMap(({ key, name }) => {
+    const admittedBy = producers
+      .filter((each) => admissions.some((admission) => admission.key === key && admission.producer === each.key))
+      .map((each) => each.name || each.key);
+    return admittedBy.length === 0 || barred.includes(key) ? [] : { key, name, admittedBy };
+  });
+  return { followers: [...new Map(losing.map((each) => [each.key, each])).values()], keepAccess };
 }
 
 async function fetchFollowerAdmissions({ client, dir }: DependentSources): Promise<readonly Admission[] | undefined> {

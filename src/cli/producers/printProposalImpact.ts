@@ -1,4 +1,4 @@
-/** Shows the followers, open proposals and approval requests that a proposal would invalidate. */
+/** Shows the followers, open proposals and approval requests that a proposal would invalidate, and who keeps access. */
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import {
@@ -6,9 +6,11 @@ import {
   findProposalImpact,
   type AffectedFollower,
   type DependentSources,
+  type RetainedAccess,
 } from "../../governance/proposalImpact.ts";
-import { shortenId } from "../../system/displayText.ts";
+import { formatNameOrKey, shortenId } from "../../system/displayText.ts";
 import { type ConfirmFlags, printBeforeConfirm } from "../confirm.ts";
+import { printError } from "../terminal.ts";
 import { formatIndentedFields } from "./formatProposals.ts";
 
 const SUBJECTS = { followers: "followers", proposals: "open proposals", requests: "approval requests" } as const;
@@ -26,10 +28,11 @@ export async function printProposalImpact(
 ): Promise<{ readonly dependents?: Dependents }> {
   if (difference === undefined) return {};
   const dependents = await findProposalImpact(proposal, difference, sources);
-  const { followers, proposals, requests, incomplete } = dependents;
+  const { followers, keepAccess, proposals, requests, incomplete } = dependents;
   const waiting = `${requests.length} waiting; the trial of the upgrade says how many of them end`;
   const lines = [
     ...followers.map((each) => ["loses access", describeAffectedFollower(each)] as const),
+    ...keepAccess.map((each) => ["keeps access", describeRetainedAccess(each)] as const),
     ...proposals.map(({ id, summary }) => ["becomes void", `proposal ${shortenId(id)}: ${summary}`] as const),
     ...(requests.length > 0 ? [["requests", waiting] as const] : []),
     ...incomplete.map((each) => ["unknown", `further ${SUBJECTS[each]} may end, too`] as const),
@@ -38,7 +41,17 @@ export async function printProposalImpact(
     ? "A producer keeps such followers with: cairn followers keep DIR [PRODUCER]\n"
     : "";
   if (lines.length > 0) printBeforeConfirm(`When it takes effect:\n${formatIndentedFields(lines)}\n${remedy}`, flags);
+  for (const { key, name } of keepAccess)
+    printError(
+      `warning: ${formatNameOrKey({ key, name })} can still read and write after this change. To end that, each producer ` +
+        `that admits it runs: cairn followers revoke DIR ${key}\nOr the producers propose, also together with this ` +
+        `change: --bar ${key}`,
+    );
   return { dependents };
+}
+
+function describeRetainedAccess({ key, name, admittedBy }: RetainedAccess): string {
+  return `${name === "" ? key : `${name} (${shortenId(key)})`}, as a follower admitted by ${admittedBy.join(", ")}`;
 }
 
 function describeAffectedFollower({ key, name, producer, hasNewKey }: AffectedFollower): string {

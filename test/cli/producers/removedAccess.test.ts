@@ -1,0 +1,55 @@
+/** What `cairn producers propose` says about a removed producer that another one still admits as a follower. */
+// @module-tag release
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { utf8 } from "../../../base/bytes.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
+import { SILENT, startHttp, startNode } from "../../../src/index.ts";
+import { answerOf } from "../../fixtures/commandLine.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+
+const root = scratchDirectory();
+const port = await reservePorts();
+const WAIT = { timeout: 60_000, interval: 50 };
+
+async function cairn(line: string) {
+  const answer = await answerOf(line.split(" "), root);
+  expect(answer.status, `${line}: ${answer.err}`).toBe(0);
+  return answer;
+}
+
+async function start(name: string) {
+  const read = readNodeDirectory(join(root, name), {});
+  if (!read.ok) throw new Error(read.error.messages.join());
+  const { config, key } = read.value;
+  const node = await startNode({ ...read.value, log: SILENT, onFatal: (error) => expect.fail(error.message) });
+  const http = await startHttp(node.api, { ...config.http, transactionBytes: config.transactionBytes, log: SILENT });
+  onTestFinished(() => http.close().then(() => node.stop()));
+  return { api: node.api, url: http.url, key: key.publicKey };
+}
+
+test("A removal names the producer that keeps access, and its remedy ends that access", async () => {
+  for (const [index, name] of ["north", "east"].entries())
+    await cairn(`member ${name} --address 127.0.0.1:${port + 10 * index}`);
+  await cairn("found north/north.member.json east/east.member.json --name pair --engine raft");
+  for (const name of ["north", "east"]) await cairn(`join ${name} genesis.json --yes`);
+  const [north, east] = [await start("north"), await start("east")];
+  await cairn(`kv put before 1 --url ${north.url}`);
+  await cairn("followers admit north east/east.member.json");
+  const remove = "producers propose north --remove east --force";
+
+  const barring = await cairn(`${remove} --bar ${east.key} --json --out barring.json`);
+  expect([JSON.parse(barring.out).dependents.keepAccess, barring.err]).toEqual([
+    [],
+    expect.not.stringContaining("still read"),
+  ]);
+  const { out, err } = await cairn(remove.replace("north", "north east"));
+  expect(out).toMatch(/keeps access +east \(\w{12}\), as a follower admitted by north/);
+  await cairn(`kv put removed 1 --url ${north.url}`);
+  await vi.waitUntil(() => east.api.read(utf8("removed"), "head"), WAIT);
+
+  await cairn(`producers propose north ${/--bar \w+/.exec(err)?.[0]}`);
+  await cairn(`kv put barred 1 --url ${north.url}`);
+  await vi.waitUntil(() => east.api.status().problems.some(({ code }) => code === "LOCKED_OUT"), WAIT);
+  expect(east.api.read(utf8("barred"), "head")).toBeUndefined();
+});
