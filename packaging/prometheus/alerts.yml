@@ -211,6 +211,13 @@ groups:
           summary: "{{ $labels.instance }} cannot store or erase private documents"
           action: cairn status has the reason. Repair the disk, and restart the node.
 
+      - alert: CairnDocumentsRevived
+        expr: cairn_problem{code="DOCUMENTS_REVIVED"} == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "A recovery has brought back private documents that {{ $labels.instance }} had erased"
+          action: cairn status names the list of them. Have the application erase them again.
+
       - alert: CairnDocumentsDiskLow
         expr: cairn_problem{code="DOCUMENTS_DISK_LOW"} == 1
         labels: { severity: warning }

@@ -202,6 +202,9 @@ export const PROBLEMS = {
     "The node lacks blocks that it should keep, and cannot get them. [What to do](../guides/operate.md#a-gap-in-the-history).",
   ),
   DOCUMENTS_FAULT: defineWarningProblem("The node cannot store or erase private documents."),
+  DOCUMENTS_REVIVED: defineWarningProblem(
+    "A recovery has undone erasures of private documents. [What to do](backups.md#documents-after-a-recovery).",
+  ),
   DOCUMENTS_DISK_LOW: defineWarningProblem("The disk for private documents refuses files, or soon will."),
   DOCUMENTS_NOT_HELD: defineNoticeProblem(
     "The node has, or agrees to hold, an organisation's documents, but is not its holder.",

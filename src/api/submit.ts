@@ -99,6 +99,7 @@ export const submitRoute = route({
     "UNKNOWN_FIELD",
     "NOT_ADMITTED",
     "SIGNATURE_INVALID",
+    "UPLOAD_GONE",
     "AUTHOR_MISSING",
     "CAP_REACHED",
     "CHANGE_UNDECODABLE",

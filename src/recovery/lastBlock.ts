@@ -5,7 +5,7 @@
  * data. It may be above that node's irreversible height, because other nodes may have committed later blocks, and users
  * may rely on those blocks.
  */
-import type { Application } from "../../chain/execution/application.ts";
+import type { Application, StateView } from "../../chain/execution/application.ts";
 import { type BlockNode, listBranch } from "../../chain/forkDatabase.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import { type BlockRef, isRankGreater, toBlockRef } from "../../chain/block/header.ts";
@@ -19,6 +19,7 @@ import { isTimestampFarAhead } from "../../consensus/sync/stream/uncommittedBloc
 import { createEngineAdapter, getGenesisEngineEra } from "../../consensus/engines/engineAdapters.ts";
 import { getRecordStatus } from "../../consensus/record/recordStatus.ts";
 import { RestoreError } from "../../consensus/replica/restoreState.ts";
+import { readDocumentState } from "../application/documents/documentState.ts";
 import type { NodeDirectory } from "../directory/nodeDirectory.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
 import { OperatorBlocklist, REJECTED_BLOCKS } from "../directory/operatorBlocklist.ts";
@@ -48,6 +49,8 @@ export interface LastBlock {
   /** Messages about damage in the node's databases. */
   readonly damaged: readonly string[];
   readonly producers: readonly ProducerEntry[];
+  /** Whether an operation has ever attached a private document. */
+  readonly hasDocuments: boolean;
 }
 
 /**
@@ -57,13 +60,13 @@ export async function readLastBlock(node: NodeDirectory, application: Applicatio
   const directory = ChainDirectory.open(node.dir);
   const [sets, producers] = [directory.getNextProducerSets(), directory.listProducers()];
   directory.close();
-  return withStateAfterLastBlock(node, application, ({ last, versions, uncommitted, leftOut, damaged }) => {
-    const { height, view, id } = last;
+  return withStateAfterLastBlock(node, application, ({ last, versions, uncommitted, leftOut, damaged, view }) => {
+    const { height, id } = last;
     if (height === 0) return undefined;
     const { time } = last.block.header;
     return {
       height,
-      view,
+      view: last.view,
       id,
       time,
       uncommitted: uncommitted.length,
@@ -72,6 +75,7 @@ export async function readLastBlock(node: NodeDirectory, application: Applicatio
       versions,
       producers,
       damaged,
+      hasDocuments: readDocumentState(view).readLastChange() > 0,
     };
   });
 }
@@ -86,6 +90,8 @@ export interface LastState {
   readonly leftOut: number;
   /** Changes that the uncommitted blocks make to the state in state.db. */
   readonly changes: readonly StateChange[];
+  /** The state after `last`. */
+  readonly view: StateView;
   readonly chain: ChainReader;
   /** Messages about damage in the node's databases. */
   readonly damaged: readonly string[];
@@ -150,6 +156,10 @@ export async function withStateAfterLastBlock<T>(
       uncommitted,
       leftOut: restored.blocks.length - uncommitted.length,
       changes: restored.execution.state.computeNetChanges(undos, [], last.height),
+      view: {
+        get: (key) => ledger.read(key, "head"),
+        range: (start, end, limit) => ledger.readRange(start, end, limit, "head"),
+      },
       chain: chain.reader,
       damaged,
     });

@@ -22,6 +22,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   "private documents": [
     "storage/documents/encryptedFileStore",
     "storage/documents/documentFileIndex",
+    "storage/documents/storedSet",
     "backup/backupDocuments",
   ],
   "lists of a node": [

@@ -102,6 +102,11 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   refuse(refusal);
   if (nodes.some(({ state }) => state === "no answer"))
     printError("warning: not every follower answers; if one has newer blocks, recover from its directory instead");
+  if (last.hasDocuments)
+    printError(
+      `warning: a private document that was erased after block ${height}, ${formatUtcTime(time)}, is not erased on the ` +
+        'new chain, and can be read again. Erase it again (docs/reference/backups.md, "Documents after a recovery")',
+    );
   const { producers, notes } = await updateProducerAddresses(recovery, typed, nodes);
   for (const note of notes) printError(`warning: ${note}`);
   if (!confirm) {

@@ -20,6 +20,7 @@ import type { HealthFacts } from "../health/health.ts";
 import type { StartOptions } from "../startTypes.ts";
 import { hasDiskSpace, isDiskLow, measureDocumentDisk } from "./documentDisk.ts";
 import { DocumentService, type ServiceHost } from "./documentService.ts";
+import { RevivedDocuments } from "./revivedDocuments.ts";
 
 /** Intervals at which uploads expire. Finished ones live for days, and cost a search of the pending operations. */
 const EXPIRE_EVERY_MS = { unfinished: 60_000, finished: 3_600_000 } as const;
@@ -37,6 +38,7 @@ export class DocumentSubsystem {
   readonly #options: StartOptions;
   readonly #host: DocumentsHost;
   readonly #awaitedCopies = new Map<number, (report: HolderReport) => void>();
+  readonly #revived: RevivedDocuments | undefined;
   #nextRequest = 1;
   #fault: { readonly message: string; readonly at: number } | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -57,6 +59,9 @@ export class DocumentSubsystem {
     // Deletes a dev node's document index so that it is rebuilt: a replay with changed code can number the document
     // changes differently.
     if (isDev) removeIndex(getDocumentsDir(dir));
+    const { continues } = options.genesis;
+    this.#revived = continues && new RevivedDocuments(getDocumentsDir(dir));
+    if (continues !== undefined) this.#attempt(() => this.#revived?.saveErasuresOf(continues.chainId));
     this.store = new DocumentStore(getDocumentsDir(dir), {
       chainId,
       quotaBytes,
@@ -138,7 +143,18 @@ export class DocumentSubsystem {
     const unserved = [...names].filter((name) => name !== "*" && !holdsFor.includes(name));
     const disk = this.store.organisations.size > 0 ? measureDocumentDisk(this.#options.dir) : undefined;
     const lowDisk = isDiskLow(disk, this.#sumFiles("overQuota", "bytes")) ? disk : undefined;
-    return { unserved, fault: this.store.findFault() ?? this.#findRecentFault(), lowDisk };
+    this.#attempt(() => this.#revived?.compareWith(this.#host.getView().readState()));
+    const fault = this.store.findFault() ?? this.#findRecentFault();
+    return { unserved, fault, lowDisk, revived: this.#revived?.facts };
+  }
+
+  /** Runs work whose failure is reported, and does not stop the node. */
+  #attempt(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#onError(error);
+    }
   }
 
   #sumFiles(state: FileState, field: "files" | "bytes" = "files"): number {

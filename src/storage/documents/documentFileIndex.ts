@@ -106,6 +106,12 @@ export class DocumentFileIndex {
     return this.findFile(id, "") !== undefined;
   }
 
+  /** Lists the ids of the documents that were erased last. */
+  listNewestErased(limit: number): string[] {
+    const sql = "SELECT id FROM files WHERE serial IS NOT NULL AND root = '' ORDER BY serial DESC LIMIT ?";
+    return this.#select<{ id: string }>(sql, limit).map(({ id }) => id);
+  }
+
   listUsageTotals(): readonly Total[] {
     return (this.#totals ??= this.#select<Total>("SELECT * FROM totals WHERE files > 0"));
   }

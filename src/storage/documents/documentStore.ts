@@ -26,7 +26,10 @@ import {
   checkLengthAndSync,
   writeFileChunk,
 } from "./encryptedFileStore.ts";
+import { StoredSet } from "./storedSet.ts";
 import { type UnfinishedUpload, type Upload, Uploads } from "./uploads.ts";
+
+const ROOT_FIELD_PATTERN = /"root"\s{0,8}:\s{0,8}"([0-9a-f]{64})"/g;
 
 interface StoreOptions {
   readonly chainId: string;
@@ -45,6 +48,8 @@ export class DocumentStore implements DocumentIndex {
   readonly #onDamaged: StoreOptions["onDamaged"];
   readonly #files: EncryptedFileStore;
   readonly #uploads: Uploads;
+  /** The roots of the newest uploads that were discarded, have expired or are lost. */
+  readonly #droppedRoots: StoredSet;
   readonly #cursors: Map<string, number>;
   /** The tail of the task queue of each document or upload. The replica and the HTTP server bound the queues. */
   readonly #queues = new Map<string, Promise<unknown>>();
@@ -56,7 +61,9 @@ export class DocumentStore implements DocumentIndex {
     this.hasSpace = hasSpace;
     this.#onDamaged = onDamaged;
     this.#files = new EncryptedFileStore(folder);
+    this.#files.forgetUseIfDeleted();
     this.#uploads = new Uploads(this.#files, quotaBytes);
+    this.#droppedRoots = new StoredSet(join(folder, "dropped-uploads"));
     this.index = new DocumentFileIndex(folder, chainId, "write");
     this.organisations = new Set(this.#files.listOrganisations());
     this.#cursors = this.index.readCursors([...this.organisations]);
@@ -192,6 +199,7 @@ export class DocumentStore implements DocumentIndex {
         const state = this.#findStateIfSizeMatches(file);
         if (state === "held") return;
         if (this.#uploads.find(file) === undefined) await this.#uploads.finish(name, file);
+        this.#droppedRoots.delete([file.root]);
         if (state !== undefined && (await this.#moveUploadToStore(file))) this.index.setState(file, "held");
       } finally {
         await this.#uploads.dropUnfinished(name);
@@ -237,8 +245,22 @@ export class DocumentStore implements DocumentIndex {
   }
 
   async deleteUploads(uploads: readonly Upload[]): Promise<void> {
+    const roots: string[] = [];
     for (const [id, files] of Map.groupBy(uploads, (upload) => upload.id))
-      await this.#enqueue([id], () => this.#uploads.drop(id, (each) => files.includes(each)));
+      await this.#enqueue([id], async () => {
+        const dropped = this.#uploads.list(id).filter((each) => files.includes(each));
+        await this.#uploads.drop(id, (each) => dropped.includes(each));
+        roots.push(...dropped.map(({ root }) => root));
+      });
+    this.#droppedRoots.add(roots);
+  }
+
+  /** Whether a transaction has a reference or a grant whose upload this node has deleted, so that nobody has the file. */
+  namesDroppedUpload(transaction: Uint8Array): boolean {
+    const { texts: roots } = this.#droppedRoots;
+    if (roots.size === 0) return false;
+    const text = Buffer.from(transaction.buffer, transaction.byteOffset, transaction.length).toString("latin1");
+    return text.matchAll(ROOT_FIELD_PATTERN).some(([, root = ""]) => roots.has(root));
   }
 
   /**
@@ -334,6 +356,7 @@ export class DocumentStore implements DocumentIndex {
   async #addOrganisation(organisation: string): Promise<void> {
     if (this.organisations.has(organisation)) return;
     await this.#files.addOrganisation(organisation);
+    await this.#files.markUsed();
     this.organisations.add(organisation);
     if (!this.#cursors.has(organisation)) this.#cursors.set(organisation, 0);
   }
@@ -351,7 +374,10 @@ export class DocumentStore implements DocumentIndex {
     const absence = this.#findAbsence();
     if (absence !== undefined) return Promise.reject(new DocumentRefusal("DOCUMENTS_BEHIND", absence));
     return (this.#loaded ??= removePath(this.#files.partial)
+      .then(() => (this.organisations.size > 0 ? this.#files.markUsed() : undefined))
       .then(() => this.#uploads.load())
+      // A restore can put an upload back.
+      .then(() => this.#droppedRoots.delete(this.#uploads.listFinished().map(({ root }) => root)))
       .then(() => void (this.#isLoaded = true))
       .catch((error: unknown) => {
         this.#loaded = undefined;

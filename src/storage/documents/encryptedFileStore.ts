@@ -4,7 +4,7 @@
  * functions reject with a system error.
  */
 import { createHash } from "node:crypto";
-import { constants, createReadStream, existsSync, lstatSync, readdirSync, statSync } from "node:fs";
+import { constants, createReadStream, existsSync, lstatSync, readdirSync, rmSync, statSync } from "node:fs";
 import { mkdir, open, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { countFileParts, isValidFileChunk } from "../../../chain/documents/fileChunks.ts";
@@ -34,10 +34,13 @@ export class EncryptedFileStore {
   readonly folder: string;
   /** The folder of files that are being written. */
   readonly partial: string;
+  /** A file beside a node's folder, and so on another disk, which shows that the folder has been in use. */
+  readonly useMarker: string;
 
   constructor(folder: string) {
     this.folder = folder;
     this.partial = join(folder, "partial");
+    this.useMarker = `${folder}.used`;
   }
 
   getFilePath({ id, root }: Omit<DocumentFile, "bytes">): string {
@@ -62,10 +65,32 @@ export class EncryptedFileStore {
    * @param isInUse whether the folder is known to have an organisation
    */
   findAbsence(isInUse: boolean): string | undefined {
-    const isAway = isInUse
-      ? !existsSync(join(this.folder, "organisations"))
-      : !existsSync(this.folder) && lstatSync(this.folder, { throwIfNoEntry: false })?.isSymbolicLink();
+    if (existsSync(join(this.folder, "organisations"))) return undefined;
+    const isThere = existsSync(this.folder);
+    if (isThere && existsSync(this.useMarker))
+      return (
+        `the folder ${this.folder} has lost its content, as if its disk were not mounted. If the content is gone for ` +
+        `good, delete ${this.useMarker}`
+      );
+    const isAway = isInUse || (!isThere && !this.#isDeleted());
     return isAway ? `the folder ${this.folder} is gone or unreadable, or its disk is not mounted` : undefined;
+  }
+
+  /** Whether there is no folder, link or mount point. Unmounting a disk leaves one of them. */
+  #isDeleted(): boolean {
+    return lstatSync(this.folder, { throwIfNoEntry: false }) === undefined;
+  }
+
+  /** Durably records that a node's folder is in use, so that a later start cannot take an empty mount point for it. */
+  async markUsed(): Promise<void> {
+    if (existsSync(this.useMarker)) return;
+    await writeFile(this.useMarker, "", { mode: FILE_MODES.ownerOnly });
+    await syncDirectoryInBackground(dirname(this.folder));
+  }
+
+  /** Lets a node begin anew whose operator has deleted its folder. */
+  forgetUseIfDeleted(): void {
+    if (this.#isDeleted()) rmSync(this.useMarker, { force: true });
   }
 
   /**

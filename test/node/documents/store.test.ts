@@ -218,9 +218,13 @@ test("A check deletes erased files that were copied back, and has lost files fet
   expect([findState(store, kept), findState(store, lost)]).toEqual(["held", "fetching"]);
 });
 
-test.each(["before the start", "under a running node"])(
-  "A disk that is unmounted %s gets its erasure when it returns, and none is confirmed until then",
-  async (when) => {
+test.each([
+  ["before the start", "a link that leads nowhere"],
+  ["before the start", "an empty mount point"],
+  ["under a running node", "an empty mount point"],
+])(
+  "A disk that is unmounted %s, and leaves %s, gets its erasure when it returns, and none is confirmed until then",
+  async (when, rest) => {
     const [dir, mounts] = [makeFolder(), makeFolder()];
     const [disk, away] = [join(mounts, "disk"), join(mounts, "away")];
     mkdirSync(disk);
@@ -229,8 +233,8 @@ test.each(["before the start", "under a running node"])(
     const sample = await hold(store);
     if (when === "before the start") await store.close();
     renameSync(disk, away);
+    if (rest === "an empty mount point") mkdirSync(disk);
     if (when === "before the start") store = openStore(dir);
-    else mkdirSync(disk);
     const erase = () => apply(store, [], [sample]).catch(() => "failed");
     expect([await erase(), store.hasAnyFileOfDocument(sample.id)]).toEqual(["failed", true]);
     // Without a state, the node signs neither that it has the file nor that it lacks it.
@@ -241,6 +245,42 @@ test.each(["before the start", "under a running node"])(
     expect([store.hasAnyFileOfDocument(sample.id), findCopies(mounts, sample)]).toEqual([false, []]);
   },
 );
+
+test("A node begins anew if its operator deletes the folder, or declares an empty one to be right", async () => {
+  const dir = makeFolder();
+  const folder = join(dir, "documents");
+  const restart = async (change: () => void): Promise<string | undefined> => {
+    change();
+    const store = openStore(dir);
+    const fault = store.findFault();
+    if (fault === undefined) await hold(store);
+    await store.close();
+    return fault;
+  };
+  const empty = (): void => readdirSync(folder).forEach((name) => rmSync(join(folder, name), { recursive: true }));
+  expect(await restart(() => mkdirSync(folder))).toBeUndefined();
+  // A folder of release 0.6.0 has no marker, and gets one.
+  expect(await restart(() => rmSync(`${folder}.used`))).toBeUndefined();
+  expect(await restart(empty)).toContain(`delete ${folder}.used`);
+  expect(await restart(() => rmSync(`${folder}.used`))).toBeUndefined();
+  expect(await restart(() => rmSync(folder, { recursive: true }))).toBeUndefined();
+});
+
+test("A store knows the files of deleted uploads, also after a restart, until they are uploaded again", async () => {
+  const [dir, dropped, attached] = [makeFolder(), makeSample(100), makeSample(100)];
+  const before = openStore(dir);
+  for (const sample of [dropped, attached]) await upload(before, sample);
+  const { finished } = await before.listUploads();
+  await apply(before, [attached]);
+  await before.deleteUploads(finished);
+  await before.close();
+  const store = openStore(dir);
+  const isNamed = ({ file }: Sample) =>
+    store.namesDroppedUpload(Buffer.from(JSON.stringify({ send: [file] }, null, 2)));
+  expect([dropped, attached, makeSample(1)].map(isNamed)).toEqual([true, false, false]);
+  await upload(store, dropped);
+  expect(isNamed(dropped)).toBe(false);
+});
 
 test.each(["folder", "index"])(
   "A node that has lost its %s reports it, and does not claim to hold all",
@@ -258,6 +298,27 @@ test.each(["folder", "index"])(
     expect(report()).toEqual([false, expect.any(String)]);
   },
 );
+
+test("A node of a recovered chain reports what it had erased on the old chain, until that is erased again", async () => {
+  const [dir, kept, revived, erased, unknown] = [makeFolder(), ...[1, 2, 3, 4].map((bytes) => makeSample(bytes))];
+  const old = openStore(dir, { chainId: "old" });
+  await apply(old, [kept], [revived, erased, unknown]);
+  await old.close();
+  const records = new Map<string, object>([kept, revived, erased].map(({ id }) => [id, { erased: id === erased.id }]));
+  let change = 1;
+  const state = { findRecord: (id: string) => records.get(id), readLastChange: () => change };
+  const options = { dir, config: {}, genesis: { chainId: "new", continues: { chainId: "old" } }, key: {} };
+  const open = () =>
+    new DocumentSubsystem(options, false, { getView: () => ({ holdsFor: [], readState: () => state }) });
+  // The first start replaces the old index, and may fail before it reads the state.
+  await open().stop();
+  const node = open();
+  onTestFinished(() => node.stop());
+  expect(node.readHealth()?.revived?.ids).toEqual(new Set([revived.id]));
+  records.set(revived.id, { erased: true });
+  change++;
+  expect(node.readHealth()?.revived?.ids.size).toBe(0);
+});
 
 test("An upload that is deleted under a running node is not listed, and holds no quota", async () => {
   const [dir, sample] = [makeFolder(), makeSample(600)];
