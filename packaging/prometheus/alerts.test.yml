@@ -40,7 +40,7 @@ tests:
           - exp_labels: { instance: a, severity: warning }
             exp_annotations:
               summary: The clock of a is 2s off the other producers'
-              action: Set the clock, and check that NTP is running.
+              action: Set the clock, and check that NTP is running. If it is right, have the producers set theirs.
   - interval: 30s
     input_series:
       - { series: 'cairn_problem{instance="a",code="NO_SPARE_PRODUCER",severity="warning"}', values: "1x20" }
@@ -89,3 +89,15 @@ tests:
             exp_annotations:
               summary: The newest signed snapshot of a is old, which holds up pruning, joins and restores
               action: Check the free space of the disk, and that a quorum of producers has the same storage.snapshotSeconds.
+  - interval: 30s
+    input_series:
+      - { series: 'cairn_problem{instance="a",code="CHAIN_TIME_AHEAD",severity="warning"}', values: "1x20" }
+      - { series: 'cairn_problem{instance="b",code="CHAIN_TIME_AHEAD",severity="warning"}', values: "0x20" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CairnChainTimeAhead
+        exp_alerts:
+          - exp_labels: { instance: a, code: CHAIN_TIME_AHEAD, severity: warning }
+            exp_annotations:
+              summary: The time of the chain of a is ahead of the producers' clocks, and almost stands still
+              action: cairn status has both times. If the clocks are right, see "A chain that is ahead of the clocks" in recovery.md.

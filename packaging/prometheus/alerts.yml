@@ -110,7 +110,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off the other producers'"
-          action: Set the clock, and check that NTP is running.
+          action: Set the clock, and check that NTP is running. If it is right, have the producers set theirs.
 
       - alert: CairnChainTimeAhead
         expr: cairn_problem{code="CHAIN_TIME_AHEAD"} == 1
