@@ -74,6 +74,11 @@ spec:
             - { name: CAIRN_P2P_PEERS, value: "cairn-peers:26600" }
             - { name: CAIRN_HTTP_LISTEN, value: "0.0.0.0:26601" }
             - { name: CAIRN_HTTP_TOKEN, valueFrom: { secretKeyRef: { name: cairn, key: token } } }
+            - { name: CAIRN_HTTP_READ_WITHOUT_TOKEN, value: "false" }
+            # For commands under kubectl exec.
+            - { name: CAIRN_TOKEN, valueFrom: { secretKeyRef: { name: cairn, key: token } } }
+            # Three quarters of the container's memory.
+            - { name: CAIRN_NODE_MEMORY_MEGABYTES, value: "1536" }
             - { name: NODE_COMPILE_CACHE, value: /tmp/cache }
           resources:
             # The request is also the weight of the node among busy pods. A limit of CPU would pause it.

@@ -61,7 +61,7 @@ test("A key that leaves or is replaced keeps access if a remaining producer admi
     { producer: north.key, decisions: [admit(east)] },
     { producer: east.key, decisions: [admit(west)] },
   ];
-  const frames = lists.map((list) => Buffer.from(gateFrameMessage.encode({ asks: false, list })).toString("base64"));
+  const frames = lists.map((list) => Buffer.from(gateFrameMessage.encode({ asks: false, list })).toString("base64url"));
   writeFileSync(join(dir, "admissions.json"), JSON.stringify({ frames }));
   const listKeeping = async (producers, barred?: string[]) => {
     const difference = diffGovernedSettings({ ...before, producers: [north, east, west] }, { ...before, producers });

@@ -32,8 +32,8 @@ export const NOT_RUN: readonly NotRun[] = [
   {
     guide: "follower",
     commands: ["kubectl "],
-    reason: "Tests have no Kubernetes. The other test runs only the image's command, and none runs the manifest.",
-    coveredBy: "test/installed/packaging.test.ts",
+    reason: "Tests have no Kubernetes. The other test runs the containers of the manifests with bubblewrap.",
+    coveredBy: "test/installed/sandboxedRecipes.test.ts",
   },
   {
     guide: "operate",
