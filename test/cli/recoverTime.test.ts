@@ -67,18 +67,22 @@ async function makeOldChain(name: string, { producers = 1, time, blockIntervalMs
 const recover = (name: string, ...flags: string[]) =>
   cairn("recover", `${name}/node0`, "--producer", "node0", "--out", `${name}/out`, ...flags);
 
-test("A recovered chain waits until the old chain's unsigned transactions have expired, and not for signed ones", async () => {
-  // The old chains are an hour ahead, so that this machine's clock decides nothing.
-  const time = Date.now() + 3_600_000;
-  const findStart = async (name: string, isSigned: boolean): Promise<number> => {
-    await makeOldChain(name, { producers: 2, time, blockIntervalMs: 1, isSigned });
-    const { out, err } = await recover(name, "--lost", "node1", "--confirm", "--json");
-    expect(err).toContain("If the clock is right, add --reset-time");
-    return JSON.parse(out).time;
-  };
-  expect(await findStart("unsigned", false)).toBe(time + 2 + LIFETIME_MS);
-  expect(await findStart("signed", true)).toBe(time + 2);
-});
+test(
+  "A recovered chain waits until the old chain's unsigned transactions have expired, and not for signed ones",
+  { tags: ["release"] },
+  async () => {
+    // The old chains are an hour ahead, so that this machine's clock decides nothing.
+    const time = Date.now() + 3_600_000;
+    const findStart = async (name: string, isSigned: boolean): Promise<number> => {
+      await makeOldChain(name, { producers: 2, time, blockIntervalMs: 1, isSigned });
+      const { out, err } = await recover(name, "--lost", "node1", "--confirm", "--json");
+      expect(err).toContain("If the clock is right, add --reset-time");
+      return JSON.parse(out).time;
+    };
+    expect(await findStart("unsigned", false)).toBe(time + 2 + LIFETIME_MS);
+    expect(await findStart("signed", true)).toBe(time + 2);
+  },
+);
 
 test("--reset-time is refused while the other producers can commit", async () => {
   await makeOldChain("three", { producers: 3, time: Date.now() + YEAR_MS, blockIntervalMs: 1 });
