@@ -324,6 +324,7 @@ export class DocumentStore implements DocumentIndex {
       case "finish":
         await checkLengthAndSync(file, path);
         await this.#files.moveIntoStore(file, path);
+        this.#droppedRoots.delete([file.root]);
         return this.index.setState(file, "held");
       case "defer":
         await removeWithHashList(path);

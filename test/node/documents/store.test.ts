@@ -282,6 +282,17 @@ test("A store knows the files of deleted uploads, also after a restart, until th
   expect(isNamed(dropped)).toBe(false);
 });
 
+test("A store forgets a deleted upload once it has fetched the file from another node", async () => {
+  const [store, sample] = [openStore(makeFolder()), makeSample()];
+  const transaction = Buffer.from(JSON.stringify(sample.file));
+  await upload(store, sample);
+  await store.deleteUploads((await store.listUploads()).finished);
+  await apply(store, [sample]);
+  expect(store.namesDroppedUpload(transaction)).toBe(true);
+  await fetchFile(store, sample);
+  expect([findState(store, sample), store.namesDroppedUpload(transaction)]).toEqual(["held", false]);
+});
+
 test.each(["folder", "index"])(
   "A node that has lost its %s reports it, and does not claim to hold all",
   async (lost) => {
