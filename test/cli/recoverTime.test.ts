@@ -4,13 +4,16 @@ import { expect, onTestFinished, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { encodeTransaction, prepareForSigning } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
+import { readGenesisFile, toGenesis } from "../../src/directory/genesisFile.ts";
 import { readNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { createNetwork } from "../../src/directory/testnetDirectories.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
+import { PredecessorChains } from "../../src/node/reads/predecessorTransactions.ts";
 import { startNode } from "../../src/node/startNode.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { OfflineChainBuilder } from "../../tools/network/offlineChainBuilder.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
+import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 const basePort = await reservePorts();
@@ -43,10 +46,11 @@ interface OldChain {
   readonly time: number;
   readonly blockIntervalMs: number;
   readonly isSigned?: boolean;
+  readonly blocks?: number;
 }
 
-/** Makes a Raft chain whose node0 has two blocks. @returns their transactions, which have the longest lifetime */
-async function makeOldChain(name: string, { producers = 1, time, blockIntervalMs, isSigned }: OldChain) {
+/** Makes a Raft chain whose node0 has blocks. @returns their transactions, which have the longest lifetime */
+async function makeOldChain(name: string, { producers = 1, time, blockIntervalMs, isSigned, blocks = 2 }: OldChain) {
   const plan = { name, rules: RULES_VERSION, producers, followers: 0, basePort, hosts: ["127.0.0.1"], time };
   expect(createNetwork(join(root, name), { ...plan, engine: "raft" })).toMatchObject({ ok: true });
   const { dir, genesis, key } = readDirectory(`${name}/node0`);
@@ -59,7 +63,10 @@ async function makeOldChain(name: string, { producers = 1, time, blockIntervalMs
     return transactions.at(-1)!;
   };
   const builder = await OfflineChainBuilder.open({ dir, genesis, keys, view: 1, blockIntervalMs, makeTransaction });
-  await builder.commitBlocks([builder.makeBlock(1), builder.makeBlock(1)], true);
+  await builder.commitBlocks(
+    Array.from({ length: blocks }, () => builder.makeBlock(1)),
+    true,
+  );
   await builder.close();
   return transactions;
 }
@@ -92,6 +99,19 @@ test("--reset-time is refused while the other producers can commit", async () =>
   });
   const stopped = await recover("three", "--reset-time", "--lost", "node1", "--lost", "node2");
   expect(stopped).toMatchObject({ status: 2, out: expect.stringContaining("its time goes back to this machine's") });
+});
+
+test("After --reset-time, a transaction of a pruned block is never said to be absent", async () => {
+  const time = Date.now();
+  await makeOldChain("pruned", { time, blockIntervalMs: YEAR_MS, blocks: 3 });
+  deleteBlocks(join(root, "pruned/node0"), 2);
+  expect(await recover("pruned", "--reset-time", "--confirm")).toMatchObject({
+    status: 0,
+    err: expect.stringContaining("lacks some transactions that have not expired"),
+  });
+  const out = join(root, "pruned/out");
+  const chains = PredecessorChains.open(out, toGenesis(readGenesisFile(join(out, "genesis.json")).value), expect.fail);
+  expect(chains?.absentFrom).toBeGreaterThan(time + YEAR_MS + LIFETIME_MS);
 });
 
 test("A chain that is a year ahead says so, and --reset-time brings it back without executing anything again", async () => {

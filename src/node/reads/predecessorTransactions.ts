@@ -301,13 +301,13 @@ export class PredecessorChains {
   static open(dir: string, genesis: Genesis, failed: (why: string) => void): PredecessorChains | undefined {
     const { continues, limits, time } = genesis;
     if (continues === undefined) return undefined;
-    // Fallback for `absentFrom`: the transactions that the table omits had expired by the genesis time.
+    // Fallback for `absentFrom`: a genesis without a table begins after all earlier transactions have expired.
     const unknown = time + 1;
     try {
       const transactions = PredecessorTransactions.open(dir, continues);
       if (transactions === undefined) return new PredecessorChains(undefined, unknown);
       const { since } = transactions;
-      return new PredecessorChains(transactions, since === 0 ? 0 : Math.min(since + limits.expiryAheadMs, unknown));
+      return new PredecessorChains(transactions, since === 0 ? 0 : since + limits.expiryAheadMs);
     } catch (error) {
       failed(getErrorMessage(error));
       // A signed transaction in the table can outlive the genesis time.
