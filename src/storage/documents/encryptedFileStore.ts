@@ -40,7 +40,7 @@ export class EncryptedFileStore {
   constructor(folder: string) {
     this.folder = folder;
     this.partial = join(folder, "partial");
-    this.useMarker = `${folder}.used`;
+    this.useMarker = `${folder}-used`;
   }
 
   getFilePath({ id, root }: Omit<DocumentFile, "bytes">): string {

@@ -260,9 +260,9 @@ test("A node begins anew if its operator deletes the folder, or declares an empt
   const empty = (): void => readdirSync(folder).forEach((name) => rmSync(join(folder, name), { recursive: true }));
   expect(await restart(() => mkdirSync(folder))).toBeUndefined();
   // A folder of release 0.6.0 has no marker, and gets one.
-  expect(await restart(() => rmSync(`${folder}.used`))).toBeUndefined();
-  expect(await restart(empty)).toContain(`delete ${folder}.used`);
-  expect(await restart(() => rmSync(`${folder}.used`))).toBeUndefined();
+  expect(await restart(() => rmSync(`${folder}-used`))).toBeUndefined();
+  expect(await restart(empty)).toContain(`delete ${folder}-used`);
+  expect(await restart(() => rmSync(`${folder}-used`))).toBeUndefined();
   expect(await restart(() => rmSync(folder, { recursive: true }))).toBeUndefined();
 });
 
