@@ -78,7 +78,7 @@ test(
   "A recovered chain waits until the old chain's unsigned transactions have expired, and not for signed ones",
   { tags: ["release"] },
   async () => {
-    // The old chains are an hour ahead, so that this machine's clock decides nothing.
+    // The old chains are an hour ahead, so that this machine's clock does not matter.
     const time = Date.now() + 3_600_000;
     const findStart = async (name: string, isSigned: boolean): Promise<number> => {
       await makeOldChain(name, { producers: 2, time, blockIntervalMs: 1, isSigned });
