@@ -116,9 +116,10 @@ export class OtherChain {
 
 export const encodeJson = (value: unknown): string => toBase64Url(utf8(JSON.stringify(value)));
 
-/** Makes an application import the library from its sources, and not from the build. */
+/** Makes an application import the library from its sources, and not from the build, and Zod from here. */
 export function withSourceImports(text: string): string {
-  return text.replaceAll(/"cairn-ledger\/([\w/]+)"/g, (_, name: string) =>
+  const withZod = text.replace('"zod"', JSON.stringify(import.meta.resolve("zod")));
+  return withZod.replaceAll(/"cairn-ledger\/([\w/]+)"/g, (_, name: string) =>
     JSON.stringify(join(import.meta.dirname, "../../../src", name.replace("chains/v1", "accounts/chains"), "index.ts")),
   );
 }
