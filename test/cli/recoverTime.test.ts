@@ -110,7 +110,9 @@ test("After --reset-time, a transaction of a pruned block is never said to be ab
     err: expect.stringContaining("lacks some transactions that have not expired"),
   });
   const out = join(root, "pruned/out");
-  const chains = PredecessorChains.open(out, toGenesis(readGenesisFile(join(out, "genesis.json")).value), expect.fail);
+  const chains = PredecessorChains.open(out, toGenesis(readGenesisFile(join(out, "genesis.json")).value), (why) =>
+    expect.fail(why),
+  );
   expect(chains?.absentFrom).toBeGreaterThan(time + YEAR_MS + LIFETIME_MS);
 });
 
