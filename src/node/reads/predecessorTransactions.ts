@@ -12,6 +12,7 @@ import { closeSync, openSync } from "node:fs";
 import { join } from "node:path";
 import type { ContinuedChain, Genesis } from "../../../chain/genesis.ts";
 import { SNAPSHOT_PART_BYTES } from "../../../chain/snapshot.ts";
+import { findPartitionPoint } from "../../../base/binarySearch.ts";
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
 import { type Decoded, hash, message, repeated, uint } from "../../../base/codec.ts";
 import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
@@ -231,12 +232,7 @@ export class PredecessorTransactions {
   find(id: Uint8Array): EarlierTransaction | undefined {
     const wanted = Buffer.from(id.subarray(0, ID_BYTES));
     const [prefix, prefixes] = [wanted.readUInt32BE(0), this.#idPrefixes];
-    let low = 0;
-    for (let end = prefixes.length; low < end;) {
-      const middle = (low + end) >>> 1;
-      if ((prefixes[middle] as number) < prefix) low = middle + 1;
-      else end = middle;
-    }
+    const low = findPartitionPoint(0, prefixes.length, (i) => prefixes[i]! < prefix);
     if (prefixes[low] !== prefix) return undefined;
     return this.#read((at) => {
       for (let index = low; prefixes[index] === prefix; index++) {
