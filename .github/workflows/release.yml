@@ -53,7 +53,8 @@ jobs:
           name: tarballs
           path: "*.tgz"
 
-  # Each package has a job of its own, so a failed one can be repeated alone.
+  # Each package has a job of its own, so a failed one can be repeated alone. There is no secret: npm trusts this file by
+  # its name (trusted publishing), which needs npm 11.5.1, as the latest Node.js 24 has it.
   publish:
     needs: pack
     runs-on: ubuntu-latest
@@ -68,12 +69,8 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 24
+          check-latest: true
       - uses: actions/download-artifact@v4
         with:
           name: tarballs
-      - run: |
-          registry=$(npm config get registry)
-          echo "${registry#*:}"':_authToken=${NPM_TOKEN}' >> ~/.npmrc
-          npm publish "./${{ matrix.package }}-${GITHUB_REF_NAME#v}.tgz"
-        env:
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+      - run: npm publish "./${{ matrix.package }}-${GITHUB_REF_NAME#v}.tgz"
