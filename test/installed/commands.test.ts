@@ -203,8 +203,12 @@ test("Every command runs", limit, async () => {
   // That script has no types, and `pack` checks those of the whole project after a freeze.
   await shell.run("rm list.ts");
   await cairn("freeze");
-  expect(await cairn("pack 2>&1 || test $? = 2")).toContain("npx cairn");
-  expect(await shell.run("npx cairn pack 2>&1")).toMatch(/^file +tickets-2/);
+  const packed = await shell.run("npx cairn pack 2>&1");
+  expect(packed).toMatch(/^file +tickets-2/);
+  // The global installation has no TypeScript, and packs the same code.
+  const [warning, fields] = (await cairn("pack 2>&1")).split(/^(?=file )/m);
+  expect(warning).toContain("warning: types are not checked");
+  expect(fields).toBe(packed);
 
   await cairn("bench --help");
   const commands = commandsIn(await cairn("completion bash"));
