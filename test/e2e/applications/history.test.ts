@@ -19,8 +19,11 @@ const SOURCE = blocksOf(readGuide("history")).find(({ language }) => language ==
 writeProject(root, SOURCE);
 writeFileSync(
   join(root, "next.ts"),
-  `import first from "./application.ts";
-export default first.nextVersion({}, { assets: (asset) => ({ ...asset, isInsured: true }) });`,
+  `import { collection } from "cairn-ledger/application";
+import { z } from "zod";
+import first from "./application.ts";
+const assets = collection(z.object({ owner: z.string(), isInsured: z.boolean().optional() }), { key: "id" }).versioned();
+export default first.nextVersion({ assets }, { assets: (asset) => ({ ...asset, isInsured: true }) });`,
 );
 
 const cairn = (line: string) => runBuilt(line.split(" "), root);
