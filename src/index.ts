@@ -5,8 +5,8 @@
  * application, and `cairn-ledger/client` is the client.
  */
 import type { HttpOptions, HttpServer } from "./http/server.ts";
-import type { NodeApi } from "./node/api.ts";
-import type { RunningNode, StartOptions } from "./node/startTypes.ts";
+import type { NodeApi, RunningNode } from "./node/apiTypes.ts";
+import type { StartOptions } from "./node/startTypes.ts";
 
 export {
   type Application,
@@ -18,7 +18,7 @@ export {
   TransactionFailed,
 } from "../chain/execution/application.ts";
 export { err, ok, type Result } from "../base/result.ts";
-export type { NodeApi } from "./node/api.ts";
+export type { NodeApi, RunningNode } from "./node/apiTypes.ts";
 export type { NodeStatus } from "./api/node.ts";
 export { APPLICATION_NAMES, applicationByName } from "./runtime/loading/applicationByName.ts";
 export { createKvApplication } from "./kv/kv.ts";
@@ -42,8 +42,7 @@ export type { HttpServer } from "./http/server.ts";
 export { generateNodeKey, type KeyError, type NodeKey, readNodeKey, writeNodeKey } from "./directory/keys.ts";
 export { type Logger, type LoggerOptions, makeLogger, SILENT } from "./system/logging.ts";
 export { createNetwork, type NetworkNode, type NetworkPlan } from "./directory/testnetDirectories.ts";
-export { StartError } from "./node/startTypes.ts";
-export type { RunningNode, StartOptions } from "./node/startTypes.ts";
+export { StartError, type StartOptions } from "./node/startTypes.ts";
 
 // The node's thousand modules are imported lazily, so that a program that only reads a key or a genesis does not load
 // them.

@@ -3,7 +3,7 @@
  * while capacity remains. Above the size limit, the oldest segments are evicted and their slow readers disconnected.
  * One segment larger than half the limit is exempt, so that streams can get past a very large block.
  */
-import type { BlockView } from "../node/api.ts";
+import type { BlockView } from "../node/reads/types.ts";
 import { CHUNK_BYTES } from "../directory/httpLimits.ts";
 import type { EventLoopThrottle } from "./guards/eventLoopThrottle.ts";
 

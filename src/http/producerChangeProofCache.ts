@@ -2,7 +2,7 @@
 import { fromBase64Url } from "../../base/base64url.ts";
 import { headerMessage } from "../../chain/block/header.ts";
 import { CHANGES_MAX, type ProducersProof } from "../../consensus/proofs/producerChangeProof.ts";
-import type { NodeApi } from "../node/api.ts";
+import type { NodeApi } from "../node/apiTypes.ts";
 
 /**
  * Size limit of the proofs as JSON, enough for about 500 changes of a four-producer set. Above this limit, responses

@@ -4,7 +4,7 @@
  */
 import { X509Certificate } from "node:crypto";
 import { createSecureContext, type Server } from "node:tls";
-import type { CertificateState } from "../node/api.ts";
+import type { CertificateState } from "../node/health/health.ts";
 import type { Logger } from "../system/logging.ts";
 import { getErrorMessage, describeReadError } from "../system/systemError.ts";
 import { readPemInBackground } from "../system/textFile.ts";

@@ -15,7 +15,7 @@ import type { NodeKey } from "../../src/directory/keys.ts";
 import { createNetwork } from "../../src/directory/testnetDirectories.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { startNode } from "../../src/node/startNode.ts";
-import type { RunningNode } from "../../src/node/startTypes.ts";
+import type { RunningNode } from "../../src/node/apiTypes.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { writeStoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { chainGenesis, makeChain, PRODUCER_KEYS } from "../fixtures/makeChain.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { BlockView } from "../../src/node/api.ts";
+import type { BlockView } from "../../src/node/reads/types.ts";
 import { CHUNK_BYTES } from "../../src/directory/httpLimits.ts";
 import { EventSegmentCache, type SegmentText } from "../../src/http/eventSegmentCache.ts";
 import { EventLoopThrottle } from "../../src/http/guards/eventLoopThrottle.ts";

@@ -9,7 +9,7 @@ import { connect, type TLSSocket } from "node:tls";
 import { afterEach, expect, test } from "vitest";
 import { createCliClient } from "../../src/cli/client.ts";
 import { toCliError } from "../../src/cli/error.ts";
-import type { CertificateState } from "../../src/node/api.ts";
+import type { CertificateState } from "../../src/node/health/health.ts";
 import { type HttpServer, startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { FakeNode } from "./fakeNode.ts";

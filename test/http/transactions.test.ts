@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { encodeFailure } from "../../chain/execution/failureReceipt.ts";
 import { decodeTransaction, encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { fromUtf8, toHex, utf8 } from "../../base/bytes.ts";
-import type { SubmitResult } from "../../src/node/api.ts";
+import type { SubmitResult } from "../../src/node/apiTypes.ts";
 import { decodeKvPayload, encodeKvPayload, encodeKvReceipt } from "../../src/kv/kvPayload.ts";
 import { SINGLE_BODY_BYTES } from "../../src/api/limits.ts";
 import { makeHttpApp } from "../../src/http/server.ts";

@@ -5,7 +5,7 @@ import type { Block } from "../../chain/block/block.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import { raftRecordMessage } from "../../consensus/raft/raftVoteRecord.ts";
 import { drawForks } from "../../src/cli/inspect/inspectForks.ts";
-import type { BlockView } from "../../src/node/api.ts";
+import type { BlockView } from "../../src/node/reads/types.ts";
 import type { ForkView } from "../../src/api/chain.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";

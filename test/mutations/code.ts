@@ -106,7 +106,7 @@ export const CODE: readonly MutationSpec[] = [
   {
     tag: "U5",
     name: "a trial begins for code that is not installed",
-    file: "src/node/nodeApi.ts",
+    file: "src/node/apiImplementation.ts",
     find: "code !== undefined && !parts.code.canRun(code)",
     replace: "false",
     tests: CONSENT,

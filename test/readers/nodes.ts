@@ -5,7 +5,7 @@ import { expect, vi } from "vitest";
 import type { Application } from "../../chain/execution/application.ts";
 import { hashSnapshotRoot, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { SILENT, startHttp } from "../../src/index.ts";
-import type { NodeApi } from "../../src/node/api.ts";
+import type { NodeApi } from "../../src/node/apiTypes.ts";
 import { SnapshotManager } from "../../src/node/disk/snapshotManager.ts";
 import { BackfillService } from "../../src/node/disk/backfillService.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";

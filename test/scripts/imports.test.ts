@@ -51,6 +51,8 @@ const FORBIDDEN_IMPORTS: readonly (readonly [file: string, source: string, why: 
   ["src/node/x.ts", `import "../../test/fixture.ts";`, "src/node must not import test/fixture.ts"],
   ["src/cli/x.ts", `import "../../tools/bench.ts";`, "src/cli may load tools by import() only"],
   ["src/node/x.ts", `import "../cli/main.ts";`, "src/node must not import src/cli"],
+  ["src/node/reads/x.ts", `import type {} from "../apiTypes.ts";`, "src/node/reads must not import a later part"],
+  ["src/node/health/x.ts", `import "../code/genesisCode.ts";`, "src/node/health must not import a later part"],
   ["src/client/x.ts", `import { statusRoute } from "../api/node.ts";`, "only types of src/api"],
   ["src/client/x.ts", `import type {} from "../http/server.ts";`, "src/client must not import src/http"],
   ["src/api/x.ts", `import type {} from "../directory/config.ts";`, "src/api must not import src/directory"],

@@ -9,7 +9,7 @@ import { createNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
-import type { RunningNode } from "../../src/node/startTypes.ts";
+import type { RunningNode } from "../../src/node/apiTypes.ts";
 import { verifyNode } from "../inspect/verifyNode.ts";
 import { directoryOf, fillNode, startIn, transactionOf } from "../node/filledNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";

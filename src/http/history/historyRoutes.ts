@@ -2,7 +2,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { FastifyInstance } from "fastify";
 import { blockSignersRoute, lostBlockRoute, producerHistoryRoute } from "../../api/history.ts";
-import type { TransactionState } from "../../node/api.ts";
+import type { TransactionState } from "../../node/reads/types.ts";
 import type { KeptLostBlock } from "../../node/reads/discardedBlockLog.ts";
 import type { HttpContext } from "../context.ts";
 import { createHttpError } from "../errors.ts";

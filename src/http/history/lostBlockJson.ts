@@ -5,7 +5,7 @@
 import { fromBase64Url } from "../../../base/base64url.ts";
 import type { JsonForm } from "../../../chain/execution/application.ts";
 import type { LostBlockAnswer, LostOutcome } from "../../api/history.ts";
-import type { TransactionState } from "../../node/api.ts";
+import type { TransactionState } from "../../node/reads/types.ts";
 import type { KeptLostBlock } from "../../node/reads/discardedBlockLog.ts";
 import { toTransactionContentJson } from "../json/blockJson.ts";
 

@@ -14,7 +14,7 @@ import { certificateMessage } from "../../../consensus/certificate.ts";
 import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 import type { ProducerHistoryAnswer, SignersAnswer } from "../../api/history.ts";
 import { toProducerChangeJson } from "../../application/producerChangeJson.ts";
-import type { NodeApi } from "../../node/api.ts";
+import type { NodeApi } from "../../node/apiTypes.ts";
 import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import { computePastSettingChanges } from "../../node/proposals/settingChangeHistory.ts";
 import { findProducerEntry } from "../../../chain/producers/governedSettings.ts";

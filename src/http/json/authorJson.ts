@@ -3,7 +3,7 @@ import { fromBinaryString } from "../../../base/bytes.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { StateProof } from "../../../consensus/proofs/stateProof.ts";
 import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
-import type { NodeApi } from "../../node/api.ts";
+import type { NodeApi } from "../../node/apiTypes.ts";
 import { type HttpContext, isKvApplication } from "../context.ts";
 
 /** Limits for the proof of a single author name. */

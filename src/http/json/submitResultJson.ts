@@ -2,7 +2,7 @@
 import { unreachable } from "../../../base/result.ts";
 import type { JsonForm } from "../../../chain/execution/application.ts";
 import { type Failure, createFailure } from "../../api/errorCodes.ts";
-import type { SubmitResult } from "../../node/api.ts";
+import type { SubmitResult } from "../../node/apiTypes.ts";
 import { RESULT_BYTES } from "../../directory/httpLimits.ts";
 import { toErrorBody, createMempoolFullFailure, HttpError } from "../errors.ts";
 import { toReceiptJson, serializeReceipt } from "./receiptJson.ts";

@@ -5,7 +5,7 @@
  */
 import { setImmediate as eventLoop, setTimeout as sleep } from "node:timers/promises";
 import { LIVE_PAUSE_MS } from "../../directory/httpLimits.ts";
-import type { PinnedState } from "../../node/api.ts";
+import type { PinnedState } from "../../node/queries/readOnlyCall.ts";
 import { ReadInterrupted } from "../../node/queries/statePins.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import type { HttpContext } from "../context.ts";

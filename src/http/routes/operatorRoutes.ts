@@ -8,7 +8,7 @@ import {
   banPeerRoute,
   unbanPeerRoute,
 } from "../../api/operator.ts";
-import type { NodeApi } from "../../node/api.ts";
+import type { NodeApi } from "../../node/apiTypes.ts";
 import type { HttpContext } from "../context.ts";
 import { createHttpError } from "../errors.ts";
 import { serveRoute } from "../serve.ts";

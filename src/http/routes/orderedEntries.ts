@@ -12,7 +12,7 @@ import { decodeKey, encodeKeyParts, isEncodedKey, type Key, encodeTextPrefix } f
 import { parseStrictJson } from "../../application/parseJson.ts";
 import { createOldFormatPredicate, createActiveIndexView } from "../../application/upgrading/midMigrationReads.ts";
 import { KV_PAGE, LIST_BYTES } from "../../directory/httpLimits.ts";
-import type { NodeApi } from "../../node/api.ts";
+import type { NodeApi } from "../../node/apiTypes.ts";
 import { createHttpError } from "../errors.ts";
 import { parseKeyParam } from "../json/receiptJson.ts";
 import { createStateView } from "./stateList.ts";

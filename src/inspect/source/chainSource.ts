@@ -43,7 +43,7 @@ import { TransactionSearch } from "../../http/routes/transactionSearch.ts";
 import { type KeptLostBlock, readDiscardedBlocks } from "../../node/reads/discardedBlockLog.ts";
 import { parseBlockJson, type LoadedBlock, type ExportedBlock } from "../exportChain.ts";
 import type { ChainDirectory } from "../chainDirectory.ts";
-import type { BlockView, ProofAnswer } from "../../node/api.ts";
+import type { BlockView, ProofAnswer } from "../../node/reads/types.ts";
 import { getTransactionJsonFormat } from "../../runtime/loading/applicationByName.ts";
 import type { ProducersProof } from "../../client/light/index.ts";
 import { withAuthorName } from "./authorNames.ts";

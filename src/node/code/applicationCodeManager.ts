@@ -23,7 +23,7 @@ import type { InstalledCode } from "../../directory/installedCode.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import type { StartOptions } from "../startTypes.ts";
 import type { HaltReason } from "../../../consensus/reasonCodes.ts";
-import type { CodeFacts, MissingCode } from "./codeProblems.ts";
+import type { CodeFacts, MissingCode } from "../health/codeProblems.ts";
 import { CodePreloader } from "./codePreloader.ts";
 import { ReferencedCodeHashes } from "./referencedCodeHashes.ts";
 import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/gossip/codeExchange.ts";

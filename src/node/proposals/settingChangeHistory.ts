@@ -9,7 +9,7 @@ import {
 } from "../../../chain/producers/producerDifference.ts";
 import type { SetsFrom } from "../../../chain/producers/producerSets.ts";
 import { getInitialVersions, type GenesisFile } from "../../directory/genesisFile.ts";
-import type { BlockView } from "../api.ts";
+import type { BlockView } from "../reads/types.ts";
 
 /** Maximum number of past changes that are described. Each requires reading a block. */
 const DESCRIBED_CHANGES_MAX = 100;

@@ -9,18 +9,19 @@ import type { Ledger } from "../../../chain/ledger.ts";
 import { getVersionsInForce } from "../../../chain/producers/producerChange.ts";
 import { findIsolatedCallHandle, type IsolatedCallHandle } from "../../runtime/isolation/isolatedApplication.ts";
 import { getInitialVersions } from "../../directory/genesisFile.ts";
-import type { NodeApi, PinnedState } from "../api.ts";
-import type { OperationStatistics } from "../health/operationStatistics.ts";
-import { dryRun } from "../reads/dryRun.ts";
-import type { StartOptions } from "../startTypes.ts";
-import { QueryResultCache, type QueryCacheSlot } from "./queryResultCache.ts";
 import {
+  type PinnedState,
   type CallWithContext,
   type ReaderCall,
   type ReaderOutcome,
   runReadOnlyCall,
   runQuery,
 } from "./readOnlyCall.ts";
+import type { OperationStatistics } from "../usage/operationStatistics.ts";
+import { dryRun, type DryRunRequest } from "../reads/dryRun.ts";
+import type { ReadSet } from "../reads/readSet.ts";
+import type { StartOptions } from "../startTypes.ts";
+import { QueryResultCache, type QueryCacheSlot } from "./queryResultCache.ts";
 import { QueryThreadPool } from "./queryThreadPool.ts";
 import type { ReaderReport } from "./readerWorker.ts";
 import { type PinnedBlock, ReadInterrupted, type StatePin, StatePins } from "./statePins.ts";
@@ -65,7 +66,7 @@ export class QueryExecutor {
     this.#threads = new QueryThreadPool(dir, log);
   }
 
-  readonly pinState: NodeApi["pinState"] = (at): PinnedState => {
+  readonly pinState = (at: "irreversible" | "head"): PinnedState => {
     if (this.#isStopped) throw new ReadInterrupted("the node stops");
     const pin = this.pins.pin(at);
     return {
@@ -76,13 +77,19 @@ export class QueryExecutor {
     };
   };
 
-  readonly ask: NodeApi["ask"] = (name, input, at, onNow, reads) => {
+  readonly ask = (
+    name: string,
+    input: unknown,
+    at: "irreversible" | "head",
+    onNow?: (now: number) => void,
+    reads?: ReadSet,
+  ): ReturnType<typeof runQuery> => {
     const { node, state } = this.#getStateView(at);
     const call = { query: { name, input }, context: this.#makeQueryContext(node, state) };
     return runQuery(this.#host.application, state, call, onNow, reads);
   };
 
-  readonly dryRun: NodeApi["dryRun"] = (request, at) => {
+  readonly dryRun = (request: DryRunRequest, at: "irreversible" | "head"): ReturnType<typeof dryRun> => {
     const { application, operations } = this.#host;
     const { node, state } = this.#getStateView(at);
     return operations.runUncounted(() => dryRun({ ...this.#makeDryRunEnvironment(node), application, state }, request));

@@ -32,6 +32,19 @@ export interface ReaderOutcome {
   readonly reads?: ReadSetData | undefined;
 }
 
+/**
+ * The state after one block, readable until `release` is called. Calls throw ReadInterrupted if that state becomes
+ * unavailable.
+ */
+export interface PinnedState {
+  readonly height: number;
+  /** Runs a call on this thread. Returns undefined if isolated code exceeds the step limit for this thread. */
+  runInLine(call: ReaderCall): ReaderOutcome | undefined;
+  /** Runs a long call of isolated code in another thread, one call at a time. */
+  runInThread(call: ReaderCall): Promise<ReaderOutcome>;
+  release(): void;
+}
+
 export function runReadOnlyCall(application: Application, state: StateView, call: CallWithContext): ReaderOutcome {
   if ("request" in call) return { json: toJson(dryRun({ ...call.setting, application, state }, call.request)) };
   let now: number | undefined;

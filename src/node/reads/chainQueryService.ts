@@ -12,7 +12,7 @@ import type { StateProof } from "../../../consensus/proofs/stateProof.ts";
 import type { Replica } from "../../../consensus/replica/replica.ts";
 import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 import type { PredecessorChains } from "./predecessorTransactions.ts";
-import type { BlockView, ProofAnswer, RawBlock, TransactionState } from "../api.ts";
+import type { BlockView, ProofAnswer, RawBlock, TransactionState } from "./types.ts";
 import type { StoredCertificate } from "../../../chain/storedRecords.ts";
 import { NO_TREE, ProofBuilder, createStoredProofSource } from "./proofBuilder.ts";
 import type { RangeLimits } from "./provenRange.ts";

@@ -13,7 +13,7 @@ import type { BlockProof, TransactionProof } from "../../../consensus/proofs/pro
 import { type StateProof, makeStateProof } from "../../../consensus/proofs/stateProof.ts";
 import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 import type { ForkView } from "../../api/chain.ts";
-import type { BlockView, ProofAnswer, TransactionState } from "../api.ts";
+import type { BlockView, ProofAnswer, TransactionState } from "./types.ts";
 import type { ProofBuilder } from "./proofBuilder.ts";
 import { readProvenRange, refuseUnmigratedEntries } from "./provenRange.ts";
 import { HistoryReader, decodeReceipts } from "../../storage/history/historyReader.ts";

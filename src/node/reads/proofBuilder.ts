@@ -24,7 +24,7 @@ import {
   makeProducersProof,
   type ProducersProof,
 } from "../../../consensus/proofs/producerChangeProof.ts";
-import type { BlockView, ProofAnswer } from "../api.ts";
+import type { BlockView, ProofAnswer } from "./types.ts";
 import type { ChainReader } from "../../storage/chain/chainReader.ts";
 import { splitHashes } from "../../storage/chain/blockPruner.ts";
 import type { StoredCertificate } from "../../../chain/storedRecords.ts";

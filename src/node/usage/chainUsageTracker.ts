@@ -17,7 +17,7 @@ import { PLAIN_FORM } from "../../application/json.ts";
 import { JOB_OPERATION } from "../../application/jobs/jobRecords.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
 import type { Clock } from "../../system/clock.ts";
-import type { OperationStatistics } from "../health/operationStatistics.ts";
+import type { OperationStatistics } from "./operationStatistics.ts";
 import type { CurrentProducers } from "../currentProducers.ts";
 import { attributeStepsToMembers, listTopPayersForReport } from "./memberUsage.ts";
 import { SaturationDetector } from "./saturationDetector.ts";

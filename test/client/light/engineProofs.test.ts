@@ -16,7 +16,7 @@ import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
 import { parseBlockJson } from "../../../src/inspect/exportChain.ts";
 import { verifyDirectory } from "../../../src/inspect/verifyDirectory.ts";
 import { createKvApplication } from "../../../src/kv/kv.ts";
-import type { BlockView } from "../../../src/node/api.ts";
+import type { BlockView } from "../../../src/node/reads/types.ts";
 import { hashVoteRecord } from "../../../src/storage/chain/chainChecksum.ts";
 import { chainGenesis, type ChainShape, makeChain } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";

@@ -8,7 +8,7 @@ import { expect } from "vitest";
 import { getApplicationFileHashes } from "../../../src/runtime/packing/sourceFiles.ts";
 import { loadApplication } from "../../../src/runtime/loading/loadApplication.ts";
 import { parseGenesisText, toGenesis } from "../../../src/directory/genesisFile.ts";
-import { UpgradeTrials } from "../../../src/node/upgradeTrials.ts";
+import { UpgradeTrials } from "../../../src/node/trial/upgradeTrials.ts";
 import { CAIRN, NetworkProcesses, poll } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { story } from "../../fixtures/story.ts";

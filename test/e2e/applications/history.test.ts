@@ -6,7 +6,7 @@ import Database from "better-sqlite3";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { newSigner } from "../../../src/client/index.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
-import type { NodeApi } from "../../../src/node/api.ts";
+import type { NodeApi } from "../../../src/node/apiTypes.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { runBuilt } from "../../fixtures/builtPackage.ts";
 import { packOnce } from "../../fixtures/packOnce.ts";

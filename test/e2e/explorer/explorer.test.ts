@@ -16,7 +16,7 @@ import { getElement } from "../../../chain/block/byteList.ts";
 import { toTransactionContentJson } from "../../../src/http/json/blockJson.ts";
 import { toReceiptJson } from "../../../src/http/json/receiptJson.ts";
 import { KV_FORM } from "../../../src/kv/kvJson.ts";
-import type { BlockView } from "../../../src/node/api.ts";
+import type { BlockView } from "../../../src/node/reads/types.ts";
 import { readStaticFile, PAGE_FILES, PAGE_HEADERS } from "../../../src/http/routes/explorerRoutes.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { NetworkProcesses } from "../../../tools/network/processes.ts";

@@ -32,7 +32,7 @@ import { EXAMPLE_ID } from "../../../src/api/schemas.ts";
 import { ResponseBudget } from "../../../src/http/guards/responseBudget.ts";
 import { type HttpOptions, makeHttpApp } from "../../../src/http/server.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
-import type { NodeApi } from "../../../src/node/api.ts";
+import type { NodeApi } from "../../../src/node/apiTypes.ts";
 import { readProvenRange } from "../../../src/node/reads/provenRange.ts";
 import { packChanges } from "../../../src/storage/derived/derivedWritePacking.ts";
 import { SILENT } from "../../../src/system/logging.ts";

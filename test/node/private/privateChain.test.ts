@@ -9,7 +9,7 @@ import type { Finding } from "../../../src/diagnosis/finding.ts";
 import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { readFollowerDecisions, readFollowerLists } from "../../../src/directory/followersFile.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
-import type { NodeApi } from "../../../src/node/api.ts";
+import type { NodeApi } from "../../../src/node/apiTypes.ts";
 import { PROTOCOL_VERSION } from "../../../src/node/version.ts";
 import { startNode as startLinks, stopAll } from "../../net/link/nodes.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";

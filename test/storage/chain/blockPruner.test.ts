@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
 import { openChainSource } from "../../../src/cli/inspect/openChainSource.ts";
 import { verifyNode } from "../../inspect/verifyNode.ts";
-import type { RunningNode } from "../../../src/node/startTypes.ts";
+import type { RunningNode } from "../../../src/node/apiTypes.ts";
 import { computeRowChecksum } from "../../../src/storage/chain/chainChecksum.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import type { StoredDeletedIds } from "../../../src/storage/types.ts";

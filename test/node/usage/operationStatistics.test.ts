@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { application, collection, fail } from "../../../src/application/index.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { withStepLimit } from "../../../src/runtime/trusted/sandbox.ts";
-import { OperationStatistics } from "../../../src/node/health/operationStatistics.ts";
+import { OperationStatistics } from "../../../src/node/usage/operationStatistics.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
 import { contextOf } from "../../fixtures/naiveChain.ts";
 

@@ -9,7 +9,6 @@ import type {
   JsonForm,
   TrimmedPayload,
 } from "../../chain/execution/application.ts";
-import type { Block } from "../../chain/block/block.ts";
 import type { EngineName } from "../../chain/producers/engineName.ts";
 import type { SetsFrom } from "../../chain/producers/producerSets.ts";
 import type { BlockProof, HeadProof, TransactionProof } from "../../consensus/proofs/proofs.ts";
@@ -24,44 +23,17 @@ import type { NodeReports } from "../api/node.ts";
 import type { ProposalReports } from "../api/proposals.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
 import type { ChangesPage, ChangesPlace } from "../storage/types.ts";
-import type { EarlierTransaction } from "./reads/predecessorTransactions.ts";
+import type { BlockView, ProofAnswer, RawBlock, TransactionState } from "./reads/types.ts";
+import type { CertificateState } from "./health/health.ts";
 import type { KeptLostBlock } from "./reads/discardedBlockLog.ts";
-import type { OperationCount } from "./health/operationStatistics.ts";
+import type { OperationCount } from "./usage/operationStatistics.ts";
 import type { DryRun, DryRunRequest } from "./reads/dryRun.ts";
-import type { QueryRefusal, ReaderCall, ReaderOutcome } from "./queries/readOnlyCall.ts";
+import type { PinnedState, QueryRefusal } from "./queries/readOnlyCall.ts";
 import type { ReadSet } from "./reads/readSet.ts";
 import type { ReadVerdict } from "./reads/pendingReads.ts";
 import type { TrialProgress } from "../api/upgrade.ts";
-import type { UpgradeReport } from "./upgradeWorker.ts";
+import type { UpgradeReport } from "./trial/upgradeWorker.ts";
 import type { ChainLimits } from "../../chain/genesis.ts";
-
-/** Answer to a request for a proof. */
-export type ProofAnswer<T> =
-  | { readonly proof: T }
-  /**
-   * `refused` says why there is no proof. `lasting`: a retry does not help. `everywhere`: no other node has the proof
-   * either.
-   */
-  | { readonly refused: string; readonly lasting: boolean; readonly everywhere?: true };
-
-/** A block with its status, receipts and certificate. */
-export interface BlockView {
-  readonly block: Block;
-  readonly status: "pending" | "irreversible";
-  /** Engine that commits the block. */
-  readonly engine: EngineName;
-  /** Encoded receipts in the order of the transactions; undefined if the node does not hold them. */
-  readonly receipts: readonly Uint8Array[] | undefined;
-  /** The first certificate at or above the block's height, encoded. */
-  readonly certificate: Uint8Array | undefined;
-}
-
-/** An irreversible block as it is stored: its parts are neither decoded nor checked against each other. */
-export interface RawBlock {
-  readonly id: string;
-  readonly header: Uint8Array;
-  readonly body: Uint8Array;
-}
 
 /** The stage that a transaction must reach before its submission returns. */
 export type WaitFor = "accepted" | "included" | "irreversible";
@@ -108,52 +80,6 @@ type SubmitStatus =
   | { readonly status: "pending"; readonly id: string }
   /** No leader is known, so nobody can tell when the transaction will be included. */
   | { readonly status: "noLeader"; readonly id: string };
-
-/**
- * An unknown transaction with `from` <= `expiresAt` < `to` (ms) is not in the chain and never will be. A node that
- * lacks the first blocks can report this range too.
- */
-export interface AbsentIfExpired {
-  readonly from: number;
-  readonly to: number;
-}
-
-export type TransactionState =
-  /**
-   * The transaction is neither in the mempool nor in the chain, as far as this node knows.
-   *
-   * `absentThrough` is set if the node is sure that no irreversible block up to that height contains the transaction.
-   * If that block's time is past the transaction's `expiresAt`, no later block can contain it.
-   *
-   * `keptFrom` is set if a pruned block may contain the transaction. It is the height of the first retained block.
-   */
-  | {
-      readonly status: "unknown";
-      readonly absentThrough?: { readonly height: number; readonly time: number };
-      readonly absentIfExpired?: AbsentIfExpired;
-      readonly keptFrom?: number;
-      /** True if the index has yet to take in some stored blocks, as after a power loss. */
-      readonly isIndexing?: true;
-    }
-  | { readonly status: "pending"; readonly transaction: Uint8Array }
-  /** The transaction is irreversible in an earlier chain that this chain continues. */
-  | ({ readonly status: "earlier" } & EarlierTransaction)
-  | {
-      readonly status: "included" | "irreversible";
-      readonly place: TransactionPlace;
-      readonly blockId: string;
-      readonly transaction: Uint8Array;
-      readonly receipt: Uint8Array | undefined;
-    };
-
-/** The TLS certificate of the HTTP server. */
-export interface CertificateState {
-  /** Validity period of the certificate, ms since the epoch. */
-  readonly validFrom: number;
-  readonly validTo: number;
-  /** Why the certificate files could not be reloaded; undefined if they are in use. */
-  readonly trouble?: string | undefined;
-}
 
 /** An application code file (from `cairn pack`) stored in a node's directory. */
 export interface HeldCode {
@@ -346,15 +272,13 @@ export interface NodeApi extends NodeReports, ChainReports, ProposalReports {
   now(): number;
 }
 
-/**
- * The state after one block, readable until `release` is called. Calls throw ReadInterrupted if that state becomes
- * unavailable.
- */
-export interface PinnedState {
-  readonly height: number;
-  /** Runs a call on this thread. Returns undefined if isolated code exceeds the step limit for this thread. */
-  runInLine(call: ReaderCall): ReaderOutcome | undefined;
-  /** Runs a long call of isolated code in another thread, one call at a time. */
-  runInThread(call: ReaderCall): Promise<ReaderOutcome>;
-  release(): void;
+export interface RunningNode {
+  readonly api: NodeApi;
+  /**
+   * Prepares for {@link stop}: a leader transfers leadership, pending local transactions are drained, and new ones are
+   * refused. The wait is bounded, and never rejects.
+   */
+  handOver(): Promise<void>;
+  /** Leaves the network, writes what is queued, closes the databases and releases the directory. */
+  stop(): Promise<void>;
 }

@@ -3,10 +3,10 @@
  * They run in a thread, one at a time.
  */
 import { getHeapStatistics } from "node:v8";
-import type { TrialProgress, TrialStep } from "../api/upgrade.ts";
-import { getAvailableMemoryBytes } from "../system/memoryLimits.ts";
-import { getErrorMessage, getSystemErrorCode } from "../system/systemError.ts";
-import { locateWorker, Thread } from "../system/thread.ts";
+import type { TrialProgress, TrialStep } from "../../api/upgrade.ts";
+import { getAvailableMemoryBytes } from "../../system/memoryLimits.ts";
+import { getErrorMessage, getSystemErrorCode } from "../../system/systemError.ts";
+import { locateWorker, Thread } from "../../system/thread.ts";
 import type { UpgradeReport, UpgradeTask } from "./upgradeWorker.ts";
 
 type TrialMessage = TrialStep | UpgradeReport;

@@ -3,35 +3,35 @@
  * pending calls and requests, and persists nothing. `UpgradeTrials` starts it.
  */
 import { parentPort, workerData } from "node:worker_threads";
-import type { Application } from "../../chain/execution/application.ts";
-import { supportsScheduledCalls } from "../../chain/execution/schedule.ts";
-import { type Configuration, makeConfiguration } from "../../chain/producers/configuration.ts";
-import { getVersionsInForce } from "../../chain/producers/producerChange.ts";
-import { makeSingleSet } from "../../chain/producers/producerSets.ts";
-import { REHEARSAL_RULES, type Versions } from "../../chain/versions.ts";
-import type { TrialStep, UpgradeTrial } from "../api/upgrade.ts";
-import { toCollectionPrefix } from "../application/collection.ts";
-import { toHistoryName } from "../application/history/entryVersions.ts";
+import type { Application } from "../../../chain/execution/application.ts";
+import { supportsScheduledCalls } from "../../../chain/execution/schedule.ts";
+import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { getVersionsInForce } from "../../../chain/producers/producerChange.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
+import { REHEARSAL_RULES, type Versions } from "../../../chain/versions.ts";
+import type { TrialStep, UpgradeTrial } from "../../api/upgrade.ts";
+import { toCollectionPrefix } from "../../application/collection.ts";
+import { toHistoryName } from "../../application/history/entryVersions.ts";
 import {
   findActiveVersion,
   MIGRATION_MISSING,
   readMigrationProgress,
-} from "../application/upgrading/migrationRecord.ts";
-import { formatErrorWithLocation } from "../application/faultMessages.ts";
-import { openInstalledCode } from "../directory/findApplication.ts";
-import { getApplicationFileHashes } from "../runtime/packing/sourceFiles.ts";
-import { type GenesisFile, toGenesis } from "../directory/genesisFile.ts";
-import { markOpen } from "../storage/fileCheck.ts";
-import { getStateDbPath, StateReader } from "../storage/derived/stateDatabase.ts";
-import { getErrorMessage } from "../system/systemError.ts";
-import { checkEntries } from "./trial/entryCheck.ts";
-import { describeMisfits } from "./trial/misfits.ts";
-import { runBackgroundMigration } from "./trial/migrationTrial.ts";
-import { type CollectionChange, TrialState } from "./trial/trialState.ts";
-import { findMigrationMismatch, findMissingStoredVersion } from "./trial/storageFormatChecks.ts";
-import { TrialChain } from "./trial/trialChain.ts";
-import { checkScheduledCalls, checkApprovalRequests, listWaitingCalls } from "./trial/pendingWorkChecks.ts";
-import { listLateRepetitions } from "./trial/lateRepetitions.ts";
+} from "../../application/upgrading/migrationRecord.ts";
+import { formatErrorWithLocation } from "../../application/faultMessages.ts";
+import { openInstalledCode } from "../../directory/findApplication.ts";
+import { getApplicationFileHashes } from "../../runtime/packing/sourceFiles.ts";
+import { type GenesisFile, toGenesis } from "../../directory/genesisFile.ts";
+import { markOpen } from "../../storage/fileCheck.ts";
+import { getStateDbPath, StateReader } from "../../storage/derived/stateDatabase.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
+import { checkEntries } from "./entryCheck.ts";
+import { describeMisfits } from "./misfits.ts";
+import { runBackgroundMigration } from "./migrationTrial.ts";
+import { type CollectionChange, TrialState } from "./trialState.ts";
+import { findMigrationMismatch, findMissingStoredVersion } from "./storageFormatChecks.ts";
+import { TrialChain } from "./trialChain.ts";
+import { checkScheduledCalls, checkApprovalRequests, listWaitingCalls } from "./pendingWorkChecks.ts";
+import { listLateRepetitions } from "./lateRepetitions.ts";
 
 export interface UpgradeTask {
   readonly dir: string;

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { type CodeFacts, findCodeProblem } from "../../../src/node/code/codeProblems.ts";
+import { type CodeFacts, findCodeProblem } from "../../../src/node/health/codeProblems.ts";
 
 const [A, B] = ["a".repeat(64), "b".repeat(64)];
 const own = { version: 1, code: A };
