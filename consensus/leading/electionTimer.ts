@@ -2,7 +2,9 @@
  * Election timeout: how long a producer waits without a leader's message before it starts an election. It is random,
  * longer after failed attempts, and shorter after the link to the leader broke.
  */
+import { invariant } from "../../base/invariant.ts";
 import {
+  IDLE_AFTER_MS,
   IDLE_EXPECTED_AFTER_MS,
   computeIdleHeartbeatExtraMs,
   TIMEOUT_GROWTH,
@@ -10,6 +12,9 @@ import {
 } from "../constants.ts";
 import type { EngineHost } from "../engine.ts";
 import { AdaptiveTimeout } from "./adaptiveTimeout.ts";
+
+// This check stands here because verifiers bundle `constants.ts`, and would run it.
+invariant(IDLE_EXPECTED_AFTER_MS < IDLE_AFTER_MS, "producers expect fewer heartbeats before an idle leader skips any");
 
 /**
  * Minimum time between two attempts after the link to the leader broke, ms. The answers need a round trip and a disk

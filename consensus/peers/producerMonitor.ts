@@ -3,11 +3,13 @@
  * three seconds, and counts as faulty after ten seconds without a signed message, until the next arrives. A producer
  * that announced its stop is stopped, not faulty. Time in which this node had no links or was suspended does not count.
  */
+import { invariant } from "../../base/invariant.ts";
 import { findNextPeriod } from "../../base/schedule.ts";
 import { DIRECT_PRESENCE_RULES } from "../../chain/versions.ts";
 import { type Notice, type NoticeKind, encodeLivenessNotice } from "./messages.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { PeerKey } from "../../base/key.ts";
+import { CLOCK_READING_TTL_MS } from "../protocol/commonTime.ts";
 import type { Core } from "../protocol/context.ts";
 
 /** Interval at which a producer announces its presence, ms. This costs some hundred bytes per producer and link. */
@@ -23,6 +25,11 @@ export const SILENCE_CHECK_INTERVAL_MS = 1_000;
 export const NOTICE_SKEW_MAX_MS = 60_000;
 /** Time after startup during which a producer announces its start on every new connection, ms. */
 const START_NOTICE_WINDOW_MS = 10_000;
+
+invariant(
+  3 * PRESENCE_INTERVAL_MS < Math.min(SILENT_AFTER_MS, CLOCK_READING_TTL_MS),
+  "two lost notices neither make a producer faulty nor end the reading of its clock",
+);
 
 interface MonitoredProducer {
   /** Time of the producer's last signed message, ms. */
