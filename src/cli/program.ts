@@ -38,13 +38,13 @@ export function makeProgram(finish: (status: ExitStatus) => void): Command {
   return groupCommandsForHelp(program);
 }
 
-/** The commands grouped by task, in the order in which `--help` lists them. */
+/** `--help` lists the commands in this order. The first two groups lead from a new project to its first upgrade. */
 const HELP_GROUPS: Readonly<Record<string, string>> = {
-  "Try it:": "devnet kv status",
-  "Found or join a chain:": "member found join init testnet keys",
-  "Run and monitor a node:": "start wait doctor config peers routes blocks",
-  "Govern a chain:": "producers followers code",
-  "Write an application:": "new dev clock call query console pack freeze",
+  "First, write an application:": "new dev call query",
+  "Then run it with other organisations, and upgrade it:": "member found join start status freeze pack producers",
+  "Experiment:": "devnet kv console clock",
+  "Set up nodes, keys and code:": "init testnet keys followers code",
+  "Operate a node:": "wait doctor config peers routes blocks",
   "Read, prove and copy:": "tx collections documents inspect audit follow",
   "Back up and recover:": "backup snapshot import recover",
   "Other commands:": "sim bench completion help",
@@ -69,8 +69,8 @@ A duration is a whole number with a unit: 500ms, 30s, 5m, 12h or 7d.
 Exit status: 0 success; 1 refused, not found or not verified; 2 wrong usage; 3 a node or file is unavailable.
 
 Examples:
-  cairn devnet                      run a cluster of five nodes on this machine
-  cairn kv put greeting hello       write to it, from another terminal
-  cairn kv get greeting
-  cairn status                      show the health of a node
-  cairn inspect devnet/node0 forks  inspect a node's directory`;
+  cairn new tickets             create a project
+  cairn dev                     run it on one node, from the project's folder
+  cairn devnet                  run a key-value store of five nodes on this machine
+  cairn kv put greeting hello   write to that store, from another terminal
+  cairn status                  show the health of a node`;
