@@ -40,8 +40,8 @@ export function makeProgram(finish: (status: ExitStatus) => void): Command {
 
 /** `--help` lists the commands in this order. The first two groups lead from a new project to its first upgrade. */
 const HELP_GROUPS: Readonly<Record<string, string>> = {
-  "First, write an application:": "new dev call query",
-  "Then run it with other organisations, and upgrade it:": "member found join start status freeze pack producers",
+  "Write an application:": "new dev call query",
+  "Run it with other organisations, and upgrade it:": "member found join start status freeze pack producers",
   "Experiment:": "devnet kv console clock",
   "Set up nodes, keys and code:": "init testnet keys followers code",
   "Operate a node:": "wait doctor config peers routes blocks",
