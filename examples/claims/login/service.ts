@@ -9,8 +9,11 @@ import * as oidc from "openid-client";
 import { z } from "zod";
 import type claims from "../src/pair.ts";
 
-/** The chain allows 24 hours by its own clock, so this leaves room for a clock that differs. */
-const LOGIN_MAX_MS = 12 * 3_600_000;
+/**
+ * A login lasts a long working day, and the chain allows 24 hours. The ID token's expiry only limits when that token is
+ * accepted, and says nothing about the session (OpenID Connect Core, section 2).
+ */
+const LOGIN_MS = 12 * 3_600_000;
 const BODY_MAX_BYTES = 16_384;
 
 const settings = z
@@ -69,12 +72,12 @@ type Answer = readonly [status: number, body: object];
 async function finishLogin({ search, verifier, state, key }: z.infer<typeof callback>): Promise<Answer> {
   const checks = { pkceCodeVerifier: verifier, expectedState: state, idTokenExpected: true };
   const tokens = await oidc.authorizationCodeGrant(provider, new URL(search, page), checks);
-  const { iss, sub, exp, roles } = tokens.claims()!;
+  const { iss, sub, roles } = tokens.claims()!;
   if (![roles].flat().includes("clerk")) return [403, { message: "You lack the role clerk. Ask your administrator." }];
   // Without the secret, other organisations could hash a list of names and compare.
   const hash = createHmac("sha256", settings.PSEUDONYM_SECRET).update(JSON.stringify([iss, sub]));
   const pseudonym = hash.digest("hex").slice(0, 32);
-  const expiresAt = Math.min(Math.floor(exp * 1000), Date.now() + LOGIN_MAX_MS);
+  const expiresAt = Date.now() + LOGIN_MS;
   // This line is the organisation's record of who is behind an account.
   console.log(JSON.stringify({ subject: sub, pseudonym, key, expiresAt }));
   await app.submit.registerLogin({ pseudonym, roles: ["clerk"], key, expiresAt });
@@ -90,8 +93,20 @@ async function answer(request: IncomingMessage): Promise<Answer> {
   return finishLogin(callback.parse(await json(request)));
 }
 
-function explainFailure(error: Error): Answer {
-  console.error(JSON.stringify({ failure: error.message }));
+/** The log takes only these fields of an error, because others can hold tokens. */
+const loggedFields = z.object({ status: z.number(), error: z.string(), error_description: z.string() }).partial();
+
+async function describeFailure(error: Error): Promise<object> {
+  const { message, cause } = error;
+  const sources = [error, cause];
+  if (error instanceof oidc.WWWAuthenticateChallengeError)
+    sources.push(error.cause[0]?.parameters, await error.response.json().catch(() => undefined));
+  const fields = sources.map((each) => loggedFields.safeParse(each).data);
+  return Object.assign({ failure: message, cause: cause instanceof Error ? cause.message : undefined }, ...fields);
+}
+
+async function explainFailure(error: Error): Promise<Answer> {
+  console.error(JSON.stringify(await describeFailure(error)));
   const message = "The login has failed. Sign in again, or ask your administrator to read the service's log.";
   return [400, { message, code: app.codeOf(error) }];
 }

@@ -44,14 +44,14 @@ async function stop(child: ChildProcess): Promise<void> {
   if (child.kill()) await once(child, "exit");
 }
 
-async function start(args: string[], env = {}): Promise<ChildProcess> {
+async function start(args: string[], env = {}): Promise<ChildProcess & { readLog(): string }> {
   const child = spawn(process.execPath, args, { cwd: project, env: { ...process.env, ...env } });
   onTestFinished(() => stop(child), WAIT_MS);
   let said = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (said += chunk));
   await poll(args.join(" "), WAIT_MS, async () => said.includes("ready http") || child.exitCode !== null || undefined);
   expect(said).toContain("ready http");
-  return child;
+  return Object.assign(child, { readLog: () => said });
 }
 
 /** The provider's own forms load a font from the internet, so it gets a plain one. @returns the ID tokens that it issues */
@@ -60,7 +60,7 @@ async function startProvider(): Promise<string[]> {
     clients: [{ client_id: "claims", client_secret: "secret", redirect_uris: [`${PAGE_URL}/`] }],
     claims: { openid: ["sub", "roles"] },
     features: { devInteractions: { enabled: false } },
-    ttl: { AuthorizationCode: 600, AccessToken: 600, IdToken: 3600, Interaction: 600, Session: 600, Grant: 600 },
+    ttl: { AuthorizationCode: 600, AccessToken: 600, IdToken: 300, Interaction: 600, Session: 600, Grant: 600 },
     renderError: (context, out) => void (context.body = out),
     findAccount: (_, sub) => ({
       accountId: sub,
@@ -103,7 +103,7 @@ test.skipIf(CHROMIUM === undefined)(
     const admins = ["ann", "bob"].map((name) => new CairnClient(NODE_URL).for("claims", { signer: readKey(name) }));
     for (const { submit } of admins)
       await submit.setLoginService({ key: readKey("login").publicKey, roles: ["clerk"] });
-    await start(["login/service.ts"], {
+    const settings = {
       OIDC_ISSUER: ISSUER,
       OIDC_CLIENT_ID: "claims",
       OIDC_CLIENT_SECRET: "secret",
@@ -112,7 +112,8 @@ test.skipIf(CHROMIUM === undefined)(
       PSEUDONYM_SECRET: "s".repeat(32),
       CAIRN_KEY: "login.key",
       CAIRN_URL: NODE_URL,
-    });
+    };
+    const service = await start(["login/service.ts"], settings);
     const browser = await openBrowser();
     onTestFinished(() => browser.close(), WAIT_MS);
     const page = await browser.newPage();
@@ -133,6 +134,7 @@ test.skipIf(CHROMIUM === undefined)(
     await page.goto(PAGE_URL);
     await signIn("visitor");
     await page.getByText("You lack the role clerk").waitFor();
+    const began = Date.now();
     await signIn("carl.miller");
     const carl = await readAccount();
     await page.getByLabel("Claim number").fill("hail-7");
@@ -141,10 +143,13 @@ test.skipIf(CHROMIUM === undefined)(
     await page.getByText("The claim north/hail-7 is filed.").waitFor();
     const { key } = JSON.parse(finished);
     expect(await admins[0].query.accountOfKey({ key })).toMatchObject({ name: carl, roles: ["clerk"] });
+    const { logins } = (await admins[0].query.listAccounts({})).find(({ name }) => name === carl);
+    expect(logins[0].expiresAt).toBeGreaterThanOrEqual(began + 12 * 3_600_000);
 
     // A used code registers no further key.
     for (const body of [finished.replace(key, "1".repeat(64)), "{", "{}"])
       expect((await fetch(`http://127.0.0.1:${BASE_PORT + 5}/finish`, { method: "POST", body })).status).toBe(400);
+    await expect.poll(service.readLog).toContain("invalid_grant");
 
     await click("Sign out");
     await signIn("carl.miller");
@@ -160,6 +165,12 @@ test.skipIf(CHROMIUM === undefined)(
     await page.getByText("Your login has ended.").waitFor();
     await click("Sign in");
     await page.getByText("The login has failed.").waitFor();
+
+    await stop(service);
+    const refused = await start(["login/service.ts"], { ...settings, OIDC_CLIENT_SECRET: "expired" });
+    await click("Sign in");
+    await expect.poll(refused.readLog).toContain("invalid_client");
+    expect(tokens.filter((token) => service.readLog().includes(token))).toEqual([]);
 
     await stop(node);
     const files = globSync(join(project, ".cairn", "**")).filter((file) => statSync(file).isFile());
