@@ -7,7 +7,9 @@ const YEAR_MS = 365 * 86_400_000;
 export default (async ({ as, keyOf }) => {
   for (const organisation of ["north", "south", "west"]) {
     const issuer = `${organisation}-office`;
-    await as(`${organisation}-ann`).addAccount({ name: "office", roles: ["issuer"], key: keyOf(issuer) });
+    const [ann, bob] = [as(`${organisation}-ann`), as(`${organisation}-bob`)];
+    const { result } = await ann.addAccount({ name: "office", roles: ["issuer"], key: keyOf(issuer) });
+    await bob.approve({ request: result.request });
     await as(issuer).issue({
       serial: "1",
       title: "Diploma in welding",

@@ -258,6 +258,35 @@ it("Version 2 of accounts gives the same receipts and states in every release", 
   ]);
 });
 
+it("Logins without the option loginRoles give the receipts and states of release 0.6.0", () => {
+  const office = application("bank", {})
+    .use(v2.accounts({ roles: ["clerk", "boss"], protectedRoles: ["boss"], inbox: true, logins: true }))
+    .operation(
+      "pay",
+      z.unknown(),
+      v2.approvedBy({ role: ["clerk", "admin"], count: 3 }),
+      (_, __, { caller }) => caller,
+    );
+  const chain = new Chain({ north: founding("North", "ann", "bob") }, office, 8);
+  const setService = (name: string, roles = ["clerk"]) =>
+    chain.send("ann", { setLoginService: { key: key(name), roles } }).approve("bob");
+  const logIn = (name: string, roles = ["clerk"], service = "service") =>
+    chain.send(service, { registerLogin: { pseudonym: name.repeat(32), roles, key: key(name), expiresAt: 1_000 } });
+  for (const roles of [["boss"], ["clerk"], []]) setService("service", roles);
+  for (const name of "abcc") logIn(name);
+  chain.send("a", { pay: 1 }).approve("b", "ann", "bob").send("a", { pay: 2 });
+  logIn("a", []).approve("ann").send("b", { pay: 3 });
+  chain.send("ann", { removeAccount: { account: `north/${"b".repeat(32)}` } });
+  chain.send("ann", { pay: 4 }).approve("b", "c").send("c", { pay: 5 });
+  setService("next").send("bob", { pay: 4 }).approve("c");
+  logIn("c", ["clerk"], "next").approve("c").send("c", { pay: 5 });
+  chain.send("ann", { removeLoginService: {} }).approve("bob");
+  expect([...chain.codes]).toEqual(
+    expect.arrayContaining(["INVALID_INPUT", "KEY_TAKEN", "ALREADY_APPROVED", "LOGIN_ENDED"]),
+  );
+  expect(chain.vector).toBe("VECTOR");
+});
+
 it("Version 1 of documents gives the same receipts and states in every release", () => {
   const letters = application("bank", {})
     .use(v2.accounts())

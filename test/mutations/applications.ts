@@ -21,8 +21,16 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tag: "accounts",
     name: "a new login service revives the approvals of the earlier one",
     file: "src/accounts/v2/members.ts",
-    find: ".loginService?.key !== loginService",
-    replace: ".loginService === undefined",
+    find: "service?.key !== holder.loginService",
+    replace: "service === undefined",
+    tests: ["test/accounts/v2/logins.test.ts"],
+  },
+  {
+    tag: "accounts",
+    name: "a login keeps a role that its service has lost",
+    file: "src/accounts/v2/logins.ts",
+    find: ", ...findDemotion(kept, input.roles)",
+    replace: "",
     tests: ["test/accounts/v2/logins.test.ts"],
   },
   {

@@ -39,7 +39,16 @@ export default application("claims", {
 })
   .strict()
   .idempotencyKeys()
-  .use(accounts({ roles: ["clerk", "approver"], protectedRoles: ["approver"], inbox: true, logins: true }))
+  .use(
+    accounts({
+      roles: ["clerk", "approver"],
+      // Both roles are protected, or an administrator with one of them could give the other to a second key.
+      protectedRoles: ["clerk", "approver"],
+      inbox: true,
+      logins: true,
+      loginRoles: ["clerk"],
+    }),
+  )
   .use(documents())
 
   .operation("file", newClaim, allow("clerk"), ({ number, cents, salt, evidence }, state, { caller }) => {

@@ -42,7 +42,7 @@ const newCertificate = z.object({
 export default application("registry", parts)
   .strict()
   .idempotencyKeys()
-  .use(accounts({ roles: ["issuer"], outsideWitness: true }))
+  .use(accounts({ roles: ["issuer"], protectedRoles: ["issuer"], outsideWitness: true }))
   .failures("EXISTS", "NO_CERTIFICATE", "PAST", "REVOKED")
   .operation("issue", newCertificate, allow("issuer"), ({ serial, ...fields }, state, { caller, time }) => {
     const { organisation, name: issuer } = caller;

@@ -17,7 +17,7 @@ const office = { name: "office", roles: ["issuer" as const], key: keyOf("north-o
 
 function begin() {
   const chain = testChain(registry, { initialState });
-  chain.as("north-ann").addAccount(office);
+  chain.as("north-bob").approve({ request: chain.as("north-ann").addAccount(office).result.request });
   const issue = (author: string, serial: string, more = {}) =>
     chain.as(author).issue({ ...diploma, serial, expiresAt: chain.time + 30 * DAY, ...more });
   issue("north-office", "1");
@@ -44,7 +44,8 @@ test("a holder's name is refused, and its salted hash can be checked", () => {
 test("administrators remove the issuers of their own organisation only", () => {
   const { chain, issue } = begin();
   assert.throws(() => chain.as("south-ann").removeAccount({ account: "north/office" }), { code: "OTHER_ORGANISATION" });
-  chain.as("north-bob").removeAccount({ account: "north/office" });
+  const { request } = chain.as("north-bob").removeAccount({ account: "north/office" }).result;
+  chain.as("north-ann").approve({ request });
   assert.throws(() => issue("north-office", "2"), { code: "NO_ACCOUNT" });
 });
 
@@ -99,6 +100,7 @@ test("version 2 gives old certificates a kind, and suspends them", () => {
 });
 
 test("rights and certificates stay consistent, whatever crashes", () => {
+  let hasIssued = false;
   const report = simulate(registry, {
     seed: 2,
     seeds: 1,
@@ -113,15 +115,18 @@ test("rights and certificates stay consistent, whatever crashes", () => {
       const author = random.pick(withRole("admin"))[1].keys[0];
       const [issuer] = withRole("issuer");
       const key = authors.find((each) => !authorNames.has(each));
-      const [[, , request] = []] = operationRequests.by("party").keys({ prefix: [organisation], limit: 1 });
+      const [[, , request] = []] = operationRequests
+        .by("party")
+        .keys({ prefix: [organisation], reverse: true, limit: 1 });
       const ids = [...certificates.keys({ prefix: `${organisation}/`, limit: 20 })];
-      if (key && !issuer) return { author, addAccount: { name: "office", roles: ["issuer"], key } };
-      if (request && random.chance(0.4)) return { author, approve: { request } };
+      if (key && !issuer && !request) return { author, addAccount: { name: "office", roles: ["issuer"], key } };
+      if (request && (!issuer || random.chance(0.4))) return { author, approve: { request } };
       if (key && issuer && random.chance(0.1)) return { author, replaceKeys: { account: issuer[0], key } };
       if (ids.length > 0 && random.chance(0.2)) return { author, revoke: { id: random.pick(ids), reason: "error" } };
       return { author: issuer?.[1].keys[0] ?? author, issue: { ...diploma, serial: random.text(3), expiresAt: 4e12 } };
     },
     invariant: ({ namedAccounts, authorNames, certificates }) => {
+      hasIssued ||= certificates.count() > 0;
       for (const [name, { keys }] of namedAccounts.entries())
         for (const key of keys) assert.equal(authorNames.get(key)?.name, name);
       for (const [id, { issuer, organisation }] of certificates.entries())
@@ -132,5 +137,5 @@ test("rights and certificates stay consistent, whatever crashes", () => {
         );
     },
   });
-  assert(report.transactions > 0);
+  assert(report.transactions > 0 && hasIssued);
 });

@@ -30,7 +30,7 @@ import {
   findSigner,
   createOrganisation,
   type Founding,
-  hasLoginServiceEnded,
+  findRolesInForce,
   KEYS_MAX,
   getOrganisation,
   ORGANISATIONS_MAX,
@@ -93,6 +93,11 @@ export interface AccountsOptions<
    * docs/guides/logins.md is the guide. Default: false.
    */
   readonly logins?: Logins;
+  /**
+   * Recommended with `logins`. The roles that administrators can allow a login service, which may be protected ones.
+   * With this option, a service's roles can change while it keeps its key. Default: the roles that are not protected.
+   */
+  readonly loginRoles?: readonly NoInfer<Role>[];
   /** Roles besides `admin`. */
   readonly roles?: readonly Role[];
   /** Roles that, like `admin`, need `adminApprovals` approvals to be granted or revoked. */
@@ -215,7 +220,12 @@ export function accounts<
   requireCountInRange("accounts: adminApprovals", adminApprovals, APPROVALS_MAX);
   const roles = someOf([...new Set<string>([ADMIN, ...(options.roles ?? [])])]);
   const protectedRoles = [ADMIN, ...(options.protectedRoles ?? [])];
-  const loginRoles = [...new Set(options.roles)].filter((role) => !protectedRoles.includes(role));
+  const hasLoginRoles = options.loginRoles !== undefined;
+  const loginRoles = [
+    ...new Set(options.loginRoles ?? options.roles?.filter((role) => !protectedRoles.includes(role))),
+  ];
+  if (loginRoles.some((role) => role === ADMIN || !options.roles?.includes(role)))
+    throw new TypeError(`accounts: loginRoles must list some of the option roles, and not ${ADMIN}`);
 
   const byAdmins = <Input>(demand: (input: Input, state: View, requester: Caller) => RequiredApprovals) =>
     createApprovalGuard<Input>({
@@ -236,7 +246,9 @@ export function accounts<
     const { organisation, roles: before } = account;
     if (after.length > 0) requireOwnKeys(account);
     if (!after.includes(ADMIN)) requireNotOwnAccount(subject, requester);
-    return { parties: [{ organisation, role: ADMIN, count: neededFor(before, after) }], subject };
+    // One administrator can end a login even if its role is protected, because the service alone can take that role away.
+    const count = hasLoginRoles && account.loginService !== undefined ? 1 : neededFor(before, after);
+    return { parties: [{ organisation, role: ADMIN, count }], subject };
   };
 
   const forKeys = (input: { account: string; key: string }, state: View, requester: Caller): RequiredApprovals => {
@@ -266,12 +278,19 @@ export function accounts<
     if (logins && options.logins === false)
       throw new TypeError("accounts: an earlier version has the option logins, which stays on");
     if (logins && !inbox) throw new TypeError("accounts: the option logins needs inbox: true");
+    if (hasLoginRoles && !logins) throw new TypeError("accounts: the option loginRoles needs logins: true");
     setAdminGuard(application, adminGuard);
     application.signerAccounts = SIGNER_ACCOUNTS;
     if (inbox) addInbox(application as never);
-    if (logins) addLogins(application as never, loginRoles, adminApprovals, keyShape);
+    if (logins) addLogins(application as never, loginRoles, adminApprovals, keyShape, hasLoginRoles);
     const { encryptionKey, founding } = makeOrganisationSchemas(inbox);
-    const filter = { organisation: optional(nameShape), account: optional(accountShape), after: optional(cursorShape) };
+    const filter = {
+      organisation: optional(nameShape),
+      account: optional(accountShape),
+      after: optional(cursorShape),
+      ...(inbox && { limit: optional(pageSizeShape) }),
+      ...(logins && { loginsOf: optional(nameShape) }),
+    };
     const findObstacle = inbox ? findRequestBlockerInQuery : undefined;
     return addRequestUpgradeHook(application)
       .parts(ACCOUNT_PARTS)
@@ -404,21 +423,22 @@ export function accounts<
           requireKnownOrganisation(state, organisation);
           const { namedAccounts, organisations } = state;
           const range = { prefix: organisation === undefined ? "" : `${organisation}/`, after, limit: PAGE_SIZE };
-          return Array.from(namedAccounts.entries(range), ([own, entry]) => ({
-            name: own,
-            ...entry,
-            ...(hasLoginServiceEnded(state, entry) && { roles: [], logins: [] }),
-            ...(!organisations.has(entry.organisation) && { roles: [], keys: [], active: false }),
-          }));
+          return Array.from(namedAccounts.entries(range), ([own, entry]) => {
+            const held = findRolesInForce(state, entry);
+            return {
+              name: own,
+              ...entry,
+              ...(held ? { roles: held } : { roles: [], logins: [] }),
+              ...(!organisations.has(entry.organisation) && { roles: [], keys: [], active: false }),
+            };
+          });
         },
       )
       .query("listOrganisations", object({}), (_, { organisations }) =>
         Array.from(organisations.entries(), ([own, entry]) => ({ name: own, ...entry })),
       )
-      .query(
-        "pendingApprovals",
-        object<PendingFilter>(inbox ? { ...filter, limit: optional(pageSizeShape) } : filter),
-        (input, state, { now, version }) => listPendingRequests(input, state, { time: now, version }, findObstacle),
+      .query("pendingApprovals", object<PendingFilter>(filter), (input, state, { now, version }) =>
+        listPendingRequests(input, state, { time: now, version }, findObstacle),
       )
       .query("requestStatus", object({ request }), (input, state, { now, version }) => {
         const stored = state.operationRequests.get(input.request);

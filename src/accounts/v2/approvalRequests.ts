@@ -7,7 +7,14 @@
  */
 import { sha256 } from "../../application/index.ts";
 import { stringifySorted } from "../../application/json.ts";
-import { getAccount, findOrganisationRemoval, listRetainedRoles, requireKnownOrganisation } from "./members.ts";
+import {
+  getAccount,
+  findDemotion,
+  findOrganisationRemoval,
+  findRolesInForce,
+  listRetainedRoles,
+  requireKnownOrganisation,
+} from "./members.ts";
 import { isPartyMember, countApprovals, indexParties, countPossibleApprovals } from "./approvalParties.ts";
 import {
   type Account,
@@ -306,13 +313,11 @@ export function changeAccount(
   const before = getAccount(state, name);
   // A change by an administrator ends the account's logins. Otherwise the next login would return roles to a lost key.
   const after = { ...before, ...(before.logins && { logins: [] }), ...change };
-  const demotions = (before.demotions ?? 0) + 1;
-  const lost = before.roles.filter((role) => !after.roles.includes(role));
-  const lostRoles = { ...before.lostRoles, ...Object.fromEntries(lost.map((role) => [role, demotions])) };
-  state.namedAccounts.set(name, lost.length > 0 ? { ...after, demotions, lostRoles } : after);
+  const demotion = findDemotion(before, after.roles);
+  state.namedAccounts.set(name, { ...after, ...demotion });
   state.accountChanged({ account: name, what });
   if (!hasInbox(state)) endExpiredAndVoidRequests(name, state, block);
-  else if (lost.length > 0 || before.keys.some((key) => !after.keys.includes(key))) {
+  else if (demotion || before.keys.some((key) => !after.keys.includes(key))) {
     const first = [...state.operationRequests.by("requester", name).entries({ limit: SETTLE_BATCH_SIZE })] as Entry[];
     for (const [id, request] of first) endIfExpiredOrVoid(id, request, state, block);
     if (first.length === SETTLE_BATCH_SIZE) startVoidRequestsJob(name, state);
@@ -402,6 +407,11 @@ export interface PendingFilter {
   readonly organisation?: string | undefined;
   /** Lists the requests that wait for the approval of this account. */
   readonly account?: string | undefined;
+  /**
+   * With the option `logins`, lists the requests that logins of this organisation have opened, blocked ones included.
+   * They end if its login service is removed or gets another key.
+   */
+  readonly loginsOf?: string | undefined;
   /** Cursor for paging: the field `next` of the previous page. */
   readonly after?: string | undefined;
   /** With the option `inbox`, the maximum number of requests that the page reads. Default and maximum: 100. */
@@ -420,15 +430,17 @@ export interface PendingPage {
  * position, so it stays valid when a request ends.
  */
 export function listPendingRequests(
-  { organisation, account, after, limit = PAGE_SIZE }: PendingFilter,
+  { organisation, account, loginsOf, after, limit = PAGE_SIZE }: PendingFilter,
   state: View,
   now: Moment,
   findObstacle?: FindObstacle,
 ): PendingPage {
   requireKnownOrganisation(state, organisation);
+  requireKnownOrganisation(state, loginsOf);
   const characters = hasInbox(state) ? INBOX_PAGE_CHARACTERS : PAGE_CHARACTERS;
   const caller = account === undefined ? undefined : { name: account, ...getAccount(state, account) };
-  const party = organisation ?? caller?.organisation ?? ANY_PARTY;
+  if (caller !== undefined) caller.roles = findRolesInForce(state, caller) ?? [];
+  const party = organisation ?? loginsOf ?? caller?.organisation ?? ANY_PARTY;
   const [lastExpiry, lastId] = after?.split("-") ?? [];
   const range = {
     prefix: [party] as const,
@@ -442,6 +454,8 @@ export function listPendingRequests(
     const request = state.operationRequests.get(id) as OpenRequest;
     read.characters += JSON.stringify(request).length;
     read.last = `${expiresAt}-${id}`;
+    const requester = request.approvals[0] as Signer;
+    if (loginsOf !== undefined && !(requester.loginService && requester.organisation === loginsOf)) continue;
     if (caller !== undefined) {
       if (caller.name === request.requester) continue;
       const parties = listRemainingParties(request, state);
@@ -450,7 +464,7 @@ export function listPendingRequests(
     const view = toRequestView(id, request, state, now, findObstacle);
     if (view.status !== "waiting") continue;
     read.characters += JSON.stringify(view.input).length;
-    if (view.blockedBy === undefined) requests.push(view);
+    if (view.blockedBy === undefined || loginsOf !== undefined) requests.push(view);
   }
   return { requests };
 }

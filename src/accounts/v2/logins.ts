@@ -7,7 +7,14 @@ import type { CallContext, DefinedApplication, Guard } from "../../application/i
 import { object, shape, type Shape, someOf, text } from "../v1/shapes.ts";
 import { changeAccount, requireKeysNotReserved, startVoidRequestsJob } from "./approvalRequests.ts";
 import { type Approval, createApprovalGuard } from "./guards.ts";
-import { getOrganisation, KEYS_MAX, LOGIN_SERVICE_PREFIX, registerKey, requireNewKey } from "./members.ts";
+import {
+  findDemotion,
+  getOrganisation,
+  KEYS_MAX,
+  LOGIN_SERVICE_PREFIX,
+  registerKey,
+  requireNewKey,
+} from "./members.ts";
 import {
   type AccountParts,
   ADMIN,
@@ -24,7 +31,10 @@ const SOURCE = "cairn-ledger/accounts/v2 logins";
 
 /** The operations that the option `logins` adds. */
 export type LoginOperations<Role extends string = string> = {
-  /** Names the organisation's login service, and ends the earlier one. */
+  /**
+   * Names the organisation's login service, and ends the earlier one. With the option `loginRoles`, the present key
+   * changes only the service's roles.
+   */
   readonly setLoginService: {
     readonly input: { key: string; roles: readonly Role[] };
     readonly result: Approval<void>;
@@ -46,8 +56,13 @@ const timeShape: Shape<number> = shape({ type: "integer" }, (value) =>
   Number.isSafeInteger(value) ? undefined : { message: "must be a time in milliseconds", path: [] },
 );
 
-/** Returns the organisation whose login service has this key, and fails unless the service may give these roles. */
-function requireLoginService(state: View, key: string, { roles }: Login): string {
+interface CallingService {
+  readonly organisation: string;
+  readonly service: LoginService;
+}
+
+/** Returns the login service that has this key, and fails unless it may give these roles. */
+function requireLoginService(state: View, key: string, { roles }: Login): CallingService {
   const organisation = state.authorNames.get(key)?.name.slice(LOGIN_SERVICE_PREFIX.length) ?? "";
   const service = state.organisations.get(organisation)?.loginService;
   if (service?.key !== key)
@@ -55,15 +70,15 @@ function requireLoginService(state: View, key: string, { roles }: Login): string
   const refused = roles.find((role) => !service.roles.includes(role));
   if (refused !== undefined)
     failOperation("NO_RIGHT", `${organisation} has not allowed its login service the role ${refused}`);
-  return organisation;
+  return { organisation, service };
 }
 
-const serviceGuard: Guard<AccountParts, Login, { readonly organisation: string }> = {
+const serviceGuard: Guard<AccountParts, Login, CallingService> = {
   source: SOURCE,
   admit: (input, state, { author }) => void requireLoginService(state, author, input),
   run({ input }, state, { author }, next) {
-    const organisation = requireLoginService(state, author, input);
-    return next({ organisation }, { author, party: organisation });
+    const calling = requireLoginService(state, author, input);
+    return next(calling, { author, party: calling.organisation });
   },
 };
 
@@ -72,19 +87,28 @@ export function hasLogins(application: object | undefined): boolean {
   return !!(application as Partial<DefinedApplication<{}, {}, {}>> | undefined)?.guardedBy?.(SOURCE).length;
 }
 
-/** @param allowedRoles the roles that administrators can allow a login service */
+/**
+ * @param allowedRoles the roles that administrators can allow a login service
+ * @param canKeepKey false for code without the option `loginRoles`, whose blocks have refused the service's present key
+ */
 export function addLogins(
   application: DefinedApplication<AccountParts, {}, {}>,
   allowedRoles: readonly string[],
   adminApprovals: number,
   key: Shape<string>,
+  canKeepKey: boolean,
 ): void {
   const roles = someOf(allowedRoles);
   const parties = [{ role: ADMIN, count: adminApprovals }];
   const byAdmins = { roles: [ADMIN], isAdministration: true };
+  const findKeptService = (state: View, organisation: string, given: string): LoginService | undefined => {
+    const service = canKeepKey ? getOrganisation(state, organisation).loginService : undefined;
+    return service?.key === given ? service : undefined;
+  };
   const setGuard = createApprovalGuard<LoginService>({
     ...byAdmins,
-    demand(input, state) {
+    demand(input, state, { organisation }) {
+      if (findKeptService(state, organisation, input.key)) return { parties };
       requireNewKey(state, input.key);
       return { parties, keys: [input.key] };
     },
@@ -94,8 +118,10 @@ export function addLogins(
   application
     .failures(...LOGIN_FAILURES)
     .operation("setLoginService", object({ key, roles }), setGuard, (input, state, { caller: { organisation } }) => {
-      registerKey(state, LOGIN_SERVICE_PREFIX + organisation, input.key);
-      if (replaceLoginService(state, organisation, input)) startVoidRequestsJob(organisation, state);
+      const kept = findKeptService(state, organisation, input.key);
+      if (!kept) registerKey(state, LOGIN_SERVICE_PREFIX + organisation, input.key);
+      const service = kept ? { ...kept, ...input, ...findDemotion(kept, input.roles) } : input;
+      if (replaceLoginService(state, organisation, service)) startVoidRequestsJob(organisation, state);
     })
     .operation("removeLoginService", object({}), removeGuard, (_, state, { caller: { organisation } }) => {
       if (!replaceLoginService(state, organisation)) failOperation("NO_KEY", `${organisation} has no login service`);
@@ -104,7 +130,7 @@ export function addLogins(
     .operation("registerLogin", login, serviceGuard, registerLogin);
 }
 
-/** @returns whether an earlier service has ended */
+/** @returns whether the organisation had a service */
 function replaceLoginService(state: State, organisation: string, loginService?: LoginService): boolean {
   const { loginService: earlier, ...rest } = getOrganisation(state, organisation);
   state.organisations.set(organisation, { ...rest, ...(loginService && { loginService }) });
@@ -125,9 +151,9 @@ export function endDisallowedLoginServices(state: State, allowedRoles: readonly 
 function registerLogin(
   { pseudonym, roles, key, expiresAt }: Login,
   state: State,
-  context: CallContext & { readonly organisation: string },
+  context: CallContext & CallingService,
 ): { readonly account: string } {
-  const { organisation, author: loginService, time } = context;
+  const { organisation, service, author: loginService, time } = context;
   if (expiresAt <= time || expiresAt > time + LOGIN_MAX_MS)
     failOperation("INVALID_EXPIRY", `expiresAt must be within 24 hours after the block's time, ${time} ms`);
   const name = `${organisation}/${pseudonym}`;
@@ -142,7 +168,12 @@ function registerLogin(
   const kept = (before?.loginService === loginService ? (before.logins ?? []) : [])
     .filter((each) => each.key !== key && each.expiresAt > time)
     .slice(1 - KEYS_MAX);
-  const change = { roles, loginService, logins: [...kept, { key, expiresAt }] };
+  const change = {
+    roles,
+    loginService,
+    logins: [...kept, { key, expiresAt }],
+    ...((service.demotions ?? before?.serviceDemotions) && { serviceDemotions: service.demotions ?? 0 }),
+  };
   if (before === undefined) {
     state.namedAccounts.set(name, { organisation, keys: [], active: true, requests: 0, ...change });
     state.accountChanged({ account: name, what: "added" });

@@ -4,6 +4,7 @@ import {
   ADMIN,
   type Caller,
   hasInbox,
+  type LoginService,
   type Moment,
   type Organisation,
   type OrganisationChange,
@@ -49,13 +50,35 @@ export function findSigner(state: View, key: string, now?: Clock): Signer | unde
 
 /** Returns the signer of a login, expired or not; undefined if its account or its service has ended. */
 export function findLoginSigner(state: View, name: string, account: Account, key: string): Signer | undefined {
-  const { organisation, roles, demotions = 0, loginService, active } = account;
-  if (loginService === undefined || !active || hasLoginServiceEnded(state, account)) return undefined;
-  return { name, organisation, roles, key, demotions, loginService };
+  const { organisation, demotions = 0, loginService, serviceDemotions, active } = account;
+  if (loginService === undefined || !active) return undefined;
+  const roles = findRolesInForce(state, account);
+  return (
+    roles && { name, organisation, roles, key, demotions, loginService, ...(serviceDemotions && { serviceDemotions }) }
+  );
 }
 
-export function hasLoginServiceEnded(state: View, { organisation, loginService }: Account | Signer): boolean {
-  return loginService !== undefined && state.organisations.get(organisation)?.loginService?.key !== loginService;
+/** Returns the holder's roles without those that its login service has lost; undefined if that service has ended. */
+export function findRolesInForce(state: View, holder: Account | Signer): readonly string[] | undefined {
+  if (holder.loginService === undefined) return holder.roles;
+  const service = state.organisations.get(holder.organisation)?.loginService;
+  if (service?.key !== holder.loginService) return undefined;
+  return dropLostRoles(holder.roles, service, holder.serviceDemotions ?? 0);
+}
+
+type Demotions = Pick<Account, "demotions" | "lostRoles">;
+
+/** Returns the fields that record a loss of roles by an account or a login service; undefined if it loses none. */
+export function findDemotion(before: Account | LoginService, roles: readonly string[]): Demotions | undefined {
+  const demotions = (before.demotions ?? 0) + 1;
+  const lost = before.roles.filter((role) => !roles.includes(role)).map((role) => [role, demotions] as const);
+  return lost.length > 0 ? { demotions, lostRoles: { ...before.lostRoles, ...Object.fromEntries(lost) } } : undefined;
+}
+
+/** Drops the roles that were lost after this number of demotions, even if they were given back. */
+function dropLostRoles(roles: readonly string[], { lostRoles = {} }: Demotions, demotions: number): string[] {
+  const lost = new Map(Object.entries(lostRoles));
+  return roles.filter((role) => (lost.get(role) ?? 0) <= demotions);
 }
 
 /** Fails for an account of a login service, which would otherwise gain what the account is given. */
@@ -88,14 +111,12 @@ export function toCaller(signer: Signer): Caller {
  * login has signed outlasts its expiry, but neither its account nor its service.
  */
 export function listRetainedRoles(state: View, signer: Signer): string[] | undefined {
-  const { name, key, roles, demotions } = signer;
+  const { name, key, demotions } = signer;
+  const roles = findRolesInForce(state, signer);
+  if (roles === undefined) return undefined;
   const hasEnded =
-    signer.loginService === undefined
-      ? findSigner(state, key) === undefined
-      : hasLoginServiceEnded(state, signer) || !state.namedAccounts.get(name)?.active;
-  if (hasEnded) return undefined;
-  const lost = new Map(Object.entries(getAccount(state, name).lostRoles ?? {}));
-  return roles.filter((role) => (lost.get(role) ?? 0) <= demotions);
+    signer.loginService === undefined ? findSigner(state, key) === undefined : !state.namedAccounts.get(name)?.active;
+  return hasEnded ? undefined : dropLostRoles(roles, getAccount(state, name), demotions);
 }
 
 export function getAccount({ namedAccounts, organisations }: View, name: string): Account {

@@ -78,6 +78,10 @@ export interface Organisation {
 export interface LoginService {
   readonly key: string;
   readonly roles: readonly string[];
+  /** Number of times that the service has lost roles; absent for none. */
+  readonly demotions?: number;
+  /** Every role that the service has ever lost, with the value of `demotions` after the last loss of that role. */
+  readonly lostRoles?: Readonly<Record<string, number>>;
 }
 
 export interface Account<Role extends string = string> extends Account1<Role> {
@@ -87,6 +91,8 @@ export interface Account<Role extends string = string> extends Account1<Role> {
   readonly lostRoles?: Readonly<Record<string, number>>;
   /** For an account that a login service has created, the service's key at the last login. Its `keys` stay empty. */
   readonly loginService?: string;
+  /** The service's `demotions` at the last login. A role that the service has lost since does not count. */
+  readonly serviceDemotions?: number;
   /** The keys of the latest logins. Each signs until it expires, or until `loginService` ends. */
   readonly logins?: readonly { readonly key: string; readonly expiresAt: number }[];
 }
@@ -122,6 +128,7 @@ export interface Terms {
 export interface Signer extends Caller {
   readonly key: string;
   readonly demotions: number;
+  readonly serviceDemotions?: number;
 }
 
 export type Ending = "executed" | "declined" | "withdrawn" | "expired" | "void";

@@ -221,3 +221,99 @@ test("A running chain adds the option, and nextVersion inherits it", () => {
   expectFailure(() => third.as("carl").work({}), "LOGIN_ENDED");
   expectFailure(() => third.as("north1").setLoginService({ key: keyOf("next"), roles: ["clerk"] }), "INVALID_INPUT");
 });
+
+const PROTECTED = { protectedRoles: OPTIONS.roles, loginRoles: ["clerk", "senior"] };
+const beginProtected = () => begin(testChain(define(PROTECTED), { initialState, trusted: true }));
+
+test("The option loginRoles takes only the application's own roles, and needs logins", () => {
+  for (const role of ["admin", "clark"])
+    expect(() => define({ roles: ["admin", "clerk"], loginRoles: [role] })).toThrow("loginRoles must list");
+  expect(() => define({ loginRoles: [], logins: undefined })).toThrow("needs logins");
+});
+
+test("One administrator cannot give out the protected role of logins, but can end a login", () => {
+  const { chain, signs, setService, logIn } = beginProtected();
+  const admin = chain.as("north1");
+  expectFailure(() => setService("service", "north", ["boss"]), "INVALID_INPUT");
+  admin.setLoginService({ key: keyOf("service"), roles: ["senior"] });
+  expectFailure(() => logIn("eve", { roles: ["senior"] }), "NO_RIGHT");
+  const { request } = admin.addAccount({ name: "zoe", roles: ["clerk"], key: keyOf("zoe") }).result;
+  expect(chain.as("north2").approve({ request }).result.status).toBe("executed");
+  admin.setRoles({ account: accountOf("carl"), roles: [] });
+  for (const account of [accountOf("dora"), "north/zoe"]) admin.removeAccount({ account });
+  expect(["carl", "dora", "zoe"].map(signs)).toEqual([false, false, true]);
+});
+
+test("A change of a service's roles keeps its key, and ends for ever only what needs a lost role", () => {
+  const { chain, ask, show, setService, logIn } = beginProtected();
+  const both = ["clerk", "senior"];
+  const kept = ask("carl", [{ role: "clerk" }, {}]);
+  const expectRoles = (roles: string[]) => {
+    expect(chain.as("carl").work({}).result.roles).toEqual(roles);
+    expect(chain.query.listAccounts({}).find(({ name }) => name === accountOf("carl")).roles).toEqual(roles);
+  };
+  setService("service", "north", both);
+  logIn("carl", { roles: both });
+  for (const id of [1, 2]) {
+    const asked = ask("carl", [{ role: "senior" }, {}], id);
+    const approved = ask("north1", [{}, { role: "senior" }, { role: "admin" }], id);
+    expect(chain.as("carl").approve({ request: approved }).result.missing).toBe(1);
+    expect(show(asked).status).toBe("waiting");
+    setService("service");
+    expectRoles(["clerk"]);
+    expect(chain.query.pendingApprovals({ account: accountOf("carl") }).requests).toEqual([]);
+    expectFailure(() => logIn("carl", { roles: both }), "NO_RIGHT");
+    setService("service", "north", both);
+    expectRoles(["clerk"]);
+    logIn("carl", { roles: both });
+    expectRoles(both);
+    expect([show(asked), show(approved)]).toMatchObject([{ status: "void" }, { approvedBy: ["north/one"] }]);
+  }
+  expect(chain.as("north1").approve({ request: kept }).result.status).toBe("executed");
+
+  // The next service counts its losses from the beginning.
+  setService("next", "north", both);
+  logIn("carl", { roles: both }, "next");
+  setService("next");
+  expectRoles(["clerk"]);
+});
+
+test("A change of roles neither brings back a removed service nor takes that of another organisation", () => {
+  const { chain, setService, removeService } = beginProtected();
+  expectFailure(() => setService("service", "south"), "KEY_TAKEN");
+  const { request } = chain.as("north1").setLoginService({ key: keyOf("service"), roles: ["senior"] }).result;
+  removeService();
+  expect(chain.as("north2").approve({ request }).result).toMatchObject({ status: "void", reason: "KEY_TAKEN" });
+});
+
+test("The filter loginsOf lists exactly the requests that a new key of the service ends", () => {
+  const { chain, ask, show, setService, logIn } = begin();
+  setService("other", "south");
+  logIn("sam", {}, "other");
+  chain.as("north1").addAccount({ name: "zoe", roles: [], key: keyOf("zoe") });
+  const all = ["carl", "north1", "sam"].map((person, id) => ask(person, [{}, { organisation: "north" }], id));
+  all.push(ask("dora", [{}, { account: "north/zoe" }]));
+  chain.as("north1").removeAccount({ account: "north/zoe" });
+  const listed = chain.query.pendingApprovals({ loginsOf: "north" }).requests.map(({ request }) => request);
+  setService("next");
+  expect(listed).toHaveLength(2);
+  expect(new Set(listed)).toEqual(new Set(all.filter((request) => show(request).status === "void")));
+  expect(() => chain.query.pendingApprovals({ loginsOf: "nroth" })).toThrow("no organisation nroth");
+});
+
+test.each([
+  ["clerk", "waiting"],
+  ["senior", "void"],
+])(
+  "After an upgrade that protects all roles and allows logins the role %s, a clerk's request is %s",
+  (role, status) => {
+    const { chain, ask } = begin();
+    const request = ask("carl", [{ role: "clerk" }, {}]);
+    const { query } = chain.upgrade(
+      define({ ...PROTECTED, loginRoles: [role] })
+        .upgradeFrom(define(), {})
+        .use(keepRequests()),
+    );
+    expect(query.requestStatus({ request }).status).toBe(status);
+  },
+);

@@ -82,7 +82,8 @@ function runSupply({ submit, ask }: Chain): void {
 
 function runRegistry({ submit, ask }: Chain): void {
   const [id, hash, expiresAt] = ["bank/1", sha256("document"), 2 * BLOCK.time];
-  submit("ann", { addAccount: { name: "cat", roles: ["issuer"], key: sha256("cat") } });
+  const request = submit("ann", { addAccount: { name: "cat", roles: ["issuer"], key: sha256("cat") } });
+  submit("bob", { approve: { request } });
   submit("cat", { issue: { serial: "1", title: "Diploma", documentHash: hash, holderHash: hash, expiresAt } });
   submit("ann", { suspend: { id, suspended: true } });
   submit("ann", { approve: { request: submit("cat", { revoke: { id, reason: "error" } }) } });
