@@ -22,7 +22,7 @@ function createApp() {
   return { app, started, listOpen: () => started.filter(({ isOpen }) => isOpen) };
 }
 
-/** Mounts the hook in StrictMode. `render` returns the result of each render that it has caused. */
+/** Mounts the hook in StrictMode, and calls arguments that are functions. `render` returns the result of each render that it has caused. */
 function mountHook(...first) {
   vi.stubGlobal("window", { HTMLIFrameElement: Map });
   vi.stubGlobal("IS_REACT_ACT_ENVIRONMENT", true);
@@ -30,7 +30,8 @@ function mountHook(...first) {
   const unmount = () => act(() => root.unmount());
   onTestFinished(() => (unmount(), void vi.unstubAllGlobals()));
   let states = [];
-  const Probe = ({ given }) => void states.push(useLiveQuery(...given));
+  const Probe = ({ given }) =>
+    void states.push(useLiveQuery(...given.map((each) => (typeof each === "function" ? each() : each))));
   const render = (...given) => {
     states = [];
     act(() => root.render(createElement(StrictMode, null, createElement(Probe, { given }))));
@@ -98,6 +99,28 @@ test.each([
   act(() => void listOpen()[0].onAnswer(7));
   render(app, "list", { id: invalid });
   expect(getState()).toMatchObject({ data: undefined, error: { code: "INVALID_ARGUMENT" } });
+});
+
+test.each(["client", "input"])("A new %s in each render gives an error, and pauses the query", (what) => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const { app, listOpen } = createApp();
+  let now = 0;
+  const given = what === "client" ? [() => ({ live: app.live }), "list", {}] : [app, "list", () => ({ now: now++ })];
+  const { render, getState } = mountHook(...given);
+  for (let answer = 0; answer < 3; answer++) {
+    expect(getState()).toEqual(LOADING);
+    act(() => void listOpen()[0].onAnswer(answer));
+  }
+  expect(getState()).toMatchObject({ error: { code: "INVALID_ARGUMENT" }, isLoading: false });
+  expect(listOpen()).toEqual([]);
+
+  render(app, "list", {});
+  act(() => void vi.runOnlyPendingTimers());
+  act(() => void listOpen()[0].onAnswer(7));
+  expect(getState()).toEqual({ data: 7, isLoading: false });
+  render(app, "count", {});
+  expect([getState(), listOpen().length]).toEqual([LOADING, 1]);
 });
 
 test("A server renders the loading state, and subscribes to nothing", () => {

@@ -1,6 +1,6 @@
 /** A React hook for live queries. docs/guides/web.md is the guide. */
-import { useEffect, useMemo, useState } from "react";
-import type { ClientError } from "../errors.ts";
+import { useEffect, useMemo, useRef, useState } from "react";
+import { ClientError } from "../errors.ts";
 import type { LiveOptions } from "../typedApplication.ts";
 
 /** The result of {@link useLiveQuery} for a query with its present input. */
@@ -18,9 +18,25 @@ type Subscribe<Input, Answer> = (input: Input, onAnswer: (answer: Answer) => voi
 const LOADING: LiveQueryState<never> = { data: undefined, error: undefined, isLoading: true };
 
 /**
+ * Number of answers in a row that no render could show, after which the hook reports restless arguments. One or two can
+ * coincide with a change of the input.
+ */
+const UNSEEN_ANSWERS_MAX = 3;
+/** A query with restless arguments waits this long before it starts, so that it spares the node but can recover. */
+const RESTLESS_PAUSE_MS = 5_000;
+const RESTLESS: LiveQueryState<never> = {
+  data: undefined,
+  error: new ClientError(
+    "INVALID_ARGUMENT",
+    "useLiveQuery gets another app or input in each render; move calls such as client.for() and Date.now() out of the component, or into useState",
+  ),
+  isLoading: false,
+};
+
+/**
  * Renders a component again whenever the answer of a query changes. Inputs are compared by value, and the answer for an
  * earlier input is never returned. On a server, and while `app` is undefined, nothing is requested and `isLoading` stays
- * true.
+ * true. If `app` or the input differs in every render, `error` has the code `INVALID_ARGUMENT`.
  * @param app the result of `client.for`. Another object starts the query again, so do not make it anew in each render.
  * @example
  * import { CairnClient } from "cairn-ledger/client";
@@ -45,25 +61,39 @@ export function useLiveQuery<Queries, Name extends keyof Queries>(
     [app, name, toComparableText(input), options.refreshMs],
   );
   const [latest, setLatest] = useState({ query, state: LOADING });
+  const unseenAnswers = useRef(0);
+  useEffect(() => {
+    if (latest.query === query || query.subscribe === undefined) unseenAnswers.current = 0;
+  }, [latest, query]);
   useEffect(() => {
     let state = LOADING;
     const update = (change: Partial<typeof state>): void => {
+      if (state === LOADING) unseenAnswers.current++;
       state = { ...state, ...change, isLoading: false };
       setLatest({ query, state });
     };
     const onError = (error: ClientError): void => update({ error });
-    try {
-      return query.subscribe?.(query.input, (data) => update({ data, error: undefined }), {
-        ...query.options,
-        onError,
-      });
-    } catch (error) {
-      // The client refuses an input that JSON would change, such as the NaN of an empty field.
-      onError(error as ClientError);
-      return undefined;
-    }
+    let stop: (() => void) | undefined;
+    const start = (): void => {
+      try {
+        stop = query.subscribe?.(query.input, (data) => update({ data, error: undefined }), {
+          ...query.options,
+          onError,
+        });
+      } catch (error) {
+        // The client refuses an input that JSON would change, such as the NaN of an empty field.
+        onError(error as ClientError);
+      }
+    };
+    const timer = unseenAnswers.current < UNSEEN_ANSWERS_MAX ? undefined : setTimeout(start, RESTLESS_PAUSE_MS);
+    if (timer === undefined) start();
+    return () => {
+      clearTimeout(timer);
+      stop?.();
+    };
   }, [query]);
-  return latest.query === query ? latest.state : LOADING;
+  if (latest.query === query) return latest.state;
+  return app === undefined || unseenAnswers.current < UNSEEN_ANSWERS_MAX ? LOADING : RESTLESS;
 }
 
 /** Returns the same text for equal inputs. Unlike JSON, it ignores the order of members, and tells NaN from null. */
