@@ -25,7 +25,7 @@ export function addCommands(program: Command) {
       "--package <what>",
       "where npm gets Cairn from: a tarball, a git address or a version (default: this installation)",
     )
-    .option("--no-install", "write the files, but do not run npm install")
+    .option("--no-install", "do not run npm install, and add settings for pnpm and Yarn")
     .addHelpText(...formatExamples("cairn new tickets && cd tickets && npm run dev", "cairn new board --template web"));
   const testnet = program
     .command("testnet")
