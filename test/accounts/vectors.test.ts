@@ -284,7 +284,7 @@ it("Logins without the option loginRoles give the receipts and states of release
   expect([...chain.codes]).toEqual(
     expect.arrayContaining(["INVALID_INPUT", "KEY_TAKEN", "ALREADY_APPROVED", "LOGIN_ENDED"]),
   );
-  expect(chain.vector).toBe("VECTOR");
+  expect(chain.vector).toBe("receipts 6daba0b5c3614996, state 8704c38f3df0edeb, 758 accesses");
 });
 
 it("Version 1 of documents gives the same receipts and states in every release", () => {
