@@ -4,6 +4,7 @@ import { createRoot } from "react-dom/client";
 import { renderToString } from "react-dom/server";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ApplicationClient } from "../../src/client/application.ts";
+import { ClientError } from "../../src/client/errors.ts";
 import { useLiveQuery } from "../../src/client/react/index.ts";
 
 const LOADING = { data: undefined, error: undefined, isLoading: true };
@@ -113,6 +114,7 @@ test.each(["client", "input"])("A new %s in each render gives an error, and paus
     act(() => void listOpen()[0].onAnswer(answer));
   }
   expect(getState()).toMatchObject({ error: { code: "INVALID_ARGUMENT" }, isLoading: false });
+  expect(getState().error).toBeInstanceOf(ClientError);
   expect(listOpen()).toEqual([]);
 
   render(app, "list", {});

@@ -1,6 +1,6 @@
 /** A React hook for live queries. docs/guides/web.md is the guide. */
 import { useEffect, useMemo, useRef, useState } from "react";
-import { ClientError } from "../errors.ts";
+import type { ClientError } from "../errors.ts";
 import type { LiveOptions } from "../typedApplication.ts";
 
 /** The result of {@link useLiveQuery} for a query with its present input. */
@@ -24,12 +24,20 @@ const LOADING: LiveQueryState<never> = { data: undefined, error: undefined, isLo
 const UNSEEN_ANSWERS_MAX = 3;
 /** A query with restless arguments waits this long before it starts, so that it spares the node but can recover. */
 const RESTLESS_PAUSE_MS = 5_000;
+const RESTLESS_FAULT = {
+  code: "INVALID_ARGUMENT",
+  message:
+    "useLiveQuery gets another app or input in each render; move calls such as client.for() and Date.now() out of the component, or into useState",
+} as const;
 const RESTLESS: LiveQueryState<never> = {
   data: undefined,
-  error: new ClientError(
-    "INVALID_ARGUMENT",
-    "useLiveQuery gets another app or input in each render; move calls such as client.for() and Date.now() out of the component, or into useState",
-  ),
+  // This module loads no code of the client. The symbol of `shareErrorClass` makes this error a `ClientError`.
+  error: Object.assign(new Error(RESTLESS_FAULT.message), RESTLESS_FAULT, {
+    name: "ClientError",
+    details: {},
+    toJSON: () => RESTLESS_FAULT,
+    [Symbol.for("cairn-ledger.ClientError")]: true,
+  } as const),
   isLoading: false,
 };
 

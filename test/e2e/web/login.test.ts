@@ -44,7 +44,7 @@ async function stop(child: ChildProcess): Promise<void> {
   if (child.kill()) await once(child, "exit");
 }
 
-async function start(args: string[], env = {}): Promise<ChildProcess & { readLog(): string }> {
+async function start(args: string[], env = {}): Promise<ChildProcess & { readLog: () => string }> {
   const child = spawn(process.execPath, args, { cwd: project, env: { ...process.env, ...env } });
   onTestFinished(() => stop(child), WAIT_MS);
   let said = "";
