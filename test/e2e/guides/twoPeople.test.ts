@@ -41,10 +41,8 @@ function makeLogin(chain, name: string, roles: string[]) {
 }
 
 function addClerks(chain): void {
-  for (const admin of ["north-ann", "north-bob"]) {
-    chain.as(admin).setLoginService({ key: keyOf("service"), roles: ["clerk"] });
-    chain.as(admin).addAccount({ name: "clerk", roles: ["clerk"], key: keyOf("north-clerk") });
-  }
+  for (const admin of NORTH) chain.as(admin).setLoginService({ key: keyOf("service"), roles: ["clerk"] });
+  runWith(chain, NORTH, "addAccount", { name: "clerk", roles: ["clerk"], key: keyOf("north-clerk") });
   chain.as("service").registerLogin(makeLogin(chain, "login", ["clerk"]));
 }
 
