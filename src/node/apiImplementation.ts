@@ -99,10 +99,7 @@ export function makeNodeApi(parts: NodeComponents): NodeApi {
     isBackfilling: () => parts.backfill.facts !== undefined,
     archived: () => reads.archived(),
     firstHeight: () => reads.firstHeight(),
-    onIrreversible: (listener) => {
-      irreversibleListeners.add(listener);
-      return () => irreversibleListeners.delete(listener);
-    },
+    onIrreversible: (listener) => subscribe(irreversibleListeners, listener),
     forks: () => reads.forks(),
     lostBlocks: () => parts.lostBlocks.all.map(({ block }) => block),
     lostBlock: (id) => parts.lostBlocks.all.find(({ block }) => block.id === id),
@@ -424,4 +421,10 @@ function tryUpgrade(
 function getApplicationVersionAt(ledger: Ledger, at?: "irreversible" | "head"): number {
   const named = (at === undefined ? ledger.nextVersions : ledger.getVersionsAt(at)).application;
   return findActiveVersion({ get: (key) => ledger.read(key, at ?? "head") }, named);
+}
+
+/** The returned function outlives a restart, so it must not share a scope with the parts of a node. */
+function subscribe<Listener>(listeners: Set<Listener>, listener: Listener): () => void {
+  listeners.add(listener);
+  return () => listeners.delete(listener);
 }
