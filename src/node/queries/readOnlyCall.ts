@@ -57,6 +57,29 @@ export function toJson(result: Result<unknown, QueryRefusal>): ReaderOutcome["js
   return result.ok ? ok(JSON.stringify(result.value)) : result;
 }
 
+const READ = Symbol("read");
+type WatchedMember = "height" | "time" | "now";
+type ReadMember = (name: WatchedMember) => number;
+
+/**
+ * The getters of a query's context, which all queries share. Getters in an object literal would keep the garbage of
+ * each query until a full collection. Those of a class would be lost when a query copies its context.
+ */
+const WATCHED_MEMBERS = (["height", "time", "now"] as const).map((name) => ({
+  name,
+  enumerable: true,
+  configurable: true,
+  get(this: { [READ]: ReadMember }): number {
+    return this[READ](name);
+  },
+}));
+
+function watchContext({ version, rules }: QueryContext, read: ReadMember): QueryContext {
+  const watched = Object.defineProperty({}, READ, { value: read }) as QueryContext;
+  for (const member of WATCHED_MEMBERS) Object.defineProperty(watched, member.name, member);
+  return Object.assign(watched, { version, rules });
+}
+
 /**
  * Runs a query within the read limits.
  * @param onNow receives the present time if the query reads it
@@ -71,24 +94,11 @@ export function runQuery(
 ): Result<unknown, QueryRefusal> {
   if (application.ask === undefined)
     return err({ code: "UNKNOWN_QUERY", message: `the application ${application.name} has no queries` });
-  const readBlock = (value: number): number => {
-    if (reads !== undefined) reads.hasReadBlock = true;
-    return value;
-  };
-  const watched = {
-    get height(): number {
-      return readBlock(context.height);
-    },
-    get time(): number {
-      return readBlock(context.time);
-    },
-    get now(): number {
-      onNow?.(context.now);
-      return context.now;
-    },
-    version: context.version,
-    rules: context.rules,
-  };
+  const watched = watchContext(context, (member) => {
+    if (member === "now") onNow?.(context.now);
+    else if (reads !== undefined) reads.hasReadBlock = true;
+    return context[member];
+  });
   try {
     return application.ask(name, input, withQueryReadLimits(reads?.trackReads(state) ?? state), watched);
   } catch (error) {
