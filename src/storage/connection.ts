@@ -126,12 +126,36 @@ const FORCED_CHECKPOINT_FACTOR = 4;
  * @returns the duration, ms; undefined if no checkpoint was due
  */
 export function checkpointWhenDue(connection: Connection, worthPages: number, isQuiet: boolean): number | undefined {
-  const [row] = connection.pragma("wal_checkpoint(NOOP)") as { readonly log: number; readonly checkpointed: number }[];
-  const pages = row === undefined ? 0 : row.log - row.checkpointed;
-  if (pages < (isQuiet ? worthPages : FORCED_CHECKPOINT_FACTOR * worthPages)) return undefined;
+  const { log, checkpointed } = runCheckpoint(connection, "NOOP");
+  if (log - checkpointed < (isQuiet ? worthPages : FORCED_CHECKPOINT_FACTOR * worthPages)) return undefined;
   const began = performance.now();
   checkpoint(connection);
   return performance.now() - began;
+}
+
+/** Time for which a writer waits for readers to leave the write-ahead log. A node reads for a few steps at a time. */
+const RESTART_WAIT_MS = 100;
+
+/**
+ * Lets the next transaction begin the write-ahead log anew, once the log has `pages` pages. A passive checkpoint
+ * achieves that only if nobody reads meanwhile, and a busy node reads nearly all the time. Throws SqliteError.
+ */
+export function restartLongLog(connection: Connection, pages: number): void {
+  if (runCheckpoint(connection, "NOOP").log < pages) return;
+  const { log, checkpointed } = runCheckpoint(connection, "PASSIVE");
+  // A reader of an earlier commit, such as a snapshot, can stay for minutes, so the writer does not wait for it.
+  if (checkpointed < log) return;
+  connection.pragma(`busy_timeout = ${RESTART_WAIT_MS}`);
+  try {
+    runCheckpoint(connection, "RESTART");
+  } finally {
+    connection.pragma(`busy_timeout = ${BUSY_TIMEOUT_MS}`);
+  }
+}
+
+/** Returns the number of pages in the write-ahead log, and how many of them the database has after the checkpoint. */
+function runCheckpoint(connection: Connection, mode: "NOOP" | "PASSIVE" | "RESTART") {
+  return (connection.pragma(`wal_checkpoint(${mode})`) as [{ readonly log: number; readonly checkpointed: number }])[0];
 }
 
 /** A database that is open for reading. */
