@@ -135,7 +135,8 @@ export function* restoreStateInSteps(
     migrationCache: new MigrationCache(),
     unprepared: source.unprepared,
   };
-  state.openTree(source.readBlock(applied).header.stateHash, source.tree);
+  if (applied === 0 && versions.rules >= TREE_RULES) state.openInitialTree();
+  else state.openTree(source.readBlock(applied).header.stateHash, source.tree);
   if (source.isOnlyReplay !== true) yield* fillDuplicateWindow(source, applied);
   yield* replay(source, setting, applied);
   const { rules } = getProducerSetVersions(newest, genesis.versions);

@@ -38,7 +38,7 @@ import {
   StoredSnapshot,
   writeSnapshotFooter,
 } from "../storage/storedSnapshot.ts";
-import type { TreeRow } from "../../chain/state/tree/treeStore.ts";
+import { type TreeRow, TreeRowStream } from "../../chain/state/tree/treeStore.ts";
 import { createTreeRowWriter } from "../storage/derived/treeTable.ts";
 
 /** Number of bytes of blocks that are written in one transaction. */
@@ -88,7 +88,7 @@ export function buildDatabasesFromSnapshot(
     if (sets.ok) return sets.value;
     throw new FalseSnapshotError(`the producer sets from height ${sets.error} on do not decode`);
   };
-  const verifier = new StateVerifier(genesis, history, height);
+  const verifier = new StateVerifier(genesis, history, height, (rows) => state.insertTreeRows(rows));
   try {
     for (const part of readSnapshotParts(joined.parts, joined.hashes)) {
       if (!goesOn()) return false;
@@ -98,7 +98,6 @@ export function buildDatabasesFromSnapshot(
     const decoded = headerMessage.decode(header);
     if (sha256Hex(header) !== id || !decoded.ok || !verifier.matchesHeader(decoded.value))
       throw new FalseSnapshotError(`it has a false state of block ${height}`);
-    state.insertTreeRows(verifier.buildTreeRows());
     for (const block of readBlocksFile(joined.blocks)) databases.chain.addBlock(block);
     databases.finish(signed.value, joined.parts, joined.hashes);
     return true;
@@ -173,13 +172,15 @@ export function buildStateDatabase({ dir, chainId, file: from, first }: StateSou
   removeDatabase(unfinished);
   const file = StoredSnapshot.open(from);
   const state = new StateDbBuilder(unfinished, chainId);
+  const tree = new TreeRowStream((rows) => state.insertTreeRows(rows));
   try {
     for (const part of file.readParts()) {
       if (!goesOn()) return false;
       // For an initial state, skip the empty key: it holds the predecessor chain's record, and the new chain has its
       // own.
-      state.insertPart(part, first === undefined ? undefined : ({ key }) => key.length > 0);
+      tree.add(state.insertPart(part, first === undefined ? undefined : ({ key }) => key.length > 0));
     }
+    tree.end();
     state.finish(first ?? file.root);
   } finally {
     state.close();
@@ -245,10 +246,9 @@ export class StateDbBuilder {
   }
 
   insertTreeRows(rows: readonly TreeRow[]): void {
-    const write = createTreeRowWriter(this.#connection);
     this.#connection.exec("BEGIN IMMEDIATE");
     for (const { id, content } of rows.toSorted((a, b) => a.id - b.id))
-      write(id, content === null ? null : fromBinaryString(content));
+      this.#statements.putTreeRow(id, content === null ? null : fromBinaryString(content));
     this.#connection.exec("COMMIT");
   }
 
@@ -285,6 +285,7 @@ function prepareStateStatements(connection: Connection) {
       `INSERT OR FAIL INTO state (key, value) VALUES (?, ?)${", (?, ?)".repeat(rows - 1)}`,
     );
   return {
+    putTreeRow: createTreeRowWriter(connection),
     put: prepareInsert(1),
     putMany: prepareInsert(INSERT_ROWS),
     putReceipts: connection.prepare<[number, Uint8Array]>("INSERT INTO receipts (height, receipts) VALUES (?, ?)"),

@@ -5,7 +5,7 @@ import { locateWorker, Thread } from "../system/thread.ts";
 import type { FromSnapshotWorker, SnapshotTask, SnapshotWorkerData } from "./snapshotWorker.ts";
 
 const WORKER = locateWorker("./snapshotWorker.js", import.meta.url);
-/** Heap limits of the thread. Verifying a state needs 10 bytes per entry, and everything else needs a few MB. */
+/** Heap limits of the thread. Each task needs a few MB, whatever the size of the state. */
 const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 1_024 };
 
 export interface SnapshotOutcome {

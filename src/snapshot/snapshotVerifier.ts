@@ -22,6 +22,7 @@ import type { AppliedBlock } from "../storage/types.ts";
 import { StateVerifier } from "./stateVerifier.ts";
 import { type FileOffer, SnapshotError, type SnapshotHead, type SnapshotRecord } from "./snapshotFile.ts";
 import { hashReceipts } from "../../chain/history/historyPage.ts";
+import type { WriteTreeRows } from "../../chain/state/tree/treeStore.ts";
 
 const UNSIGNED_STATE_MESSAGE = "its state is not what the producers have signed";
 const WRONG_STATE_MESSAGE = "its state is not the one that the header of its block names";
@@ -31,8 +32,8 @@ class RecordVerifier {
   entries = 0;
   stateBytes = 0;
   blocks = 0;
-  /** The verifier of the state entries, which also holds their tree. */
-  stateCheck: StateVerifier | undefined;
+  /** Receives the rows of the state tree, if it is set before the first entries. */
+  onTreeRows: WriteTreeRows | undefined;
   protected last: Block | undefined;
   protected signerKeys: readonly string[] = [];
   /** The producers listed in the state's producer record. */
@@ -62,7 +63,6 @@ class RecordVerifier {
     const record = entries[0]?.key.length === 0 ? producerSetRecordMessage.decode(entries[0].value) : undefined;
     if (record?.ok === true) this.#stateProducers = [...record.value.producers, ...record.value.left];
     state.add(entries);
-    this.stateCheck = state;
     for (const { key, value } of entries) this.stateBytes += key.length + value.length;
     this.entries += entries.length;
   }
@@ -119,7 +119,7 @@ export class SignedSnapshotVerifier extends RecordVerifier {
     this.#offer = opened.value.offer;
     this.signerKeys = this.signed.signatures.map(({ signer }) => signer);
     const history = () => decodeStoredProducerSets("the snapshot", chain, this.#reader.anchor?.producerSets ?? []);
-    this.#state = new StateVerifier(chain, history, this.height);
+    this.#state = new StateVerifier(chain, history, this.height, (rows) => this.onTreeRows?.(rows));
   }
 
   get signed(): SignedRoot {
@@ -187,7 +187,12 @@ export class UnsignedSnapshotVerifier extends RecordVerifier {
     this.head = head;
     const chain = toGenesis(this.genesis);
     this.#sets = decodeStoredProducerSets("the snapshot", chain, head.producerSets);
-    this.#state = new StateVerifier(chain, () => this.#sets, head.state.height);
+    this.#state = new StateVerifier(
+      chain,
+      () => this.#sets,
+      head.state.height,
+      (rows) => this.onTreeRows?.(rows),
+    );
   }
 
   /**

@@ -2,7 +2,6 @@
  * Verifies a snapshot's state against the state hash in its block's header, from rules version 3 on [T6]. This detects
  * a wrong state even if producers signed the snapshot and its block is valid.
  */
-import { toBinaryString } from "../../base/bytes.ts";
 import type { Genesis } from "../../chain/genesis.ts";
 import type { Header } from "../../chain/block/header.ts";
 import {
@@ -12,24 +11,27 @@ import {
   getProducerSetVersions,
 } from "../../chain/producers/producerSets.ts";
 import type { SnapshotEntry } from "../../chain/snapshot.ts";
-import { LeafCache } from "../../chain/state/tree/leafCache.ts";
 import { TREE_RULES } from "../../chain/state/stateRoot.ts";
-import { StateTree } from "../../chain/state/tree/stateTree.ts";
-import { TreeBuilder } from "../../chain/state/tree/treeBuilder.ts";
-import { isWorthStoring, listChangedRows, type TreeRow } from "../../chain/state/tree/treeStore.ts";
+import { TreeRowStream, type WriteTreeRows } from "../../chain/state/tree/treeStore.ts";
 
 export class StateVerifier {
   readonly #first: Genesis["versions"];
   readonly #setsOf: () => ProducerSets;
   #sets: ProducerSets | undefined;
-  readonly #leaves = new LeafCache(0);
-  readonly #builder = new TreeBuilder(this.#leaves);
+  readonly #tree: TreeRowStream;
 
   /**
    * @param history returns the chain's producer sets, and is called when the first entries arrive
    * @param height height of the block to which the state belongs
+   * @param writeTreeRows receives the state tree for a new state.db, which is complete after {@link matchesHeader}
    */
-  constructor({ versions }: Pick<Genesis, "versions">, history: () => readonly SetsFrom[], height: number) {
+  constructor(
+    { versions }: Pick<Genesis, "versions">,
+    history: () => readonly SetsFrom[],
+    height: number,
+    writeTreeRows?: WriteTreeRows,
+  ) {
+    this.#tree = new TreeRowStream(writeTreeRows);
     this.#first = versions;
     this.#setsOf = () => getSetsAt(history(), height);
   }
@@ -37,18 +39,7 @@ export class StateVerifier {
   /** Adds the next entries, in key order. */
   add(entries: readonly SnapshotEntry[]): void {
     if (entries.length === 0 || !this.hasRoot) return;
-    for (const { key, value } of entries) this.#builder.add(toBinaryString(key), value);
-  }
-
-  /** Returns the state tree's rows for a new state.db. Call it once, after the last entry. */
-  buildTreeRows(): TreeRow[] {
-    const tree = this.#finishTree();
-    return tree !== undefined && isWorthStoring(tree) ? listChangedRows(undefined, tree.root, this.#leaves) : [];
-  }
-
-  #finishTree(): StateTree | undefined {
-    const root = this.#builder.end();
-    return root && StateTree.fromRoot(root, this.#leaves);
+    this.#tree.add(entries);
   }
 
   /**
@@ -59,7 +50,7 @@ export class StateVerifier {
     // Compare the configuration hash, which covers the versions, so that a snapshot cannot claim older rules to skip
     // the check.
     const isOfBlock = configuration === this.#ofBlock.hash;
-    return isOfBlock && (!this.hasRoot || stateHash === this.#finishTree()?.stateHash);
+    return isOfBlock && (!this.hasRoot || stateHash === this.#tree.end());
   }
 
   get #ofBlock(): ProducerSets {

@@ -1,7 +1,7 @@
 /** Builds the tree over entries that come in the order of their keys. Each entry and each branch is hashed once. */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { TREE_WIDTH } from "./stateProofTree.ts";
-import { Branch, getRadixDigit, findDivergenceDepth, createRootBranch } from "./stateBranch.ts";
+import { Branch, getRadixDigit, findDivergenceDepth, createRootBranch, StoredBranch } from "./stateBranch.ts";
 import { hashEntry, hashBranch, type LeafCache, UNLOADED_LEAF } from "./leafCache.ts";
 
 /** A branch, or entries that fit into a leaf, with their hashes. */
@@ -19,11 +19,14 @@ export class TreeBuilder {
   readonly #openBranches: OpenBranch[] = [];
   #last: Subtree | undefined;
   #isOrdered = true;
+  readonly #onFinished: ((branch: Branch) => void) | undefined;
 
   /**
    * @param start the lowest possible key. If it is the empty key, the entry that every tree has for that key is added
+   * @param onFinished receives each finished branch, which the builder then forgets. It keeps only one path in memory
    */
-  constructor(leaves: LeafCache, start = "") {
+  constructor(leaves: LeafCache, start = "", onFinished?: (branch: Branch) => void) {
+    this.#onFinished = onFinished;
     this.#leaves = leaves;
     if (start === "") this.#last = { key: "", size: 1, hashes: hashEntry("", EMPTY_BYTES) };
   }
@@ -71,10 +74,19 @@ export class TreeBuilder {
     const size = parts.reduce((sum, part) => sum + part.size, 0);
     if (size <= TREE_WIDTH) return { key, size, hashes: parts.reduce((all, part) => all + part.hashes, "") };
     const branch = new Branch(++this.#leaves.lastBranchId, key, depth, size);
-    for (const part of parts)
-      branch.add(getRadixDigit(part.key, depth), part instanceof Branch ? part : UNLOADED_LEAF, hashSubtree(part));
+    for (const part of parts) {
+      const digit = getRadixDigit(part.key, depth);
+      branch.add(digit, UNLOADED_LEAF, hashSubtree(part));
+      if (part instanceof Branch)
+        branch.replace(digit, this.#onFinished ? new StoredBranch(part.id, refuseLoad) : part);
+    }
+    this.#onFinished?.(branch);
     return branch;
   }
+}
+
+function refuseLoad(): never {
+  throw new Error("the builder has not kept this branch");
 }
 
 function hashSubtree({ size, hashes }: Subtree): string {

@@ -9,10 +9,11 @@
  * A row begins with varints: depth + 1, entries, digits, the last id in use (only at the root), and for each digit the
  * id of the branch below, or 0. The hashes of the children follow, and then the key up to where the branch divides.
  */
+import { toBinaryString } from "../../../base/bytes.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
 import { toSuccessorKey } from "./stateProofTree.ts";
 import { Branch, DIGIT_MAX, ROOT_ID, StoredBranch } from "./stateBranch.ts";
-import { hashBranch, type LeafCache, makeDamageError, type ReadRange } from "./leafCache.ts";
+import { hashBranch, LeafCache, makeDamageError, type ReadRange } from "./leafCache.ts";
 import { StateTree } from "./stateTree.ts";
 import { TreeBuilder } from "./treeBuilder.ts";
 
@@ -68,11 +69,11 @@ export class TreeStore {
     this.#range = range;
   }
 
-  /** Returns the stored tree, if it has this hash. */
-  open(stateHash: string): StateTree | undefined {
+  /** Returns the stored tree, if it has this hash or none is given. */
+  open(stateHash?: string): StateTree | undefined {
     const root = this.#read(ROOT_ID);
     const tree = root && StateTree.fromRoot(root, this.#leaves);
-    if (tree?.stateHash !== stateHash) return undefined;
+    if (tree === undefined || (stateHash !== undefined && tree.stateHash !== stateHash)) return undefined;
     this.#savedRoot = this.#flushedRoot = root;
     this.#sinceUnload = { loads: 0, branchId: this.#leaves.lastBranchId };
     return tree;
@@ -97,10 +98,9 @@ export class TreeStore {
    * between them, so they all lose its children at once. No change may be under way, because it has copies.
    */
   trim(newest: StateTree): void {
-    const { lastBranchId, growthFactor } = this.#leaves;
+    const { lastBranchId } = this.#leaves;
     const count = this.#sinceUnload.loads + lastBranchId - this.#sinceUnload.branchId;
-    // Only a loaded branch finds its cached leaves, so more leaves need more branches.
-    const limit = growthFactor * (this.#rows.branchesMax ?? Number.POSITIVE_INFINITY);
+    const limit = this.#rows.branchesMax ?? Number.POSITIVE_INFINITY;
     if (this.#flushedRoot === undefined || count <= limit) return;
     const pairs: [Branch, Branch][] = [[this.#flushedRoot, newest.root]];
     for (const [flushed, branch] of pairs)
@@ -160,12 +160,52 @@ export class TreeStore {
   }
 }
 
-export function isWorthStoring(tree: StateTree, entriesMin = ENTRIES_MIN): boolean {
+export type WriteTreeRows = (rows: readonly TreeRow[]) => void;
+
+/** Builds the tree over a whole state, and passes its rows on as they are finished, so its memory does not grow. */
+export class TreeRowStream {
+  readonly #leaves = new LeafCache(0);
+  readonly #finished: Branch[] = [];
+  readonly #builder = new TreeBuilder(this.#leaves, "", (branch) => this.#finished.push(branch));
+  readonly #write: WriteTreeRows | undefined;
+
+  /** @param write stores rows in a database that has no tree yet */
+  constructor(write?: WriteTreeRows) {
+    this.#write = write;
+  }
+
+  /** Adds the next entries, in key order. */
+  add(entries: Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>): void {
+    for (const { key, value } of entries) this.#builder.add(toBinaryString(key), value);
+    this.#writeFinished();
+  }
+
+  /**
+   * Writes the root, or deletes the rows of a tree that is not worth storing.
+   * @returns the state hash; undefined if the entries were out of order
+   */
+  end(): string | undefined {
+    const root = this.#builder.end();
+    const tree = root && StateTree.fromRoot(root, this.#leaves);
+    if (tree !== undefined && isWorthStoring(tree)) {
+      this.#finished.push(tree.root);
+      this.#writeFinished();
+    } else this.#write?.([{ id: ROOT_ID, content: null }]);
+    return tree?.stateHash;
+  }
+
+  #writeFinished(): void {
+    const branches = this.#finished.splice(0);
+    this.#write?.(branches.flatMap((branch) => listChangedRows(undefined, branch, this.#leaves)));
+  }
+}
+
+function isWorthStoring(tree: StateTree, entriesMin = ENTRIES_MIN): boolean {
   return tree.isComplete && tree.size >= entriesMin;
 }
 
 /** Lists the rows that turn one stored tree into another, and marks its branches as saved. Shared branches are skipped. */
-export function listChangedRows(before: Branch | undefined, after: Branch, { lastBranchId }: LeafCache): TreeRow[] {
+function listChangedRows(before: Branch | undefined, after: Branch, { lastBranchId }: LeafCache): TreeRow[] {
   const { copies, added, removed } = diffBranches(before, after);
   const shared = new Set<Branch>();
   const moved = collectBranches(added, (branch) => {

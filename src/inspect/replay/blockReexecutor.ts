@@ -38,9 +38,13 @@ import { DerivedStore } from "../../storage/derived/derivedStore.ts";
 import { StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import type { DerivedWrite, StorageError } from "../../storage/types.ts";
 import { FaultFound, type FaultKind, type FaultLocation } from "../verificationReport.ts";
-import { buildTreeForTimeSlice } from "../../../chain/state/stateRoot.ts";
+import { buildTreeForTimeSlice, TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import type { Anchor } from "./chainVerifier.ts";
 import { measureReplayedBlock } from "../../../chain/execution/replayBatch.ts";
+import { LeafCache } from "../../../chain/state/tree/leafCache.ts";
+import { TreeRowStream } from "../../../chain/state/tree/treeStore.ts";
+import { decodeEntries } from "../../snapshot/snapshotFile.ts";
+import { computeLeafCacheBytes } from "../../system/memoryBudget.ts";
 
 interface ReexecutionOptions {
   readonly genesis: Genesis;
@@ -126,7 +130,7 @@ export class BlockReexecutor {
       versions,
       terms,
       applicationHeight: continues?.applicationHeight,
-      state: new State(toCoreStateReader(this.#store), this.height),
+      state: new State(toCoreStateReader(this.#store), this.height, undefined, new LeafCache(computeLeafCacheBytes())),
       duplicates,
     };
   }
@@ -138,10 +142,26 @@ export class BlockReexecutor {
 
   /** Loads the stored state tree, which saves reading all entries. */
   loadStateTree(): void {
-    this.#setting.state.openTree(this.#parent.header.stateHash);
+    const { state, versions } = this.#setting;
+    if (this.height === 0 && versions.rules >= TREE_RULES) state.openInitialTree();
+    else state.openTree(this.#parent.header.stateHash);
   }
 
-  /** Computes the root of the state tree, whatever the rules version. The first call reads the whole state. */
+  /** Hashes every entry of state.db, before the first block, and loads the stored state tree if it has that root. */
+  checkAndLoadStateTree(): void {
+    const tree = new TreeRowStream();
+    const reader = this.openStateReader();
+    try {
+      reader.beginRead();
+      for (const encoded of reader.readEncodedEntries()) tree.add(decodeEntries(encoded));
+    } finally {
+      reader.close();
+    }
+    const stateHash = tree.end();
+    if (stateHash !== undefined) this.#setting.state.openTree(stateHash);
+  }
+
+  /** Computes the root of the state tree, whatever the rules version. Without a tree, it reads the whole state. */
   hashState(): string {
     const { state } = this.#setting;
     while (!buildTreeForTimeSlice(state));

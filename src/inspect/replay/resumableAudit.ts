@@ -107,6 +107,7 @@ export class ResumableAudit {
   /** Reads the whole state, and compares its root with that of the checkpoint. */
   checkStateRoot(reexecutor: BlockReexecutor): void {
     try {
+      if (this.anchor !== undefined) reexecutor.checkAndLoadStateTree();
       const root = reexecutor.hashState();
       if (root !== (this.#checkpoint?.root ?? root))
         throw this.#createDamageError("its state is not that of its block");
