@@ -40,6 +40,7 @@ import {
 } from "../storage/storedSnapshot.ts";
 import { type TreeRow, TreeRowStream } from "../../chain/state/tree/treeStore.ts";
 import { createTreeRowWriter } from "../storage/derived/treeTable.ts";
+import { createEntryWriter, isLongEntry } from "../storage/derived/longValues.ts";
 
 /** Number of bytes of blocks that are written in one transaction. */
 const BATCH_BYTES = 16 * 1024 * 1024;
@@ -240,7 +241,8 @@ export class StateDbBuilder {
     this.#connection.exec("BEGIN IMMEDIATE");
     const values: Uint8Array[] = [];
     for (const { key, value } of entries)
-      if (values.push(key, value) === 2 * INSERT_ROWS) this.#statements.putMany.run(...values.splice(0));
+      if (isLongEntry(key, value)) this.#statements.writeEntry(key, value);
+      else if (values.push(key, value) === 2 * INSERT_ROWS) this.#statements.putMany.run(...values.splice(0));
     while (values.length > 0) this.#statements.put.run(...values.splice(0, 2));
     this.#connection.exec("COMMIT");
   }
@@ -285,6 +287,7 @@ function prepareStateStatements(connection: Connection) {
       `INSERT OR FAIL INTO state (key, value) VALUES (?, ?)${", (?, ?)".repeat(rows - 1)}`,
     );
   return {
+    writeEntry: createEntryWriter(connection),
     putTreeRow: createTreeRowWriter(connection),
     put: prepareInsert(1),
     putMany: prepareInsert(INSERT_ROWS),

@@ -15,7 +15,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   "uncommitted blocks": ["storage/chain/chainTables", "node/reads/discardedBlockLog"],
   "spoiled copies": ["storage/chain/chainTables"],
   databases: ["snapshot/swapDatabases", "snapshot/archiveDatabases"],
-  "state entries": ["storage/derived/stateDatabase"],
+  "state entries": ["storage/derived/stateDatabase", "storage/derived/longValues"],
   "the vote record": ["storage/chain/journal", "storage/chain/journalReplay"],
   snapshots: ["snapshot/snapshotFolder"],
   "received code": ["directory/codeFiles", "node/code/applicationCodeManager"],

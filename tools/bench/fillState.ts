@@ -1,6 +1,7 @@
 /** Fills the state database of a stopped node directly. */
 import { openDerivedWriter } from "../../src/storage/derived/derivedFile.ts";
 import { STATE_FORMAT, getStateDbPath } from "../../src/storage/derived/stateDatabase.ts";
+import { createEntryWriter } from "../../src/storage/derived/longValues.ts";
 
 const BATCH_ROWS = 10_000;
 export const STATE_KEY_BYTES = 20;
@@ -16,11 +17,11 @@ export function makeStateKey(index: number): Uint8Array {
 export function fillState(dir: string, chainId: string, keys: number, bytes: number): void {
   const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, chainId);
   connection.pragma("synchronous = OFF");
-  const put = connection.prepare("INSERT INTO state (key, value) VALUES (?, ?)");
+  const put = createEntryWriter(connection);
   const value = Buffer.alloc(bytes, 7);
   for (let made = 0; made < keys;) {
     connection.exec("BEGIN");
-    for (const end = Math.min(keys, made + BATCH_ROWS); made < end; made++) put.run(makeStateKey(made), value);
+    for (const end = Math.min(keys, made + BATCH_ROWS); made < end; made++) put(makeStateKey(made), value);
     connection.exec("COMMIT");
     connection.pragma("wal_checkpoint(TRUNCATE)");
   }

@@ -16,6 +16,7 @@ import { fromBinaryString } from "../../../base/bytes.ts";
 import { packChanges, type PackedChange } from "./derivedWritePacking.ts";
 import { Packer, Unpacker } from "../packing.ts";
 import type { ChangesPage, ChangesPlace } from "../types.ts";
+import { prepareValueSql } from "./longValues.ts";
 
 /** Size limit of all recorded keys. It covers minutes of a busy chain, and days of a quiet one. */
 const KEYS_MAX_BYTES = 32 * 1024 * 1024;
@@ -187,6 +188,7 @@ class PageBuilder {
 }
 
 function prepareStatements(connection: Connection) {
+  const { value } = prepareValueSql(connection);
   return {
     applied: connection.prepare<[], { readonly height: number; readonly from: number | null }>(
       'SELECT height, changed_from AS "from" FROM applied',
@@ -206,9 +208,9 @@ function prepareStatements(connection: Connection) {
     runs: connection.prepare<[number], { readonly height: number; readonly keys: Buffer }>(
       "SELECT height, keys FROM changed WHERE height > ? ORDER BY height",
     ),
-    get: connection.prepare<[Uint8Array], Buffer>("SELECT value FROM state WHERE key = ?").pluck(),
+    get: connection.prepare<[Uint8Array], Buffer>(`SELECT ${value} FROM state WHERE key = ?`).pluck(),
     entries: connection.prepare<[Uint8Array, Uint8Array], { readonly key: Buffer; readonly value: Buffer }>(
-      "SELECT key, value FROM state WHERE key > ? AND key < ? ORDER BY key",
+      `SELECT key, ${value} AS value FROM state WHERE key > ? AND key < ? ORDER BY key`,
     ),
   };
 }

@@ -104,7 +104,7 @@ function describeNode(dir: string): Record<string, string> {
   const names = globSync(["code/*.cairn", "documents/{held,uploads,organisations}/**"], { cwd: at(dir) });
   return {
     blocks: hashRows("chain.db", "b.height, header, body FROM chain JOIN blocks b ON b.number = block"),
-    state: hashRows("state.db", "key, value FROM state"),
+    state: hashRows("state.db", "key, ifnull(content, value) FROM state LEFT JOIN long_values ON id = value"),
     receipts: hashRows("state.db", "* FROM receipts WHERE length(receipts) > 0"),
     ...Object.fromEntries(
       names.filter((name) => isFile(at(dir, name))).map((name) => [name, sha256Hex(readFileSync(at(dir, name)))]),
