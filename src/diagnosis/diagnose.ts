@@ -61,7 +61,7 @@ export async function* diagnoseNode(
   yield checkOpenFilesLimit(config);
   yield* checkTlsCertificate(config);
   yield* checkClock(time);
-  yield* checkDisk(dir);
+  yield* checkDisk(dir, config.snapshotEveryMs !== undefined);
   yield* checkListenAndAnnounced(config, own, isRunning);
   const first = toGenesis(read.value.genesis);
   const installed = openInstalledCode(read.value.genesis.application.name, config.applicationModule, dir);

@@ -10,6 +10,7 @@ import { CHAIN_AHEAD_ACTION, CHAIN_AHEAD_MAX_MS, listDiskProblems } from "../nod
 import { formatUtcTime } from "../system/displayText.ts";
 import { getErrorMessage } from "../system/systemError.ts";
 import { countFileDescriptorsNeeded, readOpenFilesLimit } from "./openFiles.ts";
+import { findLowSnapshotSpace } from "../snapshot/snapshotSpace.ts";
 
 /** Number of test writes that measure the disk's latency. */
 const TEST_WRITE_COUNT = 20;
@@ -68,12 +69,12 @@ function readProcessName(pid: string): string {
   }
 }
 
-export async function* checkDisk(dir: string): AsyncGenerator<Finding> {
+export async function* checkDisk(dir: string, makesSnapshots = false): AsyncGenerator<Finding> {
   try {
     const { bavail, blocks, bsize } = await statfs(dir);
     const space = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
     const diskMs = await measureSlowestFsyncMs(join(dir, `doctor-${process.pid}.tmp`));
-    const problems = [...listDiskProblems(space, diskMs)];
+    const problems = [...listDiskProblems(space, diskMs, makesSnapshots ? await findLowSnapshotSpace(dir) : undefined)];
     for (const problem of problems) yield toFinding("disk", problem);
     const message = `${(space.freeBytes / 1e9).toFixed(1)} GB are free; a write takes up to ${diskMs} ms`;
     if (problems.length === 0) yield { check: "disk", severity: "ok", message };
