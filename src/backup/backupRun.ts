@@ -12,9 +12,9 @@ export const DEFAULT_SIZES = {
 export interface BackupProgress {
   /**
    * "checks": verifying existing files (counts bytes); "copies": copying blocks; "documents": copying files (total
-   * unknown).
+   * unknown); "copiesState" and "checksState": saving a snapshot (counts bytes, total unknown).
    */
-  readonly step: "checks" | "copies" | "documents";
+  readonly step: "checks" | "copies" | "documents" | "copiesState" | "checksState";
   readonly done: number;
   readonly total: number;
 }

@@ -48,8 +48,10 @@ export async function fetchSnapshot(run: BackupRun): Promise<CheckedSnapshot | u
   if (source.snapshotHeight < lowest) return undefined;
   const file = join(folder, NEXT_SNAPSHOT_FILE);
   const records = async function* (): AsyncGenerator<SnapshotRecord, void, undefined> {
+    let done = 0;
     for await (const record of source.readSnapshot()) {
       if (record.kind === "head") throw new SnapshotError(UNSIGNED_MESSAGE);
+      if (record.kind === "part") run.onProgress({ step: "copiesState", done: (done += record.part.length), total: 0 });
       yield record;
     }
   };
@@ -57,7 +59,9 @@ export async function fetchSnapshot(run: BackupRun): Promise<CheckedSnapshot | u
     await writeTemporaryFile(file, async (sink) => {
       for await (const chunk of joinIntoChunks(writeSnapshot(records()))) await sink(chunk);
     });
-    const checked = await checkSnapshotRecords(file, manifest.chainId, readChunks(file));
+    const checked = await checkSnapshotRecords(file, manifest.chainId, readChunks(file), (done) =>
+      run.onProgress({ step: "checksState", done, total: 0 }),
+    );
     return checked.entry.height < lowest ? undefined : checked;
   } catch (error) {
     if (!(error instanceof SnapshotError || error instanceof StorageError)) throw error;
@@ -98,8 +102,9 @@ export function checkSnapshot(
   file: string,
   chainId: string,
   bytes: AsyncIterable<Uint8Array> = readChunks(file),
+  onStateRead?: (bytes: number) => void,
 ): Promise<CheckedSnapshot> {
-  return checkSnapshotRecords(file, chainId, bytes).catch((error: unknown) => {
+  return checkSnapshotRecords(file, chainId, bytes, onStateRead).catch((error: unknown) => {
     throw error instanceof SnapshotError ? createDamageError(file, error.message) : error;
   });
 }
@@ -108,6 +113,7 @@ async function checkSnapshotRecords(
   file: string,
   chainId: string,
   bytes: AsyncIterable<Uint8Array>,
+  onStateRead?: (bytes: number) => void,
 ): Promise<CheckedSnapshot> {
   let verifier: SignedSnapshotVerifier | undefined;
   let [code, time] = [new Set<string>(), 0];
@@ -116,6 +122,7 @@ async function checkSnapshotRecords(
     else if (record.kind === "offer")
       [verifier, code] = [new SignedSnapshotVerifier(record.offer), listUpgradeCodeHashes(record)];
     else break;
+    onStateRead?.(verifier.stateBytes);
   }
   verifier?.finish();
   if (verifier?.genesis.chainId !== chainId || verifier.anchor === undefined) throw new SnapshotError(UNSIGNED_MESSAGE);

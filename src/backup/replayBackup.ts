@@ -28,6 +28,7 @@ import { readAuditedHeight } from "../inspect/replay/resumableAudit.ts";
 import {
   type Fault,
   FaultFound,
+  type StateProgress,
   type VerifiedCounts,
   formatFault,
   listCheckIfRangeNonEmpty,
@@ -41,8 +42,8 @@ const ATTEMPTS_MAX = 5;
 /** Number of damaged files that a message names. */
 const NAMED_FILES_MAX = 20;
 
-/** The blocks, or the files of documents, that are checked so far. */
-export type ReplayProgress = VerifiedCounts | { readonly files: number };
+/** The state, the blocks, or the files of documents, that are checked so far. */
+export type ReplayProgress = StateProgress | VerifiedCounts | { readonly files: number };
 
 export interface ReplayOutput {
   readonly warn: (message: string) => void;
@@ -134,7 +135,9 @@ export async function openTrustedBackup(folder: string, trusted: string | undefi
 export async function verifyBackup(backup: Backup, log: BackupLog, audit: string | undefined) {
   const place =
     audit === undefined ? undefined : { folder: audit, height: readAuditedHeight(audit, toGenesis(log.genesis)) };
-  const plan = await planVerification(backup, log, place);
+  const plan = await log.withProgress((show) =>
+    planVerification(backup, log, place, (stateBytes) => show({ stateBytes })),
+  );
   throwIfReplaced(backup, plan.damages);
   const replayed = await replayBackup(backup, log, plan, undefined);
   const { documents, damagedCode = [] } = replayed;

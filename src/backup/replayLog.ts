@@ -12,7 +12,7 @@ import type { StoredEvidence, StoredSets } from "../../chain/storedRecords.ts";
 import { type GenesisFile, toGenesis } from "../directory/genesisFile.ts";
 import { checkStoredEvidence } from "../inspect/chainRowChecks.ts";
 import type { LoadedBlock } from "../inspect/exportChain.ts";
-import { type Check, type VerifiedCounts, FaultFound } from "../inspect/verificationReport.ts";
+import { type Check, type StateProgress, type VerifiedCounts, FaultFound } from "../inspect/verificationReport.ts";
 import { findProducerEntry } from "../../chain/producers/governedSettings.ts";
 import { getMatchingCertificate } from "./blockCertificates.ts";
 import { RestoredChainWriter } from "./restoredChainWriter.ts";
@@ -89,13 +89,14 @@ const BLOCK_OVERHEAD_BYTES = 2_048;
 export async function replayLog(
   log: ReplayableLog,
   dir: string | undefined,
-  onProgress: (counts: VerifiedCounts) => void,
+  onProgress: (progress: VerifiedCounts | StateProgress) => void,
 ): Promise<ReplayResult> {
   const { application, firstState, audit, base: snapshot, start, executes = start === undefined } = log;
   const genesis = toGenesis(log.genesis);
   const state = snapshot ? readSnapshot(snapshot.bytes) : executes ? "genesis" : "none";
   const gapEnd = snapshot && Math.min(snapshot.height, (start?.frontier.size ?? Number.POSITIVE_INFINITY) - 1);
-  return withReplayStartState({ genesis, application, firstState, state, dir, audit, gapEnd }, (base) => {
+  const onStateRead = (stateBytes: number): void => onProgress({ stateBytes });
+  return withReplayStartState({ genesis, application, firstState, state, dir, audit, gapEnd, onStateRead }, (base) => {
     if (start === undefined || base.audit?.anchor !== undefined) return replayBlocks(log, base, dir, onProgress);
     const { frontier } = start;
     const producerSets =

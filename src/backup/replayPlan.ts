@@ -62,6 +62,7 @@ export async function planVerification(
   backup: Backup,
   wanted: ReplayTarget,
   audit?: AuditLocation,
+  onStateRead?: (bytes: number) => void,
 ): Promise<ReplayPlan> {
   const { folder, manifest } = backup;
   const ranges = chooseRangesToReplay(backup, wanted);
@@ -81,7 +82,7 @@ export async function planVerification(
   for (const entry of snapshots.filter((each) => !skipped.includes(each))) {
     const file = join(folder, entry.file);
     try {
-      const checked = await checkSnapshot(file, manifest.chainId, readVerifiedFile(folder, entry));
+      const checked = await checkSnapshot(file, manifest.chainId, readVerifiedFile(folder, entry), onStateRead);
       if (checked.entry.id !== entry.id || checked.entry.height !== entry.height)
         throw createDamageError(file, `it is not the snapshot that ${MANIFEST_FILE} names`);
       ({ producerSets } = checked);

@@ -161,4 +161,9 @@ export interface Progress extends VerifiedCounts {
   readonly target: number;
 }
 
-export type OnProgress = (progress: Progress) => void;
+/** The progress in reading the state on which blocks are executed. */
+export interface StateProgress {
+  readonly stateBytes: number;
+}
+
+export type OnProgress = (progress: Progress | StateProgress) => void;

@@ -116,7 +116,8 @@ async function verifyIrreversibleBlocks(
     onBlock: ({ verifier }) => onProgress({ ...verifier.counts, target: height }),
   };
   try {
-    const options = { genesis: toGenesis(genesis), application, firstState, audit };
+    const onStateRead = (stateBytes: number): void => onProgress({ stateBytes });
+    const options = { genesis: toGenesis(genesis), application, firstState, audit, onStateRead };
     return await withReplayStartState(options, (base) => replay(base, blocks, sink));
   } catch (error) {
     if (error instanceof FaultFound && error.report !== undefined) return error.report;

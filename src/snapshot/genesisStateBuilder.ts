@@ -8,7 +8,12 @@ import { fromBinaryString, toBinaryString } from "../../base/bytes.ts";
 import type { StateAccess } from "../../chain/execution/application.ts";
 import type { StateFile } from "../../chain/genesis.ts";
 import { EMPTY_FRONTIER } from "../../chain/history/merkle.ts";
-import { type SnapshotEntry, encodeSnapshotParts, type SnapshotRoot } from "../../chain/snapshot.ts";
+import {
+  type SnapshotEntry,
+  encodeSnapshotParts,
+  SNAPSHOT_PART_BYTES,
+  type SnapshotRoot,
+} from "../../chain/snapshot.ts";
 import { writeStoredSnapshot } from "../storage/storedSnapshot.ts";
 import { openExclusive, TEMPORARY_SUFFIX } from "../system/atomicFile.ts";
 
@@ -56,17 +61,21 @@ export class GenesisStateBuilder implements StateAccess {
   }
 
   /** Writes `genesis.state` atomically. Throws a system error. */
-  write(file: string, mode: number): StateFile {
+  write(file: string, mode: number, onWritten?: (bytes: number) => void): StateFile {
     const unfinished = file + TEMPORARY_SUFFIX;
     try {
       rmSync(unfinished, { force: true });
       closeSync(openExclusive(unfinished, mode));
       const entries = this.#prepare("SELECT key, value FROM state ORDER BY key").iterate();
+      let done = 0;
       const written = writeStoredSnapshot(
         unfinished,
         GENESIS_POSITION,
         encodeSnapshotParts(GENESIS_ANCHOR, entries),
-        () => true,
+        () => {
+          onWritten?.(done++ * SNAPSHOT_PART_BYTES);
+          return true;
+        },
       );
       renameSync(unfinished, file);
       const { parts, root } = written as SnapshotRoot;

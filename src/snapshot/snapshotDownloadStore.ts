@@ -13,7 +13,7 @@ import type { Logger } from "../system/logging.ts";
 import type { StoredBlock } from "../../chain/storedRecords.ts";
 import { describeWriteFault, isRetryable, toStorageError } from "../storage/errors.ts";
 import { encodeBlocks, type DownloadedSnapshot } from "./buildDatabases.ts";
-import { SnapshotThread } from "./snapshotThread.ts";
+import { logLongTask, SnapshotThread } from "./snapshotThread.ts";
 
 const PARTS_FILE = "parts";
 const BLOCKS_FILE = "blocks";
@@ -153,7 +153,10 @@ export class SnapshotDownloadStore {
   async #install({ proof, hashes }: JoinAttempt): Promise<void> {
     const began = performance.now();
     const files = { dir: this.#dir, parts: join(this.#dir, PARTS_FILE), blocks: join(this.#dir, BLOCKS_FILE) };
-    this.#thread = new SnapshotThread({ kind: "build", joined: { ...files, ...this.#chain, proof, hashes } });
+    this.#thread = new SnapshotThread(
+      { kind: "build", joined: { ...files, ...this.#chain, proof, hashes } },
+      logLongTask(this.#log, "writes the databases of the snapshot", hashes.length / HASH_BYTES),
+    );
     this.#thread.begin();
     const { isWhole, falseBecause } = await this.#thread.outcome;
     this.#thread = undefined;

@@ -8,19 +8,34 @@ export type ShowProgress = (textOf: (seconds: number) => string) => void;
 
 /** Runs work that shows its progress on standard error, if that is a terminal. The line is erased at the end. */
 export async function withProgress<T>(work: (show: ShowProgress) => Promise<T>): Promise<T> {
+  const { show, erase } = openProgressLine();
+  try {
+    return await work(show);
+  } finally {
+    erase();
+  }
+}
+
+/** Opens the line of {@link withProgress} for synchronous work, which must erase it. */
+export function openProgressLine(): { readonly show: ShowProgress; readonly erase: () => void } {
   const started = performance.now();
   let shownAt = Number.NEGATIVE_INFINITY;
-  try {
-    return await work((textOf) => {
+  return {
+    show: (textOf) => {
       if (!process.stderr.isTTY || performance.now() < shownAt + REDRAW_INTERVAL_MS) return;
       shownAt = performance.now();
       // Truncate to the terminal's width, because a wrapped line cannot be overwritten.
       const text = textOf((shownAt - started) / 1000).slice(0, (process.stderr.columns || 80) - 1);
       process.stderr.write(`\r${text}\x1b[K`);
-    });
-  } finally {
-    if (Number.isFinite(shownAt)) process.stderr.write("\r\x1b[K");
-  }
+    },
+    erase: () => {
+      if (Number.isFinite(shownAt)) process.stderr.write("\r\x1b[K");
+    },
+  };
+}
+
+export function formatStateProgress(doing: "checking" | "copying" | "writing", bytes: number): string {
+  return `${doing} the state: ${Math.round(bytes / 1e6)} MB`;
 }
 
 /** Formats progress, such as "40 %, 12 s left". */

@@ -26,7 +26,7 @@ import { resolveApplicationChoice } from "../setup/project.ts";
 import { colourize, formatFields, printError, printJson, printResult } from "../terminal.ts";
 import { describeDocumentNodeSetup } from "./documents.ts";
 import { resolveReplayCode, type ReplayCode } from "./replayCode.ts";
-import { formatPercentDone, withProgress } from "./progressLine.ts";
+import { formatPercentDone, formatStateProgress, withProgress } from "./progressLine.ts";
 // oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExport` decodes one that is text.
 import { readChunks } from "../../system/textFile.ts";
 import type { Flags } from "./commands.ts";
@@ -155,6 +155,7 @@ function parseTrustedBlock({ trust }: Flags["verify"]): ReplayableLog["trusted"]
 /** Shows warnings and progress on the terminal. `getShare` returns a total of 0 if that is unknown. */
 function createOutput(getShare: (counts: VerifiedCounts) => readonly [done: number, total: number]): ReplayOutput {
   const format = (counts: ReplayProgress, seconds: number): string => {
+    if ("stateBytes" in counts) return formatStateProgress("checking", counts.stateBytes);
     if ("files" in counts) return `checking documents: ${counts.files} files`;
     const [done, total] = getShare(counts);
     const share = total === 0 ? "" : `: ${formatPercentDone(done, total, seconds)}`;

@@ -28,7 +28,7 @@ import { toPrintable } from "../../system/displayText.ts";
 import { getErrorMessage, getSystemErrorCode, describeReadError } from "../../system/systemError.ts";
 import { streamToNewFile } from "../../system/streamedFile.ts";
 import { isUrlArgument, openChainSource } from "../inspect/openChainSource.ts";
-import { withProgress } from "./progressLine.ts";
+import { formatStateProgress, withProgress } from "./progressLine.ts";
 import { type ClientFlags, createCliClient, resolveTokens } from "../client.ts";
 import { download } from "../download.ts";
 import { CliError, EXIT, type ExitStatus, orThrow, isSystemError, throwWriteError } from "../error.ts";
@@ -136,12 +136,14 @@ async function saveSnapshotFile(
   let written = 0;
   await streamToNewFile(
     out,
-    async (sink) => {
-      for await (const chunk of joinIntoChunks(bytes)) {
-        written += chunk.length;
-        await sink(chunk);
-      }
-    },
+    (sink) =>
+      withProgress(async (show) => {
+        for await (const chunk of joinIntoChunks(bytes)) {
+          written += chunk.length;
+          show(() => formatStateProgress("writing", written));
+          await sink(chunk);
+        }
+      }),
     {
       isPrivate: hasBeenPrivate(
         { private: isPrivateGenesis(extractGenesis(first.value)) },
@@ -183,7 +185,12 @@ export async function snapshotVerifyCommand(file: string, flags: Flags["snapshot
     const { records, applicationOf } = await openSnapshot(file, flags);
     const check = await createSnapshotVerifier(records, applicationOf);
     assertSameChain(check.genesis, flags);
-    for await (const record of records) check.verifyRecord(record);
+    await withProgress(async (show) => {
+      for await (const record of records) {
+        check.verifyRecord(record);
+        show(() => formatStateProgress("checking", check.stateBytes));
+      }
+    });
     if (check instanceof SignedSnapshotVerifier) {
       check.finish();
       return printReport(check, flags, "ok: a quorum has signed for all of it");

@@ -12,6 +12,7 @@ import { type JsonPiece, readJsonLines, readJsonMembers } from "../../system/str
 import { getErrorMessage, getSystemErrorCode, describeReadError } from "../../system/systemError.ts";
 import { describeJsonSyntaxError, readText, TooLarge } from "../../system/textFile.ts";
 import { CliError, EXIT, isSystemError, throwWriteError } from "../error.ts";
+import { formatStateProgress, openProgressLine } from "../backup/progressLine.ts";
 
 /** Size limit of an initial state that is passed to the application as one JSON value. */
 const SINGLE_VALUE_MAX_BYTES = 256 * 1024 * 1024;
@@ -111,18 +112,20 @@ export function writeStateFile(
   { file, mode, rules }: { readonly file: string; readonly mode: number; readonly rules: number },
 ): StateFile {
   const state = new GenesisStateBuilder();
+  const { show, erase } = openProgressLine();
   let place = given.name;
   try {
     let isEmpty = true;
     for (const { value, line } of given.kind === "whole" ? [{ value: given.value }] : given.readChunks()) {
       place = line === undefined ? given.name : `${given.name}, line ${line}`;
+      show(() => `reading ${place}`);
       if (given.kind === "pieces" && application.name === "kv")
         assertNoDuplicateKeys(given, state, { value, line: line ?? 1 });
       application.initialize(value, state, application.version, rules);
       isEmpty = false;
     }
     if (isEmpty) throw new CliError(EXIT.usage, `${given.name} has no entries; leave --initial-state out`);
-    return state.write(file, mode);
+    return state.write(file, mode, (bytes) => show(() => formatStateProgress("writing", bytes)));
   } catch (error) {
     if (error instanceof CliError || isSystemError(error)) throwWriteError(file, error);
     if (getSystemErrorCode(error)?.startsWith("SQLITE_")) {
@@ -136,6 +139,7 @@ export function writeStateFile(
     const remedy = given.kind === "whole" ? USE_JSONL_HINT : "make the line shorter";
     throw new CliError(EXIT.usage, `${place}: ${getErrorMessage(error)}${isTooLarge ? `; ${remedy}` : ""}`);
   } finally {
+    erase();
     state.close();
   }
 }

@@ -4,7 +4,7 @@ import type { Application } from "../../../chain/execution/application.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import type { StoredBlock } from "../../../chain/storedRecords.ts";
 import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
-import { importGenesisState } from "../../node/disk/rebuildState.ts";
+import { importGenesisState, type OnStateRead } from "../../node/disk/rebuildState.ts";
 import { createSnapshotVerifier, installRecords } from "../../snapshot/installSnapshot.ts";
 import { SignedSnapshotVerifier } from "../../snapshot/snapshotVerifier.ts";
 import { SnapshotError, type SnapshotRecord } from "../../snapshot/snapshotFile.ts";
@@ -35,6 +35,7 @@ export interface ReplayBaseOptions extends ChainDefinition {
   readonly audit?: string | undefined;
   /** See {@link ResumableAudit.open}. */
   readonly gapEnd?: number | undefined;
+  readonly onStateRead?: OnStateRead;
 }
 
 export interface ReplayBase extends ChainDefinition {
@@ -59,7 +60,7 @@ export async function withReplayStartState<T>(
   options: ReplayBaseOptions,
   use: (base: ReplayBase) => Promise<T>,
 ): Promise<T> {
-  const { genesis, application, state = "genesis", firstState = FIRST_STATE_FILE } = options;
+  const { genesis, application, state = "genesis", firstState = FIRST_STATE_FILE, onStateRead } = options;
   const audit = options.audit === undefined ? undefined : ResumableAudit.open(options.audit, genesis, options.gapEnd);
   const base = { genesis, application, audit, keepsReceipts: options.dir !== undefined };
   let scratch: string | undefined;
@@ -71,7 +72,7 @@ export async function withReplayStartState<T>(
     }
     const dir = options.dir ?? audit?.stateDir ?? (scratch = makeLockedScratchDir("cairn-verify-"));
     if (state === "genesis") {
-      await importGenesisState(dir, genesis, application, firstState);
+      await importGenesisState(dir, genesis, application, firstState, onStateRead);
       return await use({ ...base, dir });
     }
     if (options.dir === undefined) createChainDatabase(dir, { chainId: genesis.chainId });
@@ -80,7 +81,7 @@ export async function withReplayStartState<T>(
     // chain.
     if (!(check instanceof SignedSnapshotVerifier) || check.genesis.chainId !== genesis.chainId)
       throw new SnapshotError("the producers of this chain have not signed it");
-    await installRecords(dir, check, state, application, () => undefined);
+    await installRecords(dir, check, state, application, () => onStateRead?.(check.stateBytes));
     const anchor = readSnapshotAnchor(dir, genesis, check);
     audit?.beginAfterSnapshot(anchor);
     return await use({ ...base, dir, anchor });

@@ -49,7 +49,9 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
   const off = OperatorBlocklist.open(BANNED_PEERS, dir);
   const knownPeers = await KnownPeers.open(dir, chainId, log);
   onProgress("makes state.db from a snapshot or the first state, if it is missing");
-  await rebuildState(dir, genesis, application, log);
+  await rebuildState(dir, genesis, application, log, (bytes) =>
+    onProgress(`makes state.db: ${Math.round(bytes / 1e6)} MB of entries`),
+  );
   // Packed code without collections can get some by an upgrade.
   const collections = application.describe?.().collections ?? (installed && []);
   onProgress("opens its databases: replays the journal, converts older formats and checks them");

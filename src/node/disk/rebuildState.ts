@@ -14,6 +14,10 @@ import { getStateDbPath } from "../../storage/derived/stateDatabase.ts";
 import { StorageError } from "../../storage/types.ts";
 import type { Logger } from "../../system/logging.ts";
 import { FIRST_STATE_FILE, checkGenesisState } from "../../directory/genesisStateFile.ts";
+import { SNAPSHOT_PART_BYTES } from "../../../chain/snapshot.ts";
+
+/** Receives the bytes of a state that have been read so far. */
+export type OnStateRead = (bytes: number) => void;
 
 /**
  * Creates a missing state.db if replaying blocks is not enough. Uses the initial state file, or a local snapshot if
@@ -24,14 +28,15 @@ export async function rebuildState(
   genesis: Genesis,
   application: Application,
   log: Logger,
+  onRead?: OnStateRead,
 ): Promise<void> {
   if ((getFileSize(getStateDbPath(dir)) ?? 0) > 0) return;
   const first = join(dir, FIRST_STATE_FILE);
   const height = findUsableSnapshot(dir, genesis, getGenesisStateFile(genesis) === undefined || existsSync(first));
-  if (height === undefined) return importGenesisState(dir, genesis, application, first);
+  if (height === undefined) return importGenesisState(dir, genesis, application, first, onRead);
   const why = "state.db is missing, and so are old blocks, their code or the initial state: starting from a snapshot";
   log.write("warn", "storage", why, { height });
-  await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file: getSnapshotPath(dir, height) });
+  await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file: getSnapshotPath(dir, height) }, onRead);
 }
 
 /** Creates state.db from the initial state file, if the genesis specifies one. Rejects with a StorageError. */
@@ -40,6 +45,7 @@ export async function importGenesisState(
   genesis: Genesis,
   application: Application,
   file: string,
+  onRead?: OnStateRead,
 ): Promise<void> {
   const state = getGenesisStateFile(genesis);
   if (state === undefined) return;
@@ -49,11 +55,11 @@ export async function importGenesisState(
   }
   checkGenesisState(file, state);
   const { id } = makeGenesisBlock(genesis, application).block;
-  await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file, first: { height: 0, id } });
+  await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file, first: { height: 0, id } }, onRead);
 }
 
-async function buildStateFromSnapshot(source: StateSource): Promise<void> {
-  const thread = new SnapshotThread({ kind: "state", source });
+async function buildStateFromSnapshot(source: StateSource, onRead?: OnStateRead): Promise<void> {
+  const thread = new SnapshotThread({ kind: "state", source }, (part) => onRead?.((part - 1) * SNAPSHOT_PART_BYTES));
   thread.begin();
   await thread.outcome;
 }

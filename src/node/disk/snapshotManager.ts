@@ -12,7 +12,7 @@ import {
 } from "../../snapshot/snapshotDownloadStore.ts";
 import type { MakeSnapshotOptions } from "../../snapshot/makeSnapshot.ts";
 import { SnapshotFolder } from "../../snapshot/snapshotFolder.ts";
-import { SnapshotThread } from "../../snapshot/snapshotThread.ts";
+import { logLongTask, SnapshotThread } from "../../snapshot/snapshotThread.ts";
 import type { Logger } from "../../system/logging.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 
@@ -144,7 +144,8 @@ export class SnapshotManager {
     }
     const file = this.folder.getTemporaryPath(height);
     const making = { ...this.#chain, height, file, before: this.folder.newestFile };
-    const thread = new SnapshotThread({ kind: "make", making }, () => this.#resumeFlushes());
+    const onPart = logLongTask(this.#log, "makes a snapshot");
+    const thread = new SnapshotThread({ kind: "make", making }, onPart, () => this.#resumeFlushes());
     this.#work = { height, thread, goOn: undefined, ended: this.#awaitSnapshot(thread, height, file) };
   }
 
