@@ -7,6 +7,8 @@ import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { freeBytes } from "../../src/system/freeBytes.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 import { chainOf, fillNode } from "../node/filledNode.ts";
+import { TreeRowStream } from "../../chain/state/tree/treeStore.ts";
+import { collectGarbage } from "../fixtures/garbage.ts";
 
 test("A snapshot of 24 parts holds the buffers of only a few at a time", async () => {
   const dir = join(scratchDirectory(), "node");
@@ -36,4 +38,17 @@ test("Freeing a small buffer leaves its neighbours in Node's pool intact", () =>
   const [before, freed, after] = ["a", "b", "c"].map((text) => Buffer.from(text));
   freeBytes(freed);
   expect(before.toString() + after.toString()).toBe("ac");
+});
+
+test("The memory for checking a state does not grow with its entries", async () => {
+  const tree = new TreeRowStream(() => undefined);
+  let count = 0;
+  const addParts = async (parts: number): Promise<number> => {
+    const makeEntry = () => ({ key: Buffer.from(String(1e9 + count++)), value: Buffer.of(1) });
+    for (let part = 0; part < parts; part++) tree.add(Array.from({ length: 1_000 }, makeEntry));
+    await collectGarbage();
+    return process.memoryUsage().heapUsed;
+  };
+  const before = await addParts(20);
+  expect(((await addParts(200)) - before) / 200_000).toBeLessThan(3);
 });

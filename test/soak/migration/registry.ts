@@ -65,7 +65,7 @@ function writeFirstVersion(): string {
   return join(project, "src", "application.ts");
 }
 
-/** Makes state.db and an empty block. Without a block, every node would read the whole state at its start, to build the tree. */
+/** Makes state.db and an empty block. */
 async function makeDatabases(dirs: readonly string[]): Promise<void> {
   const directories = dirs.map(openDirectory);
   const [{ dir, genesis }] = directories;

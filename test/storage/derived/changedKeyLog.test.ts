@@ -103,6 +103,13 @@ test("A page ends behind large values", () => {
   expect(first.next).toMatchObject({ kind: "entries", since: 1 });
 });
 
+test("A page of changes has long values", () => {
+  const changes = many(0, 2, "x".repeat(2_000));
+  write(1, []);
+  write(2, changes);
+  expect([...unpackChanges(keys.readPage({ kind: "changes", above: 1 })!.changes)]).toEqual(changes);
+});
+
 test("The keys of a run are known after the file was opened again", () => {
   write(1, many(0, 3, "a"));
   write(2, many(1, 3, null));

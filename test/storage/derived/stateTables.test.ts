@@ -5,6 +5,7 @@ import { packDerivedWrite, unpackDerivedWrite } from "../../../src/storage/deriv
 import { StateReader, STATE_FORMAT, getStateDbPath, StateTables } from "../../../src/storage/derived/stateDatabase.ts";
 import { blockId, CHAIN_ID } from "../fixtures.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
+import { createEntryWriter } from "../../../src/storage/derived/longValues.ts";
 
 let dir: string;
 beforeEach(() => void (dir = scratchDirectory()));
@@ -17,6 +18,7 @@ const value = fc.option(
   fc.oneof(
     { weight: 40, arbitrary: fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes)) },
     // Longer values are read in another way.
+    { weight: 2, arbitrary: fc.integer({ min: 990, max: 1_000 }).map((length) => Buffer.alloc(length, length)) },
     { weight: 1, arbitrary: fc.integer({ min: 4_090, max: 4_100 }).map((length) => Buffer.alloc(length, 32)) },
   ),
 );
@@ -52,8 +54,13 @@ function encodedEntry({ key, value }: { key: Buffer; value: Buffer }): Buffer[] 
   return [lengths, key, value];
 }
 
-test("reads of the state answer as a sorted map would, after any changes", () => {
-  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID);
+const LAYOUTS = [
+  ["a new file", ""],
+  ["a file of 0.6.0", "DROP TABLE long_values"],
+];
+
+test.each(LAYOUTS)("Reads of %s answer as a sorted map would, after any changes", (_, layout) => {
+  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID).exec(layout);
   const tables = new StateTables(connection);
   const reader = StateReader.open(dir);
   const property = fc.property(runs, fc.array(query, { minLength: 5, maxLength: 10 }), (batches, queries) => {
@@ -79,10 +86,10 @@ test("reads of the state answer as a sorted map would, after any changes", () =>
   connection.close();
 });
 
-test("a snapshot reads large values a few at a time", () => {
-  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID);
-  const put = connection.prepare("INSERT INTO state (key, value) VALUES (?, ?)");
-  for (let i = 0; i < 12; i++) put.run(Buffer.of(i), Buffer.alloc(3 * 1024 * 1024, i));
+test.each(LAYOUTS)("A snapshot reads the large values of %s a few at a time", (_, layout) => {
+  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID).exec(layout);
+  const put = createEntryWriter(connection);
+  for (let i = 0; i < 12; i++) put(Buffer.of(i), Buffer.alloc(3 * 1024 * 1024, i));
   const reader = StateReader.open(dir);
   const runs = [...reader.readEncodedEntries()].map(({ length }) => length);
   expect(Math.max(...runs)).toBeLessThan(8 * 1024 * 1024);

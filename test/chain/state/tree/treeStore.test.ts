@@ -11,6 +11,7 @@ import { MemoryState } from "../../../fixtures/memoryLedger.ts";
 import { naiveStateHash } from "../../../fixtures/naiveTree.ts";
 import { cases } from "../../../fixtures/cases.ts";
 import { Branch } from "../../../../chain/state/tree/stateBranch.ts";
+import { TreeRowStream } from "../../../../chain/state/tree/treeStore.ts";
 
 const listKeys = (count: number, prefix = "k"): string[] => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 
@@ -175,6 +176,22 @@ it("The builder gives the root of any entries in order, and none for entries out
   const builder = new TreeBuilder(new LeafCache());
   for (const each of ["a", "a"]) builder.add(each, utf8("1"));
   expect(builder.end()).toBeUndefined();
+});
+
+it.each([1, 77, 5_000])("Rows that are streamed for %i entries at a time make a whole tree, which can grow", (step) => {
+  const keys = [...listKeys(1_200), ...listKeys(100, "x".repeat(300))].sort();
+  const model = new Model(keys);
+  const { size } = model.rows;
+  model.rows.clear();
+  const stream = new TreeRowStream((rows) => applyStateTreeRows(model.rows, rows));
+  for (let at = 0; at < keys.length; at += step)
+    stream.add(keys.slice(at, at + step).map((key) => ({ key: utf8(key), value: utf8("first") })));
+  expect(model.rows.has(0)).toBe(false);
+  expect(stream.end()).toBe(naiveStateHash(model.base.entries));
+  expect(model.readAll()).toMatchObject({ rows: size, missing: 0 });
+  model.execute(listKeys(200, "new"), "new");
+  model.flush();
+  expect(model.readAll()).toMatchObject({ rows: model.rows.size, missing: 0 });
 });
 
 it("The tree in a state.tree of release 0.4.0 goes on with its own state only, and is stored as rows", () => {
