@@ -14,6 +14,8 @@ const LIMIT_SHARE = 3 / 4;
 const AMPLE_BYTES = 1024 * MIB;
 /** Part of the budget that a busy node needs for code, threads, garbage and the small caches. */
 const BASE_BYTES = 384 * MIB;
+/** Share of the budget up to which a cache may borrow. The rest is for threads that come and go, and for bursts. */
+const BORROWING_SHARE = 2 / 3;
 /** Estimated memory of a branch of the state tree, with its hashes and its key. */
 const BRANCH_BYTES = 400;
 const BYTES_PER_READER_THREAD = 256 * MIB;
@@ -55,6 +57,11 @@ export function countAffordableBranches(): number {
 /** Returns the number of threads for long queries that fit. Each has a heap, a runtime and a cache of pages. */
 export function countAffordableReaders(): number {
   return Math.floor(getMemoryBudgetBytes() / BYTES_PER_READER_THREAD);
+}
+
+/** Returns the memory that the leaf cache may still borrow, or a negative number if it should give some back. */
+export function measureRoomForCache(): number {
+  return Math.floor(BORROWING_SHARE * getMemoryBudgetBytes()) - readResidentBytes();
 }
 
 /** Returns the memory of the process. If that is unknown, the budget counts as just used up. */

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
 import { chooseMemoryFlags } from "../../bin/memoryFlags.js";
-import { LeafCache } from "../../chain/state/tree/leafCache.ts";
+import { hashEntry, LeafCache } from "../../chain/state/tree/leafCache.ts";
 import { loadConfig } from "../../src/directory/config.ts";
 import { MemoryMonitor } from "../../src/node/health/memoryMonitor.ts";
 import { openWriter } from "../../src/storage/connection.ts";
@@ -71,4 +71,21 @@ test("A leaf in a reused buffer has only its own entries", () => {
     leaves.trim(number);
     expect(leaves.bytes).toBeLessThanOrEqual(10 * MIB);
   }
+});
+
+test("The leaf cache borrows unused memory only after misses, and gives it back", () => {
+  const leaves = new LeafCache(MIB, budget.measureRoomForCache);
+  const [key, value] = ["k".repeat(50_000), new Uint8Array(1)];
+  const hash = hashEntry(key, value);
+  const repeat = (otherMegabytes: number, use: () => void): number => {
+    vi.spyOn(process.memoryUsage, "rss").mockImplementation(() => otherMegabytes * MIB + leaves.bytes);
+    for (let turn = 0; turn < 200; turn++) {
+      use();
+      leaves.trim(1_000_000);
+    }
+    return Math.round(leaves.bytes / MIB);
+  };
+  const append = () => leaves.add([key], [hash], 0);
+  const miss = () => leaves.loadLeafFromState(hash, key, undefined, () => [{ key, value }]);
+  expect([repeat(100, append), repeat(337, miss), repeat(400, miss)]).toEqual([1, 4, 1]);
 });

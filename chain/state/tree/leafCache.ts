@@ -70,6 +70,13 @@ export const UNLOADED_LEAF = -1;
 /** A cache of the state tree's leaves. A leaf's handle (`place`) can be reused, so {@link find} compares the hash. */
 export class LeafCache {
   readonly #bytesMax: number;
+  readonly #measureRoom: () => number;
+  /** Memory beyond `#bytesMax`, which misses have earned while the process had room. */
+  #borrowedBytes = 0;
+  /** Whether a leaf has been read from the state since `#borrowedBytes` was last adjusted. */
+  #hasMissed = false;
+  /** Size after the last {@link trim}. The room is measured only when the cache has grown since. */
+  #trimmedBytes = 0;
   /** Memory limit of the cache for the present size of the state. */
   #limitBytes: number;
   /** The chunks of the cache, oldest first. */
@@ -84,7 +91,9 @@ export class LeafCache {
   /** The highest branch id assigned so far in the trees that share this cache. */
   lastBranchId = 0;
 
-  constructor(bytesMax = BYTES_MAX) {
+  /** @param measureRoom returns the bytes by which the process may still grow, or a negative number if it should shrink */
+  constructor(bytesMax = BYTES_MAX, measureRoom = (): number => 0) {
+    this.#measureRoom = measureRoom;
     this.#bytesMax = bytesMax;
     this.#limitBytes = bytesMax;
   }
@@ -92,6 +101,11 @@ export class LeafCache {
   /** Memory of all leaves. */
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** The factor by which borrowed memory has enlarged the cache. */
+  get growthFactor(): number {
+    return this.#borrowedBytes === 0 ? 1 : 1 + this.#borrowedBytes / this.#bytesMax;
   }
 
   /** Whether a handle still refers to the leaf whose hash is at offset `from` of `hashes`. */
@@ -309,6 +323,7 @@ export class LeafCache {
 
   /** Rebuilds a leaf from the entries with `start <= key < end`. Throws if it lacks the expected hash. */
   loadLeafFromState(hash: string, start: string, end: string | undefined, range: ReadRange): number {
+    this.#hasMissed = true;
     const found = range(start, end, TREE_WIDTH + 1);
     if (start === "" && found[0]?.key !== "") found.unshift({ key: "", value: EMPTY_BYTES });
     if (found.length <= TREE_WIDTH) {
@@ -327,9 +342,15 @@ export class LeafCache {
    * @param entries number of entries in the state
    */
   trim(entries: number): void {
+    if (this.#bytes > Math.max(this.#bytesMax, this.#trimmedBytes)) {
+      const wanted = this.#hasMissed ? this.#bytes - this.#bytesMax : this.#borrowedBytes;
+      this.#borrowedBytes = Math.max(0, Math.min(wanted, this.#borrowedBytes + this.#measureRoom()));
+      this.#hasMissed = false;
+    }
     const usefulBytes = Math.max(SMALL_CACHE_BYTES, ENTRY_BYTES * entries);
-    this.#limitBytes = Math.min(this.#bytesMax, usefulBytes);
+    this.#limitBytes = Math.min(this.#bytesMax + this.#borrowedBytes, usefulBytes);
     this.#evictDownTo(this.#limitBytes);
+    this.#trimmedBytes = this.#bytes;
   }
 
   /** Drops all leaves. */

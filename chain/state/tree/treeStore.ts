@@ -98,9 +98,10 @@ export class TreeStore {
    * between them, so they all lose its children at once. No change may be under way, because it has copies.
    */
   trim(newest: StateTree): void {
-    const { lastBranchId } = this.#leaves;
+    const { lastBranchId, growthFactor } = this.#leaves;
     const count = this.#sinceUnload.loads + lastBranchId - this.#sinceUnload.branchId;
-    const limit = this.#rows.branchesMax ?? Number.POSITIVE_INFINITY;
+    // Only a loaded branch finds its cached leaves, so more leaves need more branches.
+    const limit = growthFactor * (this.#rows.branchesMax ?? Number.POSITIVE_INFINITY);
     if (this.#flushedRoot === undefined || count <= limit) return;
     const pairs: [Branch, Branch][] = [[this.#flushedRoot, newest.root]];
     for (const [flushed, branch] of pairs)

@@ -44,7 +44,7 @@ import { measureReplayedBlock } from "../../../chain/execution/replayBatch.ts";
 import { LeafCache } from "../../../chain/state/tree/leafCache.ts";
 import { TreeRowStream } from "../../../chain/state/tree/treeStore.ts";
 import { decodeEntries } from "../../snapshot/snapshotFile.ts";
-import { computeLeafCacheBytes } from "../../system/memoryBudget.ts";
+import { computeLeafCacheBytes, measureRoomForCache } from "../../system/memoryBudget.ts";
 
 interface ReexecutionOptions {
   readonly genesis: Genesis;
@@ -130,7 +130,12 @@ export class BlockReexecutor {
       versions,
       terms,
       applicationHeight: continues?.applicationHeight,
-      state: new State(toCoreStateReader(this.#store), this.height, undefined, new LeafCache(computeLeafCacheBytes())),
+      state: new State(
+        toCoreStateReader(this.#store),
+        this.height,
+        undefined,
+        new LeafCache(computeLeafCacheBytes(), measureRoomForCache),
+      ),
       duplicates,
     };
   }
