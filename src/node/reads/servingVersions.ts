@@ -9,10 +9,11 @@ import type { Block } from "../../../chain/block/block.ts";
 import { listElements } from "../../../chain/block/byteList.ts";
 import { getScheduledTime } from "../../../chain/block/scheduledCall.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 import { VERSION_KEY } from "../../application/indexes.ts";
-import { MIGRATION_CALL, readStateVersion } from "../../application/upgrading/migrationRecord.ts";
+import { findActiveVersion, MIGRATION_CALL, readStateVersion } from "../../application/upgrading/migrationRecord.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
 import { describeWriteError, getSystemErrorCode } from "../../system/systemError.ts";
 import { readJsonValue } from "../../system/textFile.ts";
@@ -34,6 +35,8 @@ interface ServingVersionsHost {
   readonly ledger: Ledger;
   /** Returns the version that the chain names for a block, which the serving one never exceeds. */
   readonly getNamedVersion: (height: number) => number;
+  /** Returns the named version of a block, or the one that the chain has kept after a failed migration. */
+  readonly getVersionInForce: (height: number, stateAfter: Pick<StateView, "get">) => number;
   warn(message: string): void;
 }
 
@@ -66,26 +69,28 @@ export class ServingVersions {
 
   /** Notes the switches in the blocks that have become irreversible, before their changes are flushed. */
   onIrreversible(): void {
-    const { ledger } = this.#host;
+    const { ledger, getNamedVersion } = this.#host;
     const first = this.#height + 1;
     this.#height = ledger.irreversible.height;
     const present = this.#readPresentVersion();
     if (!this.#isNew(present)) return;
     for (let height = first; height <= this.#height; height++) {
       const node = ledger.getOnHeadBranch(height) ?? ledger.unflushed.at(height);
-      if (node?.execution?.undo.has(VERSION_KEY) === true) this.#addSwitch(node.block);
+      if (node?.execution === undefined) continue;
+      const isNewlyNamed = height === 1 || getNamedVersion(height) !== getNamedVersion(height - 1);
+      if (isNewlyNamed || node.execution.undo.has(VERSION_KEY)) this.#addSwitch(node.block, isNewlyNamed);
     }
     this.#add({ version: present, height: this.#height + 1, index: 0, isSwitch: false });
   }
 
-  #addSwitch(block: Block): void {
-    const { ledger, getNamedVersion } = this.#host;
+  #addSwitch(block: Block, isNewlyNamed: boolean): void {
+    const readAfter = (at: number): number => this.#readVersion(at, this.#host.ledger.getStateAfter(at));
     const { height } = block.header;
     // A migration in one step precedes all transactions. One in the background switches within its piece.
     const index = findMigrationPiece(block) + 1;
-    const mayBeBoth = index > 0 && getNamedVersion(height) !== getNamedVersion(height - 1);
-    const isSwitch = !mayBeBoth && readStateVersion(ledger.getStateAfter(height - 1)) === this.#getNewestVersion();
-    this.#add({ version: readStateVersion(ledger.getStateAfter(height)), height, index, isSwitch });
+    const mayBeBoth = index > 0 && isNewlyNamed;
+    const isSwitch = !mayBeBoth && readAfter(height - 1) === this.#getNewestVersion();
+    this.#add({ version: readAfter(height), height, index, isSwitch });
   }
 
   #getNewestVersion(): number {
@@ -93,10 +98,17 @@ export class ServingVersions {
   }
 
   #readPresentVersion(): number {
-    return readStateVersion({ get: (key) => this.#host.ledger.read(key, "irreversible") });
+    return this.#readVersion(this.#height, { get: (key) => this.#host.ledger.read(key, "irreversible") });
   }
 
-  /** An application can write any value to the key of its version, so the chain's version bounds it. */
+  /** Reads the version that serves at the end of a block. A hand-written application stores none in its state. */
+  #readVersion(height: number, stateAfter: Pick<StateView, "get">): number {
+    // The genesis of a recovered chain can name a version whose migration begins in block 1.
+    if (height === 0) return readStateVersion(stateAfter);
+    return findActiveVersion(stateAfter, this.#host.getVersionInForce(height, stateAfter));
+  }
+
+  /** An application can write any value to the keys of its migration, so the chain's version bounds it. */
   #isNew(version: number): boolean {
     return (
       Number.isInteger(version) &&

@@ -3,6 +3,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
+import type { Application } from "../../../chain/execution/application.ts";
 import { application, collection, event } from "../../../src/application/index.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
@@ -73,4 +74,23 @@ test("Events keep the earlier version after a migration in one step has failed",
   await node.migrate(3);
   while ((await tell(node)) === 1);
   await readEvents(node, 3);
+});
+
+test("Events of a hand-written application have its new version, although its state names none", async () => {
+  const inner = begin(0);
+  const handWritten: Application = {
+    name: inner.name,
+    version: 2,
+    json: inner.json,
+    initialize: () => undefined,
+    check: inner.check.bind(inner),
+    execute: inner.execute.bind(inner),
+    describe: inner.describe.bind(inner),
+  };
+  const node = await startSoleNode(join(root, "hand-written"), handWritten, undefined, undefined, 1);
+  onTestFinished(node.stop);
+  expect(await tell(node)).toBe(1);
+  await node.migrate(2);
+  while ((await tell(node)) === 1);
+  await readEvents(node, 2);
 });
