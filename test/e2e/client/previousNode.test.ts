@@ -2,9 +2,9 @@
 // @module-tag release
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { CairnClient } from "../../../src/client/index.ts";
+import { CairnClient, newSigner } from "../../../src/client/index.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
-import { NodeProcess, runProgram } from "../../../tools/network/processes.ts";
+import { CAIRN, NodeProcess, runProgram } from "../../../tools/network/processes.ts";
 import {
   PREVIOUS,
   previousRelease,
@@ -26,6 +26,31 @@ export default application("counter", { counts: collection<number>(), counted: e
   .query("all", z.object({}), (_, state) => state.counts.get("all") ?? 0);
 `;
 
+const PAYMENTS = `
+import { application, collection } from "cairn-ledger/application";
+import { z } from "zod";
+
+export default application("payments", { paid: collection(z.object({ sum: z.int() })) })
+  .idempotencyKeys()
+  .operation("pay", z.object({ amount: z.int() }), ({ amount }, { paid }) => {
+    const sum = (paid.get("all")?.sum ?? 0) + amount;
+    paid.set("all", { sum });
+    return sum;
+  })
+  .query("paid", z.object({}), (_, { paid }) => paid.get("all"));
+`;
+
+/** Creates a chain with a release's command, and starts its only node. */
+async function startChain(command: string, root: string, module: string, ...flags: string[]): Promise<NodeProcess> {
+  const [address, http, dir] = [await reserveAddress(), await reserveAddress(), join(root, "node")];
+  const init = ["init", dir, "--application", module, "--listen", address, "--http", http, ...flags];
+  await runProgram(process.execPath, [command, ...init]);
+  const node = new NodeProcess({ name: "old", dir, role: "producer", key: "", address, url: `http://${http}` });
+  onTestFinished(async () => void (await node.stop("SIGKILL")));
+  await node.start([], command);
+  return node;
+}
+
 const limit = { timeout: 900_000 };
 
 const RELEASES = [RELEASE_0_4, RELEASE_0_5, PREVIOUS];
@@ -36,21 +61,7 @@ test.for(RELEASES)("Cursors and live queries work with a node of $release", limi
   const command = await previousRelease(release);
   const root = scratchDirectory();
   const module = writeProject(root, COUNTER, join(command, "..", ".."));
-  const [address, http, dir] = [await reserveAddress(), await reserveAddress(), join(root, "node")];
-  await runProgram(process.execPath, [
-    command,
-    "init",
-    dir,
-    "--application",
-    module,
-    "--listen",
-    address,
-    "--http",
-    http,
-  ]);
-  const node = new NodeProcess({ name: "old", dir, role: "producer", key: "", address, url: `http://${http}` });
-  onTestFinished(async () => void (await node.stop("SIGKILL")));
-  await node.start([], command);
+  const node = await startChain(command, root, module);
 
   const app = new CairnClient(node.url).for("counter");
   const shown: unknown[] = [];
@@ -67,4 +78,23 @@ test.for(RELEASES)("Cursors and live queries work with a node of $release", limi
   }
   await expect.poll(() => shown.at(-1)).toBe(3);
   expect(shown.filter((each) => typeof each !== "number")).toEqual([]);
+});
+
+test("Today's isolated code with schemas pays a keyed call once on the previous release", limit, async ({ skip }) => {
+  const why = whyNoPreviousRelease();
+  if (why !== undefined) skip(why);
+  const root = scratchDirectory();
+  const packed = join(root, "payments.cairn");
+  await runProgram(process.execPath, [CAIRN, "pack", writeProject(root, PAYMENTS), "--out", packed], { cwd: root });
+  const node = await startChain(await previousRelease(), root, packed, "--engine", "bft");
+
+  const signer = await newSigner();
+  const connect = () => new CairnClient(node.url).for("payments", { signer });
+  const pay = (amount: number, idempotencyKey: string) => connect().submit.pay({ amount }, { idempotencyKey });
+  const [first, simultaneous] = await Promise.all([pay(5, "order 7"), pay(5, "order 7")]);
+  expect(first.result).toBe(5);
+  expect([simultaneous, await pay(5, "order 7")]).toEqual([first, first]);
+  await expect(pay(6, "order 7")).rejects.toMatchObject({ details: { applicationCode: "IDEMPOTENCY_KEY_CONFLICT" } });
+  await pay(2, "order 8");
+  expect(await connect().query.paid({})).toEqual({ sum: 7 });
 });
