@@ -33,8 +33,11 @@ export function readStoredTypes(files: readonly TypedSource[], sources: readonly
     const nodes: unknown[] = [source.program];
     for (const node of nodes as (Node | undefined)[]) {
       for (const child of Object.values(node ?? {})) if (typeof child === "object") nodes.push(child);
-      const declared = readDeclaredCollection(node, source, sources);
-      if (declared !== undefined) found.set(declared.name, [...(found.get(declared.name) ?? []), declared.type]);
+      // A declaration is a property such as `name: collection<Value, Key>()`.
+      if (node?.type !== "Property" || node.computed) continue;
+      const scope: Scope = { source, sources, parameters: new Map(), open: [], budget: { nodes: NODES_MAX } };
+      const [name, type] = [toNames(node.key).join(), readCollection(node.value, scope)];
+      if (type !== undefined) found.set(name, [...(found.get(name) ?? []), type]);
     }
   }
   return toMembers(
@@ -44,18 +47,6 @@ export function readStoredTypes(files: readonly TypedSource[], sources: readonly
       return [name, unite(known.length > 0 ? known : types)];
     }),
   );
-}
-
-/** Reads a property such as `name: collection<Value, Key>()`; undefined for any other syntax. */
-function readDeclaredCollection(
-  node: Node | undefined,
-  source: TypedSource,
-  sources: readonly TypedSource[],
-): { readonly name: string; readonly type: Members } | undefined {
-  if (node?.type !== "Property" || node.computed) return undefined;
-  const scope: Scope = { source, sources, parameters: new Map(), open: [], budget: { nodes: NODES_MAX } };
-  const type = readCollection(node.value, scope);
-  return type && { name: toNames(node.key).join(), type };
 }
 
 /** Follows names, methods such as `index`, and own functions to a call of `collection`. */
