@@ -1,4 +1,4 @@
-/** What proposed code adds, removes and changes, and what of that cannot be told. */
+/** Compares proposed code with the code in force, and lists the parts that cannot be compared. */
 import { isDeepStrictEqual } from "node:util";
 import type { ApplicationDescription } from "../../chain/execution/application.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
@@ -31,7 +31,7 @@ export type CodeChange = {
   readonly warnings?: SourceComparison["warnings"];
   /** The problems that `--force` has overridden. */
   readonly overridden?: readonly string[];
-  /** What could not be compared with the code in force, each with its reason. */
+  /** The parts that could not be compared with the code in force, each with its reason. */
   readonly notCompared?: readonly string[];
 } & Partial<DifferenceSummary> & {
     readonly [Kind in NameKind]?: {
@@ -83,9 +83,14 @@ export function computeCodeChange(
       mistakes.map(({ problem, remedy }) => `${toPrintable(problem)}\n${remedy}`).join("\n"),
     );
   const hasBegun = current?.version === version && version <= (serving ?? version);
-  const allWarnings = [...(warnings ?? []), ...(hasBegun ? checkBegunMigration(current, proposed, before, after) : [])];
+  const migrationWarnings = hasBegun ? checkBegunMigration(current, proposed, before, after) : [];
+  const allWarnings = [...(warnings ?? []), ...migrationWarnings];
   const overridden = mistakes.map(({ problem }) => problem);
   const notCompared = listGaps(dir, { hash, file: current, description: before }, proposed, after);
+  if (hasBegun && version > 1 && migrationWarnings.length === 0)
+    notCompared.push(
+      `the functions that the migration to version ${version} imports. That migration does not run again`,
+    );
   return {
     isolated,
     changesProducers,
@@ -154,7 +159,7 @@ function isDescribed(input: unknown): boolean {
   return !isDeepStrictEqual(input, {});
 }
 
-/** What a directory has of the code in force. The hash is null if the chain names none, and undefined if unknown. */
+/** The code in force, as far as a directory has it. The hash is null if the chain names none, and undefined if unknown. */
 interface CodeInForce {
   readonly hash: string | null | undefined;
   readonly file: Packed | undefined;

@@ -202,14 +202,17 @@ test("A change to a migration that has begun is told to need a new version, unle
     packSecond({ "upgrade.ts": `import "./frozen/1/app.ts"; a.upgradeFrom${rest}` });
   const current = await packUpgrade("(b, {});");
   writeCode(root, "installed", current);
-  const findWarnings = async (rest: string, serving?: number) => {
+  const review = async (rest: string, serving?: number) => {
     const proposed = await packUpgrade(rest);
     const difference = { code: { from: current.code, to: proposed.code } } as never;
-    return computeCodeChange(root, proposed, difference, { serving }).warnings;
+    return computeCodeChange(root, proposed, difference, { serving });
   };
+  const findWarnings = async (rest: string, serving?: number) => (await review(rest, serving)).warnings;
   for (const rest of ["(b, { c: (n) => -n });", "(b, {}).setUp(fill);"]) {
     expect(await findWarnings(rest)).toEqual([expect.stringMatching(/in upgrade.ts.*needs a new version/)]);
     expect(await findWarnings(rest, 1)).toBeUndefined();
   }
-  expect(await findWarnings("( b, {}, ) // A comment changes nothing.")).toBeUndefined();
+  const same = await review("( b, {}, ) // A comment changes nothing.");
+  expect(same.warnings).toBeUndefined();
+  expect(same.notCompared).toContainEqual(expect.stringContaining("functions that the migration to version 2 imports"));
 });

@@ -29,8 +29,8 @@ export function assertTypesFit(file: string): void {
     findPackage("typescript", file) && (findPackage("cairn-ledger", file) ?? findPackage("cairn-ledger-client", file));
   if (!file.endsWith("ts") || !existsSync(join(folder, "tsconfig.json")) || !isInstalled)
     return printError(
-      "warning: types are not checked, so a missing conversion goes unnoticed. " +
-        "That takes TypeScript files, a tsconfig.json, and the packages cairn-ledger and typescript in the project",
+      "warning: types are not checked, so a missing conversion shows only in the trial, and only in a collection with a schema. " +
+        "The check takes TypeScript files, a tsconfig.json, and the packages cairn-ledger and typescript in the project",
     );
   // Only the compiler beside this command runs, because packing somebody's project must not run that project's packages.
   const compiler = findPackage("typescript", import.meta.url);

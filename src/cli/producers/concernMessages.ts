@@ -115,7 +115,7 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
         : trials.some(({ trial }) => trial?.stalls)
           ? "The migration would wait for corrected code"
           : trials.some(({ trial }) => trial?.corrupts)
-            ? "It could give the stored entries wrong values"
+            ? "Operations and queries could get wrong values, or miss entries"
             : "The chain would skip this version permanently";
       return {
         ...buildUnsafeChangeMessages(faults, `${harm}. Fix it first,`),
