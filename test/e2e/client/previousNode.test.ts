@@ -1,5 +1,6 @@
 /** Today's client works with nodes of the earlier releases that it supports. */
 // @module-tag release
+import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CairnClient, newSigner } from "../../../src/client/index.ts";
@@ -39,6 +40,17 @@ export default application("payments", { paid: collection(z.object({ sum: z.int(
   })
   .query("paid", z.object({}), (_, { paid }) => paid.get("all"));
 `;
+
+/** It has enough rows for a migration in the background. */
+const VERSIONS = `
+import { application, collection, event } from "cairn-ledger/application";
+import { z } from "zod";
+
+export default application("versions", { rows: collection<number, number>(), told: event<number>() })
+  .genesis(z.unknown(), (_, { rows }) => {
+    for (let key = 0; key < 600; key++) rows.set(key, key);
+  })
+  .operation("tell", z.null(), (_, { told }, { version }) => (told(version), version))`;
 
 /** Creates a chain with a release's command, and starts its only node. */
 async function startChain(command: string, root: string, module: string, ...flags: string[]): Promise<NodeProcess> {
@@ -98,3 +110,49 @@ test("Today's isolated code with schemas pays a keyed call once on the previous 
   await pay(2, "order 8");
   expect(await connect().query.paid({})).toEqual({ sum: 7 });
 });
+
+test(
+  "A new follower's file gives events their versions after an upgrade on the previous release",
+  limit,
+  async ({ skip }) => {
+    const why = whyNoPreviousRelease();
+    if (why !== undefined) skip(why);
+    const [root, command] = [scratchDirectory(), await previousRelease()];
+    const run = (entry: string, line: string) =>
+      runProgram(process.execPath, [entry, ...line.split(" ")], { cwd: root });
+    const module = writeProject(root, VERSIONS, join(command, "..", ".."));
+    await run(command, "pack application.ts --out 1.cairn");
+    writeFileSync(module, `${VERSIONS}.nextVersion({}, { rows: (row) => -row })`);
+    await run(command, "pack application.ts --out 2.cairn");
+    const node = await startChain(command, root, join(root, "1.cairn"), "--engine", "bft");
+    const tell = async () => (await new CairnClient(node.url).for("versions").submit.tell(null)).result;
+    await tell();
+    await run(command, "producers propose node --application 2.cairn --yes");
+    await expect.poll(tell, { timeout: 300_000, interval: 200 }).toBe(2);
+    await node.stop();
+    await node.start();
+
+    /** Lists the events whose version a node does not tell, or tells wrongly. */
+    const listUnknown = async (url: string) => {
+      const unknown = [];
+      for await (const event of new CairnClient(url).for("versions").events({ from: 1 })) {
+        if (event.applicationVersion !== event.data) unknown.push(event);
+        if (event.data === 2) break;
+      }
+      return unknown;
+    };
+    expect(await listUnknown(node.url)).not.toEqual([]);
+
+    const [address, http, dir] = [await reserveAddress(), await reserveAddress(), join(root, "follower")];
+    await run(CAIRN, `join follower node/genesis.json --yes --listen ${address} --http ${http}`);
+    const follower = new NodeProcess({ name: "new", dir, role: "follower", key: "", address, url: `http://${http}` });
+    onTestFinished(async () => void (await follower.stop("SIGKILL")));
+    await follower.start(["--set", "storage.snapshotSeconds=0"]);
+    expect(await listUnknown(follower.url)).toEqual([]);
+
+    await node.stop();
+    copyFileSync(join(dir, "application-versions.json"), join(root, "node", "application-versions.json"));
+    await node.start();
+    expect(await listUnknown(node.url)).toEqual([]);
+  },
+);
