@@ -53,7 +53,7 @@ export interface Recovery {
   readonly resetsTime?: boolean;
 }
 
-/** What the new chain takes over from the old one. */
+/** The parts of the old chain that the new one takes over. */
 export interface Inheritance {
   readonly state: ContinuedChain["state"];
   /**

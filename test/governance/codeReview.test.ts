@@ -1,4 +1,4 @@
-/** What `propose`, `approve` and `code diff` show of proposed code, on a node's machine and away from it. */
+/** `propose`, `approve` and `code diff` show the same review of proposed code, on a node's machine and away from it. */
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";

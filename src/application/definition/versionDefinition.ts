@@ -29,7 +29,7 @@ export interface UpgradeHook {
 
 export type AnyMigration = Converters | ((state: never) => Iterator<unknown>);
 
-/** What a version inherits, and what may have changed under that code. */
+/** The code that a version inherits, and the changes that may affect it. */
 export interface Inheritance {
   /** The operations and queries of the previous version. */
   readonly calls: ReadonlySet<unknown>;

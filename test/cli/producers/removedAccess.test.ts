@@ -1,4 +1,4 @@
-/** What `cairn producers propose` says about a removed producer that another one still admits as a follower. */
+/** `cairn producers propose` warns of a removed producer that another one still admits as a follower. */
 // @module-tag release
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";

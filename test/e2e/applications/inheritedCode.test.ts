@@ -1,4 +1,4 @@
-/** What packed files do with the code that `nextVersion` inherits. Trusted ones import the built library. */
+/** Packed files run the code that `nextVersion` inherits. Trusted ones import the built library. */
 // @module-tag release
 import { realpathSync } from "node:fs";
 import { join } from "node:path";
