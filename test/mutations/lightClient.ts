@@ -102,8 +102,8 @@ export const LIGHT_CLIENT: readonly MutationSpec[] = [
     tag: "light",
     name: "a node without the known block is not asked for more",
     file: "src/client/light/light.ts",
-    find: "return lacksCertifiedBlock(shown) && before < from ? node.fetchHead(before, trust) : shown;",
-    replace: "return before <= from ? shown : node.fetchHead(before, trust);",
+    find: "if (!lacksCertifiedBlock(shown) || before >= from) return shown;",
+    replace: "if (before <= from) return shown;",
     tests: ["test/client/light/lightForks.test.ts"],
   },
   {

@@ -208,7 +208,7 @@ async function openLightClient(
 ): Promise<LightClient> {
   const state = file === undefined ? {} : { state: readJson(file, STATE_PROOF_BYTES) };
   try {
-    return await LightClient.open(genesis, urls, { ...state, token, onStale });
+    return await LightClient.open(genesis, urls, { ...state, token, onStale, requireDescent: true });
   } catch (error) {
     if (!(error instanceof LightError)) throw error;
     throw new CliError(EXIT.no, error.code === "STATE_INVALID" ? `${file}: ${error.message}` : error.message);

@@ -107,6 +107,12 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
       `warning: a private document that was erased after block ${height}, ${formatUtcTime(time)}, is not erased on the ` +
         'new chain, and can be read again. Erase it again (docs/reference/backups.md, "Documents after a recovery")',
     );
+  // Only such a chain can be registered on another one.
+  if (engine === "bft" && genesis.application.name !== "kv")
+    printError(
+      "warning: if another chain accepts events of this one, carry them all before you register the new chain there, " +
+        'which ends their proofs (docs/guides/chains.md, "After a recovery")',
+    );
   const { producers, notes } = await updateProducerAddresses(recovery, typed, nodes);
   for (const note of notes) printError(`warning: ${note}`);
   if (!confirm) {

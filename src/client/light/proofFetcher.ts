@@ -24,7 +24,8 @@ import { HttpCaller } from "../request/httpRequest.ts";
 import { NodePool } from "../request/nodePool.ts";
 import { WEB_PLATFORM } from "../request/platform.ts";
 import { readWithFailover } from "../request/failoverReads.ts";
-import { isObject } from "../../../base/jsonGuards.ts";
+import { type BlockAnswer, isBlockPage } from "../responseGuards.ts";
+import { isListOf, isObject, isText } from "../../../base/jsonGuards.ts";
 import { toBlockProof } from "./evidence.ts";
 import { type KeyRange, findRangeMismatch } from "./verifiedStateReads.ts";
 import { areSignaturesValid } from "./signatures.ts";
@@ -158,6 +159,22 @@ export class LightNode {
   /** Fetches a block's JSON without verifying it. */
   fetchBlockBody(height: number): Promise<unknown> {
     return this.#fetchJson(`/v1/blocks/${height}`);
+  }
+
+  /** Fetches the JSON of one or more irreversible blocks from a height on, with receipts, without verifying it. */
+  async fetchBlockBodies(from: number): Promise<readonly BlockAnswer[]> {
+    const page = await this.#fetchJson(`/v1/blocks?from=${from}&limit=100`);
+    const blocks = isBlockPage(page) ? page.blocks : [];
+    const end = blocks.findIndex(
+      ({ height, status, receipts }, i) => height !== from + i || status !== "irreversible" || !Array.isArray(receipts),
+    );
+    if (blocks.length > 0 && end !== 0) return end < 0 ? blocks : blocks.slice(0, end);
+    throw new ClientError("RECEIPTS_MISSING", `${this.url} lacks block ${from} or its receipts`, { url: this.url });
+  }
+
+  async fetchEventNames(): Promise<readonly string[] | undefined> {
+    const answer = await this.#fetchJson("/v1/collections");
+    return isObject(answer) && isListOf(answer["events"], isText) ? answer["events"] : undefined;
   }
 
   #fetchJson(path: string, maxBytes?: number): Promise<unknown> {

@@ -13,7 +13,7 @@ import { STATE_PROOF_BYTES } from "../../../src/client/request/responseLimits.ts
 import type { ProofBuilder } from "../../../src/node/reads/proofBuilder.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { type Forgery, ServedChain } from "../../fixtures/byzantineServer.ts";
+import { type Forgery, refused, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const RUN = fileURLToPath(new URL("../../../src/cli/run.ts", import.meta.url));
@@ -315,4 +315,14 @@ it("An audit exits with 1 if the only reachable node proves nothing", async () =
     "--once",
   );
   expect([found.status, found.text]).toEqual([1, expect.stringContaining("nothing proven")]);
+});
+
+it("An audit stays at its block if the only node has pruned it", async () => {
+  const chain = chains[0] as ServedChain;
+  urls["early"] = await listen(chain, undefined, () => chain.proofsUpTo(10));
+  urls["pruned"] = await listen(chain, (path, served) =>
+    /head\?from=[1-9]/.test(path) ? refused(410, "BLOCKS_GONE") : served,
+  );
+  expect((await once("pruned", "early")).status).toBe(0);
+  expect(await once("pruned", "pruned")).toEqual({ status: 1, text: expect.stringContaining("nothing proven") });
 });

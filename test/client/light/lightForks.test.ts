@@ -57,11 +57,17 @@ afterAll(() => {
 
 type Fetch = (url: string) => Promise<Response>;
 
-function open(nodes: Readonly<Record<string, Fetch>>, engine: Engine, state?: unknown): Promise<LightClient> {
+function open(
+  nodes: Readonly<Record<string, Fetch>>,
+  engine: Engine,
+  state?: unknown,
+  requireDescent = false,
+): Promise<LightClient> {
   const fetch = (url: string): Promise<Response> => (nodes[new URL(url).origin] as Fetch)(url);
   const platform = { fetch, sleep: withoutPauses };
   return LightClient.open(chainGenesis(engine).value, Object.keys(nodes), {
     platform,
+    ...(requireDescent && { requireDescent }),
     ...(state === undefined ? {} : { state }),
   });
 }
@@ -217,6 +223,68 @@ describe("single histories", () => {
       "gone",
       "current",
     ]);
+  });
+
+  /** A node that has pruned the blocks below `first`. */
+  const pruned = (served: ServedChain, first: number, newest = 99, code = "BLOCKS_GONE"): Fetch =>
+    served.fetch(
+      (path, answer) => {
+        const from = Number(/head\?from=(\d+)/.exec(path)?.[1]);
+        return from > 0 && from < first ? refused(code === "BLOCKS_GONE" ? 410 : 404, code) : answer;
+      },
+      served.proofsUpTo(Math.min(newest, served.newestHeight)),
+    );
+  const stateAt = async (served: ServedChain, newest: number) => {
+    const light = await open({ [OURS]: showing(served, newest).fetch }, "raft");
+    await light.sync();
+    return light.state;
+  };
+
+  it("A light client goes on through changes of producers after its only node has pruned its head, unless it requires descent", async () => {
+    const [nodes, state] = [{ [OURS]: pruned(chain("longer"), 14) }, await stateAt(chain("longer"), 4)];
+    const light = await open(nodes, "raft", state);
+    expect(await verdicts(light)).toEqual([["current", 16]]);
+    expect(light.genesis.changes?.map(({ height }) => height)).toEqual([5, 11]);
+    const { details } = await errorOf((await open(nodes, "raft", state, true)).sync());
+    expect(details.reports?.[0]?.verdict).toBe("gone");
+  });
+
+  it("A node that stands still does not hold a light client back once the others have pruned its head", async () => {
+    const nodes = { [OURS]: pruned(chain("ours"), 10), [THEIRS]: showing(chain("ours"), 6).fetch };
+    const light = await open(nodes, "raft");
+    const heights = [];
+    for (let round = 0; round < 3; round++) heights.push((await light.sync()).head.height);
+    expect(heights).toEqual([6, 12, 12]);
+  });
+
+  it.each([
+    ["that lacks a known change of producers", "ours", 6, "longer", 16],
+    ["that is not above the known head", "ours", 2, "ours", 2],
+  ] as const)(
+    "A claim of pruning does not make a light client accept a head %s",
+    async (_, own, known, other, newest) => {
+      const nodes = { [THEIRS]: pruned(chain(other), 14, newest) };
+      const light = await open(nodes, "raft", await stateAt(chain(own), known));
+      expect([(await errorOf(light.sync())).code, light.head?.height]).toEqual(["NOT_PROVEN", known]);
+    },
+  );
+
+  it("A node cannot avoid the proof of descent by denying that it has the known block yet", async () => {
+    const nodes = { [THEIRS]: pruned(chain("ours"), 10, 12, "BLOCK_NOT_FOUND") };
+    const light = await open(nodes, "raft", await stateAt(chain("ours"), 6), true);
+    expect((await errorOf(light.sync())).code).toBe("NOT_PROVEN");
+  });
+
+  it("A light client can fetch the changes of producers that its head does not need", async () => {
+    let proofs = chain("longer").proofsUpTo(4);
+    const node: Fetch = (url) => chain("longer").fetch(undefined, url.includes("/head") ? proofs : undefined)(url);
+    const light = await open({ [OURS]: node }, "raft");
+    await light.sync();
+    expect(light.genesis.changes).toBeUndefined();
+    await light.syncWithChanges();
+    expect(light.state?.producers?.[0]?.changes).toHaveLength(2);
+    proofs = chain("longer").proofsUpTo(16);
+    expect((await light.sync()).head.height).toBe(16);
   });
 
   it("A light client ignores a higher head if its node will not prove its block at the height of another node's head", async () => {

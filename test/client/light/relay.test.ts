@@ -1,7 +1,9 @@
-/** The relay against scripted chains. `test/e2e/applications/claims.test.ts` runs it on real nodes. */
+/** The relay against scripted chains. `claims.test.ts` and `relay.test.ts` in `test/e2e/applications` run it on real nodes. */
 import { expect, test, vi } from "vitest";
 import { ClientError } from "../../../src/client/errors.ts";
+import { hashFact } from "../../../src/client/light/acceptedFacts.ts";
 import { Relay } from "../../../src/client/light/index.ts";
+import { OtherChain } from "../../accounts/chains/otherChain.ts";
 
 const refusal = (code: string) => ({ code: "TRANSACTION_FAILED", applicationCode: code, message: code });
 
@@ -12,13 +14,18 @@ function startRelay(refused: Record<string, string> = {}) {
     genesis: { chainId: "id", changes: [{ height: 5 }] },
     state: { producers: [{ changes: ["old"] }, { changes: ["new"] }] },
     sync: async () => undefined,
-    entries: async (_, { after = "" }) => ({ entries: [{ key: keys.find((key) => key > after) }], more: after < "b" }),
+    syncWithChanges: vi.fn(),
+    entries: async (_, { after = "" }) => ({
+      entries: [{ key: keys.find((key) => key > after), value: 1 }],
+      more: after < "b",
+    }),
     entry: async (_, key) => ({ proof: { entries: keys.filter((each) => each === key) } }),
     transaction: async (id) => ({ proof: { entries: [id] } }),
   };
   const to = {
     query: { findChain: async () => ({ chainId: "id", changedAt: 5 }) },
     submit: { followChain: vi.fn() },
+    readJson: vi.fn(async () => ({ entries: [], next: null })),
     dryRun: vi.fn(async ({ settle }) => {
       const code = refused[settle.proof.entries[0]];
       return code === undefined ? { ok: true } : { ok: false, error: refusal(code) };
@@ -78,4 +85,113 @@ test("An operation that would only wait for approvals does not count as carried"
   const { relay, to } = startRelay();
   to.dryRun.mockResolvedValue({ ok: true, waiting: [{}] });
   await expect(relay.carryEntries("nets")).rejects.toThrow("settle needs approvals");
+});
+
+test("A relay whose light client has missed a change that the other chain knows reports the later ones", async () => {
+  const { relay, from, to } = startRelay();
+  from.genesis.changes.pop();
+  from.syncWithChanges.mockImplementation(() => from.genesis.changes.push({ height: 5 }, { height: 9 }));
+  await relay.carryEntry("nets", "a");
+  expect(to.submit.followChain.mock.calls).toEqual([[{ chain: "pair", changes: ["new"] }]]);
+});
+
+/**
+ * The other chain has accepted a, b and c with the value 1 at the heights 2, 4 and 6 of the source. Its search has
+ * `pages`, of which the last one has those transactions.
+ */
+function startSettledRelay(pages: number, recoveredAt?: number) {
+  const started = startRelay({ a: "ALREADY_ACCEPTED", b: "ALREADY_ACCEPTED", c: "ALREADY_ACCEPTED" });
+  const source = new OtherChain();
+  const facts = [];
+  const accept = (key: string, value: unknown, operation = "settle", ok = true) => {
+    const proof = source.proveEntry(key, value);
+    if (ok && operation === "settle")
+      facts.push({ key: ["pair", hashFact("entry", "nets", key)], value: source.height });
+    return { receipt: { ok }, transaction: { operations: [{ [operation]: { chain: "pair", proof } }] } };
+  };
+  const found = Array.from({ length: pages }, () => []);
+  found[pages - 1].push(...["a", "b", "c"].map((key) => accept(key, 1)));
+  const values = { a: 1, b: 1, c: 1 };
+  Object.assign(started.from, {
+    recoveredAt,
+    entries: async () => ({ entries: Object.entries(values).map(([key, value]) => ({ key, value })), more: false }),
+    entry: async (_, key) => ({ value: values[key], proof: { entries: [key] } }),
+  });
+  started.to.readJson.mockImplementation(async (path) => {
+    const { pathname, searchParams } = new URL(path, "http://node");
+    const page = Number(searchParams.get("before") ?? searchParams.get("cursor") ?? 0);
+    const stranger = { key: ["pair-2", hashFact("entry", "nets", "d")], value: 1 };
+    if (pathname === "/v1/transactions")
+      return { transactions: found[page], next: page + 1 < pages ? `${page + 1}` : null };
+    return page === 0
+      ? { entries: facts.slice(0, 2), next: "1" }
+      : { entries: [...facts.slice(2), stranger], next: null };
+  });
+  const countSearches = () => started.to.readJson.mock.calls.filter(([path]) => path.includes("transactions")).length;
+  return { ...started, values, found, accept, countSearches };
+}
+
+test("A run with nothing new makes no dry run, and searches for the accepted values only once", async () => {
+  const { relay, to, countSearches } = startSettledRelay(2);
+  for (let run = 0; run < 3; run++) expect(await relay.carryEntries("nets")).toEqual([]);
+  expect([to.dryRun.mock.calls.length, countSearches()]).toEqual([0, 2]);
+});
+
+test("The list of uncarried entries omits the facts of this chain, and not those of a chain with a longer name", async () => {
+  const { relay, values } = startSettledRelay(1);
+  values.d = 1;
+  expect(await relay.listUncarriedEntries("nets")).toEqual(["d"]);
+});
+
+test("An entry with another value than the accepted one is reported until it is excepted, and holds up no new one", async () => {
+  const { relay, values, listSubmitted } = startSettledRelay(1);
+  Object.assign(values, { b: 2, d: 1 });
+  const line = 'nets "b" of pair is 2, but it was accepted as 1';
+  await expect(relay.carryEntries("nets")).rejects.toThrow(`disagree: 1\n${line}\n`);
+  expect(listSubmitted()).toEqual(["d"]);
+  await expect(relay.carryEntry("nets", "b")).rejects.toThrow(line);
+  expect(await relay.carryEntry("nets", "a")).toBe(false);
+  expect(await relay.carryEntries("nets", { except: ["b", "d"] })).toEqual([]);
+});
+
+test("Neither the order of fields, nor a proof in a failed transaction or in another operation, is a disagreement", async () => {
+  const { relay, values, found, accept } = startSettledRelay(1);
+  values.d = { x: 1, y: 2 };
+  found[0].push(accept("d", { y: 2, x: 1 }), accept("a", 2, "note"), accept("b", 2, "settle", false));
+  expect(await relay.carryEntries("nets")).toEqual([]);
+});
+
+test("A long search goes on at the next call, after the facts that are new by then", async () => {
+  const { relay, values, found, accept, countSearches } = startSettledRelay(12);
+  values.a = 2;
+  await relay.carryEntries("nets");
+  expect(countSearches()).toBe(5);
+  values.d = 2;
+  found[0].push(accept("d", 1));
+  await expect(relay.carryEntries("nets")).rejects.toThrow(/disagree: 1\nnets "d"/);
+  await expect(relay.carryEntries("nets")).rejects.toThrow("disagree: 2");
+  expect(countSearches()).toBe(13);
+});
+
+test("A value that the node has pruned is searched for once, and one that it is still copying again", async () => {
+  const { relay, to, found, countSearches } = startSettledRelay(1);
+  const read = to.readJson.getMockImplementation();
+  const copying = new ClientError("REFUSED", "not here yet", { nodeCode: "BLOCKS_GONE" });
+  to.readJson.mockImplementation((path) => (path.includes("transactions") ? Promise.reject(copying) : read(path)));
+  await relay.carryEntries("nets");
+  to.readJson.mockImplementation(read);
+  found[0].length = 0;
+  for (let run = 0; run < 2; run++) expect(await relay.carryEntries("nets")).toEqual([]);
+  expect(countSearches()).toBe(2);
+});
+
+test("The first call finds what a recovery has dropped, however old it is, and not what the chain has deleted", async () => {
+  const { relay, values, accept, countSearches } = startSettledRelay(12, 4);
+  delete values.b;
+  delete values.c;
+  await expect(relay.carryEntries("nets")).rejects.toThrow(/disagree: 1\nnets "c" of pair is absent, but/);
+  for (const options of [{ except: ["c"] }, { prefix: "a" }]) await relay.carryEntries("nets", options);
+  accept("of another collection", 1);
+  values.c = 1;
+  expect([await relay.carryEntries("nets"), countSearches()]).toEqual([[], 12]);
 });
