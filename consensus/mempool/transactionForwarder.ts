@@ -56,7 +56,7 @@ export class TransactionForwarder {
     const { leader, isReachable } = this.#target;
     const isSendable = isReachable && leader !== this.#core.options.self;
     if (!isSendable) return void (entry.forwardedAt = entry.arrivedAt);
-    this.#remove(entry);
+    this.remove(entry);
     const item = { entry, flow: entry.flow, flight: undefined, retryAt: 0, rank: undefined, start: undefined };
     entry.forwardedAt ??= Number.POSITIVE_INFINITY;
     this.#items.set(entry, item);
@@ -86,7 +86,7 @@ export class TransactionForwarder {
         this.#window.finish(item.flight, this.#core.now(), baseMs);
         item.flight = undefined;
       }
-      if (item !== undefined) this.#remove(entry);
+      if (item !== undefined) this.remove(entry);
     }
   }
 
@@ -127,7 +127,7 @@ export class TransactionForwarder {
       const mayStay = isBft && !isLost && !ledger.isVoter(options.self);
       for (const { entry, flight } of this.#items.values())
         if (!mayStay || (flight?.amount ?? 0) <= Math.max(FORWARD_MAX_BYTES, this.#window.getSize(now())))
-          this.#remove(entry);
+          this.remove(entry);
       for (const entry of mempool.listLocalTransactions())
         if (entry.state !== "included" && !this.#items.has(entry)) this.add(entry);
     }
@@ -184,7 +184,8 @@ export class TransactionForwarder {
     this.#engine().onRequestToLeader?.();
   }
 
-  #remove(entry: PoolEntry): void {
+  /** Stops forwarding a transaction. */
+  remove(entry: PoolEntry): void {
     const item = this.#items.get(entry);
     if (item === undefined) return;
     if (item.flight !== undefined) this.#window.cancel(item.flight);

@@ -822,6 +822,31 @@ describe("Transactions of an isolated application", () => {
     expect(200 - mempool.pendingCount).toBe(STEP_BUDGET_MS);
   });
 
+  it("Transactions that are refused after their acceptance leave half of the mempool to others", () => {
+    const screen = (payload: Uint8Array) => toyApplication.check(payload);
+    const node = makeNode({}, { maxBytes: 1e6, maxCount: 40 }, false, { ...toyApplication, screen });
+    const { submissions, core, world, mempool } = node;
+    const refused = costing(1, 40);
+    expect(accepted(submissions.submit(refused))).toBe(40);
+    submissions.forward();
+    core.options.application.screen = () => ({ ok: false, error: { code: "KEY_REPLACED", message: "" } });
+    world.now += 100;
+    submissions.forward();
+    const newest = refused.slice(20).map(idOf);
+    expect([...mempool.refused].map(({ id }) => id)).toEqual(newest);
+
+    node.forwarded();
+    world.now += 10 * FORWARD_RETRY_MS;
+    submissions.tick();
+    submissions.forward();
+    expect(node.forwarded().flat()).toEqual(newest);
+
+    core.options.application.screen = screen;
+    node.engine.state.leader = SELF;
+    submissions.onForwardedTransactions(OTHER, encodeList(costing(1, 10, 100)));
+    expect([mempool.pendingCount, accepted(submissions.submit(costing(1, 10, 200)))]).toEqual([10, 10]);
+  });
+
   it("The checks of a submitted batch end after a limit of steps", () => {
     expect(accepted(meteredNode().submissions.submit(costing(BATCH_STEPS_MAX / 2, 10)))).toBe(2);
   });
