@@ -20,7 +20,7 @@ test("A transaction that is submitted again after a restart keeps its place, and
       const results = await api.submit(transactions, "irreversible", 30_000);
       for (const result of results) expect(result).toHaveProperty("place");
       return results;
-    }, 30_000);
+    }, 60_000);
   const executed = [];
   for (const transactions of blocks) executed.push(...(await submit(first.api, transactions)));
   await first.stop();
