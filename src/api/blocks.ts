@@ -225,7 +225,8 @@ export const streamRoute = route({
     "id without data that also names the chain, so a client that resumes with it gets an error from a node " +
     "of another chain. On a recovered chain, the event has that id, too, and a plain height is refused. " +
     "A node that may lack newer blocks sends the field stale after its last one. A transaction also has " +
-    "applicationVersion, if the node knows which version of the application has executed it.",
+    "applicationVersion, if the node knows which version of the application has executed it. If the " +
+    "topic is no event of the present version, the stream begins with a comment that says so.",
   query: streamQuery,
   headers: z.object({
     "last-event-id": eventId.meta({ description: "resumes after this event; overrides from and after", example: "1" }),

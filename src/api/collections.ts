@@ -67,7 +67,10 @@ const collectionSchema = z.object({
   ),
   height: height.describe("height of the state that was read"),
   next: z.string().nullable().describe("cursor of the next request; null at the end"),
-  warning: z.string().optional().describe("present if time looks like seconds"),
+  warning: z
+    .string()
+    .optional()
+    .describe("present if time looks like seconds, or if key, prefix or value has another form than the stored keys"),
   proof: attachedProofSchema,
   producers: attachedProducersSchema,
 });

@@ -57,6 +57,7 @@ const entryHistorySchema = z.object({
     .optional()
     .describe("the migration with which the history begins, if the collection is older"),
   height: height.describe("height of the state that was read"),
+  warning: z.string().optional().describe("present if key has another form than the stored keys"),
 });
 
 export const entryHistoryRoute = route({

@@ -48,27 +48,57 @@ export function computeColumns(entries: readonly Entry[], keyNames: readonly str
 /** The decimal mark of a spreadsheet. With a comma, semicolons separate the cells. */
 export type DecimalMark = "." | ",";
 
-/** Writes CSV (RFC 4180). Its byte order mark makes Excel read it as UTF-8. */
-export function formatCsv(entries: readonly Entry[], keyNames?: readonly string[], mark: DecimalMark = "."): string {
-  const { heading, formatRows } = createCsvFormat(entries, keyNames, mark);
-  return heading + formatRows(entries);
+export interface CsvFormat {
+  /** The first line. Its byte order mark makes Excel read the file as UTF-8. */
+  readonly heading: string;
+  readonly formatRows: (entries: readonly Entry[]) => string;
+  /** Says how many of the cells so far differ from their values by an apostrophe; undefined if none does. */
+  readonly describeProtectedCells: () => string | undefined;
 }
 
-/** Writes the same CSV in pieces, with the columns that the entries of `sample` need. */
+/** Writes CSV (RFC 4180) in pieces, with the columns that the entries of `sample` need. */
 export function createCsvFormat(
   sample: readonly Entry[],
   keyNames: readonly string[] | undefined,
   mark: DecimalMark,
-): { readonly heading: string; readonly formatRows: (entries: readonly Entry[]) => string } {
+): CsvFormat {
   const outer = computeColumns(sample, keyNames);
   const columns = [...outer, ...outer.flatMap((column) => findNestedNumericColumns(sample, column))];
-  const formatRow = (getCell: (column: Column) => string): string =>
-    `${columns.map(getCell).join(mark === "." ? "," : ";")}\r\n`;
-  return {
-    heading: `\ufeff${formatRow(({ name }) => formatCsvCell(name, true, mark))}`,
-    formatRows: (entries) =>
-      entries.map((entry) => formatRow(({ getValue: of, isKey }) => formatCsvCell(of(entry), isKey, mark))).join(""),
+  let protectedCells = 0;
+  const formatText = (text: string): string => {
+    const safe = protectText(text, mark);
+    if (safe !== text) protectedCells++;
+    return `"${safe.replaceAll('"', '""')}"`;
   };
+  const formatCell = (value: unknown, isKey: boolean): string =>
+    formatLiteral(value, isKey, mark) ?? formatText(typeof value === "string" ? value : JSON.stringify(value));
+  const formatRow = (cells: readonly string[]): string => `${cells.join(mark === "." ? "," : ";")}\r\n`;
+  return {
+    heading: `\ufeff${formatRow(listUniqueHeadings(columns, mark).map(formatText))}`,
+    formatRows: (entries) =>
+      entries
+        .map((entry) => formatRow(columns.map(({ getValue: of, isKey }) => formatCell(of(entry), isKey))))
+        .join(""),
+    describeProtectedCells: () =>
+      protectedCells === 0
+        ? undefined
+        : `${protectedCells === 1 ? "1 cell has" : `${protectedCells} cells have`} an added apostrophe, so that a spreadsheet does not run or convert the text`,
+  };
+}
+
+/** Numbers each column whose heading an earlier column has, as in `key (2)`. No other column changes its name. */
+function listUniqueHeadings(columns: readonly Column[], mark: DecimalMark): string[] {
+  // Two names can differ, and still be written alike.
+  const toWritten = (name: string): string => protectText(name, mark).toWellFormed();
+  const given = new Set(columns.map(({ name }) => toWritten(name)));
+  const used = new Set<string>();
+  return columns.map(({ name }) => {
+    let heading = name;
+    for (let number = 2; used.has(toWritten(heading)) || (heading !== name && given.has(toWritten(heading))); number++)
+      heading = `${name} (${number})`;
+    used.add(toWritten(heading));
+    return heading;
+  });
 }
 
 /** Reduces any number of entries to a bounded list of small ones that need the same columns. */
@@ -149,17 +179,18 @@ const EXACT_INTEGER_PATTERN = /^(?:0|[1-9]\d{0,10})$/;
 /** Matches positions inside a cell where a spreadsheet that uses another separator would see a formula begin. */
 const EMBEDDED_FORMULA = { ".": /([;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, ",": /([,\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g };
 
-/**
- * Formats a CSV cell, with a leading apostrophe where a spreadsheet would reinterpret text. `isName` is true for keys
- * and headings, whose numeric-looking text such as `1.10` must stay text.
- */
-function formatCsvCell(value: unknown, isName: boolean, decimal: DecimalMark): string {
+/** Formats a cell that is no text; undefined for any other. A key such as `"1.10"` must stay text. */
+function formatLiteral(value: unknown, isKey: boolean, decimal: DecimalMark): string | undefined {
   if (value === undefined || value === null) return "";
   if (typeof value === "boolean") return String(value);
-  if (typeof value === "number" || (!isName && isSpreadsheetNumber(value)))
+  if (typeof value === "number" || (!isKey && isSpreadsheetNumber(value)))
     return String(value).replace(/^\+/, "").replace(".", decimal);
-  const text = typeof value === "string" ? value : JSON.stringify(value);
+  return undefined;
+}
+
+/** Adds an apostrophe wherever a spreadsheet would reinterpret text. */
+function protectText(text: string, decimal: DecimalMark): string {
   const mark =
     (REINTERPRETED_PREFIX.test(text) && !EXACT_INTEGER_PATTERN.test(text)) || MONTH_FIRST_DATE.test(text) ? "'" : "";
-  return `"${mark}${text.replace(EMBEDDED_FORMULA[decimal], "$1'").replaceAll('"', '""')}"`;
+  return mark + text.replace(EMBEDDED_FORMULA[decimal], "$1'");
 }

@@ -1,5 +1,5 @@
 /** Events of applications: their places, from which an indexer goes on, and which of them a client asks for. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { toBase64Url } from "../../base/base64url.ts";
 import { utf8 } from "../../base/bytes.ts";
 import type { ApplicationEvent, EventOptions } from "../../src/client/index.ts";
@@ -148,6 +148,13 @@ test.each<[object, number, string[]]>([
   [{ name: "payed" }, 0, ["shop has no event payed at present; it has paid, closed"]],
   [{ name: "paid", from: 4 }, 0, []],
   [{ where: { notes: undefined } }, 4, ["where.notes is undefined, so only events without this field match"]],
+  [
+    { where: { amount: "5" } },
+    0,
+    ["where.amount is a string, but in the event paid of block 1 it has the type number"],
+  ],
+  [{ name: "paid", where: { too: "a" } }, 0, ["where.too is no field of the event paid of block 1; it has amount, to"]],
+  [{ where: { to: "nobody" } }, 0, []],
 ])(
   "Only a filter that looks like a mistake gives a warning, and its stream goes on: %o",
   async (filter, count, expected) => {
@@ -162,3 +169,17 @@ test.each<[object, number, string[]]>([
     expect([seen.length, warnings]).toEqual([count, expected]);
   },
 );
+
+test("The client passes on a node's warning about the key of a history", async () => {
+  const nodes = new VirtualNodes({
+    a: ({ path }) => {
+      const genesis = { name: "test", producers: [], application: { name: "shop" } };
+      const answer = json(path === "/v1/genesis" ? genesis : { versions: [], height: 1, warning: "key 7 is a number" });
+      answer.headers.set("cairn-chain", CHAIN);
+      return answer;
+    },
+  });
+  const onWarning = vi.fn<(warning: string) => void>();
+  expect(await nodes.run(nodes.client().for("shop", { onWarning }).asOf("bills", 7, { height: 1 }))).toBeUndefined();
+  expect(onWarning.mock.calls).toEqual([["key 7 is a number"]]);
+});

@@ -5,9 +5,32 @@ import { accounts as accounts1 } from "../../src/accounts/v1/index.ts";
 import { accounts, keepRequests } from "../../src/accounts/v2/index.ts";
 import { application, collection } from "../../src/application/index.ts";
 import { splitCollections } from "../../src/application/libraryCollections.ts";
-import { computeColumns, formatCsv } from "../../src/client/columns.ts";
+import { computeColumns, createCsvFormat, type DecimalMark, type Entry } from "../../src/client/columns.ts";
 import { isTimestamp, listChangedFields } from "../../src/explorer/application/values.ts";
 import { listPartiesYetToApprove } from "../../src/explorer/application/pendingRequests.ts";
+
+function formatCsv(entries: readonly Entry[], keyNames?: readonly string[], mark: DecimalMark = "."): string {
+  const { heading, formatRows } = createCsvFormat(entries, keyNames, mark);
+  return heading + formatRows(entries);
+}
+
+test.each<[unknown[], string]>([
+  [[{ key: 1, "key (2)": 2 }], '"key","key (3)","key (2)"'],
+  [[{ value: 1 }, "plain"], '"key","value","value (2)"'],
+  [[{ a: { b: 1 }, "a.b": 2 }], '"key","a","a.b","a.b (2)"'],
+  [[{ "a;=": 1, "a;'=": 2 }], `"key","a;'=","a;'= (2)"`],
+])("The CSV of the values %j has unique headings", (values, heading) => {
+  const entries = values.map((value, key) => ({ key, value }));
+  expect(createCsvFormat(entries, [], ".").heading).toBe(`\ufeff${heading}\r\n`);
+});
+
+test("CSV counts each cell that has got an apostrophe once, and no other", () => {
+  const entries = [{ key: "a", value: { "=": 'say "a"', due: "2040-01-31", note: "a\n- b\n- c", sum: "1.5" } }];
+  const csv = createCsvFormat(entries, [], ",");
+  csv.formatRows(entries);
+  expect(csv.describeProtectedCells()).toMatch(/^3 cells have/);
+  expect(createCsvFormat([{ key: "a", value: "b" }], [], ".").describeProtectedCells()).toBeUndefined();
+});
 
 test("CSV has a column for each element of the key and each field, and keeps values that have no fields", () => {
   const entries = [

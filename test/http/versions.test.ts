@@ -95,6 +95,16 @@ describe("The history of an entry", () => {
     expect(await get(url)).toMatchObject({ error: { code } });
   });
 
+  test("has a warning if the key has another form than all keys that ever existed", async () => {
+    const node = nodeWith([["assets", 7, 1]], [["assets", 7, null]]);
+    const warn = async (query: string) => (await get(`/v1/collections/assets${query}`, node)).warning;
+    expect(await warn('/history?key="7"')).toBe(
+      'key "7" is a string, but the nearest keys of assets begin with a number: write 7',
+    );
+    expect(await warn("?height=0&prefix=7")).toContain('prefix "7" is a string');
+    expect(await warn("/history?key=8")).toBeUndefined();
+  });
+
   test("ends a page at 8 MiB", async () => {
     const node = nodeWith(...Array.from("abcdefghi", (letter) => [["assets", "a", letter.repeat(1024 * 1024)]]));
     const { versions, next } = await get(HISTORY, node);

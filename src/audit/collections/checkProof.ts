@@ -3,6 +3,8 @@ import { fromBase64Url } from "../../../base/base64url.ts";
 import { equalBytes, fromBinaryString, toBinaryString, utf8 } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
 import { isObject } from "../../../base/jsonGuards.ts";
+import type { ApplicationDescription } from "../../../chain/execution/application.ts";
+import { hasBeenPrivate } from "../../../chain/producers/chainTerms.ts";
 import { getProducerSetVersions, type ProducerSets } from "../../../chain/producers/producerSets.ts";
 import {
   type DecodedStateProof,
@@ -41,6 +43,8 @@ export interface ProvenBlocks {
   readonly next: ProvenBlock | undefined;
   /** The producer set whose versions and code have executed the block. */
   readonly sets: Pick<ProducerSets, "current">;
+  /** Whether the chain is private, by its genesis or by a vote in the proof, which may be later than the block. */
+  readonly isPrivate: boolean;
 }
 
 /** The verified statement of a proof's first line. It holds only if all pages follow. */
@@ -74,7 +78,15 @@ export async function checkBlocks(
   const begun = trust.changes.filter(({ height }) => height < header.height).map((change) => change.next);
   // The old versions stay in force while the joint set decides.
   if (begun.at(-1)?.hash !== header.configuration) begun.pop();
-  return { verdict, next: child, sets: { current: begun.at(-1) ?? toGenesis(genesis).configuration } };
+  return {
+    verdict,
+    next: child,
+    sets: { current: begun.at(-1) ?? toGenesis(genesis).configuration },
+    isPrivate: hasBeenPrivate(
+      genesis.terms,
+      trust.changes.map((change) => change.next),
+    ),
+  };
 }
 
 /** The state after a block or at a time. Without either, it is the newest certified state. */
@@ -122,12 +134,22 @@ export async function checkHead(line: unknown, genesis: GenesisFile, known?: unk
   return { ...blocks, ...bounds.value, selection, applicationVersion, migrating };
 }
 
-/** Checks the page that has to begin at `start`, and returns its entries and its end. */
-export function checkPage(
-  line: unknown,
-  head: ProofHead,
-  start: string,
-): { readonly entries: Entry[]; readonly end: string } {
+/** Explains that an upgrade has removed the collection, so that a proof of its emptiness would mislead. */
+export function findRemoval(head: ProofHead, described: ApplicationDescription | undefined): string | undefined {
+  const { collection } = head.selection;
+  if (head.migrating || described?.removed?.includes(collection) !== true) return undefined;
+  return `an upgrade has removed ${collection} by block ${head.verdict.proven.height}: name an earlier block, or the collection that took its place`;
+}
+
+interface ProvenPage {
+  readonly entries: Entry[];
+  readonly end: string;
+  /** The state keys just before and after the whole selection, if this page shows them. */
+  readonly neighbours: readonly string[];
+}
+
+/** Checks the page that has to begin at `start`. */
+export function checkPage(line: unknown, head: ProofHead, start: string): ProvenPage {
   const { collection, index } = head.selection;
   const ofIndex = index === undefined ? [] : ["entryTree", "entryValues"];
   const page = new ProofReader(line, "", ["start", "end", "tree", "values", ...ofIndex]);
@@ -135,7 +157,8 @@ export function checkPage(
     throw new InvalidProof("start", "does not continue the range: a page is missing, repeated or out of order");
   const end = toBinaryString(page.readBytes("end"));
   if (end <= start || end > head.end) throw new InvalidProof("end", "is outside the range");
-  const range = getProvenRange(readTree(page, "tree", head), start, end);
+  const tree = readTree(page, "tree", head);
+  const range = getProvenRange(tree, start, end);
   if (range === undefined) throw new InvalidProof("tree", "may leave out entries of the range");
   let rows = readValues(page, "values", range);
   if (index !== undefined) {
@@ -150,7 +173,10 @@ export function checkPage(
     const { key, value } = toReadableEntry({ key: fromBinaryString(row.key), value: row.value }, undefined);
     return { key, value };
   });
-  return { entries, end };
+  const keys = tree.entries.flatMap((entry) => entry?.key ?? []);
+  const before = start === head.start ? keys.findLast((key) => key < start) : undefined;
+  const after = end === head.end ? keys.find((key) => key >= end) : undefined;
+  return { entries, end, neighbours: [before, after].filter((key) => key !== undefined) };
 }
 
 function readTree(reader: ProofReader, field: string, { verdict }: ProvenBlocks): DecodedStateProof {

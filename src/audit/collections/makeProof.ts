@@ -1,15 +1,17 @@
 /** Writes the proof of a collection (docs/design/proofs.md). Each line passes the verifier before it is written. */
 import { toBase64Url } from "../../../base/base64url.ts";
 import { EMPTY_BYTES, fromBinaryString } from "../../../base/bytes.ts";
+import type { ApplicationDescription } from "../../../chain/execution/application.ts";
 import { resolveApplication } from "../../../chain/execution/codeSelection.ts";
 import type { ProvableState } from "../../../chain/ledger.ts";
 import { getProducerSetVersions } from "../../../chain/producers/producerSets.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import { PROVEN_ENTRIES_MAX } from "../../../consensus/proofs/stateProof.ts";
 import { VERSION_KEY } from "../../application/indexes.ts";
+import { findFirstBlockSince } from "../../client/blockTimes.ts";
 import { toGenesis } from "../../directory/genesisFile.ts";
 import { readProvenRange } from "../../node/reads/provenRange.ts";
-import { formatUtcTime, toPrintable } from "../../system/displayText.ts";
+import { formatUtcTime } from "../../system/displayText.ts";
 import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import type { Sink } from "../../system/streamedFile.ts";
 import {
@@ -18,16 +20,22 @@ import {
   checkPage,
   COLLECTION_PROOF_FORMAT,
   findMomentMismatch,
+  findRemoval,
   type Moment,
   type ProofHead,
   type ProvenBlocks,
 } from "./checkProof.ts";
 import type { ChainHistory, ReportProgress } from "./nodeHistory.ts";
 import type { ProvenCollection } from "./proofFile.ts";
-import { findKeyTypeMismatch, type Selection, toEntryKey } from "./selection.ts";
+import { checkKeyForms, findUnknownName, type Selection, toEntryKey } from "./selection.ts";
 
 /** A page ends with the entry that takes it to this size. */
 const PAGE_BYTES = 1024 * 1024;
+
+export interface WrittenProof extends ProvenCollection {
+  /** Hints that a key of the selection may have the wrong form. */
+  readonly warnings: readonly string[];
+}
 
 /** Rejects with a Failure, InvalidProof, or an error of the history or the sink. */
 export async function writeCollectionProof(
@@ -36,7 +44,7 @@ export async function writeCollectionProof(
   moment: Moment,
   sink: Sink,
   report: ReportProgress,
-): Promise<ProvenCollection> {
+): Promise<WrittenProof> {
   const { genesis } = history;
   if (genesis.application.name === "kv")
     throw new Failure("invalid", "the built-in application has no collections: prove a key with cairn kv get --verify");
@@ -51,30 +59,28 @@ export async function writeCollectionProof(
   const blocks = await checkBlocks(proofs, genesis);
   const mismatch = findMomentMismatch(blocks, { ...moment, height });
   if (mismatch !== undefined) throw new Failure("refused", `${mismatch}; ask another node`);
-  const { isRemoved } = await requireProvable(history, selection, blocks);
+  const described = await requireProvable(history, selection, blocks);
   const write = (line: object): Promise<void> => sink(Buffer.from(`${JSON.stringify(line)}\n`));
-  let proven!: ProvenCollection;
+  let proven!: WrittenProof;
   await history.withStateAfter(blocks.verdict.proven, async (state) => {
     const version = state.get(VERSION_KEY) && { versionTree: toBase64Url(state.tree.proveKeys([VERSION_KEY], state)) };
     const first = { format: COLLECTION_PROOF_FORMAT, selection, ...proofs, ...version };
     const head = await checkHead(first, genesis);
-    if (isRemoved && !head.migrating)
-      throw new Failure(
-        "refused",
-        `an upgrade has removed ${selection.collection} by block ${height}: name an earlier block, or the collection that took its place`,
-      );
-    const mistake = findKeyTypeMismatch(selection, state);
-    if (mistake !== undefined) throw new Failure("invalid", mistake);
+    const removal = findRemoval(head, described);
+    if (removal !== undefined) throw new Failure("refused", removal);
+    const warnings = unwrapOrFail(checkKeyForms(selection, state), "invalid");
     await write(first);
     let entries = 0;
+    const neighbours: string[] = [];
     for (let { start } = head; start < head.end;) {
       const page = makePage(state, head, start);
       const checked = checkPage(page, head, start);
       await write(page);
       start = checked.end;
+      neighbours.push(...checked.neighbours);
       report(`proving: ${(entries += checked.entries.length)} entries`);
     }
-    proven = { ...head, entries };
+    proven = { ...head, entries, neighbours, warnings };
   });
   return proven;
 }
@@ -93,13 +99,13 @@ async function findHeight(history: ChainHistory, moment: Moment): Promise<number
     const remedy = continues ? `use a backup of chain ${continues.chainId}, which it continues` : "name a later time";
     throw new Failure("refused", `the chain began at ${formatUtcTime(began)}: ${remedy}`);
   }
-  let low = 0;
-  for (let high = certifiedHeight; low < high;) {
-    const middle = Math.ceil((low + high) / 2);
-    if ((await history.readTime(middle)) <= time) low = middle;
-    else high = middle - 1;
-  }
-  if (low < certifiedHeight) return low;
+  // No block has this time, so the lower bound that stands for a missing block cannot be taken for a match.
+  const later = await findFirstBlockSince(time + 0.5, {
+    newestHeight: certifiedHeight,
+    gaps: [],
+    readTime: (each) => history.readTime(each),
+  });
+  if (later.from <= certifiedHeight) return later.from - 1;
   throw new Failure(
     "refused",
     `no certified block here is later than ${formatUtcTime(time)}, so the state at that time is not settled. ` +
@@ -107,12 +113,12 @@ async function findHeight(history: ChainHistory, moment: Moment): Promise<number
   );
 }
 
-/** Refuses old rules and unknown names before a long replay. A mistyped name would give a valid proof of no entries. */
+/** Refuses old rules and unknown names before a long replay. @returns the description of the block's application */
 async function requireProvable(
   { genesis, code }: ChainHistory,
-  { collection, index }: Selection,
+  selection: Selection,
   { sets, verdict }: ProvenBlocks,
-): Promise<{ readonly isRemoved: boolean }> {
+): Promise<ApplicationDescription | undefined> {
   const { height } = verdict.proven;
   const { rules, application } = getProducerSetVersions(sets, toGenesis(genesis).versions);
   if (rules < TREE_RULES)
@@ -124,15 +130,9 @@ async function requireProvable(
   const described = unwrapOrFail(resolveApplication(code.application, sets, toGenesis(genesis))).describe?.(
     application,
   );
-  const requireName = (kind: string, name: string, names: readonly string[] = []): void => {
-    if (names.includes(name)) return;
-    const others = toPrintable(names.filter((each) => !each.endsWith("()")).join(", ")) || "none";
-    throw new Failure("invalid", `at block ${height}, the application has no ${kind} ${name}; it has ${others}`);
-  };
-  const collections = described?.collections?.filter((name) => !described.upcoming?.includes(name));
-  requireName("collection", collection, collections);
-  if (index !== undefined) requireName("index", `${collection}.${index}`, described?.indexes);
-  return { isRemoved: described?.removed?.includes(collection) === true };
+  const unknown = findUnknownName(selection, described, height);
+  if (unknown !== undefined) throw new Failure("invalid", unknown);
+  return described;
 }
 
 function makePage(state: ProvableState, { selection: { collection, index }, end }: ProofHead, start: string): object {

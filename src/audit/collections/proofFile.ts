@@ -12,23 +12,66 @@ import { checkHead, checkPage, type ProofHead } from "./checkProof.ts";
 
 export interface ProvenCollection extends ProofHead {
   readonly entries: number;
+  /** The state keys just before and after the selection, which the file discloses. */
+  readonly neighbours: readonly string[];
 }
 
-interface ProofConsumer {
-  onHead(head: ProofHead): void;
-  /** Receives verified entries. They are complete only once the whole file is verified. */
-  onPage(entries: readonly Entry[], total: number): Promise<void> | void;
+/** Verifies all pages, and passes on the entries of each. They are complete only once the whole file is verified. */
+export type ReadPages = (
+  onPage: (entries: readonly Entry[], total: number) => Promise<void> | void,
+) => Promise<ProvenCollection>;
+
+interface Line {
+  readonly number: number;
+  readonly value: unknown;
 }
 
-/** Rejects with InvalidProof, or with a Failure if the file cannot be read. */
-export async function verifyCollectionFile(
+/**
+ * Verifies a file's first line, and lets `use` read the rest once. Rejects with InvalidProof, or with a Failure if the file
+ * cannot be read.
+ */
+export async function withCollectionFile<T>(
   file: string,
   genesis: GenesisFile,
   known: unknown,
-  consumer: ProofConsumer,
+  use: (head: ProofHead, readPages: ReadPages) => Promise<T>,
+): Promise<T> {
+  const lines = parseLines(file);
+  try {
+    const first = lines.next();
+    if (first.done) throw new InvalidProof("", "the file is empty");
+    const head = await checkHead(first.value.value, genesis, known);
+    return await use(head, (onPage) => checkPages(lines, head, onPage));
+  } finally {
+    lines.return();
+  }
+}
+
+async function checkPages(
+  lines: Iterable<Line>,
+  head: ProofHead,
+  onPage: Parameters<ReadPages>[0],
 ): Promise<ProvenCollection> {
-  let head: ProofHead | undefined;
-  let [number, entries, covered] = [0, 0, ""];
+  let [entries, covered] = [0, head.start];
+  const neighbours: string[] = [];
+  for (const { number, value } of lines) {
+    try {
+      const page = checkPage(value, head, covered);
+      covered = page.end;
+      neighbours.push(...page.neighbours);
+      await onPage(page.entries, (entries += page.entries.length));
+    } catch (error) {
+      throw error instanceof InvalidProof ? new InvalidProof(error.field, `in line ${number} ${error.message}`) : error;
+    }
+    // Signals are handled only between turns of the event loop.
+    await eventLoop();
+  }
+  if (covered !== head.end) throw new InvalidProof("", "the file is cut short: its last page is missing");
+  return { ...head, entries, neighbours };
+}
+
+function* parseLines(file: string): Generator<Line, void, undefined> {
+  let number = 0;
   for (const text of readLines(file)) {
     number++;
     if (text.trim() === "") continue;
@@ -38,25 +81,8 @@ export async function verifyCollectionFile(
         `line ${number}`,
         `${line.error}: the file is cut short, reformatted, or no proof of a collection`,
       );
-    if (head === undefined) {
-      head = await checkHead(line.value, genesis, known);
-      consumer.onHead(head);
-      covered = head.start;
-      continue;
-    }
-    try {
-      const page = checkPage(line.value, head, covered);
-      covered = page.end;
-      await consumer.onPage(page.entries, (entries += page.entries.length));
-    } catch (error) {
-      throw error instanceof InvalidProof ? new InvalidProof(error.field, `in line ${number} ${error.message}`) : error;
-    }
-    // Signals are handled only between turns of the event loop.
-    await eventLoop();
+    yield { number, value: line.value };
   }
-  if (head === undefined) throw new InvalidProof("", "the file is empty");
-  if (covered !== head.end) throw new InvalidProof("", "the file is cut short: its last page is missing");
-  return { ...head, entries };
 }
 
 function* readLines(file: string): Generator<string, void, undefined> {

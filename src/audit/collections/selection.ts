@@ -1,10 +1,19 @@
 /** The entries that a proof of a collection is about, and their place in the state. */
 import { err, ok, type Result } from "../../../base/result.ts";
-import type { StateView } from "../../../chain/execution/application.ts";
+import type { ApplicationDescription, StateView } from "../../../chain/execution/application.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
+import {
+  describeKeyMismatch,
+  explainEmptyPlace,
+  findKeyMismatch,
+  findStoredKeyMismatch,
+  type KeyFilter,
+  type KeyMismatch,
+} from "../../application/emptyAnswers.ts";
 import { toIndexPrefix } from "../../application/indexes.ts";
 import { decodeKey, encodeKeyParts, encodeTextPrefix, type Key } from "../../application/key.ts";
 import { stringifyEscaped } from "../../client/light/readableState.ts";
+import { toPrintable } from "../../system/displayText.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 
 export const SELECTION_FILTERS = ["index", "value", "prefix", "from", "before"] as const;
@@ -52,24 +61,83 @@ function toRowPrefix({ collection, index }: Selection): string {
   return index === undefined ? toCollectionPrefix(collection) : toIndexPrefix(collection, index);
 }
 
+function listKeyFilters(selection: Selection): KeyFilter[] {
+  const place = toRowPrefix(selection);
+  return SELECTION_FILTERS.flatMap((name) =>
+    name === "index" || selection[name] === undefined ? [] : { place, name, key: selection[name] },
+  );
+}
+
+function describeFlagMismatch(mismatch: KeyMismatch): string {
+  return `--${describeKeyMismatch(mismatch, "'")}`;
+}
+
 /**
- * Explains a bound whose type no stored key has. Keys sort by their type first, so it would select all entries or none.
- * A list is not checked, because its JSON states the types.
+ * Checks the form of a selection's keys against a state. Keys sort by their type first, so a bound of the wrong type
+ * selects all entries or none. It is an error if all keys have one other type, unless a list states the type in JSON.
+ * @returns the warnings about the other mismatches
  */
-export function findKeyTypeMismatch(selection: Selection, state: StateView): string | undefined {
-  const all = toRowPrefix(selection);
-  const [first, last] = [false, true]
-    .flatMap((reverse) => state.range(all, `${all}\xff`, 1, reverse))
-    .map(({ key }) => typeof [decodeKey(key.slice(all.length))].flat()[0]);
-  if (first === undefined || first !== last) return undefined;
-  for (const name of SELECTION_FILTERS) {
-    const bound = selection[name];
-    if (name === "index" || bound === undefined || typeof bound === "object" || typeof bound === first) continue;
-    const json = stringifyEscaped(bound);
-    const remedy = first === "string" ? `write '"${json}"'` : `give a ${first}${name === "prefix" ? " in a list" : ""}`;
-    return `--${name} ${json} is a ${typeof bound}, but all keys of ${all.slice(0, -1)} begin with a ${first}: ${remedy}, or '[${json}]' if you mean the ${typeof bound}`;
+export function checkKeyForms(selection: Selection, state: StateView): Result<string[], string> {
+  const warnings: string[] = [];
+  for (const filter of listKeyFilters(selection)) {
+    const mismatch = findStoredKeyMismatch(filter, state);
+    if (mismatch === undefined) continue;
+    const { place, name, key } = filter;
+    if (typeof key === "object" || !hasOneKeyType(place, state)) {
+      warnings.push(describeFlagMismatch(mismatch));
+      continue;
+    }
+    const { problem, storedType, correction } = mismatch;
+    const remedy = correction
+      ? `write '${correction}'`
+      : `give a ${storedType}${name === "prefix" ? " in a list" : ""}`;
+    return err(`--${problem}: ${remedy}, or '[${JSON.stringify(key)}]' if you mean the ${typeof key}`);
   }
-  return undefined;
+  return ok(warnings);
+}
+
+function hasOneKeyType(place: string, state: StateView): boolean {
+  const [first, last] = [false, true]
+    .flatMap((reverse) => state.range(place, `${place}\xff`, 1, reverse))
+    .map(({ key }) => typeof [decodeKey(key.slice(place.length))].flat()[0]);
+  return first === last;
+}
+
+/**
+ * Lists the typing mistakes that may have left a range empty, as far as its neighbours show them.
+ * @param isNameKnown whether the application is known to have the collection and the index
+ */
+export function explainEmptySelection(
+  { selection, start, end }: Bounds & { readonly selection: Selection },
+  neighbours: readonly string[],
+  isNameKnown: boolean,
+): string[] {
+  const ofName = isNameKnown ? undefined : explainEmptyPlace(toRowPrefix(selection), neighbours);
+  if (ofName !== undefined) return [`${ofName}, or give --application`];
+  return listKeyFilters(selection).flatMap((filter) => {
+    // A bound outside the range has other neighbours.
+    const position = filter.place + encodeBound(filter.key);
+    const mismatch = start <= position && position <= end ? findKeyMismatch(filter, neighbours) : undefined;
+    return mismatch === undefined ? [] : describeFlagMismatch(mismatch);
+  });
+}
+
+/** Explains a name that the application did not have at a block. It would give a valid proof of no entries. */
+export function findUnknownName(
+  { collection, index }: Selection,
+  described: ApplicationDescription | undefined,
+  height: number,
+): string | undefined {
+  const check = (kind: string, name: string, names: readonly string[] = []): string | undefined => {
+    if (names.includes(name)) return undefined;
+    const others = toPrintable(names.filter((each) => !each.endsWith("()")).join(", ")) || "none";
+    return `at block ${height}, the application has no ${kind} ${name}; it has ${others}`;
+  };
+  const collections = described?.collections?.filter((name) => !described.upcoming?.includes(name));
+  return (
+    check("collection", collection, collections) ??
+    (index === undefined ? undefined : check("index", `${collection}.${index}`, described?.indexes))
+  );
 }
 
 function encodeBound(bound: Key | undefined): string {

@@ -7,7 +7,7 @@ import { printError } from "../terminal.ts";
 import { createNoSuchBlockError } from "../../inspect/source/missingHistoryMessages.ts";
 import { type KeyFlags, outputResult } from "./inspectFlags.ts";
 import type { ProofSubject, ChainSource } from "../../inspect/source/chainSource.ts";
-import { resolveStateKey } from "./inspectState.ts";
+import { resolveStateKey, warnOfKeyForm } from "./inspectState.ts";
 import { findTransaction } from "../../inspect/source/search.ts";
 import { showSearchProgress } from "./inspectTransactions.ts";
 
@@ -30,6 +30,7 @@ export async function inspectProof(
     if (head > height)
       printError(`the proof shows the state after block ${height}; blocks up to ${head} have no certificate here yet`);
   }
+  if (verdict.kind === "state" && flags.collection !== undefined) warnOfKeyForm(proof);
   if (verdict.kind !== "nothing") return outputResult({ ...flags, json: true }, file, String);
   const remedy = "try again if the producers are changing, otherwise ask another node";
   throw new CliError(

@@ -1,6 +1,7 @@
 /** Implements `cairn inspect WHERE history KEY`, and parses arguments that identify a key or a collection entry. */
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { utf8 } from "../../../base/bytes.ts";
+import { explainEmptyProof, type ProvenKeys } from "../../application/emptyAnswers.ts";
 import type { Key } from "../../application/key.ts";
 import { parseStrictJson } from "../../application/parseJson.ts";
 import { describeApproversAndDecliners } from "../../application/approvalRequestSteps.ts";
@@ -12,7 +13,7 @@ import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { toBytesJson } from "../../kv/kvJson.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { formatTable } from "../terminal.ts";
+import { formatTable, printError } from "../terminal.ts";
 import { type KeyFlags, type RangeFlags, resolveRangeFlags } from "./inspectFlags.ts";
 import { printSearchResults, showSearchProgress, formatTransactionTable } from "./inspectTransactions.ts";
 import { type CollectionEntry, findEntryChanges } from "../../inspect/entryHistory.ts";
@@ -54,6 +55,18 @@ export async function resolveStateKey(
   }
 }
 
+/** Warns if the proof of an entry's absence shows that its key has another form than the stored keys. */
+export function warnOfKeyForm(proof: unknown): void {
+  const warning = explainEmptyProof(proof as ProvenKeys, { isNameKnown: true, quote: "'" });
+  if (warning !== undefined) printError(`warning: ${toPrintable(warning)}`);
+}
+
+/** Does the same for an entry without changes. The warning is only a hint, so a source without proofs gives none. */
+async function checkKeyForm(source: ChainSource, { range }: CollectionEntry): Promise<void> {
+  const proof = await source.getProof({ kind: "key", range }).catch(() => undefined);
+  if (proof !== undefined) warnOfKeyForm(proof);
+}
+
 export async function inspectHistory(
   source: ChainSource,
   text: string,
@@ -88,6 +101,7 @@ async function inspectEntryHistory(
     if (process.stderr.isTTY && height % 500 === 0)
       process.stderr.write(`\rexecuting block ${height} of ${range.to}\x1b[K`);
   }).finally(() => showSearchProgress(undefined));
+  if (!followed.ok || followed.value.changes.length === 0) await checkKeyForm(source, entry);
   if (!followed.ok) {
     const found = await searchBlockRange(source, { text }, range, showSearchProgress);
     const missing = `these transactions only mention ${toPrintable(text)}. The changes of the entry are unknown, because ${followed.error}`;

@@ -1,15 +1,17 @@
 /** The flags and the report that `cairn collections prove` and `cairn collections verify` share. */
 import { existsSync } from "node:fs";
+import { fromBinaryString } from "../../../base/bytes.ts";
 import type { Key } from "../../application/key.ts";
 import { parseStrictJson } from "../../application/parseJson.ts";
 import type { Moment } from "../../audit/collections/checkProof.ts";
 import type { ProvenCollection } from "../../audit/collections/proofFile.ts";
 import { computeBounds, describeSelection, type Selection } from "../../audit/collections/selection.ts";
+import { formatKey, stringifyEscaped, toReadableKey } from "../../client/light/readableState.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
-import { formatUtcTime } from "../../system/displayText.ts";
+import { formatUtcTime, toPrintable } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { parseHeightFlag, parseTime } from "../input.ts";
-import { formatFields, printResult } from "../terminal.ts";
+import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import { listTrustFields, toVerdictJson } from "./verifyProof.ts";
 
@@ -60,12 +62,20 @@ export function requireNewFile(out: string): void {
     throw new CliError(EXIT.unreachable, `${out} exists already; delete it, or name another file with --out`);
 }
 
-/** Prints what a proof shows. The caller has compared `--time` with it. */
+export function printWarnings(warnings: readonly string[]): void {
+  for (const warning of warnings) printError(`warning: ${toPrintable(warning)}`);
+}
+
+/**
+ * Prints what a proof shows. The caller has compared `--time` with it.
+ * @param disclosed the state keys outside the selection that the report names
+ */
 export function printProvenCollection(
   title: string,
   proven: ProvenCollection,
   genesis: GenesisFile,
   flags: SharedFlags,
+  disclosed?: readonly string[],
 ): ExitStatus {
   const { selection, entries, verdict, next, applicationVersion, migrating } = proven;
   const { height, id, header } = verdict.proven;
@@ -77,20 +87,28 @@ export function printProvenCollection(
     applicationVersion,
     migrating,
     file: flags.out,
+    neighbours: disclosed?.map((key) => toReadableKey(fromBinaryString(key), undefined)),
   };
   return printResult(flags, { ...toVerdictJson(verdict, genesis), kind: "collection", ...facts }, () => {
     const fields = Object.entries({
-      entries:
-        entries === 0
-          ? "0; a name that did not exist at this block gives none either, nor does a number in place of a text"
-          : `${entries}`,
+      entries: `${entries}`,
       "as of": time === undefined ? "" : formatUtcTime(time),
       after: `block ${height} of ${formatUtcTime(header.time)}, ${id}${next ? "" : "; they may have changed since"}`,
       until: next ? `block ${next.height} of ${formatUtcTime(next.header.time)}` : "",
       migration: migrating
         ? `to version ${applicationVersion} is not shown to have ended: values may have an earlier form, and histories may lack its versions`
         : "",
+      discloses: disclosed?.length
+        ? `${disclosed.map(formatStateKey).join(" and ")}, from beside the selection; values appear only as hashes`
+        : "",
     }).filter(([, text]) => text !== "");
     return `${title} ${describeSelection(selection)}\n\n${formatFields([...fields, ...listTrustFields(verdict, genesis)])}`;
   });
+}
+
+/** Formats any key of the state. One that belongs to no entry or index is shown as text, since it can have names in it. */
+function formatStateKey(key: string): string {
+  const bytes = fromBinaryString(key);
+  const readable = toReadableKey(bytes, undefined);
+  return readable.collection ? formatKey(readable) : stringifyEscaped(Buffer.from(bytes).toString());
 }

@@ -65,6 +65,7 @@ function addCollectionCommands(program: Command) {
     .requiredOption("--genesis <file>", "genesis.json of the chain")
     .option("--producers <file>", "output of producers prove; a proof by producers whom it replaces is refused")
     .option("--out <file>", "write the entries to this new file: CSV if its name ends in .csv, otherwise JSON lines")
+    .option("--application <file>", "the block's packed application, to check the names and to name the keys in CSV")
     .option("--decimal-comma", "write CSV with decimal commas, and semicolons between the cells")
     .option("--collection <name>", "all entries of this collection, unless other flags narrow them")
     .addHelpText(...formatExamples(verifyExample));

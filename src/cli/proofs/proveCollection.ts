@@ -27,7 +27,13 @@ import { CliError, EXIT, type ExitStatus, isSystemError, throwWriteError } from 
 import { isUrlArgument, openChainSource } from "../inspect/openChainSource.ts";
 import { createStaleNodeWarner } from "../staleNodes.ts";
 import { printError } from "../terminal.ts";
-import { parseMomentFlags, parseSelectionFlags, printProvenCollection, requireNewFile } from "./collectionFlags.ts";
+import {
+  parseMomentFlags,
+  parseSelectionFlags,
+  printProvenCollection,
+  printWarnings,
+  requireNewFile,
+} from "./collectionFlags.ts";
 import type { Flags } from "./commands.ts";
 
 export async function proveCommand(
@@ -51,7 +57,10 @@ export async function proveCommand(
       throw new CliError(EXIT.no, `${where} gives no valid proof: ${toPrintable(`${error.field} ${error.message}`)}`);
     return throwWriteError(isSystemError(error) && error.syscall === "mkdtemp" ? `${tmpdir()} (TMPDIR)` : out, error);
   });
-  return printProvenCollection(`wrote ${out}, which proves`, proven, genesis, flags);
+  printWarnings(proven.warnings);
+  // The empty key is the same on every chain.
+  const disclosed = proven.neighbours.filter((key) => key !== "");
+  return printProvenCollection(`wrote ${out}, which proves`, proven, genesis, flags, disclosed);
 }
 
 async function withHistory<T>(

@@ -22,6 +22,11 @@ export function renderOutdatedFormatWarning(): HTMLElement {
   return createElement("p", "past", text, " Operations and queries already see the new form.");
 }
 
+/** Shows the node's hint that an answer may be empty because of a typing mistake. */
+export function renderAnswerWarning({ warning }: { readonly warning?: string | undefined }): HTMLElement[] {
+  return warning === undefined ? [] : [createElement("p", "past", `Warning: ${warning}.`)];
+}
+
 /** The value of an entry; undefined if there is none. */
 export async function fetchEntryValue(collection: string, key: unknown): Promise<unknown> {
   return (await fetchJson(buildEntryRequest(collection, key))).entries[0]?.value;

@@ -23,7 +23,7 @@ import { verifyEntries } from "../verify.ts";
 import {
   type Column,
   computeColumns,
-  formatCsv,
+  createCsvFormat,
   type DecimalMark,
   type Entry,
   toKeyParts,
@@ -37,7 +37,7 @@ import {
   renderSelect,
   renderTabs,
 } from "./controls.ts";
-import { fetchCollections, renderOutdatedFormatWarning } from "./collectionRequests.ts";
+import { fetchCollections, renderAnswerWarning, renderOutdatedFormatWarning } from "./collectionRequests.ts";
 import { buildEntryRoute, isTimestamp, renderShortValue } from "./values.ts";
 
 /** Filter, order and time of a collection view, from the page's URL. */
@@ -187,6 +187,7 @@ async function renderEntries(collection: Collection, selection: CollectionFilter
         : createElement("p", "past", `The following has an earlier form: ${why}`);
     frame.replaceChildren(
       ...(current.length > 0 || old.length === 0 ? [renderEntryTable(collection, selection, current)] : []),
+      ...renderAnswerWarning(page),
       ...(old.length > 0 ? [notice, renderEntryTable(collection, selection, old)] : []),
     );
     const count = formatCount(shown.length, "entry", "entries");
@@ -311,10 +312,13 @@ function renderCsvExport({ name, keyNames }: Collection, path: `/v1/collections/
     }
     if (version !== (await fetchActiveApplicationVersion())) throw new Error(MIXED_FORMS_NOTE);
     const file = time === undefined ? name : `${name}-${time.replaceAll(":", "")}`;
-    downloadTextFile(`${file}.csv`, formatCsv(all, keyNames, mark.value as DecimalMark), "text/csv");
+    const csv = createCsvFormat(all, keyNames, mark.value as DecimalMark);
+    downloadTextFile(`${file}.csv`, csv.heading + csv.formatRows(all), "text/csv");
+    const changed = csv.describeProtectedCells();
+    const note = changed === undefined ? "" : `. ${changed}; the JSON of the API has the exact values`;
     const [first, last] = [heights[0], heights.at(-1)];
     const when = first === last ? `at block ${first}` : `read while the chain went from block ${first} to ${last}`;
-    return `saved ${formatCount(all.length, "entry", "entries")}, ${time === undefined ? when : `as of ${time}`}`;
+    return `saved ${formatCount(all.length, "entry", "entries")}, ${time === undefined ? when : `as of ${time}`}${note}`;
   };
   button.addEventListener("click", () => {
     runUnlessBusy(button, () =>

@@ -24,7 +24,12 @@ import { renderProofButtons } from "../stateProof.ts";
 import { verifyEntry } from "../verify.ts";
 import { renderAccountLink, renderAuthorLink } from "./authors.ts";
 import { renderNavigationForm, makeTimeFields, withErrorFallback, renderPager } from "./controls.ts";
-import { fetchCollections, buildEntryRequest, renderOutdatedFormatWarning } from "./collectionRequests.ts";
+import {
+  fetchCollections,
+  buildEntryRequest,
+  renderAnswerWarning,
+  renderOutdatedFormatWarning,
+} from "./collectionRequests.ts";
 import { toKeyParts } from "../../client/columns.ts";
 import { renderValueDiff, buildEntryRoute, renderFullValue, formatKey } from "./values.ts";
 
@@ -97,11 +102,13 @@ function isSameJson(one: unknown, other: unknown): boolean {
 }
 
 async function renderCurrentFields(collection: string, key: unknown): Promise<HTMLElement[]> {
-  const { value, oldForm } = (await fetchJson(buildEntryRequest(collection, key))).entries[0] ?? {};
+  const answer = await fetchJson(buildEntryRequest(collection, key));
+  const { value, oldForm } = answer.entries[0] ?? {};
   if (oldForm) return [renderOutdatedFormatWarning(), createElement("div", "record", renderFullValue(value))];
   const what = value === undefined ? "that there is no such entry" : "that the entry has these fields";
   return [
     createElement("div", "record", value === undefined ? "There is no such entry." : renderFullValue(value)),
+    ...renderAnswerWarning(answer),
     renderEntryProof(collection, key, (proven) => isSameJson(proven, value), what),
   ];
 }
@@ -112,7 +119,8 @@ async function renderHistoricalFields(
   { time, version }: Moment,
 ): Promise<HTMLElement[]> {
   const before = version === undefined ? undefined : Number(version) + 1;
-  const [found] = (await fetchJson(buildHistoryRequest(collection, key, { time, before, limit: 1 }))).versions;
+  const answer = await fetchJson(buildHistoryRequest(collection, key, { time, before, limit: 1 }));
+  const [found] = answer.versions;
   const when = time === undefined ? [] : ["On ", renderFullTime(Number(time) || Date.parse(time)), ": "];
   const notice = (...told: readonly Child[]) =>
     createElement(
@@ -123,7 +131,7 @@ async function renderHistoricalFields(
       " ",
       renderLink(buildEntryRoute(collection, key), "Show the present entry"),
     );
-  if (found === undefined) return [notice("the entry did not exist yet.")];
+  if (found === undefined) return [notice("the entry did not exist yet."), ...renderAnswerWarning(answer)];
   const { number, authorName: _, converted, unconverted: __, pending, ...stored } = found;
   const isShown = (proven: unknown): boolean =>
     Object.entries(stored).every(([name, value]) => isSameJson(Object(proven)[name], value));

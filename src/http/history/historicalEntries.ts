@@ -20,6 +20,7 @@ import type { HttpContext } from "../context.ts";
 import { createHttpError } from "../errors.ts";
 import { toClientKey } from "../guards/resourceBudget.ts";
 import { parseKeyParam } from "../json/receiptJson.ts";
+import { findKeyWarning } from "../routes/keyWarning.ts";
 import { selectKeyRange } from "../routes/orderedEntries.ts";
 import { getStateHeight, createStateView } from "../routes/stateList.ts";
 import { readStoredVersions, readVersions, requireCollectionHistory } from "./entryVersionReader.ts";
@@ -80,8 +81,10 @@ export async function listHistoricalEntries(
       "INVALID_REQUEST",
       "the chain was upgraded or recovered since this list began; list it again without a cursor",
     );
-  const warning = looksLikeSeconds(time) ? `,"warning":${JSON.stringify(describeTimeInSeconds(name, time))}` : "";
-  return `{"entries":[${texts.join()}],"height":${getStateHeight(api, at)},"next":${JSON.stringify(next)}${warning}}`;
+  const ofKey = texts.length === 0 ? findKeyWarning(state, toHistoryPrefixes(name).counts, query) : undefined;
+  const warning = looksLikeSeconds(time) ? describeTimeInSeconds(name, time) : ofKey;
+  const rest = JSON.stringify({ height: getStateHeight(api, at), next, warning });
+  return `{"entries":[${texts.join()}],${rest.slice(1)}`;
 }
 
 /** Collects entries until a page limit is reached. `last` is the last scanned key, and is absent on the final page. */

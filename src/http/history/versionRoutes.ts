@@ -6,7 +6,12 @@ import { isHexId } from "../../../base/jsonGuards.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { entryHistoryRoute, transactionChangesRoute } from "../../api/entryVersions.ts";
 import { toAuthorNameKey, parseAuthorName } from "../../application/authorNames.ts";
-import { toTransactionPrefix, type Version, EntryVersions } from "../../application/history/entryVersions.ts";
+import {
+  toHistoryPrefixes,
+  toTransactionPrefix,
+  type Version,
+  EntryVersions,
+} from "../../application/history/entryVersions.ts";
 import { decodeKey, encodeKey } from "../../application/key.ts";
 import { LIST_BYTES } from "../../directory/httpLimits.ts";
 import type { HttpContext } from "../context.ts";
@@ -14,6 +19,7 @@ import { JSON_TYPE } from "../errors.ts";
 import { holdReservationsUntilDone } from "../guards/resourceBudget.ts";
 import { parseKeyParam } from "../json/receiptJson.ts";
 import { encodeKeyParam } from "../routes/applicationRoutes.ts";
+import { findKeyWarning } from "../routes/keyWarning.ts";
 import { getStateHeight, createStateView } from "../routes/stateList.ts";
 import { serveRoute } from "../serve.ts";
 import { readVersions, requireCollectionHistory } from "./entryVersionReader.ts";
@@ -40,6 +46,7 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
       next,
       ...(since.time && { since }),
       height: found.height ?? height,
+      warning: found.count === 0 ? findKeyWarning(state, toHistoryPrefixes(name).counts, { key }) : undefined,
     });
   });
 

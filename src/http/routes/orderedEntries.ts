@@ -15,6 +15,7 @@ import { KV_PAGE, LIST_BYTES } from "../../directory/httpLimits.ts";
 import type { NodeApi } from "../../node/apiTypes.ts";
 import { createHttpError } from "../errors.ts";
 import { parseKeyParam } from "../json/receiptJson.ts";
+import { findKeyWarning } from "./keyWarning.ts";
 import { createStateView } from "./stateList.ts";
 
 type Query = ParsedRequestPart<typeof collectionRoute, "query">;
@@ -37,7 +38,7 @@ export function readOrderedEntries(
   api: NodeApi,
   collection: string,
   query: Query,
-): { entries: ListedEntry[]; bytes: number; next: string | null } {
+): { entries: ListedEntry[]; bytes: number; next: string | null; warning?: string | undefined } {
   const { index, reverse, limit, at } = query;
   if (query.proof || query.key !== undefined)
     throw createHttpError("INVALID_REQUEST", "index, value and reverse cannot be used with key or proof");
@@ -77,7 +78,7 @@ export function readOrderedEntries(
     if (page.length < asked) break;
     [start, end] = reverse ? [start, last] : [`${last}\0`, end];
   }
-  return { entries, bytes, next: null };
+  return { entries, bytes, next: null, warning: rows === 0 ? findKeyWarning(state, begin, query) : undefined };
 }
 
 /** Returns the key range that a request selects within the prefix `begin`. */

@@ -1,9 +1,10 @@
 /** `cairn collections prove` and `verify`, on a chain that changes its producers, its engine and its application. */
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { decodeStateProofTree } from "../../../chain/state/tree/stateProofTree.ts";
-import { ColumnSample, createCsvFormat, formatCsv } from "../../../src/client/columns.ts";
+import { ColumnSample, createCsvFormat } from "../../../src/client/columns.ts";
+import { formatKey } from "../../../src/client/light/readableState.ts";
 import { usePythonVerifier } from "../../client/light/pythonVerifier.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { deleteBlocks } from "../../fixtures/deleteBlocks.ts";
@@ -27,7 +28,7 @@ const NOTES = [
 function makeOperations(name: string): object {
   const height = Number.parseInt(name);
   const clock = { note: [["clock", height]] };
-  if (height === 3) return [clock, { note: NOTES.map(({ key, value }) => [key, value]) }];
+  if (height === 3) return [clock, { note: NOTES.map(({ key, value }) => [key, value]) }, { order: "A" }];
   return height === 2 ? [clock, { file: [0, COUNT, 1] }] : clock;
 }
 
@@ -222,9 +223,111 @@ test("A file that was saved again holds, or the message names the cause", async 
 
 test("CSV is that of the explorer, and keeps text as text", async () => {
   await prove("full notes --prefix alba");
-  await cairn(`collections verify proof ${GENESIS} --out notes.csv --decimal-comma`);
-  expect(readFileSync(at("notes.csv"), "utf8")).toBe(formatCsv(NOTES, undefined, ","));
+  const { err } = await run(`collections verify proof ${GENESIS} --out notes.csv --decimal-comma`);
+  const { heading, formatRows } = createCsvFormat(NOTES, undefined, ",");
+  expect(readFileSync(at("notes.csv"), "utf8")).toBe(heading + formatRows(NOTES));
   expect(readFileSync(at("notes.csv"), "utf8")).toContain(`"alba";1;"'=1+1"`);
+  expect(err).toMatch(/2 cells have an added apostrophe.*JSON lines/);
+});
+
+test("CSV has the declared names of a key if the application is given, and otherwise says how to get them", async () => {
+  await prove("full lines");
+  const named = await run(`collections verify proof ${GENESIS} ${CODE} --out named.csv`);
+  expect(readFileSync(at("named.csv"), "utf8")).toBe('\ufeff"order","position","order (2)"\r\n"A",1,"A"\r\n');
+  expect(named.err).toBe("wrote named.csv\n");
+  expect((await run(`collections verify proof ${GENESIS} --out numbered.csv`)).err).toContain("give --application");
+});
+
+test.each([
+  ["claims --index insurer --value alba", 'claims 2099 and claims.insurer ["boreal",1]'],
+  ["claims --from 7 --before 9", "claims 9"],
+  ["lines", 'claims.insurer ["boreal",2099] and notes ["alba",1]'],
+])("The proof of %s comes with a list of the other keys that it discloses", async (words, keys) => {
+  rmSync(at("proof"), { force: true });
+  expect((await run(`collections prove full ${words} ${CODE} --out proof`)).out).toContain(`discloses  ${keys}, from`);
+  const { neighbours } = JSON.parse((await run(`collections prove full ${words} ${CODE} --out never --json`)).out);
+  expect(neighbours.map(formatKey).join(" and ")).toBe(keys);
+  const [, ...pages] = readLines("never");
+  const shown = pages.flatMap(({ tree }) => decodeStateProofTree(Buffer.from(tree, "base64url"))?.entries ?? []);
+  const selected = pages.flatMap(({ values }) => values);
+  expect(new Set(shown.flatMap((entry) => entry?.key ?? [])).size).toBe(selected.length + neighbours.length);
+});
+
+test.each([
+  [
+    'lines --prefix ["A","1"]',
+    `--prefix ["A","1"] has a string as element 2, but the nearest keys of lines have a number there: write '["A",1]'`,
+  ],
+  [
+    "claims --index insurer --value [7]",
+    `--value [7] has a number as element 1, but the nearest keys of claims.insurer have a string there: write '["7"]'`,
+  ],
+  ['lines --prefix ["A",2]', undefined],
+  ["claims --index insurer --value alb", undefined],
+])("Both commands warn of the empty selection %s only if it has the wrong form", async (words, warning) => {
+  const expected = { status: 0, err: warning === undefined ? "" : `warning: ${warning}\n` };
+  expect(await run(`collections prove full ${words} ${CODE} --out never`)).toMatchObject(expected);
+  expect(await run(`collections verify never ${GENESIS}`)).toMatchObject(expected);
+});
+
+test("The proof of a name that the application never had gives a warning, and is refused if the application is given", async () => {
+  await prove("full drafts");
+  expect(await run(`collections verify proof ${GENESIS} ${CODE}`)).toMatchObject({ status: 0, err: "" });
+  const encode = (text: string): string => Buffer.from(text, "latin1").toString("base64url");
+  const file = writeEdited("proof", ([head, page]) => {
+    head.selection.collection = "draft";
+    Object.assign(page, { start: encode("draft\0"), end: encode("draft\0\xff") });
+  });
+  expect(await run(`collections verify ${file} ${GENESIS} --collection draft`)).toMatchObject({
+    status: 0,
+    err: expect.stringContaining("warning: draft has no entries at all"),
+  });
+  expect(await run(`collections verify ${file} ${GENESIS} ${CODE} --out never`)).toMatchObject({
+    status: 1,
+    out: expect.stringContaining("has no collection draft;"),
+  });
+  expect(listOutput()).toEqual([]);
+});
+
+test.each([
+  [
+    '"7" --collection claims',
+    `warning: key "7" is a string, but the nearest keys of claims begin with a number: write '7'\n`,
+  ],
+  [
+    "A --collection lines",
+    `warning: key "A" is too short, since the nearest keys of lines have 2 elements: compare it with a stored key\n`,
+  ],
+  ["7 --collection claims", ""],
+  [`${COUNT} --collection claims`, ""],
+])("The history of %s, its proof and the check of that warn only of a wrong form", async (words, err) => {
+  expect(await run(`inspect full history ${words} ${CODE}`)).toMatchObject({ status: 0, err });
+  const proof = await run(`inspect full proof key ${words} ${CODE}`);
+  expect(proof).toMatchObject({ status: 0, err });
+  writeFileSync(at("entry"), proof.out);
+  expect(await run(`tx verify entry ${GENESIS}`)).toMatchObject({ status: 0, err });
+});
+
+test("Only their owner can read the entries of a chain that has become private, also those of an earlier block", async () => {
+  const shape = { ...SHAPE, blocks: 8, application: { code: claims, makeOperations: () => ({ file: [0, 3, 1] }) } };
+  await makeChain(at("open"), { ...shape, changes: [] });
+  await makeChain(at("closed"), { ...shape, changes: [{ height: 3, producers: [0, 1, 2], terms: { private: true } }] });
+  const isShared = async (words: string): Promise<boolean> => {
+    rmSync(at("entries"), { force: true });
+    await cairn(`collections verify ${words} ${GENESIS} --out entries`);
+    return (statSync(at("entries")).mode & 0o077) !== 0;
+  };
+  await prove("open claims");
+  expect(await isShared("proof")).toBe(true);
+  await prove("closed claims --height 1");
+  expect(await isShared("proof")).toBe(false);
+});
+
+test("A chain with collections has no keys to watch", async () => {
+  expect(await run(`kv watch claims --url ${running.get("pruned")?.url}`)).toMatchObject({
+    status: 1,
+    err: expect.stringContaining("has no keys to watch"),
+  });
 });
 
 test("A small sample has the columns of all entries", () => {

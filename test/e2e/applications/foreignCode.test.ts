@@ -107,6 +107,10 @@ step(
       for (const flag of ["", " --application ./application.ts"]) await cairn(words + flag);
     await cairn("collections prove backup rows --out backup.proof");
     await cairn(`collections prove ${url} rows --out node.proof --application ./application.ts`);
+    const verify = "collections verify node.proof --genesis genesis.json --application";
+    await cairn(`${verify} one`);
+    await cairn(`${verify} ./application.ts`);
+    expect(await cairn(`${verify} two`, 2)).toContain("two is not the code of block");
 
     // Where the packed file is missing, the project of the working directory is tried in its place.
     for (const folder of ["state.code", "blocks.code"]) rmSync(join(root, folder), { recursive: true });
