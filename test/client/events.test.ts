@@ -148,12 +148,8 @@ test.each<[object, number, string[]]>([
   [{ name: "payed" }, 0, ["shop has no event payed at present; it has paid, closed"]],
   [{ name: "paid", from: 4 }, 0, []],
   [{ where: { notes: undefined } }, 4, ["where.notes is undefined, so only events without this field match"]],
-  [
-    { where: { amount: "5" } },
-    0,
-    ["where.amount is a string, but in the event paid of block 1 it has the type number"],
-  ],
-  [{ name: "paid", where: { too: "a" } }, 0, ["where.too is no field of the event paid of block 1; it has amount, to"]],
+  [{ where: { amount: "5" } }, 0, ["where.amount is a string, but in the event paid it has the type number"]],
+  [{ name: "paid", where: { too: "a" } }, 0, ["where.too is no field of the first event paid; it has amount, to"]],
   [{ where: { to: "nobody" } }, 0, []],
 ])(
   "Only a filter that looks like a mistake gives a warning, and its stream goes on: %o",
