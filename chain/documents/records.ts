@@ -11,6 +11,8 @@ export const CONTENT_MAX_BYTES = 2 ** 30;
 export const BODY_MAX_BYTES = 2 ** 30 + 2 ** 20;
 export const KEY_FILE_MAX_BYTES = 8_192;
 export const RECIPIENTS_MAX = 32;
+/** Maximum number of files that a client has a node look up in one request. */
+export const UPLOAD_CHECK_FILES_MAX = 100;
 /** Maximum number of nodes that hold the documents of one organisation. */
 export const NODES_MAX = 8;
 /** Maximum number of times that one organisation may renew the keys of one document. */

@@ -106,12 +106,6 @@ export const ERRORS = {
     example: "the author did not sign this transaction",
     details: { id: EXAMPLE_ID },
   },
-  UPLOAD_GONE: {
-    status: 400,
-    meaning: "The input has a document's reference or grant whose upload this node has deleted.",
-    example: "the input names a file whose upload has expired or was discarded; upload the file again",
-    details: { id: EXAMPLE_ID },
-  },
   AUTHOR_MISSING: {
     status: 400,
     meaning: "The chain accepts only signed transactions.",

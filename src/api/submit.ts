@@ -99,7 +99,6 @@ export const submitRoute = route({
     "UNKNOWN_FIELD",
     "NOT_ADMITTED",
     "SIGNATURE_INVALID",
-    "UPLOAD_GONE",
     "AUTHOR_MISSING",
     "CAP_REACHED",
     "CHANGE_UNDECODABLE",

@@ -48,7 +48,6 @@ const ELSEWHERE = [
   "STOPPING",
   "TOO_MANY_OFF",
   "TOO_MANY_REJECTED",
-  "UPLOAD_GONE", // the node under test holds no documents; test/node/pendingSubmissions.test.ts
   "TOO_MANY_STREAMS",
   "TRANSACTION_FAILED",
   "UNKNOWN_FIELD",

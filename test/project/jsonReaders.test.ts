@@ -26,7 +26,7 @@ const LENIENT_FILES = {
   "They read the responses of a node.": [
     "cli/download.ts",
     "client/{request,stream}/*.ts",
-    "client/{documents/documentNodePool,query/liveQueryGroup,submit/outcome,submit/transactionState}.ts",
+    "client/{documents/documentNodePool,query/liveQueryGroup,submit/outcome,submit/transactionState,submit/uploadCheck}.ts",
     "devnet/{devnet,loadGenerator}.ts",
     "explorer/{nodeApi,verify}.ts",
   ],

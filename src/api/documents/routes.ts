@@ -1,6 +1,12 @@
 /** Routes of private documents. They carry only ciphertext, and most of them need an account of a recipient. */
 import { z } from "zod";
-import { BODY_MAX_BYTES, isDocumentId, isUploadId, PART_BYTES } from "../../../chain/documents/records.ts";
+import {
+  BODY_MAX_BYTES,
+  isDocumentId,
+  isUploadId,
+  PART_BYTES,
+  UPLOAD_CHECK_FILES_MAX,
+} from "../../../chain/documents/records.ts";
 import { route } from "../route.ts";
 import {
   type AnswerOf,
@@ -203,6 +209,32 @@ export const discardUploadRoute = route({
   answer: z.object({ discarded: z.boolean().describe("false: this node has no such upload") }),
   example: { discarded: true },
   errors: [...ACCOUNT_ERRORS, "UPLOAD_IN_USE"],
+});
+
+const namedFile = z.object({ id, root: hex, by: z.string().describe("the organisation that has uploaded the file") });
+const EXAMPLE_FILE = { id: EXAMPLE_DOCUMENT_ID, root: BODY.root, by: "north" };
+
+export const checkUploadsRoute = route({
+  ...commonRouteFields,
+  method: "POST",
+  path: "/v1/documents/check",
+  right: "read",
+  operationId: "checkUploads",
+  summary: "Which files of references and grants are neither attached nor uploaded to this node",
+  description:
+    "A file that is missing on all its holders is gone. An operation that attaches it gives a lost document.",
+  bodies: {
+    "application/json": {
+      schema: z.object({ files: z.array(namedFile).max(UPLOAD_CHECK_FILES_MAX) }),
+      examples: { body: { files: [EXAMPLE_FILE] } },
+    },
+  },
+  answer: z.object({
+    node: hex,
+    missing: z.array(namedFile.extend({ holders: z.array(hex).describe("the nodes that the organisation has named") })),
+  }),
+  example: { node: EXAMPLE_KEY, missing: [{ ...EXAMPLE_FILE, holders: [EXAMPLE_KEY] }] },
+  errors: ["UPLOAD_INVALID", "NOT_A_HOLDER", "DOCUMENTS_BEHIND"],
 });
 
 export const listDocumentsRoute = route({

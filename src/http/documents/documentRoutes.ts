@@ -1,8 +1,9 @@
 /** `/v1/documents`: uploads, downloads and backups of private documents. */
 import { Readable } from "node:stream";
 import type { FastifyInstance, FastifyReply } from "fastify";
-import { PART_BYTES } from "../../../chain/documents/records.ts";
+import { PART_BYTES, UPLOAD_CHECK_FILES_MAX } from "../../../chain/documents/records.ts";
 import {
+  checkUploadsRoute,
   discardUploadRoute,
   documentBackupFileRoute,
   documentBackupRoute,
@@ -73,6 +74,12 @@ export function addDocumentRoutes(app: FastifyInstance, { api, answers }: HttpCo
   serveRoute(app, discardUploadRoute, async ({ headers, params }, reply) => ({
     discarded: await requireService(reply).discardUpload(headers[ACCOUNT], params.upload),
   }));
+  serveRoute(app, checkUploadsRoute, ({ body }, reply) => {
+    const { data } = checkUploadsRoute.bodies!["application/json"].schema.safeParse(body);
+    const expected = `JSON with up to ${UPLOAD_CHECK_FILES_MAX} files, each with id, root and by`;
+    if (data === undefined) throw createHttpError("UPLOAD_INVALID", `the body must be ${expected}`);
+    return requireService(reply).checkUploads(data.files);
+  });
   serveRoute(app, listDocumentsRoute, ({ headers, query }, reply) =>
     requireService(reply).list(headers[ACCOUNT], query.after, query.state),
   );

@@ -6,6 +6,7 @@ import { countFileParts } from "../../../chain/documents/fileChunks.ts";
 import { type DocumentRecord, isDocumentId, PART_BYTES } from "../../../chain/documents/records.ts";
 import type { DocumentsView, HolderReport } from "../../../consensus/documents/types.ts";
 import type {
+  checkUploadsRoute,
   documentBackupRoute,
   DocumentStatus,
   listDocumentsRoute,
@@ -111,6 +112,23 @@ export class DocumentService {
     if (!isDocumentId(id)) return this.#store.discardUnfinished(this.#requireUploader(key), key, id);
     await this.#awaitLinearizableRead();
     return this.uploads.discard(this.#requireUploader(key), id);
+  }
+
+  /** Needs no account, because only somebody who has a reference or a grant knows its roots. */
+  async checkUploads(
+    files: readonly Readonly<Record<"id" | "root" | "by", string>>[],
+  ): Promise<RouteAnswer<typeof checkUploadsRoute>> {
+    const { self: node } = this.#host;
+    const uploads = await Promise.all(files.map(({ id, root }) => this.#store.findUpload(id, root)));
+    if (!uploads.includes(undefined)) return { node, missing: [] };
+    // The state is read last, because an upload leaves the list once its operation is committed.
+    await this.#awaitLinearizableRead();
+    const state = this.#requireUpToDateView().readState();
+    const missing = files.filter(({ id, root }, at) => {
+      const record = state.findRecord(id);
+      return uploads[at] === undefined && !record?.erased && !record?.files.some((file) => file.root === root);
+    });
+    return { node, missing: missing.map((file) => ({ ...file, holders: [...state.listNodes(file.by)] })) };
   }
 
   async list(

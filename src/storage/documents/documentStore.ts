@@ -26,10 +26,7 @@ import {
   checkLengthAndSync,
   writeFileChunk,
 } from "./encryptedFileStore.ts";
-import { StoredSet } from "./storedSet.ts";
 import { type UnfinishedUpload, type Upload, Uploads } from "./uploads.ts";
-
-const ROOT_FIELD_PATTERN = /"root"\s{0,8}:\s{0,8}"([0-9a-f]{64})"/g;
 
 interface StoreOptions {
   readonly chainId: string;
@@ -48,8 +45,6 @@ export class DocumentStore implements DocumentIndex {
   readonly #onDamaged: StoreOptions["onDamaged"];
   readonly #files: EncryptedFileStore;
   readonly #uploads: Uploads;
-  /** The roots of the newest uploads that were discarded, have expired or are lost. */
-  readonly #droppedRoots: StoredSet;
   readonly #cursors: Map<string, number>;
   /** The tail of the task queue of each document or upload. The replica and the HTTP server bound the queues. */
   readonly #queues = new Map<string, Promise<unknown>>();
@@ -63,7 +58,6 @@ export class DocumentStore implements DocumentIndex {
     this.#files = new EncryptedFileStore(folder);
     this.#files.forgetUseIfDeleted();
     this.#uploads = new Uploads(this.#files, quotaBytes);
-    this.#droppedRoots = new StoredSet(join(folder, "dropped-uploads"));
     this.index = new DocumentFileIndex(folder, chainId, "write");
     this.organisations = new Set(this.#files.listOrganisations());
     this.#cursors = this.index.readCursors([...this.organisations]);
@@ -199,7 +193,6 @@ export class DocumentStore implements DocumentIndex {
         const state = this.#findStateIfSizeMatches(file);
         if (state === "held") return;
         if (this.#uploads.find(file) === undefined) await this.#uploads.finish(name, file);
-        this.#droppedRoots.delete([file.root]);
         if (state !== undefined && (await this.#moveUploadToStore(file))) this.index.setState(file, "held");
       } finally {
         await this.#uploads.dropUnfinished(name);
@@ -245,22 +238,8 @@ export class DocumentStore implements DocumentIndex {
   }
 
   async deleteUploads(uploads: readonly Upload[]): Promise<void> {
-    const roots: string[] = [];
     for (const [id, files] of Map.groupBy(uploads, (upload) => upload.id))
-      await this.#enqueue([id], async () => {
-        const dropped = this.#uploads.list(id).filter((each) => files.includes(each));
-        await this.#uploads.drop(id, (each) => dropped.includes(each));
-        roots.push(...dropped.map(({ root }) => root));
-      });
-    this.#droppedRoots.add(roots);
-  }
-
-  /** Whether a transaction has a reference or a grant whose upload this node has deleted, so that nobody has the file. */
-  namesDroppedUpload(transaction: Uint8Array): boolean {
-    const { texts: roots } = this.#droppedRoots;
-    if (roots.size === 0) return false;
-    const text = Buffer.from(transaction.buffer, transaction.byteOffset, transaction.length).toString("latin1");
-    return text.matchAll(ROOT_FIELD_PATTERN).some(([, root = ""]) => roots.has(root));
+      await this.#enqueue([id], () => this.#uploads.drop(id, (each) => files.includes(each)));
   }
 
   /**
@@ -324,7 +303,6 @@ export class DocumentStore implements DocumentIndex {
       case "finish":
         await checkLengthAndSync(file, path);
         await this.#files.moveIntoStore(file, path);
-        this.#droppedRoots.delete([file.root]);
         return this.index.setState(file, "held");
       case "defer":
         await removeWithHashList(path);
@@ -377,8 +355,6 @@ export class DocumentStore implements DocumentIndex {
     return (this.#loaded ??= removePath(this.#files.partial)
       .then(() => (this.organisations.size > 0 ? this.#files.markUsed() : undefined))
       .then(() => this.#uploads.load())
-      // A restore can put an upload back.
-      .then(() => this.#droppedRoots.delete(this.#uploads.listFinished().map(({ root }) => root)))
       .then(() => void (this.#isLoaded = true))
       .catch((error: unknown) => {
         this.#loaded = undefined;

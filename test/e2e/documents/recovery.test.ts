@@ -16,7 +16,7 @@ import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 
 test(
-  "A holder refuses a discarded upload, and reports an erasure that a recovery has undone",
+  "A client refuses a discarded upload, and a holder reports an erasure that a recovery has undone",
   { timeout: 300_000 },
   async () => {
     const plan = { producers: 1, followers: 0, basePort: await reservePorts(), source: ORDERS_WITH_DOCUMENTS };
@@ -25,9 +25,8 @@ test(
       const { dir, name } = holder.node;
       const home = join(dir, "..");
       await startNodesWithDocumentStorage(consortium);
-      const documents = new DocumentClient(new CairnClient(holder.url), {
-        signer: readKey(getKeyPath(holder, "ann.key")),
-      });
+      const [client, signer] = [new CairnClient(holder.url), readKey(getKeyPath(holder, "ann.key"))];
+      const documents = new DocumentClient(client, { signer });
       const upload = (about: string) => documents.attachJson(about, { about });
       const attach = (document: object) => submitWithAdminApproval(holder, { attach: { document } });
       const erase = async ({ id }: { id: string }): Promise<void> => {
@@ -36,7 +35,9 @@ test(
       };
       const [discarded, early, late] = [await upload("discarded"), await upload("early"), await upload("late")];
       await documents.discardUpload(discarded);
-      await expect(attach(discarded)).rejects.toThrow(/upload the file again/);
+      const app = client.for((await client.genesis()).application.name, { signer });
+      await expect(app.outcome({ attach: { document: discarded } })).rejects.toThrow(/upload the file again/);
+      await app.prepare({ attach: { document: early } });
       for (const document of [early, late]) await attach(document);
       await erase(early);
       await holder.stop("SIGTERM");

@@ -68,6 +68,7 @@ const DOCUMENTS = {
       "finishUpload",
       "listUploads",
       "discardUpload",
+      "checkUploads",
       "list",
       "readStatus",
       "listForBackup",
@@ -214,6 +215,7 @@ function requestOf({ method, path, types }: Route): (string | Uint8Array)[] {
     return post(path, "application/json", JSON.stringify({ id: `a-${EXAMPLE_ID}`, root: EXAMPLE_ID, bytes: 1 }));
   if (types.length === 0) return [head(method, path)];
   if (path === QUERY) return post(path, "application/json", "{}");
+  if (path === "/v1/documents/check") return post(path, "application/json", '{"files":[]}');
   if (path === DRY_RUN) return post(path, "application/json", '{"open":{}}');
   if (path === LIVE || path === QUERIES) return post(path, "application/json", '{"queries":[{"name":"list"}]}');
   if (path === PROPOSALS) return post(path, "application/json", JSON.stringify(PROPOSAL.signed));

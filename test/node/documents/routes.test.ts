@@ -159,6 +159,27 @@ test("Only its own organisation sees and discards an upload, also at a former ho
   }
 });
 
+test("A node calls a file missing only if it is neither uploaded nor attached, and the node is up to date", async () => {
+  const { ask, store, view, record, file: attached } = await serveDocument();
+  const [kept, discarded] = [makeSample(100), makeSample(100)];
+  for (const sample of [kept, discarded]) await upload(store, sample);
+  await ask(`/uploads/${discarded.id}/discard`, sign("north", "upload"), {});
+  // The same ciphertext under another id is another upload.
+  const [twin, grant] = [discarded.id, attached.id].map((id) => ({ id, root: kept.file.root }));
+  const toNamed = ({ id, root }: { id: string; root: string }) => ({ id, root, by: "north" });
+  const check = async (...files: { id: string; root: string }[]) =>
+    (await ask("/check", "", { files: files.map(toNamed) })).json();
+  expect(await check(kept.file, attached, discarded.file, twin, grant)).toEqual({
+    node: SELF,
+    missing: [discarded.file, twin, grant].map((file) => ({ ...toNamed(file), holders: [SELF] })),
+  });
+  Object.assign(record, { files: [], erased: true });
+  expect(await check(attached)).toMatchObject({ missing: [] });
+  view.hasQuorum = false;
+  expect(await check(kept.file)).toMatchObject({ missing: [] });
+  expect(await check(discarded.file)).toMatchObject({ error: { code: "DOCUMENTS_BEHIND" } });
+});
+
 test("An upload is served only to its sender's accounts, also while it is attached, and never after an erasure", async () => {
   const { ask, service, state, store, record } = await serveDocument();
   const sample = makeSample();

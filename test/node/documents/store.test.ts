@@ -1,6 +1,6 @@
 import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import { FILE_OVERHEAD_BYTES } from "../../../consensus/documents/types.ts";
 import { DocumentSubsystem } from "../../../src/node/documents/documentSubsystem.ts";
@@ -266,33 +266,6 @@ test("A node begins anew if its operator deletes the folder, or declares an empt
   expect(await restart(() => rmSync(folder, { recursive: true }))).toBeUndefined();
 });
 
-test("A store knows the files of deleted uploads, also after a restart, until they are uploaded again", async () => {
-  const [dir, dropped, attached] = [makeFolder(), makeSample(100), makeSample(100)];
-  const before = openStore(dir);
-  for (const sample of [dropped, attached]) await upload(before, sample);
-  const { finished } = await before.listUploads();
-  await apply(before, [attached]);
-  await before.deleteUploads(finished);
-  await before.close();
-  const store = openStore(dir);
-  const isNamed = ({ file }: Sample) =>
-    store.namesDroppedUpload(Buffer.from(JSON.stringify({ send: [file] }, null, 2)));
-  expect([dropped, attached, makeSample(1)].map(isNamed)).toEqual([true, false, false]);
-  await upload(store, dropped);
-  expect(isNamed(dropped)).toBe(false);
-});
-
-test("A store forgets a deleted upload once it has fetched the file from another node", async () => {
-  const [store, sample] = [openStore(makeFolder()), makeSample()];
-  const transaction = Buffer.from(JSON.stringify(sample.file));
-  await upload(store, sample);
-  await store.deleteUploads((await store.listUploads()).finished);
-  await apply(store, [sample]);
-  expect(store.namesDroppedUpload(transaction)).toBe(true);
-  await fetchFile(store, sample);
-  expect([findState(store, sample), store.namesDroppedUpload(transaction)]).toEqual(["held", false]);
-});
-
 test.each(["folder", "index"])(
   "A node that has lost its %s reports it, and does not claim to hold all",
   async (lost) => {
@@ -309,6 +282,30 @@ test.each(["folder", "index"])(
     expect(report()).toEqual([false, expect.any(String)]);
   },
 );
+
+test.each([
+  [9, 0, 1],
+  [0, 9, 1],
+  [9, 9, 0],
+])("With the node's clock %i days on, and the producers' %i, %i of one upload stays", async (own, common, left) => {
+  const [dayMs, now] = [86_400_000, Date.now()];
+  const state = { findRecord: () => undefined, listPendingOperations: () => ({ entries: [] }) };
+  const host = { getView: () => ({ isCurrent: true, readState: () => state }), now: () => now + common * dayMs };
+  const config = { documents: { organisations: ["north"], quotaBytes: 1e9 } };
+  const node = new DocumentSubsystem(
+    { dir: makeFolder(), config, genesis: { chainId: "chain" }, key: {} },
+    false,
+    host,
+  );
+  onTestFinished(() => node.stop());
+  await upload(node.store, makeSample(1));
+  vi.setSystemTime(now + own * dayMs);
+  onTestFinished(() => void vi.useRealTimers());
+  const expire = vi.spyOn(node.service.uploads, "expire");
+  node.start();
+  await expire.mock.results[0].value;
+  expect((await node.store.listUploads()).finished).toHaveLength(left);
+});
 
 test("A node of a recovered chain reports what it had erased on the old chain, until that is erased again", async () => {
   const [dir, kept, revived, erased, unknown] = [makeFolder(), ...[1, 2, 3, 4].map((bytes) => makeSample(bytes))];
