@@ -101,6 +101,11 @@ test("--reset-time is refused while the other producers can commit", async () =>
   expect(stopped).toMatchObject({ status: 2, out: expect.stringContaining("its time goes back to this machine's") });
 });
 
+test("--reset-time sets no conditions for the nodes if the old transactions are signed", async () => {
+  await makeOldChain("authors", { time: Date.now() + YEAR_MS, blockIntervalMs: 1, isSigned: true });
+  expect(await recover("authors", "--reset-time", "--confirm")).toMatchObject({ status: 0, err: "" });
+});
+
 test("After --reset-time, a transaction of a pruned block is never said to be absent", async () => {
   const time = Date.now();
   await makeOldChain("pruned", { time, blockIntervalMs: YEAR_MS, blocks: 3 });
@@ -127,7 +132,10 @@ test("A chain that is a year ahead says so, and --reset-time brings it back with
     .toContainEqual(expect.objectContaining({ code: "CHAIN_TIME_AHEAD", action: remedy }));
   await ahead.stop();
 
-  expect(await recover("ahead", "--reset-time", "--confirm")).toMatchObject({ status: 0, err: "" });
+  expect(await recover("ahead", "--reset-time", "--confirm")).toMatchObject({
+    status: 0,
+    err: expect.stringMatching(/^warning: unsigned transactions .* a release after 0\.6\.0 until then\s*$/),
+  });
   const flags = ["--key", "ahead/node0/node.key", "--vote-record", "first"];
   const ports = ["--listen", `127.0.0.1:${basePort}`, "--http", `127.0.0.1:${basePort + 1}`];
   expect(await cairn("init", "new", "--genesis", "ahead/out/genesis.json", ...flags, ...ports)).toMatchObject({

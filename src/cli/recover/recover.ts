@@ -124,6 +124,11 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
     throwWriteError(out, error),
   );
   const { chainId, continues, time: begins } = made.genesis;
+  if (resetsTime && made.unsignedExpiry > nowMs)
+    printError(
+      `warning: unsigned transactions of the old chain are valid until ${formatUtcTime(made.unsignedExpiry)}. So that none ` +
+        `runs again, every node that takes transactions needs ${FIRST_STATE_FILE} and a release after 0.6.0 until then`,
+    );
   if (resetsTime && !made.hasAllUnexpired)
     printError(
       `warning: ${FIRST_STATE_FILE} lacks some transactions that have not expired, because ${dir} has pruned them or they ` +
