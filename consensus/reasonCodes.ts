@@ -43,7 +43,7 @@ export interface TwoHistories {
   /** This node's committed block, and the certified block of the other history. */
   readonly own: { readonly height: number; readonly id: string };
   readonly other: { readonly height: number; readonly id: string };
-  /** The height from which the other history is known to lack this node's blocks. */
+  /** The height from which the other history is known to lack this node's blocks. It can lack earlier ones, too. */
   readonly ownFrom: number;
 }
 

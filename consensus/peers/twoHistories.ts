@@ -4,6 +4,8 @@
  */
 import { type Header, headerMessage } from "../../chain/block/header.ts";
 import { findAncestorAt } from "../../chain/forkDatabase.ts";
+import type { Genesis } from "../../chain/genesis.ts";
+import { countToleratedByzantine, listConfigurations } from "../../chain/producers/producerSets.ts";
 import type { Certificate } from "../certificate.ts";
 import type { Core } from "../protocol/context.ts";
 import type { TwoHistories } from "../reasonCodes.ts";
@@ -14,6 +16,7 @@ type Place = Pick<Header, "height" | "view" | "time">;
 export interface OwnHistory extends Pick<Core, "ledger"> {
   readonly options: {
     readonly self: string;
+    readonly genesis: Pick<Genesis, "engine">;
     readonly blockLog: {
       getIdAt(height: number): string | undefined;
       getBlockAt(height: number): { readonly headerBytes: Uint8Array } | undefined;
@@ -30,21 +33,36 @@ export function areOutOfOrder(a: Place, b: Place): boolean {
 
 /**
  * Whether this producer is among the signers of a commit that contradicts its committed chain. The caller verifies the
- * signatures. Former producers do not count, because they could complete a certificate around an honest vote for a
- * block that lost [P2].
+ * signatures.
  */
-export function showsOtherOwnHistory(own: OwnHistory, { isFinal, claims, header, id }: Certificate): boolean {
+export function showsOtherOwnHistory(own: OwnHistory, certificate: Certificate): boolean {
+  const { isFinal, claims, header, id } = certificate;
   const { ledger, options } = own;
   if (!isFinal || !claims.some(({ key }) => key === options.self)) return false;
   const mine = header.height > ledger.committed.height ? undefined : findCommittedId(own, header.height);
   const contradicts = mine === undefined ? areOutOfOrder(header, ledger.committed.block.header) : mine !== id;
-  return contradicts && !ledger.isFormerProducerSet(header.configuration);
+  return contradicts && provesCommit(own, certificate);
+}
+
+/**
+ * Former producers could complete a certificate around an honest vote for a block that lost [P2]. So a certificate of a
+ * former set proves a commit only if that set tolerates all its signers that may be Byzantine by now.
+ */
+function provesCommit({ ledger, options }: OwnHistory, { claims, header }: Certificate): boolean {
+  const sets = ledger.findKnownProducerSets(header.configuration);
+  if (sets === undefined || !ledger.isFormerProducerSet(sets.hash)) return true;
+  const { engine } = options.genesis;
+  const { current } = ledger.committed.setsAfter;
+  const others = claims.filter(({ key }) => key !== options.self);
+  const staying = others.filter(({ key }) => current.producers.includes(key)).length;
+  const suspects = others.length - staying + Math.min(staying, countToleratedByzantine(engine, current));
+  return listConfigurations(sets).every((set) => suspects <= countToleratedByzantine(engine, set));
 }
 
 /** Builds the reason to halt for a certificate for which {@link showsOtherOwnHistory} holds. */
 export function toTwoHistories(own: OwnHistory, { height, id, header }: Certificate): TwoHistories {
   const { committed } = own.ledger;
-  // The blocks that this node has made since it forgot are dated after the forgotten ones.
+  // The blocks that this node has made since it forgot are dated after the forgotten ones, unless a clock went back.
   let [low, high] = [1, Math.min(height, committed.height)];
   while (low < high) {
     const middle = Math.floor((low + high) / 2);

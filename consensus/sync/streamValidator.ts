@@ -5,7 +5,7 @@
 import { toHex } from "../../base/bytes.ts";
 import { HASH_BYTES } from "../../base/hash.ts";
 import type { PeerKey } from "../../base/key.ts";
-import type { Result } from "../../base/result.ts";
+import { ok, type Result } from "../../base/result.ts";
 import type { Block } from "../../chain/block/block.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import { listBlockSignatures } from "../../chain/blockValidity.ts";
@@ -14,6 +14,7 @@ import { mayBeProducerChange } from "../../chain/producers/transactionSignatures
 import type { Certificate, CertificateError } from "../certificate.ts";
 import type { Engine } from "../engine.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
+import type { StaleVoteRecordDetector } from "../peers/staleVoteRecordDetector.ts";
 import { areOutOfOrder, showsOtherOwnHistory } from "../peers/twoHistories.ts";
 import { type RefusedFrame, type ValidatedFrame, toRefusal } from "../protocol/protocol.ts";
 import type { CatchUp } from "./catchUp/catchUp.ts";
@@ -46,6 +47,7 @@ type PooledTransactions = { readonly count: number; get(id: string): unknown };
 interface Parts extends SyncContext {
   readonly mempool: PooledTransactions;
   readonly peerScore: PeerScore;
+  readonly staleRecordDetector: StaleVoteRecordDetector;
   readonly deferredChecks: DeferredCertificateChecks;
   readonly admission: BlockAdmission;
   readonly certificates: CertificateBroadcast;
@@ -183,21 +185,54 @@ export class StreamValidator {
       this.#parts.catchUp.onUnknownProducers(certified.height);
       if (this.#mayBeOtherOwnHistory(decoded.error.header)) this.#parts.catchUp.requestProof(from);
     }
-    const opened = decoded && this.#dropKnownCertificate(decoded);
-    if (opened === undefined || opened === "drop") return this.accept(message);
+    if (certificate === undefined || decoded === undefined) return this.accept(message);
+    const opened = this.#dropKnownCertificate(decoded);
+    if (opened === "drop") return this.#acceptWithoutCertificate(message, decoded.ok ? decoded.value : certificate);
     if ("fault" in opened) return opened;
     return { ...this.accept(message, opened), claims: this.#parts.verified.filterUnverified(opened.claims) };
   }
 
   /**
-   * Whether a block of unknown producers is off this producer's chain. The producers may then have changed in a history
+   * Accepts a hello whose certificate the chain has no use for. That certificate can still show a history that this
+   * producer has forgotten: far ahead, or under producers that it has replaced since it forgot [S17].
+   * @param dropped the bytes of the certificate, if its producers do not vote at its height on this chain
+   */
+  #acceptWithoutCertificate(message: SyncMessage, dropped: Certificate | Uint8Array): StreamFrame {
+    const { ledger, sync, staleRecordDetector, verified, getEngineAdapter } = this.#parts;
+    const decoded =
+      "claims" in dropped
+        ? ok(dropped)
+        : getEngineAdapter().decoderOf((hash) => ledger.findKnownProducerSets(hash))(dropped);
+    if (!decoded.ok || !this.#mayShowForgottenVote(decoded.value)) return this.accept(message);
+    const take = (from: PeerKey): void => {
+      staleRecordDetector.onCertificate(decoded.value);
+      sync.onMessage(from, message, undefined);
+    };
+    return { sync: message, claims: verified.filterUnverified(decoded.value.claims), take };
+  }
+
+  #mayShowForgottenVote(certificate: Certificate): boolean {
+    const { ledger, options } = this.#parts;
+    const { isFinal, height, claims, header } = certificate;
+    if (!isFinal || !claims.some(({ key }) => key === options.self)) return false;
+    const isUnordered = height > ledger.committed.height && this.#isDatedAhead(header);
+    return isUnordered || showsOtherOwnHistory(this.#parts, certificate);
+  }
+
+  /** Whether a block is ahead of the clocks, so that this producer's new blocks are in order with it on any history. */
+  #isDatedAhead({ time }: Block["header"]): boolean {
+    return this.#parts.commonTime.computeBlockTimeAheadMs(time) > 0;
+  }
+
+  /**
+   * Whether a block of unknown producers can be off this producer's chain. The producers may then have changed in a history
    * that it has forgotten, and only the proof of that change shows its signature [S17].
    */
   #mayBeOtherOwnHistory(header: Block["header"] | undefined): boolean {
     const { ledger, options } = this.#parts;
     const own = ledger.committed.block.header;
     if (header === undefined || !ledger.isVoter(options.self)) return false;
-    return header.height <= own.height || areOutOfOrder(header, own);
+    return header.height <= own.height || areOutOfOrder(header, own) || this.#isDatedAhead(header);
   }
 
   /** Validates a standalone certificate. It is never resent, so it is retained while its producers are unknown. */

@@ -17,6 +17,7 @@ import { STORAGE } from "./storage.ts";
 import { HISTORY } from "./history.ts";
 import { BACKUPS } from "./backup.ts";
 import { DOCUMENT_PROTOCOL } from "./documents.ts";
+import { ACCIDENTS } from "./accidents.ts";
 import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 import { APPLICATIONS } from "./applications.ts";
@@ -45,6 +46,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...BACKUPS,
   ...HISTORY,
   ...TIME,
+  ...ACCIDENTS,
   ...TRANSACTIONS,
   ...APPLICATIONS,
   ...CALLS,

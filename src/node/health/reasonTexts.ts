@@ -55,7 +55,8 @@ export function getHaltAdvice(halt: HaltReason): string {
     return (
       ". Stop this node, and go on from the longer history with cairn recover, in the directory of a node that has " +
       `it: docs/guides/recovery.md, "Two histories". cairn inspect DIR transactions --from ${halt.ownFrom} lists the ` +
-      "writes that only the history in DIR has confirmed"
+      `writes that only the history in DIR has confirmed, if cairn inspect DIR block ${halt.ownFrom - 1} shows the same id ` +
+      "for both histories. Otherwise they part earlier, as after a clock went back: begin at the first block that differs"
     );
   if (halt.code !== "EXECUTION_DIFFERS") return "";
   const commands =

@@ -112,8 +112,11 @@ describe("A chain of one producer", () => {
   });
 
   step("The message leads to the writes of each history, and either history continues", async () => {
-    const [, height = ""] = /transactions --from (\d+)/.exec((await readHalt())?.action ?? "") ?? [];
+    const [, height = "", common] = /--from (\d+) .* DIR (block \d+)/.exec((await readHalt())?.action ?? "") ?? [];
     await one.stop("start one/node0");
+    const readId = async (dir: string) => JSON.parse(await one.type(`cairn inspect one/${dir} ${common} --json`));
+    const { id } = await readId("node0");
+    expect(await readId("node1")).toMatchObject({ id, height: Number(height) - 1 });
     const listWrites = async (line: string) => (await one.type(line)).match(/common|forgotten|later|refused/g);
     const [own = "", other = "", recover = ""] = listCommands("recovery", "Two histories");
     expect(await listWrites(own.replace("HEIGHT", height))).toEqual(["later"]);

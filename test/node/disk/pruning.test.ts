@@ -1,7 +1,8 @@
-import { expect, it } from "vitest";
-import { makePruning, pruneArchive } from "../../../src/node/disk/nodeDatabases.ts";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { makePruning, pruneArchive, startPruningTimer } from "../../../src/node/disk/nodeDatabases.ts";
 import type { Retention } from "../../../chain/history/retention.ts";
 import { StorageError } from "../../../src/storage/types.ts";
+import { SILENT } from "../../../src/system/logging.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import { naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
@@ -104,6 +105,15 @@ it("a block that is old by the chain's time stays until it is old by the node's 
   const atHour = (hour: number) => pruneHourly({ keepDays: 1 }, 1, genesis.time + 3_600_000 * hour);
   expect([20, 50, 100, 10_000].map((hour) => atHour(hour).planNextPrune())).toEqual([undefined, 25, 75, 75]);
   expect(atHour(20).shouldRetain(hourly[1]!.block.header)).toBe(true);
+});
+
+it("a running node measures the age of blocks by its clock", async () => {
+  vi.useFakeTimers({ now: genesis.time + 3_600_000 * 49.5 });
+  onTestFinished(() => void vi.useRealTimers());
+  const made = pruneHourly({ keepDays: 1 }, 1, genesis.time);
+  onTestFinished(startPruningTimer(made, { flushIndex: async () => undefined, makeDurable: async () => 100 }, SILENT));
+  await vi.advanceTimersToNextTimerAsync();
+  expect(made.planNextPrune()).toBe(25);
 });
 
 it.each([

@@ -1,14 +1,17 @@
 /**
  * A run of one to three producers whose disks are lost, or return to an older image. If another producer remembers, the
- * chain must go on under all oracles [S18]. If none does, it may fork, but never in silence [S17].
+ * chain must go on under all oracles [S18]. If none does, it may fork, but never in silence [S17]. Before
+ * that, all clocks may jump ahead and back, which leaves the chain ahead of them.
  */
 import { RULES_VERSION } from "../../../chain/versions.ts";
+import { CLOCK_SKEW_WARN_MS } from "../../../consensus/constants.ts";
 import { DEFAULT_WORKLOAD, NO_FAULTS } from "../faultProfiles.ts";
 import { TwoHistoriesOracle } from "../oracles/twoHistories.ts";
 import { awaitQuiescence, checkCommitAfterIdle, runAndCollectResult, type SimulationResult } from "../run.ts";
 import { Cluster } from "../scenarios/cluster.ts";
+import { CLOCK_SYNC_MS } from "../simulation.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
-import { ACCIDENT, type AccidentPlan } from "./plan.ts";
+import { ACCIDENT, type AccidentPlan, type ClockJump } from "./plan.ts";
 
 export interface AccidentResult extends SimulationResult {
   /** `halted` counts the producers that have found two histories. */
@@ -35,7 +38,8 @@ class AccidentRun {
   readonly #oracle: TwoHistoriesOracle;
 
   constructor(plan: AccidentPlan, print?: (line: string) => void) {
-    const { seed, engine, producers, followers, latencyMs, transactionsPerSecond, upgrades } = plan;
+    const { seed, engine, producers, followers, latencyMs, transactionsPerSecond } = plan;
+    const upgrades = plan.upgrades || plan.upgradesApart;
     this.#plan = plan;
     this.#producers = Array.from({ length: producers }, (_, index) => index);
     this.#oracle = new TwoHistoriesOracle(() => this.cluster.simulation.nowMs);
@@ -61,10 +65,11 @@ class AccidentRun {
   runPhases(): void {
     const { cluster } = this;
     const { simulation } = cluster;
-    const { kind, forgottenMs, restarts, upgrades } = this.#plan;
+    const { kind, forgottenMs, restarts, upgrades, clockJump } = this.#plan;
     cluster.startAll();
     simulation.beginWorkload();
     this.#awaitCommit();
+    if (clockJump?.isForgotten === false) this.#jumpClocks(clockJump);
     cluster.advance(simulation.random.between(0, 2_000));
     const images = this.#producers.map((index) => makeImage(cluster.node(index)));
     const restore = (index: number): void => {
@@ -72,6 +77,7 @@ class AccidentRun {
       simulation.oracles.onDiskDamage(cluster.node(index), "backup");
       this.#oracle.onDiskReplaced(index);
     };
+    if (clockJump?.isForgotten === true) this.#jumpClocks(clockJump);
     for (let i = 0; i < restarts; i++) {
       simulation.restart(simulation.random.pick(this.#producers));
       this.#awaitCommit();
@@ -88,6 +94,34 @@ class AccidentRun {
     simulation.run(checkCommitAfterIdle(simulation, simulation.nodes));
   }
 
+  #jumpClocks({ aheadMs, lastsMs, staggerMs, restarts, includesFollowers }: ClockJump): void {
+    const { cluster } = this;
+    const { simulation } = cluster;
+    const jumping = includesFollowers ? cluster.up : this.#producers;
+    const setClocks = (byMs: number): void => {
+      for (const index of simulation.random.shuffled(jumping)) {
+        if (restarts) cluster.crash(index);
+        cluster.node(index).jumpClock(byMs);
+        if (restarts) cluster.start(index);
+        cluster.advance(staggerMs);
+      }
+    };
+    setClocks(aheadMs);
+    const { clockMs } = cluster.node(0);
+    const hasFollowed = (index: number): boolean => getChainTime(cluster.node(index)) >= clockMs;
+    cluster.runUntil("the chain follows the producers' clocks", () => cluster.up.every(hasFollowed), RESUME_MS);
+    cluster.advance(lastsMs);
+    setClocks(-aheadMs);
+    // The oracles of block times apply once the nodes have heard the true clocks.
+    simulation.faults.heal();
+    cluster.advance(CLOCK_SYNC_MS);
+    const areAware = (): boolean => simulation.nodes.every(reportsLead);
+    cluster.runUntil("every node reports how far its chain is ahead of the clocks", areAware, CLOCK_SYNC_MS);
+    const { irreversible } = simulation.workload.counts;
+    const commits = (): boolean => simulation.workload.counts.irreversible > irreversible;
+    cluster.runUntil("a chain that is ahead of the clocks commits transactions", commits, RESUME_MS);
+  }
+
   #restoreAll(restore: (index: number) => void): void {
     const { cluster } = this;
     cluster.simulation.hasForgetfulQuorum = true;
@@ -96,6 +130,7 @@ class AccidentRun {
     cluster.part(this.#producers, cluster.listOtherNodes(...this.#producers));
     for (const index of this.#producers) restore(index);
     cluster.startAll();
+    if (this.#plan.upgradesApart) this.#upgradeProducers();
     cluster.advance(this.#plan.apartMs);
     cluster.heal();
     cluster.advance(FORKED_MS);
@@ -103,6 +138,18 @@ class AccidentRun {
     for (const index of cluster.up) cluster.crash(index);
     for (const index of this.#producers) cluster.start(index);
     cluster.advance(FORKED_MS);
+  }
+
+  /** Upgrades the rules, without waiting for the followers. */
+  #upgradeProducers(): void {
+    const { cluster } = this;
+    const getLedger = (index: number) => cluster.node(index).replica.ledger;
+    const { height } = getLedger(0).head;
+    cluster.runUntil("the chain goes on", () => cluster.height(0) > height, RESUME_MS);
+    cluster.simulation.proposeVersions(0, { rules: RULES_VERSION });
+    const isUpgraded = (index: number): boolean =>
+      getLedger(index).irreversible.sets.current.versions?.rules === RULES_VERSION;
+    cluster.runUntil("newer rules are in force", () => this.#producers.every(isUpgraded), RESUME_MS);
   }
 
   /** Lets a producer forget, and follows docs/guides/recovery.md until it votes again. */
@@ -113,7 +160,7 @@ class AccidentRun {
     // The blocks of an only producer survive only if a follower has them.
     if (producers === 1) {
       simulation.endWorkload();
-      cluster.awaitConvergence();
+      simulation.run(awaitQuiescence(simulation));
     }
     cluster.crash(index, simulation.random.chance(0.5));
     if (restore !== undefined) restore(index);
@@ -144,6 +191,16 @@ class AccidentRun {
     const { height } = cluster.simulation.oracles.finality;
     cluster.runUntil("the chain goes on", () => cluster.up.every((index) => cluster.height(index) > height), RESUME_MS);
   }
+}
+
+function getChainTime({ replica }: SimulatedNode): number {
+  return replica.ledger.irreversible.block.header.time;
+}
+
+/** Whether a node with a true clock reports by how much its chain is ahead of that clock. */
+function reportsLead(node: SimulatedNode): boolean {
+  const leadMs = Math.max(0, getChainTime(node) - node.clockMs);
+  return Math.abs(node.replica.getStatus().chainAheadMs - leadMs) < CLOCK_SKEW_WARN_MS;
 }
 
 function makeImage({ disk, stateDisk }: SimulatedNode): Pick<SimulatedNode, "disk" | "stateDisk"> {

@@ -4,6 +4,20 @@ import { SeededRandom } from "../world/seededRandom.ts";
 
 export const ACCIDENT = "accident";
 
+/** The clocks of all producers jump ahead, and later back to the true time. */
+export interface ClockJump {
+  readonly aheadMs: number;
+  /** Time for which the clocks stay ahead after the chain has followed them, ms. */
+  readonly lastsMs: number;
+  /** Time between the jumps of two machines, ms. */
+  readonly staggerMs: number;
+  /** Whether a node is down while its clock is set. */
+  readonly restarts: boolean;
+  readonly includesFollowers: boolean;
+  /** Whether the images are taken before the jump, so that they forget it. */
+  readonly isForgotten: boolean;
+}
+
 export interface AccidentPlan {
   readonly seed: number;
   readonly engine: EngineName;
@@ -21,7 +35,13 @@ export interface AccidentPlan {
   readonly apartMs: number;
   /** Whether a lost disk's record is confirmed in the empty directory, before the node has caught up. */
   readonly confirmsAtOnce: boolean;
+  /** Whether producers that have all returned to their images upgrade the rules before they meet their followers. */
+  readonly upgradesApart: boolean;
+  readonly clockJump: ClockJump | undefined;
 }
+
+/** The chain catches up with the shortest jump during a run, and the next one outlasts every transaction. */
+const JUMPS_MS = [20_000, 600_000, 365 * 86_400_000];
 
 export function drawAccidentPlan(seed: number, engine: EngineName): AccidentPlan {
   const random = SeededRandom.createNamedStream(seed, ACCIDENT);
@@ -30,7 +50,7 @@ export function drawAccidentPlan(seed: number, engine: EngineName): AccidentPlan
   const kind = producers === 1 && drawn === "oldImage" ? "oldImages" : drawn;
   // Only its operator knows that a producer is alone, and says so only if the producers never change.
   const isAlone = producers === 1 && kind === "lostDisk";
-  return {
+  const plan: AccidentPlan = {
     seed,
     engine,
     producers,
@@ -43,5 +63,20 @@ export function drawAccidentPlan(seed: number, engine: EngineName): AccidentPlan
     upgrades: random.chance(0.3) && !isAlone,
     apartMs: random.pick([0, random.integer(0, 8_000)]),
     confirmsAtOnce: random.chance(0.5) && !isAlone,
+    upgradesApart: random.chance(0.4) && kind === "oldImages",
+    clockJump: random.chance(0.5) ? drawClockJump(random) : undefined,
+  };
+  // A jump makes a run much longer, so its load is light.
+  return plan.clockJump === undefined ? plan : { ...plan, transactionsPerSecond: random.pick([2, 5]) };
+}
+
+function drawClockJump(random: SeededRandom): ClockJump {
+  return {
+    aheadMs: random.pick(JUMPS_MS),
+    lastsMs: random.integer(0, 4_000),
+    staggerMs: random.pick([0, random.integer(0, 3_000)]),
+    restarts: random.chance(0.5),
+    includesFollowers: random.chance(0.5),
+    isForgotten: random.chance(0.5),
   };
 }

@@ -1,7 +1,6 @@
 /** Lost disks and older disk images on chains of one to three producers (docs/design/protocol.md, section 4). */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
-import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
 import { encodeCertificatePayload } from "../../../../consensus/sync/messages.ts";
@@ -11,7 +10,8 @@ import { Cluster, createByzantineToolkit } from "../../../../tools/sim/scenarios
 
 function run(engine: EngineName, given: Partial<AccidentPlan>) {
   const calm = { followers: 1, latencyMs: 5, transactionsPerSecond: 2, restarts: 0, upgrades: false, apartMs: 0 };
-  const { violation, accident } = runAccident({ ...drawAccidentPlan(1, engine), ...calm, ...given });
+  const plain = { upgradesApart: false, clockJump: undefined };
+  const { violation, accident } = runAccident({ ...drawAccidentPlan(1, engine), ...calm, ...plain, ...given });
   expect(violation).toBeUndefined();
   return accident;
 }
@@ -22,6 +22,9 @@ describe.each(ENGINE_NAMES)("Under %s, the only producer returns to an older ima
     ["after it has made the longer history", { apartMs: 15_000 }],
     ["after it has forgotten several views", { restarts: 3 }],
     ["after it has forgotten an upgrade of the rules", { upgrades: true, apartMs: 500 }],
+    ["after it has upgraded the rules in its new history", { upgradesApart: true }],
+    ["after it has made the longer history under newer rules", { upgradesApart: true, apartMs: 15_000 }],
+    ["after it has repeated a forgotten upgrade", { upgrades: true, upgradesApart: true }],
   ])("It halts when a follower shows the other history %s", (_, given) => {
     expect(run(engine, { producers: 1, kind: "oldImages", forgottenMs: 4_000, ...given }).halted).toBe(1);
   });
@@ -73,11 +76,14 @@ describe("A peer cannot halt a producer by a certificate of another block [S17]"
     cluster.commit(0);
   });
 
-  it("The signatures of a former set prove nothing, even with the producer's own among them", () => {
-    const cluster = Cluster.open(4, { engine: "bft", followers: 1, rules: RULES_VERSION - 1, changes: "proposed" });
+  it.each([
+    ["two of its signers have left", [0, 3]],
+    ["the producers tolerate two Byzantine ones by now", [0, 1, 2, 3, 5, 6, 7]],
+  ])("A former set's certificate with the producer's own signature proves nothing if %s", (_, producers) => {
+    const cluster = Cluster.open(4, { engine: "bft", followers: 4, changes: "proposed" });
     cluster.commit(0);
     const { block } = cluster.head(0);
-    cluster.upgrade(0, { rules: RULES_VERSION });
+    cluster.changeProducers(0, producers);
     const lost = createByzantineToolkit(cluster, 1).withHeaderFields(block, { time: block.header.time + 1 });
     const signatures = [0, 1, 2].map((signer) => ({
       signer,

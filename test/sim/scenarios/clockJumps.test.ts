@@ -1,0 +1,51 @@
+/** Accidents in which the clocks of all producers jump ahead and back (docs/design/testing.md, "Accidents"). */
+import { expect, it } from "vitest";
+import { ENGINE_NAMES } from "../../../chain/producers/engineName.ts";
+import { EMPTY_BLOCKS_MAX } from "../../../consensus/bft/guarantees.ts";
+import { runAccident } from "../../../tools/sim/accident/accident.ts";
+import { ACCIDENT, drawAccidentPlan } from "../../../tools/sim/accident/plan.ts";
+import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
+import { planSweep } from "../../../tools/sim/sweep/plan.ts";
+
+it("A default sweep draws each accident on one, two and three producers, with and without a jump of the clocks", () => {
+  const sweep = { firstSeed: 1, seeds: 2_000, faults: "default", durationMs: 20_000 };
+  const drawn = [...planSweep({ ...sweep, producers: undefined, followers: undefined })]
+    .filter(({ faults }) => faults === ACCIDENT)
+    .map(({ seed }) => drawAccidentPlan(seed, "raft"))
+    .map(({ producers, kind, clockJump }) => `${producers} ${kind} ${clockJump !== undefined}`);
+  // An only producer's image is that of all producers.
+  const accidents = ["1 lostDisk", "1 oldImages"];
+  for (const producers of [2, 3])
+    for (const kind of ["lostDisk", "oldImage", "oldImages"]) accidents.push(`${producers} ${kind}`);
+  expect(new Set(drawn)).toEqual(new Set(accidents.flatMap((each) => [`${each} true`, `${each} false`])));
+});
+
+it.each(ENGINE_NAMES)("Under %s, an only producer whose chain is a year ahead still finds two histories", (engine) => {
+  const jump = { aheadMs: 365 * 86_400_000, lastsMs: 500, staggerMs: 0, restarts: true, includesFollowers: false };
+  const { violation, accident } = runAccident({
+    ...drawAccidentPlan(1, engine),
+    producers: 1,
+    followers: 1,
+    kind: "oldImages",
+    transactionsPerSecond: 2,
+    apartMs: 8_000,
+    clockJump: { ...jump, isForgotten: false },
+  });
+  expect([violation, accident.halted]).toEqual([undefined, 1]);
+});
+
+it.each([
+  ["is far ahead", 50, { restarts: 1, upgrades: false }],
+  ["has newer rules", 21, { restarts: 0, upgrades: true }],
+])("An only producer that forgets a jump confirms nothing against the history that %s [S17]", (_, seed, forgotten) => {
+  const plan = drawAccidentPlan(seed, "raft");
+  expect(plan).toMatchObject({ ...forgotten, producers: 1, kind: "oldImages", clockJump: { isForgotten: true } });
+  expect(runAccident(plan).violation).toBeUndefined();
+});
+
+// A chain whose time stands still needs many empty blocks before a transaction has expired.
+it("An only BFT producer goes on after more empty blocks than a leader of several may make", () => {
+  const cluster = Cluster.open(1, { engine: "bft", settings: { idleBlockMs: 200 } });
+  cluster.runUntil("empty blocks are committed", () => cluster.height(0) > 2 * EMPTY_BLOCKS_MAX, 60_000);
+  cluster.commit(0);
+});
