@@ -56,6 +56,8 @@ export class AcceptedFacts {
   readonly #entries = new Map<string, AcceptedEntry | undefined>();
   /** The position below which the search for each other fact goes on; empty before its first page. */
   readonly #cursors = new Map<string, string>();
+  /** The height of the state from which facts were read last. */
+  #height = 0;
 
   constructor(get: (path: string) => Promise<unknown>, chain: string, operation: string) {
     this.#get = get;
@@ -70,7 +72,8 @@ export class AcceptedFacts {
     const heights = new Map<string, number>();
     for (let cursor: string | null = ""; cursor !== null;) {
       const query = { ...selection, limit: "1000", ...(cursor !== "" && { cursor }) };
-      const { items, next }: Page = await this.#readPage("/v1/collections/acceptedFacts", query, "entries");
+      const { items, next, height }: Page = await this.#readPage("/v1/collections/acceptedFacts", query, "entries");
+      this.#height = height ?? 0;
       for (const { key, value } of items) {
         const [name, hash] = key as [string, string];
         // The prefix also selects the chains with longer names, which follow this one.
@@ -117,7 +120,7 @@ export class AcceptedFacts {
         (searches < SEARCHES_PER_CALL ? [...this.#cursors.keys()].at(-1) : undefined);
       if (hash === undefined) return;
       try {
-        await this.#search(this.#cursors.get(hash) as string);
+        if (!(await this.#search(this.#cursors.get(hash) as string))) return;
       } catch (error) {
         // A node that is still copying its older blocks has them at a later call.
         if (error instanceof ClientError && error.details.nodeCode === "BLOCKS_GONE") return;
@@ -126,10 +129,12 @@ export class AcceptedFacts {
     }
   }
 
-  async #search(before: string): Promise<void> {
+  /** @returns false if the node is behind the one that has shown the facts or the position, so that it may lack them */
+  async #search(before: string): Promise<boolean> {
     const sought = [...this.#cursors].flatMap(([hash, cursor]) => (cursor === before ? hash : []));
     const query = { text: JSON.stringify(this.#chain), limit: "100", ...(before !== "" && { before }) };
-    const { items, next } = await this.#readPage("/v1/transactions", query, "transactions");
+    const { items, next, looked } = await this.#readPage("/v1/transactions", query, "transactions");
+    if (looked && looked.to < (before === "" ? this.#height : Number.parseInt(before, 10) - 1)) return false;
     for (const { receipt, transaction } of items) {
       const operations: unknown = isObject(transaction) && transaction["operations"];
       // Only the success of this operation shows that a proof is true, since anybody can put one into a transaction.
@@ -146,12 +151,13 @@ export class AcceptedFacts {
         this.#entries.set(hash, undefined);
       }
     }
+    return true;
   }
 
   async #readPage(route: string, query: Record<string, string>, field: string): Promise<Page> {
     const answer = await this.#get(`${route}?${new URLSearchParams(query).toString()}`);
     const { [field]: items, next } = isObject(answer) ? answer : {};
-    if (isListOf(items, isObject) && (next === null || isText(next))) return { items, next };
+    if (isListOf(items, isObject) && (next === null || isText(next))) return { ...(answer as object), items, next };
     throw new ClientError("ANSWER_INVALID", `GET ${route}: the response is not that of a Cairn node`);
   }
 }
@@ -159,4 +165,8 @@ export class AcceptedFacts {
 interface Page {
   readonly items: readonly Readonly<Record<string, unknown>>[];
   readonly next: string | null;
+  /** The height of the state, in a page of entries. */
+  readonly height?: number;
+  /** The searched blocks, in a page of transactions. */
+  readonly looked?: { readonly to: number } | null;
 }

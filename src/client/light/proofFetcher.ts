@@ -161,20 +161,39 @@ export class LightNode {
     return this.#fetchJson(`/v1/blocks/${height}`);
   }
 
-  /** Fetches the JSON of one or more irreversible blocks from a height on, with receipts, without verifying it. */
-  async fetchBlockBodies(from: number): Promise<readonly BlockAnswer[]> {
+  /**
+   * Fetches the JSON of one or more blocks from a height on, with receipts, without verifying it. Those up to the height
+   * `certified` are irreversible.
+   */
+  async fetchBlockBodies(from: number, certified: number): Promise<readonly BlockAnswer[]> {
     const page = await this.#fetchJson(`/v1/blocks?from=${from}&limit=100`);
     const blocks = isBlockPage(page) ? page.blocks : [];
     const end = blocks.findIndex(
-      ({ height, status, receipts }, i) => height !== from + i || status !== "irreversible" || !Array.isArray(receipts),
+      ({ height, status, receipts }, i) =>
+        height !== from + i || (status !== "irreversible" && height <= certified) || !Array.isArray(receipts),
     );
     if (blocks.length > 0 && end !== 0) return end < 0 ? blocks : blocks.slice(0, end);
-    throw new ClientError("RECEIPTS_MISSING", `${this.url} lacks block ${from} or its receipts`, { url: this.url });
+    throw new ClientError("RECEIPTS_MISSING", `${this.url} lacks block ${from} or its receipts; ask another node`, {
+      url: this.url,
+    });
   }
 
   async fetchEventNames(): Promise<readonly string[] | undefined> {
     const answer = await this.#fetchJson("/v1/collections");
     return isObject(answer) && isListOf(answer["events"], isText) ? answer["events"] : undefined;
+  }
+
+  /** Returns the node's objection to the name of a collection or to a filter of its keys; empty if it has none. */
+  async fetchWarning(collection: string, filter: Record<string, string>): Promise<string> {
+    const query = new URLSearchParams({ limit: "1", ...filter }).toString();
+    const asked = await this.#tryFetchJson(
+      `/v1/collections/${encodeURIComponent(collection)}?${query}`,
+      STATE_PROOF_BYTES,
+    );
+    if (asked.kind === "body")
+      return isObject(asked.body) && isText(asked.body["warning"]) ? asked.body["warning"] : "";
+    if (asked.code === "UNKNOWN_COLLECTION") return asked.why;
+    throw new ClientError("UNREACHABLE", asked.why);
   }
 
   #fetchJson(path: string, maxBytes?: number): Promise<unknown> {

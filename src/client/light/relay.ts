@@ -118,7 +118,9 @@ export class Relay<A extends TypedApplication> {
     if (await this.#carryEntry(collection, key)) return true;
     const hash = hashFact("entry", collection, key);
     const { value } = await this.#from.entry(collection, key);
-    await this.#accepted.findValues([hash], this.#listDoubtfulFacts(await this.#accepted.readHeights(hash)));
+    // The dry run also knows facts that are not irreversible, which no search finds yet.
+    const heights = await this.#accepted.readHeights(hash);
+    await this.#accepted.findValues(heights.has(hash) ? [hash] : [], this.#listDoubtfulFacts(heights));
     const entry = { key, ...(value !== undefined && { value: summarizeValue(value) }) };
     const differences = this.#describeDifference(collection, hash, entry);
     if (differences.length > 0) throw new ClientError("NOT_DONE", describeDifferences(differences));
@@ -163,26 +165,28 @@ export class Relay<A extends TypedApplication> {
   ): Promise<string> {
     const chain = this.#chain;
     const { chainId, members } = await this.#findRegistration();
-    if (readPredecessor(genesis)?.chainId !== chainId)
+    const predecessor = readPredecessor(genesis);
+    if (predecessor?.chainId !== chainId)
       throw new ClientError(
         "INVALID_ARGUMENT",
         `this genesis does not continue ${chain}; give the one of cairn recover`,
       );
-    const ids = events.length === 0 ? [] : await this.#listUncarriedTransactions(events, from);
+    const ids = events.length === 0 ? [] : await this.#listUncarriedTransactions(events, from, predecessor.height);
     if (ids.length === 0) return (await this.#to.submit.registerChain({ chain, genesis, members })).result.request;
     const problem = `transactions of ${chain} whose events could never count after the registration: ${ids.length}`;
     const remedy = "Give each to carryTransaction, and then register the new chain";
     throw new ClientError("NOT_DONE", [problem, ...ids.slice(0, NAMED_MAX), remedy].join("\n"));
   }
 
-  async #listUncarriedTransactions(events: readonly string[], from: number): Promise<string[]> {
+  /** @param to a height up to which the node must have the blocks, even if it has no certificate of them */
+  async #listUncarriedTransactions(events: readonly string[], from: number, to = 0): Promise<string[]> {
     if (!isNonNegativeInteger(from)) throw new ClientError("INVALID_ARGUMENT", "from must be the height of a block");
     await this.#from.sync();
     const heights = await this.#accepted.readHeights();
     const unseen = new Set(events);
     const ids = new Set<string>();
     try {
-      for await (const { transactions = [], receipts } of this.#from.readUnverifiedBlocks(Math.max(from, 1)))
+      for await (const { transactions = [], receipts } of this.#from.readUnverifiedBlocks(Math.max(from, 1), to))
         for (const [index, { id }] of transactions.entries())
           for (const name of events.filter((each) => hasEmitted(receipts?.[index], each))) {
             unseen.delete(name);

@@ -249,12 +249,22 @@ describe("single histories", () => {
     expect(details.reports?.[0]?.verdict).toBe("gone");
   });
 
-  it("A node that stands still does not hold a light client back once the others have pruned its head", async () => {
-    const nodes = { [OURS]: pruned(chain("ours"), 10), [THEIRS]: showing(chain("ours"), 6).fetch };
-    const light = await open(nodes, "raft");
-    const heights = [];
-    for (let round = 0; round < 3; round++) heights.push((await light.sync()).head.height);
-    expect(heights).toEqual([6, 12, 12]);
+  it.each([4, 6])(
+    "A node that shows only block %i does not hold a light client back once the others have pruned its head",
+    async (newest) => {
+      const nodes = { [OURS]: pruned(chain("ours"), 10), [THEIRS]: showing(chain("ours"), newest).fetch };
+      const light = await open(nodes, "raft", await stateAt(chain("ours"), 4));
+      expect(await verdicts(light)).toEqual([
+        ["current", 12],
+        ["behind", newest],
+      ]);
+    },
+  );
+
+  it("A second history is noticed although the node of the first has pruned the known block", async () => {
+    const nodes = { [OURS]: pruned(chain("ours"), 10), [THEIRS]: chain("longer").fetch() };
+    const light = await open(nodes, "raft", await stateAt(chain("ours"), 2));
+    expect([(await errorOf(light.sync())).code, light.head?.height]).toEqual(["FORKED", 2]);
   });
 
   it.each([

@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { ClientError } from "../../../src/client/errors.ts";
 import { hashFact } from "../../../src/client/light/acceptedFacts.ts";
-import { Relay } from "../../../src/client/light/index.ts";
+import { LightClient, Relay } from "../../../src/client/light/index.ts";
 import { OtherChain } from "../../accounts/chains/otherChain.ts";
 
 const refusal = (code: string) => ({ code: "TRANSACTION_FAILED", applicationCode: code, message: code });
@@ -122,10 +122,10 @@ function startSettledRelay(pages: number, recoveredAt?: number) {
     const page = Number(searchParams.get("before") ?? searchParams.get("cursor") ?? 0);
     const stranger = { key: ["pair-2", hashFact("entry", "nets", "d")], value: 1 };
     if (pathname === "/v1/transactions")
-      return { transactions: found[page], next: page + 1 < pages ? `${page + 1}` : null };
+      return { transactions: found[page], looked: { to: 100 }, next: page + 1 < pages ? `${page + 1}` : null };
     return page === 0
-      ? { entries: facts.slice(0, 2), next: "1" }
-      : { entries: [...facts.slice(2), stranger], next: null };
+      ? { entries: facts.slice(0, 2), height: 100, next: "1" }
+      : { entries: [...facts.slice(2), stranger], height: 100, next: null };
   });
   const countSearches = () => started.to.readJson.mock.calls.filter(([path]) => path.includes("transactions")).length;
   return { ...started, values, found, accept, countSearches };
@@ -183,6 +183,57 @@ test("A value that the node has pruned is searched for once, and one that it is 
   found[0].length = 0;
   for (let run = 0; run < 2; run++) expect(await relay.carryEntries("nets")).toEqual([]);
   expect(countSearches()).toBe(2);
+});
+
+test("A value that a lagging node lacks is searched for again", async () => {
+  const { relay, to, values } = startSettledRelay(1);
+  const read = to.readJson.getMockImplementation();
+  const lagging = { transactions: [], looked: { to: 99 }, next: null };
+  to.readJson.mockImplementation(async (path) => (path.includes("transactions") ? lagging : read(path)));
+  await relay.carryEntries("nets");
+  to.readJson.mockImplementation(read);
+  values.a = 2;
+  await expect(relay.carryEntries("nets")).rejects.toThrow("disagree: 1");
+});
+
+test("A value that only the dry run knows as accepted is compared once it is irreversible", async () => {
+  const { relay, to, values, found, accept } = startSettledRelay(1);
+  values.d = 2;
+  to.dryRun.mockResolvedValue({ ok: false, error: refusal("ALREADY_ACCEPTED") });
+  expect(await relay.carryEntry("nets", "d")).toBe(false);
+  found[0].push(accept("d", 1));
+  await expect(relay.carryEntry("nets", "d")).rejects.toThrow("disagree: 1");
+});
+
+test("A recovered chain is not registered while the node lacks a block of it, or an uncertified one has an event", async () => {
+  const source = new OtherChain();
+  const id = "0".repeat(64);
+  const createBlock = (height: number, status: string, events: object[]) => ({
+    height,
+    id,
+    status,
+    header: { height, parent: id, view: 1, producer: id, time: 1 },
+    transactionCount: 1,
+    transactions: [{ id: `${height}`.repeat(64), index: 0, bytes: "" }],
+    receipts: [{ ok: true, events }],
+  });
+  const blocks = [createBlock(1, "irreversible", [])];
+  const fetch = async (url: string) => {
+    const first = Number(new URL(url).searchParams.get("from"));
+    return Response.json(
+      url.includes("/blocks") ? { blocks: blocks.slice(first - 1), next: null } : { events: ["paid"] },
+    );
+  };
+  const from = await LightClient.open(source.genesis, ["http://node"], { platform: { fetch } });
+  Object.defineProperties(from, { head: { value: { height: 1 } }, sync: { value: vi.fn() } });
+  const { to } = startRelay();
+  to.query.findChain = async () => ({ chainId: source.chainId });
+  to.submit.registerChain = async () => ({ result: { request: "made" } });
+  const relay = new Relay({ from, to, chain: "pair", operation: "settle" });
+  const genesis = { continues: { chainId: source.chainId, height: 2 } };
+  await expect(relay.registerRecovered(genesis, { events: ["paid"] })).rejects.toThrow("lacks block 2");
+  blocks.push(createBlock(2, "pending", [{ paid: {} }]));
+  await expect(relay.registerRecovered(genesis, { events: ["paid"] })).rejects.toThrow("registration: 1\n222");
 });
 
 test("The first call finds what a recovery has dropped, however old it is, and not what the chain has deleted", async () => {

@@ -18,7 +18,7 @@ import { readProvenRange } from "../../../src/node/reads/provenRange.ts";
 import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { type Forgery, ServedChain } from "../../fixtures/byzantineServer.ts";
+import { type Forgery, refused, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { rangeOf } from "../../fixtures/naiveChain.ts";
 import { naiveStateHash } from "../../fixtures/naiveTree.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -72,6 +72,24 @@ function forging(change: (proof: StateProof) => unknown): Forgery {
 }
 
 describe("proofs of the state", () => {
+  it("An empty answer passes on what the node says of the collection's name and the key's form, once for each", async () => {
+    const [asked, warnings]: [string[], string[]] = [[], []];
+    const fetch = chains.new.fetch((path, served) => {
+      if (!path.startsWith("/v1/collections/")) return served;
+      asked.push(path.slice("/v1/collections/".length));
+      if (path.includes("nest")) return refused(404, "UNKNOWN_COLLECTION");
+      return { status: 200, body: { entries: [], ...(path.endsWith("key=7") && { warning: "7 is a number" }) } };
+    });
+    const light = await LightClient.open(chains.new.genesis.value, ["http://node"], {
+      platform: { fetch: fetch as never },
+      onWarning: (warning) => warnings.push(warning),
+    });
+    for (const each of ["7", "8", 7, 8]) expect((await light.entry("nets", each)).value).toBeUndefined();
+    for (const prefix of ["a", "b"]) expect((await light.entries("nest", { prefix })).entries).toEqual([]);
+    expect(asked).toEqual(["nets?limit=1&key=%227%22", "nets?limit=1&key=7", "nest?limit=1&prefix=a"]);
+    expect(warnings).toEqual(["7 is a number", expect.stringContaining("unknown_collection")]);
+  });
+
   it("A block's header has the root of the tree over all state entries", () => {
     const state = StateReader.open(join(root, "new"));
     const entries = state.range(new Uint8Array(0), undefined, 10_000);

@@ -190,6 +190,14 @@ step("Both chains agree on the year, and a run with nothing new takes two reques
   expect(requests).toEqual(["/v1/query/findChain", "/v1/collections/acceptedFacts"]);
 });
 
+step("A mistyped collection or key gives a warning with its empty answer", async () => {
+  const warnings: string[] = [];
+  const from = await LightClient.open(readGenesis("north"), [north.url], { onWarning: (text) => warnings.push(text) });
+  expect(await createRelay(from).listUncarriedEntries("nest")).toEqual([]);
+  for (const key of [13, "12"]) expect((await from.entry("nets", key)).value).toBeUndefined();
+  expect(warnings).toEqual([expect.stringContaining("no collection nest"), expect.stringContaining("write 12")]);
+});
+
 step("A recovered chain is registered only after the old chain's event has counted", async () => {
   const from = light.head.height;
   const id = await write({ pay: {} });

@@ -44,10 +44,10 @@ test("The browser bundles are small, and submit, read, stream and verify with no
     const [bundle, light] = [file, join(dir, "light.js")].map((each) => readFileSync(each, "utf8")) as [string, string];
     expect(bundle.length).toBeLessThan(132 * 1024);
     // The light client has the arithmetic of Ed25519, too, and the relay.
-    expect(light.length).toBeLessThan(141 * 1024);
+    expect(light.length).toBeLessThan(142 * 1024);
     // The client of documents has age and the light client.
     const documents = readFileSync(join(dir, "documents.js"), "utf8");
-    expect(documents.length).toBeLessThan(272 * 1024);
+    expect(documents.length).toBeLessThan(273 * 1024);
     for (const each of [bundle, light, documents]) expect(/["'`]node:|\brequire\(/.test(each)).toBe(false);
     await network.startAll();
     await network.awaitLeader();
