@@ -23,6 +23,7 @@ export type HaltReason =
     }
   | { readonly code: "FINALITY_CONFLICT"; readonly own: string; readonly other: string }
   | TwoHistories
+  | { readonly code: "CHAIN_RECOVERED"; readonly height: number; readonly newChainId: string }
   | { readonly code: "PREPARE_CONFLICT"; readonly view: number; readonly own: string; readonly other: string }
   | {
       readonly code: "STATE_DIFFERS";

@@ -79,7 +79,9 @@ export function decodeInitMessage(payload: Uint8Array, own: Init): Result<Init, 
     return err({ reason: "badInit", detail: `Init is malformed: ${describeSchemaIssue(parsed.error)}` });
   const theirs = parsed.data;
   if (theirs.chainId !== own.chainId) {
-    const detail = `chains differ: "${own.name}" is on ${own.chainId}, "${theirs.name}" is on ${theirs.chainId}`;
+    // A node of a private chain does not tell its name yet.
+    const label = ({ name }: Init): string => (name === "" ? "one node" : `"${name}"`);
+    const detail = `chains differ: ${label(own)} is on ${own.chainId}, ${label(theirs)} is on ${theirs.chainId}`;
     return err({ reason: "wrongChain", detail });
   }
   return ok(theirs);

@@ -233,9 +233,12 @@ const HALT_CODES: CodeMeanings<HaltReason["code"]> = {
     "A certified block has [another result](../guides/monitoring.md#nodes-compute-different-results) on this node.",
   STATE_DIFFERS: "This node's snapshot differs from the one that a quorum has signed.",
   CERTIFIED_BLOCK_INVALID: "A certified block breaks a rule of the chain, or does not extend this node's chain.",
-  FINALITY_CONFLICT: "Two conflicting blocks are both irreversible.",
+  FINALITY_CONFLICT:
+    "Two conflicting blocks are both irreversible, so the chain has [two histories](../guides/recovery.md#two-histories).",
   SIGNED_TWO_HISTORIES:
     "The producer's key has signed [two histories](../guides/recovery.md#two-histories). A restart does not end this halt.",
+  CHAIN_RECOVERED:
+    "A [new chain](../guides/recovery.md#a-lost-majority) was made from this producer's directory. Start the new directory instead.",
   PREPARE_CONFLICT: "Under BFT, quorums have prepared two conflicting blocks in one view.",
   TRUSTED_BLOCK_DIFFERS: "The chain has another block at the height of the one given with `--trust`.",
   FALSE_CHAIN: "The node has followed a chain that former producers continued after their replacement.",

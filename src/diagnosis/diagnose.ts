@@ -10,6 +10,7 @@ import { awaitsGenesisCode, type NodeDirectory, readConfigAndGenesis } from "../
 import { readUserPassphrase, type PassphraseSource } from "../directory/signing/passphrase.ts";
 import { getSupportedVersions } from "../../chain/versions.ts";
 import { openInstalledCode } from "../directory/findApplication.ts";
+import { findLastingHalt } from "../directory/lastingHalt.ts";
 import { checkPeerAddresses, checkListenAndAnnounced } from "./addressChecks.ts";
 import { type Finding, toFinding } from "./finding.ts";
 import { fetchLocalNodeStatus, tryPeerHandshakes, NO_TLS_REASON } from "./handshakes.ts";
@@ -17,7 +18,7 @@ import { readNodeKeyForDiagnosis } from "./nodeKeyCheck.ts";
 import { listGaps } from "../../chain/history/heightRanges.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { computePortExposure } from "../node/health/portExposure.ts";
-import { listAccessProblems, describeHistoryGap } from "../node/health/health.ts";
+import { listAccessProblems, describeHistoryGap, toHaltProblem } from "../node/health/health.ts";
 import { acquireLock, findLockHolder } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
 import { checkClock, checkDisk, checkNodeJsVersion, checkOpenFilesLimit } from "./machineChecks.ts";
@@ -45,10 +46,11 @@ export async function* diagnoseNode(
   if (holder !== undefined) yield holder;
   const isRunning = holder?.severity === "notice";
   if (isRunning) yield* checkRunningNode(dir, config, publicKey);
-  const chain = readStoredChainInfo(read.value);
+  const chain = readStoredChainInfo(read.value, publicKey);
   if (chain.finding !== undefined) yield chain.finding;
   const { producers, time, hasRecord } = chain;
   const own = producers.find((each) => each.key === publicKey);
+  if (!isRunning && chain.halt !== undefined) yield chain.halt;
   if (own !== undefined && !hasRecord) yield LOST_RECORD_FINDING;
   const contradictions = [...findSettingConflicts(config, producers.length)];
   if (contradictions.length > 0) yield* contradictions;
@@ -149,12 +151,14 @@ interface ChainFacts {
   /** Producer sets that vote on the next block; absent if the databases cannot be read. */
   readonly sets?: ProducerSets;
   readonly gaps?: readonly Finding[];
+  /** Why the node halts as soon as it starts. */
+  readonly halt?: Finding | undefined;
 }
 
-function readStoredChainInfo({
-  dir,
-  genesis,
-}: Pick<NodeDirectory, "dir" | "genesis">): ChainFacts & { readonly finding?: Finding } {
+function readStoredChainInfo(
+  { dir, genesis }: Pick<NodeDirectory, "dir" | "genesis">,
+  publicKey: string | undefined,
+): ChainFacts & { readonly finding?: Finding } {
   if (awaitsGenesisCode(dir)) {
     const message = "the node makes them at its first start, once a peer has sent the application's code";
     return {
@@ -173,7 +177,14 @@ function readStoredChainInfo({
     // cannot cause such a gap.
     const archived = chain.archived();
     const gap = listGaps(chain.firstHeight(), archived).findLast(({ from }) => from > 1);
+    const producers = chain.listProducers();
+    const halt = findLastingHalt(dir, {
+      chainId: genesis.chainId,
+      irreversibleHeight: typeof newest === "object" ? newest.block.header.height : 0,
+      isProducer: producers.some(({ key }) => key === publicKey),
+    });
     return {
+      halt: halt && toFinding("databases", toHaltProblem(halt)),
       gaps: gap
         ? [
             toFinding(
@@ -182,7 +193,7 @@ function readStoredChainInfo({
             ),
           ]
         : [],
-      producers: chain.listProducers(),
+      producers,
       sets: chain.getNextProducerSets(),
       time,
       hasRecord: chain.readVoteRecord().verdict === "ok",

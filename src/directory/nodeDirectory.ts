@@ -232,13 +232,15 @@ export function checkKeyDirectoryUnused(dir: string, { chainId }: GenesisFile): 
   const refuse = (message: string): Result<undefined, DirectoryError> =>
     err({ code: "DIRECTORY_NOT_EMPTY", messages: [message] });
   const has = (name: string): boolean => existsSync(join(dir, name));
-  if (has("chain.db") || awaitsGenesisCode(dir))
-    return refuse(`${dir} holds a node already; start it with: cairn start ${dir}`);
-  const left = ["chain.journal", "chain.db-wal", "state.db", "state.tree", "index.db", "snapshots", "joined"].find(has);
-  if (left !== undefined)
-    return refuse(`${dir} has ${left} of an earlier node; copy only node.key and config.toml to a new directory`);
-  if (!has(NODE_FILES.genesis)) return ok(undefined);
   const saved = readGenesisFile(join(dir, NODE_FILES.genesis));
+  const copy = "copy only node.key and config.toml to a new directory";
+  if (has("chain.db") || awaitsGenesisCode(dir))
+    return saved.ok && saved.value.chainId !== chainId
+      ? refuse(`${dir} holds a node already, of another chain; to join this chain with its key, ${copy}`)
+      : refuse(`${dir} holds a node already; start it with: cairn start ${dir}`);
+  const left = ["chain.journal", "chain.db-wal", "state.db", "state.tree", "index.db", "snapshots", "joined"].find(has);
+  if (left !== undefined) return refuse(`${dir} has ${left} of an earlier node; ${copy}`);
+  if (!has(NODE_FILES.genesis)) return ok(undefined);
   if (saved.ok && saved.value.chainId === chainId) return ok(undefined);
   return refuse(`${join(dir, NODE_FILES.genesis)} is not the genesis of this chain; move it away first`);
 }
@@ -296,13 +298,16 @@ export function readNodeDirectory(dir: string, sources: ConfigSources): Result<N
   return key.ok ? ok({ ...read.value, key: key.value }) : err({ code: "KEY", messages: [key.error.message] });
 }
 
+const LOST_DISK_ADVICE = 'If a node has run here, mount its disk, or see docs/guides/recovery.md, "A lost disk"';
+
 /** Reads the settings and the genesis of a node, which need no passphrase. */
 export function readConfigAndGenesis(
   dir: string,
   sources: ConfigSources,
 ): Result<Omit<NodeDirectory, "key">, DirectoryError> {
   if (!existsSync(dir)) {
-    return err({ code: "DIRECTORY_MISSING", messages: [`${dir} does not exist; create it with: cairn init ${dir}`] });
+    const message = `${dir} does not exist; create it with: cairn init ${dir}. ${LOST_DISK_ADVICE}`;
+    return err({ code: "DIRECTORY_MISSING", messages: [message] });
   }
   if (existsSync(join(dir, UNUSED_KEY_FILE))) {
     const message = `${dir} has not joined a chain yet; do that with: cairn join ${dir} genesis.json`;
@@ -315,8 +320,12 @@ export function readConfigAndGenesis(
     const code = loaded.error.code === "CONFIG_UNREADABLE" ? "DIRECTORY_MISSING" : "CONFIG";
     return err({ code, messages: loaded.error.problems });
   }
-  const genesis = readGenesisFile(join(dir, NODE_FILES.genesis));
-  if (!genesis.ok) return err({ code: "GENESIS", messages: [genesis.error.message] });
+  const genesisFile = join(dir, NODE_FILES.genesis);
+  const genesis = readGenesisFile(genesisFile);
+  if (!genesis.ok) {
+    const advice = existsSync(genesisFile) ? "" : `. ${LOST_DISK_ADVICE}`;
+    return err({ code: "GENESIS", messages: [genesis.error.message + advice] });
+  }
   return ok({ dir, loaded: loaded.value, config: loaded.value.config, genesis: genesis.value });
 }
 

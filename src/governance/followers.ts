@@ -144,7 +144,7 @@ export async function revokeFollower(dir: string, text: string, node = text): Pr
   const foreign = collectFollowers(known).find(isMeant);
   const why =
     foreign !== undefined
-      ? `is admitted by ${formatNameOrKey(foreign.producer)}, and only that producer can revoke it`
+      ? `is admitted by ${formatNameOrKey(foreign.producer)}, and only that producer can revoke it. Without that producer, the others end its access with: cairn producers propose ${dir} --bar ${foreign.key}`
       : known.producers.some(isMeant)
         ? "is a producer; the producers remove it with: cairn producers propose --remove"
         : `is not a follower of this producer; cairn followers ${dir} lists them`;

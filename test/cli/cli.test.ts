@@ -127,7 +127,7 @@ describe("A node or file that cannot be reached or read gives status 3", () => {
     [["status", "--url", "http://127.0.0.1:9"], /cannot reach http:\/\/127\.0\.0\.1:9/],
     [["inspect", "http://127.0.0.1:9", "summary"], /cannot reach/],
     [["inspect", "nowhere", "summary"], /genesis\.json does not exist/],
-    [["start", "nowhere"], /nowhere does not exist; create it with: cairn init nowhere/],
+    [["start", "nowhere"], /nowhere does not exist; create it with: cairn init nowhere.*"A lost disk"/],
     [["config", "show", "nowhere"], /config\.toml does not exist/],
     [["keys", "show", "nowhere"], /nowhere does not exist/],
     [["tx", "submit", "nowhere"], /nowhere does not exist/],

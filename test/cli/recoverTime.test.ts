@@ -1,12 +1,16 @@
 /** The time at which `cairn recover` begins a chain, and what becomes of the old chain's transactions then. */
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { encodeTransaction, prepareForSigning } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
+import { CairnClient } from "../../src/client/client.ts";
 import { readGenesisFile, toGenesis } from "../../src/directory/genesisFile.ts";
 import { readNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { createNetwork } from "../../src/directory/testnetDirectories.ts";
+import { writeTwoHistories } from "../../src/directory/twoHistoriesFile.ts";
+import { startHttp } from "../../src/index.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { PredecessorChains } from "../../src/node/reads/predecessorTransactions.ts";
 import { startNode } from "../../src/node/startNode.ts";
@@ -104,6 +108,56 @@ test("--reset-time is refused while the other producers can commit", async () =>
 test("--reset-time sets no conditions for the nodes if the old transactions are signed", async () => {
   await makeOldChain("authors", { time: Date.now() + YEAR_MS, blockIntervalMs: 1, isSigned: true });
   expect(await recover("authors", "--reset-time", "--confirm")).toMatchObject({ status: 0, err: "" });
+});
+
+test("The old directory of a recovered chain confirms no more writes, until its operator gives up the new chain", async () => {
+  await makeOldChain("left", { time: Date.now(), blockIntervalMs: YEAR_MS });
+  const { chainId } = JSON.parse((await recover("left", "--reset-time", "--confirm", "--json")).out);
+  expect(await cairn("doctor", "left/node0")).toMatchObject({ out: expect.stringContaining(`as chain ${chainId}`) });
+  expect(await cairn("join", "left/node0", "left/out/genesis.json")).toMatchObject({
+    status: 2,
+    err: expect.stringContaining("of another chain; to join this chain with its key, copy only node.key"),
+  });
+  const old = await start("left/node0");
+  expect(old.api.status().problems[0]).toMatchObject({
+    facts: { reason: "CHAIN_RECOVERED" },
+    action: expect.stringContaining("delete recoveries.jsonl"),
+  });
+  // Programs still need the old chain's blocks for their streams.
+  const { config } = readDirectory("left/node0");
+  const http = await startHttp(old.api, { ...config.http, transactionBytes: config.transactionBytes, log: SILENT });
+  const keys: unknown[] = [];
+  for await (const { key } of new CairnClient(http.url).watch("", { from: 1 })) if (keys.push(key) === 2) break;
+  expect(keys).toEqual(["1.0", "2.0"]);
+  await http.close();
+  await old.stop();
+
+  const file = join(root, "left/node0/recoveries.jsonl");
+  const record = readFileSync(file);
+  rmSync(file);
+  const kept = await start("left/node0");
+  await expect.poll(() => kept.api.status().irreversible.height).toBeGreaterThan(2);
+  await kept.stop();
+  // An old chain that has gone on, as it could under 0.6.0, keeps running.
+  writeFileSync(file, record);
+  const { api } = await start("left/node0");
+  expect(api.status().problems).not.toContainEqual(expect.objectContaining({ code: "HALTED" }));
+});
+
+test("The doctor and a recovery tell of the other history that a stopped producer has signed", async () => {
+  await makeOldChain("forked", { time: Date.now() - LIFETIME_MS, blockIntervalMs: 1 });
+  const [own, other] = [
+    { height: 2, id: "a".repeat(64) },
+    { height: 30, id: "b".repeat(64) },
+  ];
+  writeTwoHistories(join(root, "forked/node0"), { code: "SIGNED_TWO_HISTORIES", own, other, ownFrom: 2 }, []);
+  expect(await cairn("doctor", "forked/node0")).toMatchObject({
+    status: 1,
+    out: expect.stringContaining("has signed two histories"),
+  });
+  expect((await recover("forked")).err).toContain(
+    "lacks the other history that this producer has signed, which reaches at least block 30",
+  );
 });
 
 test("After --reset-time, a transaction of a pruned block is never said to be absent", async () => {

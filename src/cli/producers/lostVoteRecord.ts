@@ -19,7 +19,8 @@ export async function confirmLostRecordCommand(dir: string, flags: Flags["confir
       engine === "vsr"
         ? "the producer votes again when every other producer has answered, or is recovering itself"
         : `the new record votes only in views above ${unknownUpTo}. Every other producer has to report its view ` +
-          "first. If a producer is permanently lost, remove it from the set, or give this producer a new key";
+          "first. If a producer is permanently lost, remove it from the set, or give this producer a new key. If too few " +
+          "are left for that, see cairn recover --help";
     const next = "Start the node; `cairn wait --until votes` returns when it votes again";
     return `the vote record was ${verdict}; ${whenBack}. Recorded in ${DECISION_LOGS.lostRecords}. ${next}`;
   });

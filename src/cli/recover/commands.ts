@@ -38,6 +38,8 @@ return, this command creates the genesis and the initial state of a new chain. T
 that survives, even if that block is not known to be irreversible. The command first asks all other nodes that it can
 reach. It refuses while a --lost producer answers, another producer does not answer, or another node has a better block.
 
+A producer that has lost only its disk needs no new chain if its node.key was saved: docs/guides/recovery.md, "A lost disk".
+
 Do it only if
   - the lost producers can never return: together with others, they could continue the old chain too;
   - all operators have agreed, and it is done only once: each run creates a different chain;

@@ -12,7 +12,7 @@ import {
   type NodeDirectory,
   readNodeDirectory,
 } from "../../directory/nodeDirectory.ts";
-import { hasTwoHistories } from "../../directory/twoHistoriesFile.ts";
+import { hasTwoHistories, readTwoHistories } from "../../directory/twoHistoriesFile.ts";
 import { findNodeApplication } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
 import { findAddressFault } from "../../directory/publicAddress.ts";
@@ -102,6 +102,12 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   refuse(refusal);
   if (nodes.some(({ state }) => state === "no answer"))
     printError("warning: not every follower answers; if one has newer blocks, recover from its directory instead");
+  const other = readTwoHistories(dir)?.other;
+  if (other !== undefined)
+    printError(
+      `warning: the new chain lacks the other history that this producer has signed, which reaches at least block ${other.height}. ` +
+        'To keep that one instead, recover from the directory of a node that has it (docs/guides/recovery.md, "Two histories")',
+    );
   if (last.hasDocuments)
     printError(
       `warning: a private document that was erased after block ${height}, ${formatUtcTime(time)}, is not erased on the ` +
@@ -229,7 +235,7 @@ function describeRefusal(dir: string, refusal: RecoveryRefusal): string {
       return `${formatNameOrKey(refusal.node)} does not answer: ${remedy}\n${hidden}`;
     }
     case "HEIGHT_UNKNOWN":
-      return `${formatNameOrKey(refusal.node)} does not report its height (${refusal.why}): restart it, and try again`;
+      return `${formatNameOrKey(refusal.node)} does not report its height (${refusal.why}): restart it, and try again. If it has halted, compare its last block yourself, and stop it`;
     case "BETTER_BLOCK": {
       const name = formatNameOrKey(refusal.node);
       const remedy = `start this node, stop ${name}, and recover from its directory`;

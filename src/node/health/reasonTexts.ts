@@ -29,6 +29,8 @@ export function describeHalt(halt: HaltReason): string {
         `the irreversible block ${halt.other.height} ${halt.other.id}, and that history lacks the blocks ` +
         `${halt.ownFrom} to ${halt.own.height} of this node`
       );
+    case "CHAIN_RECOVERED":
+      return `cairn recover has continued this chain after block ${halt.height} as chain ${halt.newChainId}, which would lack any further block`;
     case "PREPARE_CONFLICT":
       return `blocks ${halt.other} and ${halt.own} of view ${halt.view} are both certified`;
     case "STATE_DIFFERS": {
@@ -57,6 +59,13 @@ export function getHaltAdvice(halt: HaltReason): string {
       `it: docs/guides/recovery.md, "Two histories". cairn inspect DIR transactions --from ${halt.ownFrom} lists the ` +
       `writes that only the history in DIR has confirmed, if cairn inspect DIR block ${halt.ownFrom - 1} shows the same id ` +
       "for both histories. Otherwise they part earlier, as after a clock went back: begin at the first block that differs"
+    );
+  if (halt.code === "FINALITY_CONFLICT")
+    return '. The producers may have started from older disk images: docs/guides/recovery.md, "Two histories"';
+  if (halt.code === "CHAIN_RECOVERED")
+    return (
+      '. Stop this node, and start the directory of the new chain: docs/guides/recovery.md, "A lost majority". To keep the ' +
+      "old chain instead, make sure that nobody uses the new one, delete recoveries.jsonl in this directory, and restart"
     );
   if (halt.code !== "EXECUTION_DIFFERS") return "";
   const commands =
@@ -123,7 +132,9 @@ export function explainWhyNotVoting(
     case "RECORD_LOST":
       return {
         message: "it has no record of its earlier votes",
-        action: "Wait until it has caught up. If that does not help: cairn producers confirm-lost-record --help.",
+        action:
+          "Let it catch up. Under VSR it then votes by itself. Under Raft and BFT, or if it does not, see " +
+          '"A lost vote record" in recovery.md: cairn producers confirm-lost-record --help.',
       };
     case "AWAITS_PRODUCERS":
       return {

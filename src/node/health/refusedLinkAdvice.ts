@@ -22,7 +22,8 @@ const SLOW_LINK_ADVICE = createTransientAdvice(
 /** Advice for each reason of a refused link. The status, the health and `cairn doctor` all show it. */
 export const ADVICE_BY_REASON: Readonly<Record<Refusal["reason"], Advice>> = {
   wrongChain: createPermanentAdvice(
-    "Compare genesis.json with /v1/genesis of that node: all nodes of a chain need the same file.",
+    "Compare genesis.json with /v1/genesis of that node: all nodes of a chain need the same file. After a recovery, " +
+      'each node needs a new directory: "A lost majority" in recovery.md.',
   ),
   wrongVersion: createPermanentAdvice(
     "Install the same release and application on both nodes (docs/guides/upgrade.md).",

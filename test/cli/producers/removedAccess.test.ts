@@ -36,6 +36,11 @@ test("A removal names the producer that keeps access, and its remedy ends that a
   const [north, east] = [await start("north"), await start("east")];
   await cairn(`kv put before 1 --url ${north.url}`);
   await cairn("followers admit north east/east.member.json");
+  const guest = (await cairn("keys generate guest.key")).out.trim();
+  await cairn(`followers admit north ${guest} --name guest`);
+  await expect
+    .poll(async () => (await answerOf(["followers", "revoke", "east", "guest"], root)).err, WAIT)
+    .toContain(`cairn producers propose east --bar ${guest}`);
   const remove = "producers propose north --remove east --force";
 
   const barring = await cairn(`${remove} --bar ${east.key} --json --out barring.json`);

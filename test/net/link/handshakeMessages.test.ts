@@ -61,6 +61,11 @@ describe("Init frames", () => {
     expect(decodeInitMessage(new Uint8Array([0xff]), own)).toMatchObject({ ok: false, error: { reason: "badInit" } });
   });
 
+  test("The error for another chain shows no empty name for a node that hides its name", () => {
+    const read = decodeInitMessage(encodeInit(initOf({ name: "", chainId: "d".repeat(64) })), own);
+    expect(read).toMatchObject({ error: { detail: expect.stringContaining(`one node is on ${"d".repeat(64)}`) } });
+  });
+
   test("The error for another chain names both chains", () => {
     const read = decodeInitMessage(encodeInit(initOf({ name: "theirs", chainId: "d".repeat(64) })), own);
     expect(read).toMatchObject({ ok: false, error: { reason: "wrongChain" } });

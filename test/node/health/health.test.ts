@@ -159,7 +159,7 @@ describe("The minority side of a partition", () => {
 });
 
 test.each([
-  [{ code: "RECORD_LOST" }, "confirm-lost-record"],
+  [{ code: "RECORD_LOST" }, 'Under Raft and BFT, or if it does not, see "A lost vote record"'],
   [{ code: "AWAITS_PRODUCERS", producers: [B, C] }, "Start node b and node c"],
   [{ code: "AWAITS_QUORUM" }, "Start the other producers"],
   [{ code: "AWAITS_VIEW" }, "Wait"],
@@ -175,6 +175,11 @@ test("A halt for another result advises to compare the application, whatever the
     look({ replica: replicaOf({ halted: { code, id: A, cause: { code, detail } } }) }).problems[0].action;
   expect(actionOf("EXECUTION_DIFFERS", "")).toContain("Compare the application");
   expect(actionOf("CERTIFIED_BLOCK_INVALID", "has another result here")).not.toContain("Compare the application");
+});
+
+test("A halt for two irreversible blocks leads to the guide for two histories", () => {
+  const { problems } = look({ replica: replicaOf({ halted: { code: "FINALITY_CONFLICT", own: A, other: B } }) });
+  expect(problems[0].action).toContain('"Two histories"');
 });
 
 test("A chain whose producers are reachable and do not vote stands still, and its nodes stay ready for readers", () => {
