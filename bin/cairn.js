@@ -6,8 +6,11 @@ import module from "node:module";
 
 // An import evaluates all members of a module, also those that Node loads on demand.
 const require = module.createRequire(import.meta.url);
+/** @type {typeof import("node:fs")} */
 const { existsSync, mkdirSync, statSync } = require("fs");
+/** @type {typeof import("node:path")} */
 const { dirname, join } = require("path");
+/** @type {typeof import("node:url")} */
 const { fileURLToPath } = require("url");
 
 const MIN_NODE = [22, 15];
@@ -36,13 +39,15 @@ const SIGNALS = ["INT", "TERM", "HUP", "QUIT", "BREAK", "PWR", "XCPU", "ALRM", "
 // Node opens its debugger at this signal unless somebody listens.
 process.on("SIGUSR1", () => undefined);
 
+const COMMAND = process.argv[2] || "";
+/** @param {string} path */
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
-const memoryFlags = LONG_RUNNING.includes(process.argv[2])
+const memoryFlags = LONG_RUNNING.includes(COMMAND)
   ? (await import("./memoryFlags.js")).chooseMemoryFlags(process.argv.slice(3), process.env)
   : undefined;
 // These are read when a process begins: this one begins again, and devnet starts others.
 if (!process.env["MALLOC_MMAP_THRESHOLD_"]) process.env["MALLOC_MMAP_THRESHOLD_"] = GIVEN_BACK_BYTES;
-if (!process.env["MALLOC_ARENA_MAX"] && process.argv[2] === "start")
+if (!process.env["MALLOC_ARENA_MAX"] && COMMAND === "start" && memoryFlags)
   process.env["MALLOC_ARENA_MAX"] = memoryFlags.arenas;
 
 if (isNode(MIN_NODE) || (isNode(MIN_NODE_WITHOUT_DATABASES) && installedNode() === undefined)) {
@@ -52,9 +57,10 @@ if (isNode(MIN_NODE) || (isNode(MIN_NODE_WITHOUT_DATABASES) && installedNode() =
   if (boundsHeap() && process.execve !== undefined && !IS_WINDOWS)
     process.execve(process.execPath, [process.execPath, ...nodeArguments()], nodeEnvironment());
   await runHere();
-} else if (installedNode() !== undefined) await runUnder(installedNode());
-else {
-  refuse(...whatIsNeeded());
+} else {
+  const node = installedNode();
+  if (node === undefined) refuse(...whatIsNeeded());
+  else await runUnder(node);
 }
 
 function whatIsNeeded() {
@@ -102,15 +108,16 @@ function commandThatHelps() {
   return isOfProject ? "npm install node@24" : `npm install --prefix "${here(OWN_NODE)}" node@24`;
 }
 
-function isNode([leastMajor, leastMinor]) {
-  const [major, minor] = process.versions.node.split(".").map(Number);
+/** @param {readonly number[]} least */
+function isNode([leastMajor = 0, leastMinor = 0]) {
+  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
   return major > leastMajor || (major === leastMajor && minor >= leastMinor);
 }
 
 /** Whether the flags of the heap are missing. A user who sizes the young generation gets neither flag. */
 function boundsHeap() {
   const said = [...process.execArgv, process.env["NODE_OPTIONS"] || ""].join(" ");
-  return LONG_RUNNING.includes(process.argv[2]) && !/max[-_]semi[-_]space[-_]size/.test(said);
+  return LONG_RUNNING.includes(COMMAND) && !/max[-_]semi[-_]space[-_]size/.test(said);
 }
 
 /**
@@ -125,12 +132,15 @@ function keepCompiledCode() {
   if (env["NODE_COMPILE_CACHE"]) module.enableCompileCache(env["NODE_COMPILE_CACHE"]);
 }
 
-/** Makes a folder unless it exists. Returns false if it belongs to another user, or everybody may write it. */
+/**
+ * Makes a folder unless it exists. Returns false if it belongs to another user, or everybody may write it.
+ * @param {string} folder
+ */
 function makeOwnFolder(folder) {
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const { uid, mode } = statSync(folder);
-    return IS_WINDOWS || (uid === process.geteuid() && (mode & 0o002) === 0);
+    return IS_WINDOWS || (uid === process.geteuid?.() && (mode & 0o002) === 0);
   } catch (error) {
     return false;
   }
@@ -139,7 +149,7 @@ function makeOwnFolder(folder) {
 /** A small budget has no room for garbage even during the start, and a user's own flag stays in force. */
 function limitsGrowthLater() {
   const isOwn = /heap[-_]growing[-_]percent/.test(process.execArgv.join(" "));
-  return boundsHeap() && process.argv[2] === "start" && !memoryFlags.isSmall && !isOwn;
+  return boundsHeap() && COMMAND === "start" && !memoryFlags?.isSmall && !isOwn;
 }
 
 function nodeEnvironment() {
@@ -147,24 +157,25 @@ function nodeEnvironment() {
 }
 
 function nodeArguments() {
-  const flags = boundsHeap() ? [memoryFlags.young, ...(limitsGrowthLater() ? [] : [memoryFlags.old])] : [];
+  const flags =
+    boundsHeap() && memoryFlags ? [memoryFlags.young, ...(limitsGrowthLater() ? [] : [memoryFlags.old])] : [];
   return [...flags, ...process.execArgv, ...process.argv.slice(1)];
 }
 
 async function runHere() {
   if (STARTED_BY_OLD_NODE in process.env) dieWithParent();
-  if (SERVICES.includes(process.argv[2])) keepSignals();
-  const main = here(`../dist/command/${process.argv[2] === "start" ? "nodeMain" : "main"}.js`);
+  if (SERVICES.includes(COMMAND)) keepSignals();
+  const main = here(`../dist/command/${COMMAND === "start" ? "nodeMain" : "main"}.js`);
   if (!existsSync(main)) {
     refuse("cairn is not built: dist/ is missing.", "Run `npm run build` in the checkout.");
     return;
   }
   // The main thread has its size by now. While the flag is set, it overrides the smaller limit of each new thread.
-  if (process.argv[2] === "start") require("v8").setFlagsFromString("--max-semi-space-size=0");
-  if (LIMITS_GROWTH in process.env) (await import("./heapGrowth.js")).limitGrowthSoon(memoryFlags.old);
+  if (COMMAND === "start") require("v8").setFlagsFromString("--max-semi-space-size=0");
+  if (LIMITS_GROWTH in process.env && memoryFlags) (await import("./heapGrowth.js")).limitGrowthSoon(memoryFlags.old);
   delete process.env[LIMITS_GROWTH];
   const caches = module.getCompileCacheDir();
-  if (process.argv[2] === "start" && caches) {
+  if (COMMAND === "start" && caches) {
     const { keepCompiledCode } = await import("./compiledCode.js");
     keepCompiledCode(dirname(main), caches);
   }
@@ -172,7 +183,7 @@ async function runHere() {
   process.exitCode = await cli.main(process.argv.slice(2));
   // A node has closed what it had. A timer that libp2p leaves behind would hold the process for another second, in which
   // this producer is missing; standard error takes what is written at once.
-  if (process.argv[2] === "start") process.exit();
+  if (COMMAND === "start") process.exit();
 }
 
 /**
@@ -181,6 +192,7 @@ async function runHere() {
  */
 function keepSignals() {
   const kept = new Set();
+  /** @param {unknown} signal */
   const keep = (signal) => void kept.add(signal);
   const names = SIGNALS.map((name) => `SIG${name}`);
   for (const name of names) process.on(name, keep);
@@ -197,6 +209,7 @@ function keepSignals() {
 /**
  * Runs this same command under another Node. What is signalled is this process, so signals are passed on; when it is
  * killed (`kill -9`), the closing of the channel between the two tells the other to die as suddenly.
+ * @param {string} node
  */
 async function runUnder(node) {
   const { spawn } = await import("node:child_process");
@@ -218,6 +231,7 @@ function dieWithParent() {
   process.channel?.unref();
 }
 
+/** @param {string[]} lines */
 function refuse(...lines) {
   for (const line of lines) console.error(line);
   process.exitCode = WRONG_USAGE;

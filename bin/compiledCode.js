@@ -15,18 +15,22 @@ import { withFirstFlags } from "./heapGrowth.js";
 const KEPT_AFTER_MS = 5_000;
 const SUM_BYTES = 4;
 
+/** @typedef {Map<string, { sum: number, script: vm.Script, code?: Buffer }>} Scripts */
+
 /**
  * Loads modules with their kept code. If it is missing or outdated, it is made anew when the node serves.
- * @param folder CommonJS modules that are loaded from now on
- * @param caches folder for the code that this release of Node.js makes with these flags
+ * @param {string} folder CommonJS modules that are loaded from now on
+ * @param {string} caches folder for the code that this release of Node.js makes with these flags
  */
 export function keepCompiledCode(folder, caches) {
   const file = join(caches, `start-${crc32(folder)}`);
   const kept = read(file);
+  /** @type {Scripts} */
   const scripts = new Map();
   let isKept = true;
-  const load = module._extensions[".js"];
-  module._extensions[".js"] = (loaded, filename) => {
+  const { extensions } = module.createRequire(import.meta.url);
+  const load = extensions[".js"];
+  extensions[".js"] = (loaded, filename) => {
     if (dirname(filename) !== folder) return load(loaded, filename);
     const source = readFileSync(filename);
     // V8 compares only the length of the source.
@@ -61,10 +65,15 @@ export function keepCompiledCode(folder, caches) {
   });
 }
 
+/** @param {vm.Script} script */
 function serializeCode(script) {
   return withFirstFlags(() => script.createCachedData());
 }
 
+/**
+ * @param {string} file
+ * @returns {Map<string, { sum: number, code: Buffer }>}
+ */
 function read(file) {
   try {
     const content = readPrivate(file);
@@ -76,9 +85,12 @@ function read(file) {
   return new Map();
 }
 
-/** Throws if another user can have written the file. */
+/**
+ * Throws if another user can have written the file.
+ * @param {string} file
+ */
 function readPrivate(file) {
-  const descriptor = openSync(file);
+  const descriptor = openSync(file, "r");
   try {
     const { uid, mode } = fstatSync(descriptor);
     if (process.geteuid && (uid !== process.geteuid() || (mode & 0o022) !== 0))
@@ -89,12 +101,15 @@ function readPrivate(file) {
   }
 }
 
+/**
+ * @param {string} file
+ * @param {Scripts} scripts
+ */
 function write(file, scripts) {
-  const compiled = [...scripts].map(([filename, { sum, script, code = serializeCode(script) }]) => [
-    filename,
-    { sum, code },
-  ]);
-  const code = v8.serialize(new Map(compiled));
+  const compiled = new Map();
+  for (const [filename, { sum, script, code = serializeCode(script) }] of scripts)
+    compiled.set(filename, { sum, code });
+  const code = v8.serialize(compiled);
   const sum = Buffer.alloc(SUM_BYTES);
   sum.writeUInt32LE(crc32(code));
   try {

@@ -4,15 +4,21 @@
 const LIMITED_AFTER_MS = 5_000;
 const UNLIMITED = "--heap-growing-percent=0";
 
+/** @param {string} flag */
 const setFlag = (flag) => process.getBuiltinModule("node:v8").setFlagsFromString(flag);
-/** The flag, once it is set. */
+/** @type {string | undefined} The flag, once it is set. */
 let limit;
 
+/** @param {string} flag */
 export function limitGrowthSoon(flag) {
   setTimeout(() => setFlag((limit = flag)), LIMITED_AFTER_MS).unref();
 }
 
-/** Runs a function under the flags with which the process began. V8 takes compiled code only under those that it was made with. */
+/**
+ * Runs a function under the flags with which the process began. V8 takes compiled code only under those that it was made with.
+ * @template T
+ * @param {() => T} run
+ */
 export function withFirstFlags(run) {
   if (limit === undefined) return run();
   setFlag(UNLIMITED);
