@@ -49,3 +49,10 @@ it("An only BFT producer goes on after more empty blocks than a leader of severa
   cluster.runUntil("empty blocks are committed", () => cluster.height(0) > 2 * EMPTY_BLOCKS_MAX, 60_000);
   cluster.commit(0);
 });
+
+// The leaders postpone a transaction that expires a few ms too late. A node that counted it as work would wait for ever.
+it("A BFT chain that is ahead of the clocks becomes idle beside a transaction that expires just too late", () => {
+  const plan = drawAccidentPlan(84, "bft");
+  expect(plan).toMatchObject({ producers: 3, followers: 1, clockJump: { aheadMs: 600_000 } });
+  expect(runAccident(plan).violation).toBeUndefined();
+});
