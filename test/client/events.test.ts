@@ -1,8 +1,8 @@
 /** Events of applications: their places, from which an indexer goes on, and which of them a client asks for. */
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { toBase64Url } from "../../base/base64url.ts";
 import { utf8 } from "../../base/bytes.ts";
-import type { ApplicationEvent, EventOptions } from "../../src/client/index.ts";
+import type { ApplicationEvent, CairnClient, EventOptions } from "../../src/client/index.ts";
 import { application, event } from "../../src/application/index.ts";
 import { block, event as sent, idOf, streamed } from "./streamedBlocks.ts";
 import { json, VirtualNodes } from "./virtual.ts";
@@ -120,9 +120,9 @@ test("An event stream filters by event name and by the values in the event's dat
 test("A stream with a topic lets the node select the blocks", async () => {
   const asked: (string | null)[] = [];
   const nodes = new VirtualNodes({
-    a: ({ query }) => {
+    a: ({ path, query }) => {
       const [topic, from] = [query.get("topic"), Number(query.get("from"))];
-      asked.push(topic);
+      if (path === "/v1/stream") asked.push(topic);
       const sentBlocks = (BLOCKS as { readonly height: number }[]).filter(
         ({ height }) => height >= from && (topic === null || height === 1),
       );
@@ -165,6 +165,27 @@ test.each<[object, number, string[]]>([
     expect([seen.length, warnings]).toEqual([count, expected]);
   },
 );
+
+test.each<[string, (client: CairnClient, signal: AbortSignal) => AsyncGenerator<unknown>, string | undefined]>([
+  [
+    "an unknown topic",
+    (client, signal) => client.stream({ from: 4, topic: toBase64Url(utf8("payed")), signal }),
+    "no event payed",
+  ],
+  [
+    "a known topic",
+    (client, signal) => client.stream({ from: 4, topic: toBase64Url(utf8("paid")), signal }),
+    undefined,
+  ],
+  ["keys", (client, signal) => client.watch("a", { from: 4, signal }), "the application shop, which has no keys"],
+])("A silent stream of %s on an application's chain warns only if nothing can match", async (_, open, warning) => {
+  const { nodes } = shopClient();
+  const [warn, stop] = [vi.spyOn(console, "warn").mockReturnValue(), new AbortController()];
+  onTestFinished(() => warn.mockRestore());
+  void nodes.time.sleep(3_000).then(() => stop.abort());
+  await expect(nodes.run(open(nodes.client(), stop.signal).next())).rejects.toMatchObject({ code: "ABORTED" });
+  expect(warn.mock.calls).toEqual(warning === undefined ? [] : [[expect.stringContaining(warning)]]);
+});
 
 test("The client passes on a node's warning about the key of a history", async () => {
   const nodes = new VirtualNodes({

@@ -5,12 +5,16 @@ import { isObject } from "../../../base/jsonGuards.ts";
 
 const NAME_CHECK_DELAY_MS = 1_000;
 
-/** Fetches the application's event names after a delay. Returns undefined on abort, or if no node reports them. */
-export async function fetchEventNamesAfterDelay(
+/** Waits until a stream counts as silent, or until the signal aborts. */
+export async function waitForSilence(signal: AbortSignal, { platform }: HttpCaller): Promise<void> {
+  await platform.sleep(NAME_CHECK_DELAY_MS, signal);
+}
+
+/** Fetches the application's event names. Returns undefined on abort, or if no node reports them. */
+export async function fetchEventNames(
   signal: AbortSignal,
   caller: HttpCaller,
 ): Promise<readonly unknown[] | undefined> {
-  await caller.platform.sleep(NAME_CHECK_DELAY_MS, signal);
   if (signal.aborted) return undefined;
   const asked = readWithFailover(
     "/v1/collections",

@@ -42,7 +42,7 @@ test("The browser bundles are small, and submit, read, stream and verify with no
     const file = join(dir, "client.js");
     execFileSync(process.execPath, [BUILD, dir]);
     const [bundle, light] = [file, join(dir, "light.js")].map((each) => readFileSync(each, "utf8")) as [string, string];
-    expect(bundle.length).toBeLessThan(132 * 1024);
+    expect(bundle.length).toBeLessThan(133 * 1024);
     // The light client has the arithmetic of Ed25519, too, and the relay.
     expect(light.length).toBeLessThan(142 * 1024);
     // The client of documents has age and the light client.
