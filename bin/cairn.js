@@ -9,7 +9,7 @@ const require = module.createRequire(import.meta.url);
 /** @type {typeof import("node:fs")} */
 const { existsSync, mkdirSync, statSync } = require("fs");
 /** @type {typeof import("node:path")} */
-const { dirname, join } = require("path");
+const paths = require("path");
 /** @type {typeof import("node:url")} */
 const { fileURLToPath } = require("url");
 
@@ -81,7 +81,7 @@ function refuseDatabases() {
 function installedNode() {
   try {
     const found = require.resolve("node/package.json", { paths: [here("."), here(OWN_NODE)] });
-    const node = join(dirname(found), "bin", IS_WINDOWS ? "node.exe" : "node");
+    const node = paths.join(paths.dirname(found), "bin", IS_WINDOWS ? "node.exe" : "node");
     return existsSync(node) ? node : undefined;
   } catch (error) {
     return undefined;
@@ -126,9 +126,9 @@ function boundsHeap() {
  */
 function keepCompiledCode() {
   const { env } = process;
-  const caches = env["XDG_CACHE_HOME"] || (env["HOME"] && join(env["HOME"], ".cache")) || env["LOCALAPPDATA"];
-  if (!env["NODE_COMPILE_CACHE"] && caches && makeOwnFolder(join(caches, "cairn")))
-    env["NODE_COMPILE_CACHE"] = join(caches, "cairn");
+  const caches = env["XDG_CACHE_HOME"] || (env["HOME"] && paths.join(env["HOME"], ".cache")) || env["LOCALAPPDATA"];
+  if (!env["NODE_COMPILE_CACHE"] && caches && makeOwnFolder(paths.join(caches, "cairn")))
+    env["NODE_COMPILE_CACHE"] = paths.join(caches, "cairn");
   if (env["NODE_COMPILE_CACHE"]) module.enableCompileCache(env["NODE_COMPILE_CACHE"]);
 }
 
@@ -177,7 +177,7 @@ async function runHere() {
   const caches = module.getCompileCacheDir();
   if (COMMAND === "start" && caches) {
     const { keepCompiledCode } = await import("./compiledCode.js");
-    keepCompiledCode(dirname(main), caches);
+    keepCompiledCode(paths.dirname(main), caches);
   }
   const cli = require(main);
   process.exitCode = await cli.main(process.argv.slice(2));
