@@ -15,7 +15,7 @@ import { FIRST_APPLICATION_KEY, type ProducerEntry } from "../../chain/producers
 import { getTermsInForce } from "../../chain/producers/chainTerms.ts";
 import { type SnapshotEntry, encodeSnapshotParts, type SnapshotRoot } from "../../chain/snapshot.ts";
 import type { StateChange } from "../../chain/state/state.ts";
-import { appendOperatorDecision, NODE_FILES, type NodeDirectory } from "../directory/nodeDirectory.ts";
+import { appendOperatorDecision, DECISION_LOGS, NODE_FILES, type NodeDirectory } from "../directory/nodeDirectory.ts";
 import { type GenesisFile, formatGenesisFile, parseGenesis } from "../directory/genesisFile.ts";
 import { PredecessorOutcomeCollector, PredecessorTransactions } from "../node/reads/predecessorTransactions.ts";
 import { FIRST_STATE_FILE } from "../directory/genesisStateFile.ts";
@@ -138,7 +138,9 @@ export async function writeSuccessorChainFiles(
     chownNewFiles(out);
     return { ...inheritance, genesis };
   } catch (error) {
-    rmSync(stateFile, { force: true });
+    // No chain was made, so the old one must not stay halted. The log was absent before, and goes after the genesis.
+    for (const file of [stateFile, genesisFile, join(node.dir, DECISION_LOGS.recoveries)])
+      rmSync(file, { force: true });
     throw error;
   }
 }

@@ -1,7 +1,8 @@
 /** The time at which `cairn recover` begins a chain, and what becomes of the old chain's transactions then. */
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import fs, { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { encodeTransaction, prepareForSigning } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
@@ -142,6 +143,24 @@ test("The old directory of a recovered chain confirms no more writes, until its 
   writeFileSync(file, record);
   const { api } = await start("left/node0");
   expect(api.status().problems).not.toContainEqual(expect.objectContaining({ code: "HALTED" }));
+});
+
+test("A recovery that cannot write its genesis leaves the old chain running, and can be repeated", async () => {
+  await makeOldChain("full", { time: Date.now() + YEAR_MS, blockIntervalMs: 1 });
+  const { renameSync } = fs;
+  const rename = vi.spyOn(fs, "renameSync").mockImplementation((from, to) => {
+    if (String(to).endsWith("genesis.json"))
+      throw Object.assign(new Error("ENOSPC: no space left"), { code: "ENOSPC" });
+    renameSync(from, to);
+  });
+  syncBuiltinESMExports();
+  const failed = await recover("full", "--reset-time", "--confirm").finally(() => {
+    rename.mockRestore();
+    syncBuiltinESMExports();
+  });
+  expect(failed.status).not.toBe(0);
+  expect((await cairn("doctor", "full/node0")).out).not.toContain("cairn recover has continued");
+  expect(await recover("full", "--reset-time", "--confirm")).toMatchObject({ status: 0 });
 });
 
 test("The doctor and a recovery tell of the other history that a stopped producer has signed", async () => {
