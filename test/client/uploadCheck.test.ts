@@ -13,11 +13,12 @@ const GONE = { code: "INVALID_ARGUMENT", details: { nodeCode: "DOCUMENT_MISSING"
 /** A node's answer to the check: the roots that it lacks, or a reply that says nothing. */
 type Check = RegExp | Exclude<Reply, Response> | "release 0.6.0";
 
-function makeNodes(checks: Record<string, Check>, holders: readonly string[]): VirtualNodes {
+function makeNodes(checks: Record<string, Check>, holders: readonly string[], keyUse?: object): VirtualNodes {
   const handle: Handler = ({ node, path, body }) => {
     const check = checks[node];
     if (path === "/v1/genesis")
       return json({ name: "chain", application: { name: "papers" }, producers: [] }, 200, { "cairn-chain": HEX });
+    if (path === "/v1/query/cairn.idempotencyKey") return json({ result: keyUse ?? null, height: 1 });
     if (path !== "/v1/documents/check") return json({ error: { code: "FORBIDDEN", message: "it was sent" } }, 403);
     if (check === "release 0.6.0") return json({ error: { code: "NOT_FOUND", message: "" } }, 404);
     if (!(check instanceof RegExp)) return check;
@@ -70,6 +71,20 @@ test("The check covers grants, prepared calls, and the last of many references",
   await expect(nodes.run(nodes.client().for("papers").prepare({ send: grant }))).rejects.toMatchObject(GONE);
   const many = Array.from({ length: UPLOAD_CHECK_FILES_MAX }, (_, at) => toReference(`${at}`));
   await expect(submit(nodes, [...many, toReference("gone")])).rejects.toMatchObject(GONE);
+});
+
+test("A call whose upload is gone is submitted only if its idempotency key is used, so that it gets the first outcome", async () => {
+  const signer = { publicKey: HEX, sign: () => Promise.resolve(new Uint8Array(64)) };
+  const call = (method: "outcome" | "prepare", keyUse?: object) => {
+    const nodes = makeNodes({ a: /a/ }, ["a"], keyUse);
+    const app = nodes.client().for("papers", { signer });
+    return nodes.run<unknown>(app[method]({ send: toReference("a") }, { idempotencyKey: "order 7" }));
+  };
+  await expect(call("outcome")).rejects.toMatchObject(GONE);
+  await expect(call("prepare")).rejects.toMatchObject(GONE);
+  const use = { id: HEX, height: 1, hash: HEX };
+  await expect(call("outcome", use)).rejects.toThrow("it was sent");
+  await expect(call("prepare", use)).resolves.toHaveProperty("bytes");
 });
 
 test("A call without a reference costs no further request", async () => {

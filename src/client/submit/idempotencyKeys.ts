@@ -69,12 +69,18 @@ export class IdempotencyKeys {
     }
   }
 
+  /** Whether a transaction has an idempotency key that an earlier one has used. Throws ClientError. */
+  async isUsed(bytes: Uint8Array, author: string, options: ReadOptions): Promise<boolean> {
+    const keyed = readKeyedCall(bytes, author);
+    return Boolean(keyed && (await this.#findUse(keyed, { ...options, linearizable: true })).use);
+  }
+
   /**
    * Replaces the outcome of a transaction that has not succeeded by that of an earlier one with its key and operations.
    * @throws ClientError ALREADY_DONE if no node has that outcome, OUTCOME_UNKNOWN if no node tells in time whether there is one
    */
   async findFirstOutcome(outcome: Outcome, draft: Draft, patience: Patience): Promise<Outcome> {
-    const keyed = readKeyedCall(draft);
+    const keyed = readKeyedCall(draft.transaction.bytes, draft.author);
     if (keyed === undefined) return outcome;
     const isInBlock = "height" in outcome;
     const minHeight = isInBlock && outcome.chainId === undefined ? outcome.height : 0;
@@ -140,8 +146,8 @@ function isUnknownQuery(error: unknown): boolean {
   return error instanceof ClientError && error.details.nodeCode === "UNKNOWN_QUERY";
 }
 
-function readKeyedCall({ author, transaction }: Draft): (OwnedKey & Pick<KeyUse, "hash">) | undefined {
-  const decoded = decodeTransaction(transaction.bytes);
+function readKeyedCall(bytes: Uint8Array, author: string): (OwnedKey & Pick<KeyUse, "hash">) | undefined {
+  const decoded = decodeTransaction(bytes);
   const elements = readOperations(decoded.ok && author !== "" ? decodeJson(decoded.value.payload) : undefined);
   const call = elements.ok ? splitKey(elements.value) : undefined;
   if (call === undefined || !isValidKey(call.key)) return undefined;

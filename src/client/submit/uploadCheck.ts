@@ -45,20 +45,25 @@ export function listNamedFiles(operations: unknown): NamedFile[] {
 /**
  * Asks all of the client's nodes for these files. An upload lies on one holder, so it is gone only if every holder of
  * its sender says so. Without that certainty the call goes on.
+ * @param isRepeated whether the call's idempotency key is used. Such a call attaches nothing, and is owed the first outcome
  * @throws ClientError INVALID_ARGUMENT with the `nodeCode` DOCUMENT_MISSING
  */
 export async function requireUploads(
   files: readonly NamedFile[],
   { timeoutMs = Infinity, signal }: ReadOptions,
   caller: HttpCaller,
+  isRepeated: (options: ReadOptions) => Promise<boolean>,
 ): Promise<void> {
-  const limit = new TimeLimit(Math.min(CHECK_TIMEOUT_MS, timeoutMs / 2), signal, caller.platform);
+  // The check and the lookup of the key together leave half of the call's time.
+  const stepMs = Math.min(CHECK_TIMEOUT_MS, timeoutMs / 4);
+  const limit = new TimeLimit(stepMs, signal, caller.platform);
   try {
     for (let at = 0; at < files.length; at += UPLOAD_CHECK_FILES_MAX) {
       const some = files.slice(at, at + UPLOAD_CHECK_FILES_MAX);
       const answers = await askNodes(some, limit.signal, caller);
       const gone = some.find((file) => isGone(file, answers));
       if (gone === undefined) continue;
+      if (await isRepeated({ timeoutMs: stepMs, signal }).catch(() => true)) return;
       const message = `the upload of ${gone.id} has expired or was discarded; upload the file again. Nothing was sent`;
       throw new ClientError("INVALID_ARGUMENT", message, { nodeCode: "DOCUMENT_MISSING" });
     }
