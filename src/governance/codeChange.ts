@@ -192,6 +192,12 @@ function listGaps(
     listKept(kind).filter((name) => !isDescribed(before[kind][name]) || !isDescribed(after[kind][name])),
   );
   if (inputs.length > 0) gaps.push(`the inputs of ${inputs.join(", ")}, whose schemas give no JSON Schema`);
+  const [old, next] = [before.events ?? {}, after.events ?? {}];
+  const events = Object.keys(next).filter(
+    (name) => Object.hasOwn(old, name) && !(isDescribed(old[name]) && isDescribed(next[name])),
+  );
+  if (events.length > 0)
+    gaps.push(`the data of the events ${events.join(", ")}, whose declarations give no JSON Schema`);
   const histories = after.versioned?.map(toHistoryName) ?? [];
   // The trial checks the entries of a collection that has a schema.
   const skipped = [...histories, ...Object.keys(after.valueSchemas ?? {})];

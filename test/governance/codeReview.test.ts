@@ -94,6 +94,7 @@ test("A review names the events that are new, gone, or have another schema", () 
   const change = compare(current, packEvents({ ordered: {}, paid: text, sent: number, seen: text }));
   expect(change).toMatchObject({ events: { added: ["ordered"], removed: ["placed"], changed: ["paid"] } });
   expect(compare(current, current)).not.toHaveProperty("events");
+  expect(change.notCompared).toContainEqual(expect.stringContaining("the data of the events seen, whose"));
 
   const write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
   onTestFinished(() => write.mockRestore());
