@@ -59,6 +59,11 @@ function makeNode(
     mempool,
     now: () => world.now,
     getCommonTime: () => world.now,
+    commonTime: {
+      get now() {
+        return world.now;
+      },
+    },
     effects: { diskMs: 0, add: ({ outcomes }) => void told.push(...outcomes) },
   };
   const transport = {
