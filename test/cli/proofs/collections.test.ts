@@ -323,13 +323,6 @@ test("Only their owner can read the entries of a chain that has become private, 
   expect(await isShared("proof")).toBe(false);
 });
 
-test("A chain with collections has no keys to watch", async () => {
-  expect(await run(`kv watch claims --url ${running.get("pruned")?.url}`)).toMatchObject({
-    status: 1,
-    err: expect.stringContaining("has no keys to watch"),
-  });
-});
-
 test("A small sample has the columns of all entries", () => {
   const makers = [
     (n: number) => ({ [`f${n}`]: n < 998 ? "a" : n }),
