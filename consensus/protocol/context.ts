@@ -27,7 +27,7 @@ export interface Core<Options = unknown, Own extends AnyEffect = never> {
   /** Returns the rules and decoders of the current consensus engine. */
   readonly getEngineAdapter: () => EngineAdapter;
   /** Whether a neighbour has announced a feature. It penalizes the messages of other features. */
-  readonly hasFeature: (peer: PeerKey, feature: Feature) => boolean;
+  readonly hasFeature: (peer: PeerKey, feature: Pick<Feature, "name">) => boolean;
   readonly ledger: Ledger;
   readonly finality: FinalityTracker;
   /** Returns the height of the newest known certified block, stored locally or not; 0 if there is none. */

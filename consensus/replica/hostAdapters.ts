@@ -7,6 +7,7 @@ import { hasInvalidSignature } from "../../chain/blockValidity.ts";
 import { listBlockAndChildVoters } from "../../chain/producers/producerSets.ts";
 import { computeSigningDigest } from "../../chain/block/signing.ts";
 import { QUIET_RULES } from "../../chain/versions.ts";
+import { ROUTE_DIGEST_FEATURE } from "../../net/transport/routeMessages.ts";
 import { RoutedTransport } from "../../net/transport/routedTransport.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { BftServices } from "../bft/host.ts";
@@ -40,7 +41,7 @@ import type { ReplicaContext } from "./replicaComponents.ts";
 import { isLivenessNotice } from "../peers/messages.ts";
 
 export function makeTransport(
-  { options, now, getEngineAdapter, ledger, effects }: ReplicaContext,
+  { options, now, getEngineAdapter, hasFeature, ledger, effects }: ReplicaContext,
   later: { readonly getEngine: () => Engine; readonly getSync: () => BlockSync },
 ): Transport {
   const { self, genesis, sign, floods = false } = options;
@@ -51,6 +52,7 @@ export function makeTransport(
       send: (to, lane, frame, { durable }) => effects.send(to, lane, frame, durable),
       isRoutedDestination: (key) => ledger.isProducer(key),
       isVoter: (key) => ledger.isVoter(key),
+      takesRouteDigests: (peer) => hasFeature(peer, { name: ROUTE_DIGEST_FEATURE }),
       signSeqno: (seqno) => sign(computeSigningDigest("seqno", genesis.chainId, seqno)),
       // Under BFT the leader rotates constantly, so changes of the broadcast tree are not treated as urgent.
       onLinkStateChanged: (peer) => later.getSync().onLinkChanged(peer, getEngineAdapter().trustsProducers),

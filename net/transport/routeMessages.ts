@@ -1,5 +1,7 @@
 /** Messages about routes between neighbours (`proto/transport.proto`). */
+import { utf8 } from "../../base/bytes.ts";
 import { type Decoded, fixedBytes, hash, message, nested, optional, repeated, uint } from "../../base/codec.ts";
+import { sha256Hex } from "../../base/hash.ts";
 import type { PeerKey } from "../types.ts";
 import { HOPS_MAX, INFINITE_METRIC } from "./constants.ts";
 
@@ -7,6 +9,9 @@ const SIGNATURE_BYTES = 64;
 const SEQNO_BYTES = 8;
 /** Maximum number of routes in one message, which is the maximum size of a producer set. */
 export const UPDATES_MAX = 200;
+
+/** The feature of nodes that take a digest in place of a periodic repetition of all routes. */
+export const ROUTE_DIGEST_FEATURE = "routes/1";
 
 /** Types of routing messages. The type is the first byte of the payload. */
 export const KIND = { updates: 48, routeRequest: 49, seqnoRequest: 50 } as const;
@@ -22,6 +27,8 @@ export const routeUpdateMessage = message("RouteUpdate", {
 });
 export const routeUpdatesMessage = message("RouteUpdates", {
   updates: repeated(nested(1, routeUpdateMessage), UPDATES_MAX),
+  /** Stands for all routes of the sender, which need not be in `updates`. */
+  digest: optional(hash(2)),
 });
 /** Asks a neighbour for its route to a producer, or for all routes. */
 export const routeRequestMessage = message("RouteRequest", { producer: optional(hash(1)) });
@@ -52,7 +59,7 @@ export interface SeqnoRequest extends SignedSeqno {
   readonly hops: number;
 }
 export type RoutingMessage =
-  | { readonly kind: "updates"; readonly updates: readonly RouteUpdate[] }
+  | { readonly kind: "updates"; readonly updates: readonly RouteUpdate[]; readonly digest?: string }
   | { readonly kind: "routeRequest"; readonly producer: PeerKey | undefined }
   | { readonly kind: "seqnoRequest"; readonly request: SeqnoRequest };
 
@@ -68,14 +75,20 @@ function decodeSeqno(encoded: Uint8Array): bigint {
   return new DataView(encoded.buffer, encoded.byteOffset).getBigUint64(0);
 }
 
+/** Computes the digest of a node's routes, whatever their order. */
+export function computeRouteDigest(routes: readonly { producer: PeerKey; seqno: bigint; metric: number }[]): string {
+  const lines = routes.map(({ producer, seqno, metric }) => `${producer} ${seqno} ${metric}\n`);
+  return sha256Hex(utf8(lines.sort().join("")));
+}
+
 /** Encodes at most {@link UPDATES_MAX} routes. */
-export function encodeRouteUpdates(updates: readonly RouteUpdate[]): Uint8Array {
+export function encodeRouteUpdates(updates: readonly RouteUpdate[], digest?: string): Uint8Array {
   const encoded = updates.map(({ producer, route }) =>
     route === undefined
       ? { producer, seqno: NO_SEQNO, metric: INFINITE_METRIC }
       : { producer, seqno: encodeSeqno(route.seqno), metric: route.metric, signature: route.signature },
   );
-  return routeUpdatesMessage.encodeAs(KIND.updates, { updates: encoded });
+  return routeUpdatesMessage.encodeAs(KIND.updates, { updates: encoded, ...(digest && { digest }) });
 }
 
 export function encodeRouteRequest(producer: PeerKey | undefined): Uint8Array {
@@ -98,7 +111,9 @@ export function decodeRoutingMessage(payload: Uint8Array): RoutingMessage | unde
   switch (payload[0]) {
     case KIND.updates: {
       const decoded = routeUpdatesMessage.decode(content);
-      return decoded.ok ? { kind: "updates", updates: decoded.value.updates.map(toRouteUpdate) } : undefined;
+      return decoded.ok
+        ? { kind: "updates", ...decoded.value, updates: decoded.value.updates.map(toRouteUpdate) }
+        : undefined;
     }
     case KIND.routeRequest: {
       const decoded = routeRequestMessage.decode(content);

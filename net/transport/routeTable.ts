@@ -121,6 +121,14 @@ export class RouteTable {
     this.#entries.set(producer, entries.set(peer, { ...advertised, expiresAt }));
   }
 
+  /** Lists the routes that a neighbour has announced. */
+  listAdvertised(peer: PeerKey): (AdvertisedRoute & { readonly producer: PeerKey })[] {
+    return [...this.#entries].flatMap(([producer, entries]) => {
+      const entry = entries.get(peer);
+      return entry === undefined ? [] : { ...entry, producer };
+    });
+  }
+
   /** Removes expired routes. @returns the producers that lost a route */
   expire(now: number): PeerKey[] {
     const changed: PeerKey[] = [];

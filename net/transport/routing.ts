@@ -5,6 +5,9 @@
  * A producer signs its sequence number (seqno), which starts at its start time in ms << 16. A node that has lost its
  * last feasible route requests a newer seqno, and includes the signed seqno that it knows; the producer then goes above
  * it. So a producer whose clock was set back still exceeds its earlier seqnos, and nobody else can make the seqno jump.
+ *
+ * Babel repeats all routes on each link, so a node's traffic would grow with the square of the producers. Here a
+ * periodic update has a digest of them instead, and a neighbour that holds other routes asks for all.
  */
 import { findNextPeriod } from "../../base/schedule.ts";
 import { Backoff } from "../../base/backoff.ts";
@@ -21,6 +24,7 @@ import {
   ROUTE_UPDATE_INTERVAL_MS,
 } from "./constants.ts";
 import {
+  computeRouteDigest,
   encodeRouteRequest,
   encodeRouteUpdates,
   UPDATES_MAX,
@@ -41,6 +45,8 @@ export interface RoutingHost {
   isRoutedDestination(key: PeerKey): boolean;
   /** Whether a node votes on new blocks. Routes through voting nodes are preferred. */
   isVoter(key: PeerKey): boolean;
+  /** Whether a neighbour takes a digest in place of all routes. Releases up to 0.6.0 do not. */
+  takesRouteDigests(peer: PeerKey): boolean;
   /** Signs an encoded seqno of this node. */
   signSeqno(seqno: Uint8Array): Uint8Array;
   /** Called when a producer can no longer be reached, unless the cause is that the direct link to it just closed. */
@@ -91,6 +97,7 @@ export class Routing {
    */
   readonly #requestedAt = new Map<PeerKey, number>();
   #tellAllAt: number;
+  #isPeriodicUpdateDue = false;
 
   /** @param send sends a message to a neighbour, on the link's highest-priority stream */
   constructor(host: RoutingHost, send: (to: PeerKey, payload: Uint8Array) => void) {
@@ -192,6 +199,7 @@ export class Routing {
     switch (message.kind) {
       case "updates":
         for (const update of message.updates) this.#onRouteUpdate(from, update);
+        if (message.digest !== undefined) this.#onDigest(from, message.digest);
         return;
       case "routeRequest":
         return this.#onRouteRequest(from, message.producer);
@@ -206,6 +214,13 @@ export class Routing {
     const advertised = route ?? NO_ROUTE;
     this.#table.update(from, producer, advertised, this.#host.now() + ROUTE_EXPIRY_MS);
     this.#selectRoute(producer);
+  }
+
+  /** Renews a neighbour's routes if they are still those that it has. Otherwise asks it for all of them. */
+  #onDigest(from: PeerKey, digest: string): void {
+    const held = this.#table.listAdvertised(from).filter(({ producer }) => this.#host.isRoutedDestination(producer));
+    if (computeRouteDigest(held) !== digest) return this.#send(from, encodeRouteRequest(undefined));
+    for (const route of held) this.#onRouteUpdate(from, { producer: route.producer, route });
   }
 
   #onRouteRequest(from: PeerKey, producer: PeerKey | undefined): void {
@@ -232,7 +247,7 @@ export class Routing {
   tick(): void {
     const now = this.#host.now();
     for (const producer of this.#table.expire(now)) this.#selectRoute(producer);
-    if (now >= this.#tellAllAt) this.#advertiseAllRoutes(now);
+    if (now >= this.#tellAllAt) this.#beginPeriod(now);
     for (const [producer, want] of this.#wants) if (want.at <= now) this.#requestRoute(producer, want);
   }
 
@@ -246,21 +261,36 @@ export class Routing {
       this.#waiting.delete(producer);
       this.#serveSeqnoRequest(waiting);
     }
-    if (this.#changedRoutes.size > 0) {
+    if (this.#isPeriodicUpdateDue) this.#sendPeriodicUpdates();
+    else if (this.#changedRoutes.size > 0)
       for (const peer of this.#table.neighbours) this.#advertiseRoutes(peer, this.#changedRoutes);
-      this.#changedRoutes.clear();
-    }
+    if (this.#changedRoutes.size > 0) this.#changedRoutes.clear();
     if (this.#pendingReplies.size === 0) return;
     for (const [peer, producers] of this.#pendingReplies) this.#advertiseRoutes(peer, producers);
     this.#pendingReplies.clear();
   }
 
-  #advertiseAllRoutes(now: number): void {
+  #beginPeriod(now: number): void {
+    this.#isPeriodicUpdateDue = true;
     this.#tellAllAt = findNextPeriod(this.#tellAllAt, ROUTE_UPDATE_INTERVAL_MS, now);
     if (this.#isProducer) this.#changedRoutes.add(this.#host.self);
     for (const [producer, told] of this.#told) {
-      if ("until" in told && told.until <= now) this.#told.delete(producer);
+      if (!("until" in told)) continue;
+      if (told.until <= now) this.#told.delete(producer);
       else this.#changedRoutes.add(producer);
+    }
+  }
+
+  #sendPeriodicUpdates(): void {
+    this.#isPeriodicUpdateDue = false;
+    const all = new Set([...this.#changedRoutes, ...this.#told.keys()]);
+    const routes = [...all].flatMap((producer) => this.#buildRouteUpdate(producer).route ?? []);
+    for (const peer of this.#table.neighbours) {
+      if (!this.#host.takesRouteDigests(peer)) this.#advertiseRoutes(peer, all);
+      else {
+        const digest = computeRouteDigest(routes.filter(({ producer }) => producer !== peer));
+        this.#advertiseRoutes(peer, this.#changedRoutes, digest);
+      }
     }
   }
 
@@ -313,11 +343,11 @@ export class Routing {
   }
 
   /** Sends routes to a neighbour. Each announcement updates this node's feasible distance before it is sent. */
-  #advertiseRoutes(peer: PeerKey, producers: Iterable<PeerKey>): void {
+  #advertiseRoutes(peer: PeerKey, producers: Iterable<PeerKey>, digest?: string): void {
     const updates: RouteUpdate[] = [];
     for (const producer of producers) if (producer !== peer) updates.push(this.#buildRouteUpdate(producer));
-    for (let at = 0; at < updates.length; at += UPDATES_MAX)
-      this.#send(peer, encodeRouteUpdates(updates.slice(at, at + UPDATES_MAX)));
+    while (updates.length > UPDATES_MAX) this.#send(peer, encodeRouteUpdates(updates.splice(0, UPDATES_MAX)));
+    if (updates.length > 0 || digest !== undefined) this.#send(peer, encodeRouteUpdates(updates, digest));
   }
 
   #buildRouteUpdate(producer: PeerKey): RouteUpdate {

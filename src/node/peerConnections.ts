@@ -23,6 +23,7 @@ import { toVersionFeatures, describeOutdatedPeer, PROTOCOL_VERSION } from "./ver
 import { StartError, type StartOptions } from "./startTypes.ts";
 import { networkInterfaces } from "node:os";
 import { parseAddress } from "../../net/link/address.ts";
+import { ROUTE_DIGEST_FEATURE } from "../../net/transport/routeMessages.ts";
 import type { Config } from "../directory/config.ts";
 
 export interface PeerConnectionsHost {
@@ -254,7 +255,12 @@ export class PeerConnections {
       versionMajor: PROTOCOL_VERSION.major,
       versionMinor: PROTOCOL_VERSION.minor,
       chainId: genesis.chainId,
-      features: [...toVersionFeatures(producers.supportedVersions), ...FEATURE_NAMES, HISTORY_FEATURE],
+      features: [
+        ...toVersionFeatures(producers.supportedVersions),
+        ...FEATURE_NAMES,
+        HISTORY_FEATURE,
+        ROUTE_DIGEST_FEATURE,
+      ],
       name: config.name,
       role: producers.role,
       listenAddresses: this.#listAddresses().slice(0, ADDRESSES_MAX),

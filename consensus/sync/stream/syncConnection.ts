@@ -566,14 +566,25 @@ export class SyncConnection {
       ...(certificate && { certificate }),
       locator,
     };
-    this.#out.sendHello(this.#mine);
+    this.#out.sendHello(this.#withoutNeedlessCertificate(this.#mine));
   }
 
   /** Resends the last Hello, echoing the sequence number of the peer's newest Hello. */
   #repeatHello(): void {
     if (this.#mine === undefined || this.#withholdsEcho) return;
     this.#mine = { ...this.#mine, echo: this.#theirs?.seq ?? 0 };
-    this.#out.sendHello(this.#mine);
+    this.#out.sendHello(this.#withoutNeedlessCertificate(this.#mine));
+  }
+
+  /**
+   * Leaves out the certificate if both nodes show this node's head as irreversible. A certificate grows with the
+   * producers, and an idle node would else get one over each link again and again.
+   */
+  #withoutNeedlessCertificate(mine: Hello): Hello {
+    const { certificate: _, ...bare } = mine;
+    const showsHeadFinal = (hello: Hello | undefined): boolean =>
+      hello?.certified.id === mine.head.id && this.#chain.getPeerIrreversibleHeight(hello) === mine.head.height;
+    return showsHeadFinal(mine) && showsHeadFinal(this.#theirs) ? bare : mine;
   }
 }
 

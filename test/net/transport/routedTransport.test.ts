@@ -41,6 +41,7 @@ beforeEach(() => {
     isVoter: (key) => producers.includes(key) && key !== former,
     signSeqno: () => new Uint8Array(64),
     onRouteLost: () => undefined,
+    takesRouteDigests: () => true,
     onLinkStateChanged: () => undefined,
     isLeaderBroadcast: () => true,
     needsRedundantRoutes: (source) => source === detoured,

@@ -162,6 +162,49 @@ describe("after the last change of the network", () => {
   });
 });
 
+describe("periodic updates", () => {
+  const PERIOD_MS = 5_000;
+
+  it("The bytes on a link do not grow with the producers", () => {
+    const [few, many] = [3, 7].map((nodes) => {
+      const network = build(nodes, nodes, mesh(nodes));
+      network.advance(1_000);
+      network.bytes = 0;
+      network.advance(4 * PERIOD_MS);
+      return network.bytes / mesh(nodes).length;
+    });
+    expect(many).toBe(few);
+  });
+
+  it.each([[[]], [[1, 4]]])("Routes outlast their expiry in a line where nodes %j know no digests", (old) => {
+    const network = build(5, 2, line(5));
+    for (const index of old) network.oldNodes.add(index);
+    network.advance(8 * PERIOD_MS);
+    expect(network.unreached).toEqual([]);
+    expect(network.lost).toEqual([]);
+  });
+
+  it("A lost announcement is repaired within a period", () => {
+    const network = build(4, 4, [...line(2), [2, 3]]);
+    network.advance(1_000);
+    network.isMute = true;
+    network.link(1, 2);
+    network.isMute = false;
+    network.advance(PERIOD_MS);
+    expect(network.unreached).toEqual([]);
+  });
+
+  it("A route whose retractions are all lost is not renewed by later digests", () => {
+    const network = build(3, 3, line(3));
+    network.advance(1_000);
+    network.dropsRetractions = true;
+    network.unlink(1, 2);
+    network.advance(5 * PERIOD_MS);
+    expect(network.router(0).getRoute(network.keys[2])).toBeUndefined();
+    expect(network.hops(0, 1)).toBe(1);
+  });
+});
+
 describe("destinations are the producers of the configuration", () => {
   it("Routes to other nodes are ignored, even with a valid signature", () => {
     const network = new RoutingNetwork(3, 1, STEADY, createSeededRandom(1));

@@ -38,6 +38,13 @@ export class RoutingNetwork {
   #life = 0;
   /** Number of messages that were sent. */
   messages = 0;
+  bytes = 0;
+  /** Nodes that know no digests of routes, like those of release 0.6.0. */
+  readonly oldNodes = new Set<number>();
+  /** Whether every message is lost. */
+  isMute = false;
+  /** Whether every retraction of a route is lost. */
+  dropsRetractions = false;
   readonly lost: string[] = [];
   /** Offset of a node's clock at its start, in ms. */
   clockOffset = (_index: number): number => 0;
@@ -68,6 +75,7 @@ export class RoutingNetwork {
           now: () => this.now + offset,
           isRoutedDestination: (key) => this.#producers.has(key),
           isVoter: (key) => this.#producers.has(key),
+          takesRouteDigests: (key) => !this.oldNodes.has(this.keys.indexOf(key)) && !this.oldNodes.has(index),
           signSeqno: (seqno) => signatureOf(self, seqno),
           onRouteLost: (producer) => void this.lost.push(producer),
         },
@@ -190,9 +198,10 @@ export class RoutingNetwork {
 
   #send(from: string, to: string, payload: Uint8Array): void {
     this.messages++;
+    this.bytes += payload.length;
     const [a, b] = [this.keys.indexOf(from), this.keys.indexOf(to)];
     const life = this.#links.get(linkName(a, b));
-    if (life === undefined || this.#random.next() < this.#faults.loss) return;
+    if (life === undefined || this.isMute || this.#random.next() < this.#faults.loss) return;
     const [low, high] = this.#faults.delayMs;
     const at = this.now + low + (high - low) * this.#random.next();
     this.#events.push({ at, order: this.#order++, run: () => this.#deliver(a, b, life, payload) });
@@ -202,12 +211,14 @@ export class RoutingNetwork {
     if (this.#links.get(linkName(a, b)) !== life) return;
     const message = decodeRoutingMessage(payload);
     if (message === undefined) throw new Error("undecodable");
+    if (this.oldNodes.has(b) && "digest" in message) throw new Error("a digest for a node that knows none");
     const router = this.router(b);
     for (const { producer, seqno, signature } of router.listUnverifiedSeqnos(message)) {
       const right = signatureOf(producer, encodeSeqno(seqno));
       if (Buffer.compare(right, signature) !== 0) return;
     }
-    router.onMessage(this.keys[a] as string, message);
+    const kept = this.dropsRetractions && "updates" in message && message.updates.filter(({ route }) => route);
+    router.onMessage(this.keys[a] as string, kept ? { ...message, updates: kept } : message);
     this.#settle(b);
   }
 

@@ -148,6 +148,7 @@ export class TreeNetwork {
       isVoter: () => false,
       signSeqno: () => new Uint8Array(64),
       onRouteLost: () => undefined,
+      takesRouteDigests: () => true,
     });
   }
 

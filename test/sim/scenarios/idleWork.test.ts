@@ -68,3 +68,18 @@ test.each([
   const copies = onReport.mock.calls.filter(([, { signer }]) => signer === cluster.node(1).key);
   expect(new Set(copies.map(([from]) => from)).size).toBe(senders);
 });
+
+test("The bytes that an idle BFT producer gets from each other one do not grow with their number", () => {
+  const [few, many] = [4, 7].map((producers) => {
+    const cluster = Cluster.open(producers, { engine: "bft", gossip: true });
+    cluster.commit(cluster.leader);
+    cluster.advance(11_000);
+    let bytes = 0;
+    cluster.simulation.listeners.push({
+      onStep: (_, input) => void (bytes += input.kind === "received" ? input.frame.length : 0),
+    });
+    cluster.advance(1_000 * SECONDS);
+    return bytes / producers / (producers - 1);
+  });
+  expect(many / few).toBeLessThan(1.03);
+});

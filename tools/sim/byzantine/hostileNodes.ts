@@ -106,7 +106,7 @@ export function advertiseFalseRoutes(self: string, parts: FrameParts): readonly 
   const message = decodeRoutingMessage(opened.payload);
   if (message?.kind !== "updates") return [parts];
   const near = message.updates.map(({ producer, route }) => ({ producer, route: route && { ...route, metric: 0 } }));
-  return [encodeEnvelope(opened.envelope, encodeRouteUpdates(near))];
+  return [encodeEnvelope(opened.envelope, encodeRouteUpdates(near, message.digest))];
 }
 
 /**

@@ -117,7 +117,7 @@ export const advertiseBlackHoleRoutes: BehaviourFactory = (toolkit) => ({
       producer,
       route: route && { ...route, metric: 1 },
     }));
-    return [toolkit.wrapInEnvelope(to, encodeRouteUpdates(updates))];
+    return [toolkit.wrapInEnvelope(to, encodeRouteUpdates(updates, routing.digest))];
   },
 });
 

@@ -127,6 +127,7 @@ class Node {
     isVoter: this.ledger.isProducer,
     signSeqno: () => fakeSignature(SELF),
     onRouteLost: () => undefined,
+    takesRouteDigests: () => true,
     onLinkStateChanged: () => undefined,
     isLeaderBroadcast: () => true,
     needsRedundantRoutes: () => false,
