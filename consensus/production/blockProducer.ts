@@ -1,8 +1,10 @@
 /**
- * Decides when a leader produces a block: at once if all its blocks are committed, else when the block is full or the
- * batching delay is over. Empty blocks are produced only to open or close a view, prove that a transaction expired,
- * advance a full duplicate window (duplicateWindowCapacity.ts), run scheduled calls (scheduledCallTiming.ts), or advance an idle chain's
- * time (idleBlocks.ts).
+ * Decides when a leader produces a block: at once if all its blocks are committed or the block is full. A small block
+ * follows one uncommitted block after the batching delay, and otherwise waits for a commit.
+ *
+ * Empty blocks are produced only to open or close a view, prove that a transaction expired, advance a full duplicate
+ * window (duplicateWindowCapacity.ts), run scheduled calls (scheduledCallTiming.ts), or advance an idle chain's time
+ * (idleBlocks.ts).
  */
 import type { BlockBuilder } from "../../chain/blockBuilder.ts";
 import { type BlockNode, listUncommittedViews } from "../../chain/forkDatabase.ts";
@@ -36,6 +38,12 @@ const BLOCK_CREDIT_STEPS = 800_000;
 
 /** Pipeline depth that keeps all producers busy: one block being filled, one being executed, and one being voted on. */
 const PIPELINE_BLOCKS = 3;
+
+/**
+ * Number of uncommitted blocks from which a leader makes only full ones. Each block costs all producers a round of
+ * votes. With one, a transaction would wait for up to a whole commit; with two, for about half of that.
+ */
+const SMALL_BLOCKS_IN_FLIGHT = 2;
 
 /**
  * Minimum execution time in a block that is finished early, ms: a few times the cost of the block's votes and disk
@@ -204,7 +212,7 @@ export class BlockProducer {
     return false;
   }
 
-  /** Time at which the next block is due, ms; Infinity if no block is needed. */
+  /** Time at which the next block is due, ms; Infinity if no block is needed, or it waits for a commit. */
   get #wantedAt(): number {
     const { ledger, mempool, options } = this.#core;
     const { settings } = options;
@@ -215,15 +223,16 @@ export class BlockProducer {
         this.#computeEmptyBlockTime(ledger.head),
         this.#core.now() + STEP_BUDGET_MS * this.#core.stepTime.slowness,
       );
-    const inFlight = ledger.head.height > ledger.committed.height;
+    const inFlight = ledger.head.height - ledger.committed.height;
     if (
-      !inFlight ||
+      inFlight === 0 ||
       this.#isDuplicateWindowFull ||
       pendingCount >= this.#batchThreshold ||
       pendingBytes >= settings.blockBytes ||
       pendingCount >= settings.blockTransactions
     )
       return 0;
+    if (inFlight >= SMALL_BLOCKS_IN_FLIGHT) return Number.POSITIVE_INFINITY;
     return (pendingSince as number) + settings.batchDelayMs;
   }
 

@@ -5,6 +5,7 @@
 import { expect, it } from "vitest";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { packChainWrite } from "../../../src/storage/chain/chainWritePacking.ts";
+import { NO_FAULTS } from "../../../tools/sim/faultProfiles.ts";
 import { Cluster, type ClusterOptions } from "../../../tools/sim/scenarios/cluster.ts";
 
 const BLOCKS = 50;
@@ -85,3 +86,24 @@ it.each([
 it("Under rules 6 long pauses end a BFT leader's turn, because voters of release 0.4.0 count them", () => {
   expect(costOfBlocks("bft", 4, 300, { rules: 6 }).blocks).toBeGreaterThan(1.15);
 });
+
+it.each(["raft", "bft"] as const)(
+  "A %s leader has at most two small blocks in flight, and commits all writes",
+  (engine) => {
+    const latency = { ...NO_FAULTS.latency, lowMs: 25, highMs: 25 };
+    const cluster = Cluster.open(4, { engine, faults: { ...NO_FAULTS, latency } });
+    cluster.commit(cluster.leader);
+    const { leader } = cluster;
+    const { ledger } = cluster.node(leader).replica;
+    const inFlight = new Set<number>();
+    for (let i = 0; i < 20; i++) {
+      cluster.submit(leader);
+      cluster.advance(10);
+      inFlight.add(ledger.head.height - ledger.committed.height);
+    }
+    expect(Math.max(...inFlight)).toBe(2);
+    cluster.advance(150);
+    expect(ledger.committed.height).toBe(ledger.head.height);
+    expect(cluster.node(leader).replica.mempool.count).toBe(0);
+  },
+);
