@@ -3,15 +3,12 @@
  * of budget, so it decides only about speed. `bin/memoryFlags.js` derives what must be known before the process starts.
  */
 import { getEnvironmentData, setEnvironmentData } from "node:worker_threads";
+import { AMPLE_MEGABYTES, limitMemoryBudget, MEMORY_MEGABYTES, toMemoryFlags } from "../../bin/memoryDefaults.js";
 import { getMemoryLimitBytes } from "./memoryLimits.ts";
 
+export { MEMORY_MEGABYTES };
+
 const MIB = 2 ** 20;
-/** Default of `node.memoryMegabytes`. */
-export const MEMORY_MEGABYTES = 512;
-/** Greatest share of a container or machine. The rest is for bursts of requests, and for the system's cache of files. */
-const LIMIT_SHARE = 3 / 4;
-/** Budget from which the small caches have their full size. */
-const AMPLE_BYTES = 1024 * MIB;
 /** Part of the budget that a busy node needs for code, threads, garbage and the small caches. */
 const BASE_BYTES = 384 * MIB;
 /** Share of the budget up to which a cache may borrow. The rest is for threads that come and go, and for bursts. */
@@ -21,7 +18,7 @@ const BRANCH_BYTES = 400;
 const BYTES_PER_READER_THREAD = 256 * MIB;
 
 /** V8's flags for the default budget. A parent passes them, because its IPC channel would not survive a restart with them. */
-export const HEAP_FLAGS = ["--max-semi-space-size=8", "--heap-growing-percent=50"];
+export const HEAP_FLAGS = [toMemoryFlags(MEMORY_MEGABYTES).young, toMemoryFlags(MEMORY_MEGABYTES).old];
 
 const SHARED_NAME = "cairn.memoryMegabytes";
 /** The budget in MiB, or 0 before its first use. It is shared, because some threads start before the settings are read. */
@@ -30,7 +27,7 @@ setEnvironmentData(SHARED_NAME, budget);
 
 /** Sets the budget for the caches that any thread of this process creates from here on. */
 export function setMemoryBudget(megabytes = MEMORY_MEGABYTES): void {
-  Atomics.store(budget, 0, Math.min(megabytes, (LIMIT_SHARE * getMemoryLimitBytes()) / MIB));
+  Atomics.store(budget, 0, limitMemoryBudget(megabytes, getMemoryLimitBytes()));
 }
 
 export function getMemoryBudgetBytes(): number {
@@ -40,7 +37,7 @@ export function getMemoryBudgetBytes(): number {
 
 /** Returns the size of a cache that gains nothing above `fullBytes`. */
 export function scaleToMemoryBudget(fullBytes: number): number {
-  return Math.floor(fullBytes * Math.min(1, getMemoryBudgetBytes() / AMPLE_BYTES));
+  return Math.floor(fullBytes * Math.min(1, getMemoryBudgetBytes() / (AMPLE_MEGABYTES * MIB)));
 }
 
 /** Returns the size of the state tree's leaf cache, which gains most from memory: a miss costs as much as several writes. */

@@ -1,6 +1,6 @@
 /** The memory that this process may use. In a container that is the container's limit, and not what the machine has. */
 import { freemem, totalmem } from "node:os";
-import { join } from "node:path";
+import { findCgroupLimit } from "../../bin/memoryDefaults.js";
 import { readText } from "./textFile.ts";
 
 /** Buffers have their full size if the process may use at least this much memory, bytes. */
@@ -13,26 +13,8 @@ export const MIN_MEMORY_BYTES = 512 * 2 ** 20;
 
 let cachedCgroupLimit: number | undefined;
 
-/**
- * Returns the lowest memory limit of this process's cgroup and its ancestors. Node.js reads only the process's own
- * cgroup, but the limit is often set on a systemd slice or a pod.
- * @param root the root directory of the file system
- */
-export function readCgroupLimitBytes(root = "/"): number {
-  const read = (...path: string[]): string => {
-    try {
-      return readText(join(root, ...path));
-    } catch {
-      return ""; // The system is not Linux, or has no cgroup memory controller.
-    }
-  };
-  const names = /^0::(.*)$/m.exec(read("proc/self/cgroup"))?.[1]?.split("/") ?? [];
-  const limits = names.map((_, depth) => Number(read("sys/fs/cgroup", ...names.slice(0, depth + 1), "memory.max")));
-  return Math.min(...limits.filter((bytes) => bytes > 0));
-}
-
 export function getMemoryLimitBytes(): number {
-  cachedCgroupLimit ??= readCgroupLimitBytes();
+  cachedCgroupLimit ??= findCgroupLimit(readText);
   // Without a memory limit, `constrainedMemory` returns 0 or a huge number, so 0 is treated as unlimited.
   return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY, cachedCgroupLimit);
 }

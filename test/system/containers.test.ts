@@ -2,15 +2,12 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
+import { findCgroupLimit } from "../../bin/memoryDefaults.js";
+import { readText } from "../../src/system/textFile.ts";
 import { chooseMemoryFlags } from "../../bin/memoryFlags.js";
 import { checkDirectoryEmpty } from "../../src/directory/nodeDirectory.ts";
 import { toStorageError } from "../../src/storage/errors.ts";
-import {
-  readCgroupLimitBytes,
-  getMemoryLimitBytes,
-  getAvailableMemoryBytes,
-  scaleToMemoryLimit,
-} from "../../src/system/memoryLimits.ts";
+import { getMemoryLimitBytes, getAvailableMemoryBytes, scaleToMemoryLimit } from "../../src/system/memoryLimits.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const MIB = 2 ** 20;
@@ -37,12 +34,12 @@ test("A volume that has only lost+found is free for a node", () => {
 
 test("The limit of a cgroup above the process's own counts, too", () => {
   const root = scratchDirectory();
-  expect(readCgroupLimitBytes(root)).toBe(Number.POSITIVE_INFINITY);
+  expect(findCgroupLimit((file) => readText(root + file))).toBe(Number.POSITIVE_INFINITY);
   for (const folder of ["proc/self", "sys/fs/cgroup/pod/node"]) mkdirSync(join(root, folder), { recursive: true });
   writeFileSync(join(root, "proc/self/cgroup"), "0::/pod/node\n");
   writeFileSync(join(root, "sys/fs/cgroup/pod/node/memory.max"), "max\n");
   writeFileSync(join(root, "sys/fs/cgroup/pod/memory.max"), `${300 * MIB}\n`);
-  expect(readCgroupLimitBytes(root)).toBe(300 * MIB);
+  expect(findCgroupLimit((file) => readText(root + file))).toBe(300 * MIB);
   expect(chooseMemoryFlags([], {}, root).isSmall).toBe(true);
 });
 
