@@ -96,7 +96,10 @@ async function findHeight(history: ChainHistory, moment: Moment): Promise<number
   if (time === undefined) return height;
   const { time: began, continues } = toGenesis(history.genesis);
   if (time < began) {
-    const remedy = continues ? `use a backup of chain ${continues.chainId}, which it continues` : "name a later time";
+    const remedy = continues
+      ? `use a backup of chain ${continues.chainId}, which it continues. ` +
+        `For a time after that chain's last block, prove that block with --height ${continues.height}`
+      : "name a later time";
     throw new Failure("refused", `the chain began at ${formatUtcTime(began)}: ${remedy}`);
   }
   // No block has this time, so the lower bound that stands for a missing block cannot be taken for a match.

@@ -21,10 +21,7 @@ export function addCommands(program: Command) {
     .description("create a project for your own application, in TypeScript")
     .argument("<dir>", "a new or empty directory; also the name of the project")
     .option("--template <name>", "tickets, payments (also called accounts) or web (with a web page)", "tickets")
-    .option(
-      "--package <what>",
-      "where npm gets Cairn from: a tarball, a git address or a version (default: this installation)",
-    )
+    .option("--package <what>", "where npm gets Cairn from: a tarball or a version (default: this installation)")
     .option("--no-install", "do not run npm install, and add settings for pnpm and Yarn")
     .addHelpText(...formatExamples("cairn new tickets && cd tickets && npm run dev", "cairn new board --template web"));
   const testnet = program

@@ -105,7 +105,7 @@ export class UpgradeTrials {
     return new Promise((resolve) => {
       const fail = (because: string): void => resolve({ state: "fails", because });
       const timer = setTimeout(() => {
-        fail(`its migration takes longer than ${this.#maxMs / 1000} s`);
+        fail(`its trial has made no progress for ${this.#maxMs / 1000} s`);
         void worker.terminate();
       }, this.#maxMs);
       // Also poll the RSS, because the heap limit excludes buffers, and state values are buffers.

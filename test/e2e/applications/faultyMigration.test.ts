@@ -115,7 +115,7 @@ step("The trial refuses the migration; with --force the chain skips the version,
 });
 
 for (const [what, migrates, because] of [
-  ["never ends", "for (;;) yield;", "longer than 1 s"],
+  ["never ends", "for (;;) yield;", "no progress for 1 s"],
   [
     "adds entries for ever",
     'things.set("x" + String(n++).padStart(9, "0"), { size: 1 });',

@@ -41,7 +41,7 @@ export default application("payments", { paid: collection(z.object({ sum: z.int(
   .query("paid", z.object({}), (_, { paid }) => paid.get("all"));
 `;
 
-/** It has enough rows for a migration in the background. */
+/** An application with enough rows for a migration in the background. */
 const VERSIONS = `
 import { application, collection, event } from "cairn-ledger/application";
 import { z } from "zod";
