@@ -175,6 +175,7 @@ async function live(network: Network, producers: number): Promise<void> {
   network.run("tx", "submit", file);
   rmSync(file);
   network.run("kv", "put", "key-0", "anew");
+  network.run("kv", "put", "key-long", "a value that gives state.db its format 2. ".repeat(50));
   network.run("kv", "delete", "key-1");
   network.run("kv", "put", "key-absent", "made", "--if-version", "0");
   network.refused("kv", "put", "key-2", "never", "--if-version", "1000000");

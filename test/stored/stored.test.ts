@@ -29,8 +29,8 @@ async function changeEngine(network: NetworkProcesses, client: CairnClient, engi
     expect(await node.fetchStatus()).toMatchObject({ node: { role: "producer" }, consensus: { engine } });
 }
 
-/** The gate starts the nodes of each format of chain.db, and those of the previous release. */
-const IN_GATE = ["0.1.0 killed", "0.2.0-cc4ab19 killed", "0.6.0 killed"];
+/** The gate starts the nodes of each format of chain.db and state.db, and those of the previous release. */
+const IN_GATE = ["0.1.0 killed", "0.2.0-cc4ab19 killed", "0.6.0 killed", "0.7.0 killed"];
 
 for (const [release, kind] of storedArchives().filter(([, kind]) => ["raft", "vsr", "bft", "killed"].includes(kind)))
   test(
