@@ -22,7 +22,7 @@ export interface ConsensusSettings {
   readonly brokenLinkJitterMs: number;
   /** Maximum number of uncommitted blocks that a leader has in flight. */
   readonly windowBlocks: number;
-  /** Time to wait for more transactions while one block is in flight, ms. */
+  /** Time to wait for more transactions while one block is in flight, ms. 0: a small block never waits. */
   readonly batchDelayMs: number;
   /** Age of the newest block at which a leader makes an empty block, ms; 0: never. */
   readonly idleBlockMs: number;

@@ -41,7 +41,7 @@ const PIPELINE_BLOCKS = 3;
 
 /**
  * Number of uncommitted blocks from which a leader makes only full ones. Each block costs all producers a round of
- * votes. With one, a transaction would wait for up to a whole commit; with two, for about half of that.
+ * votes. With a limit of one, every write that meets another would wait for its commit.
  */
 const SMALL_BLOCKS_IN_FLIGHT = 2;
 
@@ -226,9 +226,10 @@ export class BlockProducer {
     const inFlight = ledger.head.height - ledger.committed.height;
     if (
       inFlight === 0 ||
+      settings.batchDelayMs === 0 ||
       this.#isDuplicateWindowFull ||
       pendingCount >= this.#batchThreshold ||
-      pendingBytes >= settings.blockBytes ||
+      pendingBytes >= this.#window.blockBytes ||
       pendingCount >= settings.blockTransactions
     )
       return 0;

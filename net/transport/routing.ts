@@ -362,6 +362,9 @@ export class Routing {
     }
     const { seqno, signature, total: metric } = route;
     this.#table.onAdvertised(producer, { seqno, metric });
+    const told = this.#told.get(producer);
+    // All neighbours need even a small change. Otherwise each would ask for all routes at the next digest.
+    if (told !== undefined && "metric" in told && told.metric !== metric) this.#changedRoutes.add(producer);
     this.#told.set(producer, { seqno, metric });
     return { producer, route: { producer, seqno, signature, metric } };
   }

@@ -562,7 +562,7 @@ export function drawSyncLimits(random: SeededRandom, areSmall: boolean): SyncLim
 
 /**
  * Draws consensus settings. More than half of the BFT runs get short leader tenures, in blocks or in time, so that
- * leadership rotates during the run.
+ * leadership rotates during the run. Half of all runs do not batch, so that their few transactions make long forks.
  */
 export function drawConsensusSettings({
   seed,
@@ -572,9 +572,10 @@ export function drawConsensusSettings({
   engine?: EngineName;
 }): Partial<ConsensusSettings> {
   const random = SeededRandom.createNamedStream(seed, "settings");
-  if (engine !== "bft") return {};
+  const batching = SeededRandom.createNamedStream(seed, "batching").chance(0.5) ? { batchDelayMs: 0 } : {};
+  if (engine !== "bft") return batching;
   const blocks = random.chance(0.5) ? { tenureBlocks: random.integer(2, 40) } : {};
-  return { ...blocks, ...(random.chance(0.2) && { tenureMs: random.integer(200, 4_000) }) };
+  return { ...batching, ...blocks, ...(random.chance(0.2) && { tenureMs: random.integer(200, 4_000) }) };
 }
 
 function drawUrgentLaneFaults(random: SeededRandom, most: number): FaultProfile["urgent"] {

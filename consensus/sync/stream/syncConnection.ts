@@ -96,6 +96,8 @@ export class SyncConnection {
   #phase: SyncPhase = "start";
   #mine: Hello | undefined;
   #theirs: Hello | undefined;
+  /** The last head that each side has shown as irreversible, with its certificate. */
+  readonly #provenHeads: { mine?: string | undefined; theirs?: string | undefined } = {};
   #peerView = 0;
   #lastSent: BlockRef | undefined;
   #lastReceived: BlockRef | undefined;
@@ -241,6 +243,7 @@ export class SyncConnection {
       return this.#out.onFinalityConflict(hello.certified.height, hello.certified.id, conflicting);
     this.#refreshPeerKnownBlocks();
     this.#theirs = hello;
+    this.#provenHeads.theirs = this.#findProvenHead(hello) ?? this.#provenHeads.theirs;
     this.#peerView = Math.max(this.#peerView, hello.head.view);
     this.#progressAt = now;
     if (before === undefined || hello.seq > before.seq) {
@@ -566,25 +569,33 @@ export class SyncConnection {
       ...(certificate && { certificate }),
       locator,
     };
-    this.#out.sendHello(this.#withoutNeedlessCertificate(this.#mine));
+    this.#transmitHello(this.#mine);
   }
 
   /** Resends the last Hello, echoing the sequence number of the peer's newest Hello. */
   #repeatHello(): void {
     if (this.#mine === undefined || this.#withholdsEcho) return;
     this.#mine = { ...this.#mine, echo: this.#theirs?.seq ?? 0 };
-    this.#out.sendHello(this.#withoutNeedlessCertificate(this.#mine));
+    this.#transmitHello(this.#mine);
   }
 
   /**
-   * Leaves out the certificate if both nodes show this node's head as irreversible. A certificate grows with the
+   * Leaves out the certificate once both nodes have shown one for this node's head. A certificate grows with the
    * producers, and an idle node would else get one over each link again and again.
    */
-  #withoutNeedlessCertificate(mine: Hello): Hello {
+  #transmitHello(mine: Hello): void {
     const { certificate: _, ...bare } = mine;
-    const showsHeadFinal = (hello: Hello | undefined): boolean =>
-      hello?.certified.id === mine.head.id && this.#chain.getPeerIrreversibleHeight(hello) === mine.head.height;
-    return showsHeadFinal(mine) && showsHeadFinal(this.#theirs) ? bare : mine;
+    const proven = this.#findProvenHead(mine);
+    const isNeedless = proven !== undefined && proven === this.#provenHeads.mine && proven === this.#provenHeads.theirs;
+    this.#provenHeads.mine = proven;
+    this.#out.sendHello(isNeedless ? bare : mine);
+  }
+
+  /** Returns the id of a hello's head, if the hello has a certificate and shows that block as irreversible. */
+  #findProvenHead(hello: Hello): string | undefined {
+    const { head, certified, certificate } = hello;
+    const isFinal = certified.id === head.id && this.#chain.getPeerIrreversibleHeight(hello) === head.height;
+    return certificate !== undefined && isFinal ? head.id : undefined;
   }
 }
 

@@ -5,6 +5,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { createSeededRandom } from "../../../base/random.ts";
+import { HOP_COST_MS } from "../../../net/transport/constants.ts";
 import { cases } from "../../fixtures/cases.ts";
 import { type LinkFaults, RoutingNetwork } from "./routingNetwork.ts";
 
@@ -174,6 +175,19 @@ describe("periodic updates", () => {
       return network.bytes / mesh(nodes).length;
     });
     expect(many).toBe(few);
+  });
+
+  it("A small change of a metric costs no request for all routes", () => {
+    const network = build(4, 4, mesh(4));
+    network.measured(0, 1, 1);
+    network.advance(PERIOD_MS + 1_000);
+    network.measured(0, 1, 36);
+    network.messages = 0;
+    network.advance(PERIOD_MS);
+    expect(network.router(2).listCandidateRoutes(network.keys[1])).toContainEqual(
+      expect.objectContaining({ route: expect.objectContaining({ via: network.keys[0], metric: HOP_COST_MS + 36 }) }),
+    );
+    expect(network.messages).toBe(2 * mesh(4).length);
   });
 
   it.each([[[]], [[1, 4]]])("Routes outlast their expiry in a line where nodes %j know no digests", (old) => {

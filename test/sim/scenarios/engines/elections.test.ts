@@ -302,7 +302,7 @@ describe("candidates", () => {
   });
 
   it("A candidate with a longer chain of an earlier view gets no vote [S1]", () => {
-    const cluster = Cluster.open(3);
+    const cluster = Cluster.open(3, { settings: { batchDelayMs: 0 } });
     const first = cluster.leader;
     const others = cluster.listOtherNodes(first);
     cluster.commit(first);

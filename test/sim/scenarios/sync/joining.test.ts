@@ -2,9 +2,10 @@
  * New nodes start from a snapshot that producers have signed (docs/design/protocol.md, section 8), and then behave as if they
  * had replayed the chain.
  */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { decodePayload } from "../../../../consensus/replica/protocols.ts";
+import { SyncTargetSelector } from "../../../../consensus/sync/catchUp/syncTarget.ts";
 import { SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import { PIECE_INDEX } from "../../../../consensus/sync/snapshotMessages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
@@ -291,4 +292,31 @@ it("A producer whose disk needs longer than a period does not keep the others fr
     cluster.advance(periodMs / 5);
   }
   for (const index of [0, slow]) expect(cluster.node(index).snapshotDisk.lowestNeeded).toBeDefined();
+});
+
+it("A node that has joined at the head of an idle chain gets its certificate, although it has ignored the first ones", () => {
+  const syncLimits = { ...LIMITS, farBehindBlocks: 4 };
+  const cluster = Cluster.closed(3, {
+    followers: 1,
+    snapshots: true,
+    snapshotsEveryMs: 1_000,
+    joinBlocks: 3,
+    syncLimits,
+  });
+  for (const index of [0, 1, 2]) cluster.start(index);
+  cluster.growChain(cluster.awaitLeader(), 12);
+  cluster.advance(2_500);
+  cluster.commit(cluster.leader);
+  cluster.advance(3_000);
+  const isInDoubt = vi.spyOn(SyncTargetSelector.prototype, "mayBeSuperseded", "get");
+  onTestFinished(() => isInDoubt.mockRestore());
+  cluster.start(NEWCOMER);
+  cluster.runUntil("it joins", () => cluster.simulation.oracles.snapshots.joined === 1, 10_000);
+  isInDoubt.mockReturnValue(true);
+  cluster.advance(3_000);
+  expect(cluster.height(NEWCOMER)).toBe(cluster.height(0));
+  expect(cluster.node(NEWCOMER).replica.newestCertificate).toBeUndefined();
+  isInDoubt.mockRestore();
+  cluster.advance(25_000);
+  expect(cluster.node(NEWCOMER).replica.newestCertificate?.height).toBe(cluster.height(0));
 });

@@ -181,7 +181,7 @@ describe.each(ENGINES)("a majority goes on under %s although no node has all blo
   });
 
   it("A producer that has uncommitted blocks of its own above the snapshot joins by the snapshot", () => {
-    const cluster = bareStage(engine);
+    const cluster = bareStage(engine, { settings: { batchDelayMs: 0 } });
     cluster.startAll();
     const away = cluster.awaitLeader();
     cluster.isolate(away);
