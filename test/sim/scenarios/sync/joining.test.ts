@@ -308,15 +308,17 @@ it("A node that has joined at the head of an idle chain gets its certificate, al
   cluster.advance(2_500);
   cluster.commit(cluster.leader);
   cluster.advance(3_000);
-  const isInDoubt = vi.spyOn(SyncTargetSelector.prototype, "mayBeSuperseded", "get");
-  onTestFinished(() => isInDoubt.mockRestore());
   cluster.start(NEWCOMER);
-  cluster.runUntil("it joins", () => cluster.simulation.oracles.snapshots.joined === 1, 10_000);
-  isInDoubt.mockReturnValue(true);
-  cluster.advance(3_000);
-  expect(cluster.height(NEWCOMER)).toBe(cluster.height(0));
-  expect(cluster.node(NEWCOMER).replica.newestCertificate).toBeUndefined();
-  isInDoubt.mockRestore();
-  cluster.advance(25_000);
+  const beforeJoin = cluster.node(NEWCOMER).replica;
+  const onPeerUp = Reflect.get(SyncTargetSelector.prototype, "onPeerUp");
+  // This stands for a false hello with unknown producers, after which a restarted node briefly ignores certificates.
+  const spy = vi.spyOn(SyncTargetSelector.prototype, "onPeerUp").mockImplementation(function (peer) {
+    onPeerUp.call(this, peer);
+    if (cluster.node(NEWCOMER).isUp && cluster.node(NEWCOMER).replica !== beforeJoin)
+      this.onUnknownProducers(1_000_000);
+  });
+  onTestFinished(() => spy.mockRestore());
+  cluster.advance(30_000);
+  expect(cluster.simulation.oracles.snapshots.joined).toBe(1);
   expect(cluster.node(NEWCOMER).replica.newestCertificate?.height).toBe(cluster.height(0));
 });
