@@ -59,7 +59,7 @@ export interface SeqnoRequest extends SignedSeqno {
   readonly hops: number;
 }
 export type RoutingMessage =
-  | { readonly kind: "updates"; readonly updates: readonly RouteUpdate[]; readonly digest?: string }
+  | { readonly kind: "updates"; readonly updates: readonly RouteUpdate[]; readonly digest?: string | undefined }
   | { readonly kind: "routeRequest"; readonly producer: PeerKey | undefined }
   | { readonly kind: "seqnoRequest"; readonly request: SeqnoRequest };
 
