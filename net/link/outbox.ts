@@ -30,6 +30,9 @@ interface Entry {
   readonly endsFrame: boolean;
 }
 
+/** Replaces a sent entry. A queue that never runs empty would else hold hundreds of large payloads until it is compacted. */
+const SENT: Entry = { piece: new Uint8Array(0), endsPayload: undefined, endsFrame: false };
+
 export class Outbox {
   readonly #cap: number;
   readonly #keyOf: GetCoalescingKey;
@@ -232,7 +235,7 @@ export class Outbox {
     this.#midFrame = true;
     if (this.#offset < piece.length) return part;
     this.#offset = 0;
-    this.#head += 1;
+    this.#entries[this.#head++] = SENT;
     if (endsFrame) {
       this.#midFrame = false;
       this.framesOut += 1;
