@@ -229,8 +229,8 @@ export class BlockProducer {
       settings.batchDelayMs === 0 ||
       this.#isDuplicateWindowFull ||
       pendingCount >= this.#batchThreshold ||
-      pendingBytes >= this.#window.blockBytes ||
-      pendingCount >= settings.blockTransactions
+      pendingBytes >= Math.min(this.#window.blockBytes, ledger.nextLimits.blockBytes) ||
+      pendingCount >= Math.min(settings.blockTransactions, ledger.nextLimits.blockTransactions)
     )
       return 0;
     if (inFlight >= SMALL_BLOCKS_IN_FLIGHT) return Number.POSITIVE_INFINITY;

@@ -692,13 +692,13 @@ describe("The block producer and the mempool", () => {
     expect([...mempool.listWaiting(Infinity, true)].map((each) => each.id)).toEqual(many(1).map(idOf));
   });
 
-  it("Transactions that do not fit into a block are the first of the next one", () => {
+  it("Transactions that do not fit into a block are the first of the next one, and full blocks wait for no commit", () => {
     const node = makeNode({ blockTransactions: 3 });
     const { submissions, ledger } = node;
     const { producer } = makeProducer(node);
-    submissions.submit(many(8));
+    submissions.submit(many(9));
     const order: string[] = [];
-    while (node.mempool.pendingCount > 0) {
+    for (let blocks = 0; blocks < 3; blocks++) {
       producer.step();
       node.world.now += 100;
       for (const event of settle(ledger))
@@ -706,7 +706,7 @@ describe("The block producer and the mempool", () => {
       const { transactions } = ledger.head.block;
       for (let i = 0; i < transactions.count; i++) order.push(idOf(getElement(transactions, i)));
     }
-    expect(order).toEqual(many(8).map(idOf));
+    expect(order).toEqual(many(9).map(idOf));
     expect(ledger.head.height).toBe(3);
   });
 
