@@ -395,10 +395,9 @@ export class BlockProducer {
     const emptyEveryMs = Math.min(AHEAD_TIME_STEP_MAX_MS, options.settings.heartbeatMs);
     const makesRoom = this.#isDuplicateWindowFull && isAhead && this.#core.now() >= this.#lastProducedAt + emptyEveryMs;
     if (builder.count === 0 && !opening && this.#core.now() < emptyAt && !makesRoom) {
-      this.#deadline =
-        this.#isDuplicateWindowFull || mempool.pendingCount > 0
-          ? this.#core.now() + options.settings.batchDelayMs
-          : emptyAt;
+      // A delay of 0 would repeat this attempt without a pause, although only time can change its result.
+      const retryAt = this.#core.now() + Math.max(1, options.settings.batchDelayMs);
+      this.#deadline = this.#isDuplicateWindowFull || mempool.pendingCount > 0 ? retryAt : emptyAt;
       this.#abort();
       return false;
     }

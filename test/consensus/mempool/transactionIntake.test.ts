@@ -637,8 +637,8 @@ describe("The block producer and the mempool", () => {
     readonly producer: BlockProducer;
     permit: { view: number; opening: boolean } | undefined;
   }
-  function makeProducer({ core }: ReturnType<typeof makeNode>): Made {
-    const settings = { ...CONSENSUS_DEFAULTS, blockTransactions: 5_000 };
+  function makeProducer({ core }: ReturnType<typeof makeNode>, given = {}): Made {
+    const settings = { ...CONSENSUS_DEFAULTS, blockTransactions: 5_000, ...given };
     const options = { ...core.options, settings, sign: fakeSignature };
     const nothing = (): void => undefined;
     const made: Made = {
@@ -690,6 +690,19 @@ describe("The block producer and the mempool", () => {
     made.permit = undefined;
     made.producer.step();
     expect([...mempool.listWaiting(Infinity, true)].map((each) => each.id)).toEqual(many(1).map(idOf));
+  });
+
+  it("A leader without a batching delay pauses if the duplicate window has no room for a waiting transaction", () => {
+    const node = makeNode({ duplicateWindowCount: 8 });
+    const { producer } = makeProducer(node, { batchDelayMs: 0 });
+    node.submissions.submit(many(8));
+    for (let attempts = 0; attempts < 3; attempts++) {
+      node.world.now += 1;
+      producer.step();
+      settle(node.ledger);
+    }
+    expect(node.mempool.pendingCount).toBeGreaterThan(0);
+    expect(producer.deadline).toBe(node.world.now + 1);
   });
 
   it("Transactions that do not fit into a block are the first of the next one, and full blocks wait for no commit", () => {
