@@ -7,7 +7,7 @@ import { copyFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getCodePath, findCode, writeCode } from "../directory/codeFiles.ts";
-import { checkGenesisState, FIRST_STATE_FILE } from "../directory/genesisStateFile.ts";
+import { checkGenesisState, FIRST_STATE_FILE, type OnStateRead } from "../directory/genesisStateFile.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
 import { copyHistory } from "../snapshot/copyHistory.ts";
 import { listReferencedCodeHashes } from "../snapshot/snapshotCode.ts";
@@ -85,6 +85,7 @@ export async function backfillNodeFromBackup(
   backup: Backup,
   dir: string,
   onProgress: (height: number) => void,
+  onStateRead: OnStateRead,
 ): Promise<FillResult> {
   const { folder, manifest, genesis } = backup;
   const lock = findLockHolder(dir) === undefined ? acquireLock(dir) : undefined;
@@ -99,7 +100,7 @@ export async function backfillNodeFromBackup(
     copyIsolatedCode(backup, dir);
     const firstState = join(folder, FIRST_STATE_FILE);
     if (genesis.firstState !== undefined && existsSync(firstState) && !existsSync(join(dir, FIRST_STATE_FILE))) {
-      checkGenesisState(firstState, genesis.firstState);
+      checkGenesisState(firstState, genesis.firstState, onStateRead);
       await linkOrCopy(firstState, join(dir, FIRST_STATE_FILE));
     }
     chownNewFiles(dir);

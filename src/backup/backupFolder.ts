@@ -286,9 +286,14 @@ export function hasExpectedSize(folder: string, { file, bytes }: ManifestEntry):
 }
 
 /** Returns an error if a file's size or checksum differs from its manifest entry. Rejects with a system error. */
-export async function findFileDamage(folder: string, entry: ManifestEntry): Promise<BackupError | undefined> {
+export async function findFileDamage(
+  folder: string,
+  entry: ManifestEntry,
+  onRead?: (bytes: number) => void,
+): Promise<BackupError | undefined> {
   try {
-    for await (const _ of readVerifiedFile(folder, entry));
+    let bytes = 0;
+    for await (const chunk of readVerifiedFile(folder, entry)) onRead?.((bytes += chunk.length));
     return undefined;
   } catch (error) {
     if (error instanceof BackupError) return error;

@@ -12,7 +12,7 @@ export const DEFAULT_SIZES = {
 export interface BackupProgress {
   /**
    * "checks": verifying existing files (counts bytes); "copies": copying blocks; "documents": copying files (total
-   * unknown); "copiesState" and "checksState": saving a snapshot (counts bytes, total unknown).
+   * unknown); "copiesState" and "checksState": saving a snapshot or the initial state (counts bytes, total unknown).
    */
   readonly step: "checks" | "copies" | "documents" | "copiesState" | "checksState";
   readonly done: number;

@@ -65,7 +65,7 @@ export function requireInitialStateFile({ name, genesis, firstState }: BackupSou
 /**
  * Rewrites the backup's genesis file and initial-state file if they are missing or damaged. @returns the paths written
  */
-export function repairGenesis({ source, folder, manifest }: BackupRun): string[] {
+export function repairGenesis({ source, folder, manifest, onProgress }: BackupRun): string[] {
   const { genesis } = source;
   const written: string[] = [];
   const file = join(folder, NODE_FILES.genesis);
@@ -76,15 +76,16 @@ export function repairGenesis({ source, folder, manifest }: BackupRun): string[]
   }
   if (genesis.firstState === undefined || listBlockRanges(manifest)[0]?.from !== 1) return written;
   const own = join(folder, FIRST_STATE_FILE);
+  const onRead = (done: number): void => onProgress({ step: "checksState", done, total: 0 });
   try {
-    checkGenesisState(own, genesis.firstState);
+    checkGenesisState(own, genesis.firstState, onRead);
     return written;
   } catch {
     if (manifest.base !== undefined && !existsSync(source.firstState ?? "")) return written;
     const good = requireInitialStateFile(source) as string;
-    checkGenesisState(good, genesis.firstState);
+    checkGenesisState(good, genesis.firstState, onRead);
     rmSync(own, { force: true });
-    copyGenesisState(good, folder, genesis.firstState);
+    copyGenesisState(good, folder, genesis.firstState, onRead);
     syncFile(own);
     return [...written, own];
   }

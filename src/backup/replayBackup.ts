@@ -155,7 +155,9 @@ export async function verifyBackup(backup: Backup, log: BackupLog, audit: string
 }
 
 export async function prepareRestore(backup: Backup, log: BackupLog, executesAll: boolean): Promise<ReplayPlan> {
-  const plan = await planRestore(backup, log, executesAll);
+  const plan = await log.withProgress((show) =>
+    planRestore(backup, log, executesAll, (stateBytes) => show({ stateBytes })),
+  );
   throwIfReplaced(backup, plan.damages);
   for (const { message } of plan.damages) log.warn(`warning: ${message}\nThe restore does without that snapshot`);
   if (plan.damages.length > 0) requestFullScrub(backup.folder);

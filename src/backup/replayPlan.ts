@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { findRangeContaining, formatRanges, type HeightRange } from "../../chain/history/heightRanges.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
 import type { StoredSets } from "../../chain/storedRecords.ts";
-import { checkGenesisState, FIRST_STATE_FILE } from "../directory/genesisStateFile.ts";
+import { checkGenesisState, FIRST_STATE_FILE, type OnStateRead } from "../directory/genesisStateFile.ts";
 import type { LoadedBlock } from "../inspect/exportChain.ts";
 import { type Check, listCheckIfRangeNonEmpty } from "../inspect/verificationReport.ts";
 import {
@@ -62,22 +62,24 @@ export async function planVerification(
   backup: Backup,
   wanted: ReplayTarget,
   audit?: AuditLocation,
-  onStateRead?: (bytes: number) => void,
+  onStateRead?: OnStateRead,
 ): Promise<ReplayPlan> {
   const { folder, manifest } = backup;
   const ranges = chooseRangesToReplay(backup, wanted);
   const audited = audit?.height ?? -1;
   const snapshots = listSnapshots(manifest);
-  const restore = await planRestore(backup, { ...wanted, trusted: undefined }, false).catch((error: unknown) => {
-    if (error instanceof BackupError) return error;
-    throw error;
-  });
+  const restore = await planRestore(backup, { ...wanted, trusted: undefined }, false, onStateRead).catch(
+    (error: unknown) => {
+      if (error instanceof BackupError) return error;
+      throw error;
+    },
+  );
   const restoredFrom = restore instanceof BackupError ? 0 : (restore.last.base?.height ?? 0);
   const skipped = [...snapshots.slice(0, -1), ...manifest.parts].filter(({ height }) => height <= audited);
   const known = audit && readAuditedParts(audit.folder);
   const isDue = ({ height, sha256 }: ManifestEntry): boolean => height >= restoredFrom || known?.has(sha256) !== true;
   const [intact, damages] = [[] as ManifestEntry[], await checkSuspectFiles(backup, skipped, isDue)];
-  damages.push(...checkFirstState(backup));
+  damages.push(...checkFirstState(backup, onStateRead));
   let producerSets: readonly StoredSets[] | undefined;
   for (const entry of snapshots.filter((each) => !skipped.includes(each))) {
     const file = join(folder, entry.file);
@@ -122,7 +124,12 @@ export async function planVerification(
  * Plans a restore from the newest snapshot, or from the oldest state if `executesAll` is set or receipts must be
  * regenerated.
  */
-export async function planRestore(backup: Backup, wanted: ReplayTarget, executesAll: boolean): Promise<ReplayPlan> {
+export async function planRestore(
+  backup: Backup,
+  wanted: ReplayTarget,
+  executesAll: boolean,
+  onStateRead?: OnStateRead,
+): Promise<ReplayPlan> {
   const { folder, manifest } = backup;
   const range = chooseRangesToReplay(backup, wanted).at(-1) as HeightRange;
   const within = listSnapshots(manifest).filter((entry) => isSnapshotInRange(range, entry));
@@ -132,7 +139,7 @@ export async function planRestore(backup: Backup, wanted: ReplayTarget, executes
   const prefersOldest = executesAll || (lacking !== undefined && lacking.from <= (states.at(-1)?.height ?? 0));
   const damages: BackupError[] = [];
   for (const base of prefersOldest ? states : states.toReversed()) {
-    const damage = base && (await findFileDamage(folder, base));
+    const damage = base && (await findFileDamage(folder, base, onStateRead));
     if (damage !== undefined) {
       damages.push(damage);
       continue;
@@ -145,7 +152,9 @@ export async function planRestore(backup: Backup, wanted: ReplayTarget, executes
       trusted: isBelow ? await advanceTrustedBlock(backup, trusted, base.height) : trusted,
     };
     const earlier =
-      executesAll && listBlockRanges(manifest).length > 1 ? (await planVerification(backup, wanted)).earlier : [];
+      executesAll && listBlockRanges(manifest).length > 1
+        ? (await planVerification(backup, wanted, undefined, onStateRead)).earlier
+        : [];
     // A snapshot has no block certificate. If no blocks follow it, replay its own block so the node can serve proofs.
     const isLast =
       base?.height === range.to && manifest.format === BACKUP_FORMAT && (await hasIntactBlockFile(backup, range.to));
@@ -160,12 +169,12 @@ export async function planRestore(backup: Backup, wanted: ReplayTarget, executes
 }
 
 /** Checks the state with which the chain began. A restore copies that file even if it starts from a snapshot. */
-function checkFirstState(backup: Backup): BackupError[] {
+function checkFirstState(backup: Backup, onRead: OnStateRead | undefined): BackupError[] {
   const { folder, manifest, genesis } = backup;
   const file = join(folder, FIRST_STATE_FILE);
   const isNeeded = existsSync(file) || listBlockRanges(manifest).some((range) => startsFromGenesis(backup, range));
   try {
-    if (genesis.firstState !== undefined && isNeeded) checkGenesisState(file, genesis.firstState);
+    if (genesis.firstState !== undefined && isNeeded) checkGenesisState(file, genesis.firstState, onRead);
     return [];
   } catch {
     return [createDamageError(file, "it is missing, or is not the state that the genesis names")];

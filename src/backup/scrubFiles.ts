@@ -64,7 +64,7 @@ export async function scrubFiles(run: BackupRun): Promise<{ readonly files: numb
   const entries = [...listSnapshots(manifest), ...manifest.parts].map((entry) => ({
     ...entry,
     isDue: entry === snapshot || entry === manifest.parts.at(-1) || !hasExpectedSize(folder, entry),
-    isIntact: async () => (await findFileDamage(folder, entry)) === undefined,
+    isIntact: async (onRead: (bytes: number) => void) => (await findFileDamage(folder, entry, onRead)) === undefined,
   }));
   const code = [...new Set(manifest.code)].flatMap((hash) => {
     const file = getCodePath("", "installed", hash);
@@ -92,9 +92,11 @@ export async function scrubFiles(run: BackupRun): Promise<{ readonly files: numb
   }
   const total = chosen.reduce((sum, { bytes }) => sum + bytes, 0);
   let done = 0;
+  const report = (read: number): void => run.onProgress({ step: "checks", done: done + read, total });
   for (const { file, bytes, isIntact } of chosen) {
-    if (!(await isIntact())) damaged.add(file);
-    run.onProgress({ step: "checks", done: (done += bytes), total });
+    if (!(await isIntact(report))) damaged.add(file);
+    report(bytes);
+    done += bytes;
   }
   run.manifest = { ...manifest, rereadFrom };
   return { files: chosen.length, of: all.length };

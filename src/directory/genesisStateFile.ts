@@ -11,6 +11,9 @@ import { getErrorMessage } from "../system/systemError.ts";
 
 export const FIRST_STATE_FILE = "genesis.state";
 
+/** Receives the bytes of a state that have been read so far. */
+export type OnStateRead = (bytes: number) => void;
+
 /** Returns the path of the initial state file that lies beside a genesis file. */
 export function getGenesisStatePath(genesisFile: string): string {
   return join(dirname(genesisFile), FIRST_STATE_FILE);
@@ -20,20 +23,22 @@ export function getGenesisStatePath(genesisFile: string): string {
  * Copies the initial state file into a node's directory.
  * @throws StorageError if the file is damaged or does not match the genesis
  */
-export function copyGenesisState(from: string, dir: string, state: StateFile): void {
+export function copyGenesisState(from: string, dir: string, state: StateFile, onRead: OnStateRead | undefined): void {
   const to = join(dir, FIRST_STATE_FILE);
   withStorageErrors(to, "derived", () => copyFileSync(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE));
-  checkGenesisState(to, state);
+  checkGenesisState(to, state, onRead);
 }
 
 /** @throws StorageError if the file is damaged or does not match the genesis */
-export function checkGenesisState(file: string, state: StateFile): void {
+export function checkGenesisState(file: string, state: StateFile, onRead: OnStateRead | undefined): void {
   let why = "it is not the state that genesis.json names";
   try {
     const snapshot = StoredSnapshot.open(file);
     try {
       const { parts, root } = snapshot.root;
-      for (const _ of snapshot.readParts()); // Reading a chunk verifies it.
+      let bytes = 0;
+      // Reading a chunk verifies it.
+      for (const part of snapshot.readParts()) onRead?.((bytes += part.length));
       if (parts === state.parts && root === state.root) return;
     } finally {
       snapshot.close();

@@ -9,7 +9,7 @@ import type { Application } from "../../chain/execution/application.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import { createEngineAdapter } from "../../consensus/engines/engineAdapters.ts";
 import { findApplication } from "./findApplication.ts";
-import { copyGenesisState, FIRST_STATE_FILE } from "./genesisStateFile.ts";
+import { copyGenesisState, FIRST_STATE_FILE, type OnStateRead } from "./genesisStateFile.ts";
 import { createChainDatabase } from "../storage/chain/chainSchema.ts";
 import { StorageError } from "../storage/types.ts";
 import { findUnreadableReason } from "../storage/permissions.ts";
@@ -73,6 +73,8 @@ export interface NewNode {
   readonly isRecordLost?: boolean;
   /** Path of the initial state file, if the genesis references one. Default: the node gets the state elsewhere. */
   readonly firstState?: string | undefined;
+  /** Receives the progress of checking that file. */
+  readonly onStateRead?: OnStateRead;
   /** Whether the directory already holds the key, and possibly a config file, in which `settings` are then updated. */
   readonly isPrepared?: boolean;
   /** The packed application that the genesis references, if the settings do not specify it. */
@@ -127,7 +129,7 @@ export function createNodeDirectory(
     }
     if (firstState !== undefined && genesis.firstState !== undefined && !has(FIRST_STATE_FILE)) {
       made.push(join(dir, FIRST_STATE_FILE));
-      copyGenesisState(firstState, dir, genesis.firstState);
+      copyGenesisState(firstState, dir, genesis.firstState, node.onStateRead);
     }
     // Durably delete the marker that says that the key has never been used, before a node can run with the key.
     rmSync(join(dir, UNUSED_KEY_FILE), { force: true });

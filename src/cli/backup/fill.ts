@@ -6,7 +6,7 @@ import { requestFullScrub } from "../../backup/scrubFiles.ts";
 import { formatCheckLines, listCheckIfRangeNonEmpty } from "../../inspect/verificationReport.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
-import { withProgress } from "./progressLine.ts";
+import { formatStateProgress, withProgress } from "./progressLine.ts";
 import { openTrustedBackup } from "../../backup/replayBackup.ts";
 import { withBackupErrors } from "./restore.ts";
 import { join } from "node:path";
@@ -18,7 +18,12 @@ export function backupFillCommand(folder: string, dir: string, flags: Flags["fil
     const backup = await openTrustedBackup(folder, join(dir, NODE_FILES.genesis));
     const before = readStoredHeights(dir, backup.genesis);
     const { faults, ...held } = await withProgress((show) =>
-      backfillNodeFromBackup(backup, dir, (height) => show(() => `copying block ${height}, downward`)),
+      backfillNodeFromBackup(
+        backup,
+        dir,
+        (height) => show(() => `copying block ${height}, downward`),
+        (bytes) => show(() => formatStateProgress("checking", bytes)),
+      ),
     );
     const { firstHeight, firstReceiptHeight, height } = held;
     for (const fault of faults) printError(fault);

@@ -34,6 +34,16 @@ export function openProgressLine(): { readonly show: ShowProgress; readonly eras
   };
 }
 
+/** Runs synchronous work that checks a state, and shows the bytes that it reports. */
+export function withStateProgress<T>(work: (onRead: (bytes: number) => void) => T): T {
+  const { show, erase } = openProgressLine();
+  try {
+    return work((bytes) => show(() => formatStateProgress("checking", bytes)));
+  } finally {
+    erase();
+  }
+}
+
 export function formatStateProgress(doing: "checking" | "copying" | "writing", bytes: number): string {
   return `${doing} the state: ${Math.round(bytes / 1e6)} MB`;
 }

@@ -188,7 +188,11 @@ async function restore(
       writeCode(unfinished, "installed", packed);
     return result;
   };
-  const replayed = orThrow(await createRestoredNodeDirectory(dir, node, fill));
+  const replayed = orThrow(
+    await log.withProgress((show) =>
+      createRestoredNodeDirectory(dir, { ...node, onStateRead: (stateBytes) => show({ stateBytes }) }, fill),
+    ),
+  );
   for (const code of log.base === undefined ? [] : listMissingCode(dir, log.genesis)) {
     const what = `${log.name} has not given the application code ${code}, which a verification of its blocks needs`;
     printError(`warning: ${what}; get it with cairn code fetch, and add it with cairn code install`);

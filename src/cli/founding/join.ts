@@ -15,6 +15,7 @@ import type { GenesisFile, GenesisProducer } from "../../directory/genesisFile.t
 import { generateNodeKey, readNodeKey } from "../../directory/keys.ts";
 import { getMemberFileName, readUnusedKeyMarker, type UnusedKey } from "../../directory/memberDirectory.ts";
 import { findAddressFault } from "../../directory/publicAddress.ts";
+import { withStateProgress } from "../backup/progressLine.ts";
 import { confirm, printBeforeConfirm } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import {
@@ -85,7 +86,9 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
   await confirm(question, "not joined; nothing was changed", asking);
 
   const node = { genesis, key, settings, isRecordLost: isLost, firstState, isPrepared, firstCode, fetchesCode };
-  const made = createNodeDirectory(dir, node, config?.applicationModule);
+  const made = withStateProgress((onStateRead) =>
+    createNodeDirectory(dir, { ...node, onStateRead }, config?.applicationModule),
+  );
   if (!made.ok && made.error.code === "APPLICATION_UNKNOWN")
     throw new CliError(EXIT.usage, [...made.error.messages, "--application FILE names the application"].join("\n"));
   orThrow(made);

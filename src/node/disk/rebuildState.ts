@@ -13,11 +13,8 @@ import { getFileSize } from "../../storage/fileCheck.ts";
 import { getStateDbPath } from "../../storage/derived/stateDatabase.ts";
 import { StorageError } from "../../storage/types.ts";
 import type { Logger } from "../../system/logging.ts";
-import { FIRST_STATE_FILE, checkGenesisState } from "../../directory/genesisStateFile.ts";
+import { FIRST_STATE_FILE, checkGenesisState, type OnStateRead } from "../../directory/genesisStateFile.ts";
 import { SNAPSHOT_PART_BYTES } from "../../../chain/snapshot.ts";
-
-/** Receives the bytes of a state that have been read so far. */
-export type OnStateRead = (bytes: number) => void;
 
 /**
  * Creates a missing state.db if replaying blocks is not enough. Uses the initial state file, or a local snapshot if
@@ -53,7 +50,7 @@ export async function importGenesisState(
     const why = `${file} is missing: this chain began with the state in that file`;
     throw new StorageError("CANNOT_OPEN", file, `${why}; copy it from the directory of another node`);
   }
-  checkGenesisState(file, state);
+  checkGenesisState(file, state, onRead);
   const { id } = makeGenesisBlock(genesis, application).block;
   await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file, first: { height: 0, id } }, onRead);
 }

@@ -1,5 +1,5 @@
 /** The steps whose length grows with the state show progress, and hold no whole tree in memory. */
-import { cpSync, mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterEach, beforeAll, expect, test, vi } from "vitest";
@@ -55,18 +55,32 @@ async function commitWrite(dir: string): Promise<void> {
 const start = (dir: string, onProgress: (doing: string) => void) =>
   startNode({ ...directoryOf(dir), dir, log: SILENT, onFatal: (error) => expect.fail(error.message), onProgress });
 
-let founding: string;
+let founding: string, joining: string;
 beforeAll(async () => {
   const lines = Array.from({ length: ENTRIES }, (_, i) => `{"k${i}":"${String(i).padEnd(VALUE_BYTES)}"}\n`);
   writeFileSync(join(root, "state.jsonl"), lines.join(""));
   await watch(`member founded --address 127.0.0.1:${PORT}`);
   founding = await watch("found founded/founded.member.json --name c --initial-state state.jsonl");
-  await watch("join founded genesis.json --yes");
+  joining = await watch("join founded genesis.json --yes");
 });
 afterEach(() => vi.restoreAllMocks());
 
 test("Founding shows its progress", () => {
   expect(founding).toMatch(/reading state.jsonl, line \d+.*writing the state: 2 MB/s);
+});
+
+test("Each command that copies genesis.state shows the progress of checking it", async () => {
+  const checking = "checking the state: 2 MB";
+  expect(joining).toContain(checking);
+  expect(await watch("init follower --genesis genesis.json")).toContain(checking);
+  await commitWrite(copyFounded("young"));
+  // This node has no snapshot, so genesis.state is the only state that the commands read.
+  expect(await watch("backup create young plain")).toContain(checking);
+  expect(await watch("backup create young plain")).toContain(checking);
+  rmSync(join(root, "young", "genesis.state"));
+  expect(await watch("backup fill plain young")).toContain(checking);
+  // A restore checks its own copy, checks it again before use, and then builds the state from it.
+  expect((await watch("backup restore plain copy")).match(/checking the state: 1 MB/g)).toHaveLength(3);
 });
 
 test("A first start, snapshots, backups, restores and audits show progress, and use stored trees", async () => {
