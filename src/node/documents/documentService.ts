@@ -38,6 +38,8 @@ export interface ServiceHost extends UploadHost {
   readonly chainId: string;
   /** The organisations in the setting `documents.organisations`. */
   readonly organisations: readonly string[];
+  /** True for the node of `cairn dev`. */
+  readonly isDev: boolean;
   readonly now: () => number;
   readonly awaitLinearizable: () => Promise<ReadVerdict>;
   readonly findCopies: (id: string) => Promise<HolderReport>;
@@ -118,7 +120,9 @@ export class DocumentService {
   async checkUploads(
     files: readonly Readonly<Record<"id" | "root" | "by", string>>[],
   ): Promise<RouteAnswer<typeof checkUploadsRoute>> {
-    const { self: node } = this.#host;
+    const { self: node, isDev } = this.#host;
+    // Seed scripts and tests may attach the references of `testDocument`, which never have an upload.
+    if (isDev) return { node, missing: [] };
     const uploads = await Promise.all(files.map(({ id, root }) => this.#store.findUpload(id, root)));
     if (!uploads.includes(undefined)) return { node, missing: [] };
     // The state is read last, because an upload leaves the list once its operation is committed.

@@ -77,6 +77,7 @@ export class DocumentSubsystem {
       self,
       chainId,
       organisations,
+      isDev,
       findCopies: (id) => this.#findCopies(id),
     });
   }

@@ -5,6 +5,7 @@ import { PART_BYTES } from "../../../chain/documents/records.ts";
 import { FILE_OVERHEAD_BYTES } from "../../../consensus/documents/types.ts";
 import { DocumentSubsystem } from "../../../src/node/documents/documentSubsystem.ts";
 import type { DocumentStore } from "../../../src/storage/documents/documentStore.ts";
+import { testDocument } from "../../../tools/sim/testDocument.ts";
 import { apply, findCopies, hold, makeFolder, makeSample, openStore, type Sample, upload } from "./fixture.ts";
 
 const findState = (store: DocumentStore, { id, file }: Sample) => store.findFileState(id, file.root);
@@ -326,6 +327,24 @@ test("A node of a recovered chain reports what it had erased on the old chain, u
   records.set(revived.id, { erased: true });
   change++;
   expect(node.readHealth()?.revived?.ids.size).toBe(0);
+});
+
+test.each([
+  { isDev: false, missing: 1 },
+  { isDev: true, missing: 0 },
+])("A testDocument lacks its upload, except under cairn dev: $isDev", async ({ isDev, missing }) => {
+  const state = { findRecord: () => undefined, listNodes: () => [] };
+  const view = { holdsFor: ["north"], isCurrent: true, readState: () => state };
+  const host = { getView: () => view, awaitLinearizable: async () => "readable" };
+  const config = { documents: { organisations: ["north"], quotaBytes: 1e9 } };
+  const node = new DocumentSubsystem(
+    { dir: makeFolder(), config, genesis: { chainId: "chain" }, key: {} },
+    isDev,
+    host,
+  );
+  onTestFinished(() => node.stop());
+  const { id, by, body } = testDocument({ by: "north", about: "a" });
+  expect((await node.service.checkUploads([{ id, by, root: body.root }])).missing).toHaveLength(missing);
 });
 
 test("An upload that is deleted under a running node is not listed, and holds no quota", async () => {
