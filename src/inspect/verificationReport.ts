@@ -166,4 +166,7 @@ export interface StateProgress {
   readonly stateBytes: number;
 }
 
-export type OnProgress = (progress: Progress | StateProgress) => void;
+/** The entries of a node's state that are compared so far, or the database whose integrity check begins. */
+type StoreProgress = { readonly comparedRows: number } | { readonly checksFile: string };
+
+export type OnProgress = (progress: Progress | StateProgress | StoreProgress) => void;

@@ -58,6 +58,7 @@ export function checkStateRoot(
   state: StateReader,
   block: Block,
   { genesis, producerSets }: ChainVerifier,
+  onRows: (rows: number) => void,
 ): Pick<VerificationReport, "stateHeight" | "stateRows" | "stateCheck"> {
   const { height } = block.header;
   checkLastAppliedBlock(state, block);
@@ -66,7 +67,7 @@ export function checkStateRoot(
   for (const encoded of state.readEncodedEntries()) {
     const entries = [...decodeEntries(encoded)];
     verifier.add(entries);
-    stateRows += entries.length;
+    onRows((stateRows += entries.length));
   }
   if (verifier.matchesHeader(block.header))
     return { stateHeight: height, stateRows, stateCheck: verifier.hasRoot ? "root" : "none" };
@@ -77,14 +78,19 @@ export function checkStateRoot(
  * Compares all rows in the order of their keys: page by page, and row by row from the first page that differs.
  * @returns the number of rows. Throws FaultFound with the first key that differs
  */
-export function compareState(state: StateReader, height: number, expected: StateReader): number {
+export function compareState(
+  state: StateReader,
+  height: number,
+  expected: StateReader,
+  onRows: (rows: number) => void,
+): number {
   let rows = 0;
   let start: Uint8Array = new Uint8Array(0);
   for (;;) {
     const want = expected.readRangeAsString(start, PAGE_ROWS);
     const have = state.readRangeAsString(start, PAGE_ROWS);
     if (want.text !== have.text || want.last === null) break;
-    rows += want.count;
+    onRows((rows += want.count));
     if (want.count < PAGE_ROWS) return rows;
     start = computeSuccessorKey(want.last);
   }

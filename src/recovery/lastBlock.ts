@@ -25,7 +25,7 @@ import { toGenesis } from "../directory/genesisFile.ts";
 import { OperatorBlocklist, REJECTED_BLOCKS } from "../directory/operatorBlocklist.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { NodeDatabases } from "../node/disk/nodeDatabases.ts";
-import { rebuildState } from "../node/disk/rebuildState.ts";
+import { describeRebuild, rebuildState } from "../node/disk/rebuildState.ts";
 import { type RestoredState, restoreFromDisk } from "../node/disk/restoreFromDisk.ts";
 import { decodeStoredBlock } from "../storage/chain/storedBlocks.ts";
 import type { ChainReader } from "../storage/chain/chainReader.ts";
@@ -53,31 +53,43 @@ export interface LastBlock {
   readonly hasDocuments: boolean;
 }
 
+/** Receives what a long step is doing, such as "writes genesis.state: 12 MB". */
+export type OnRecoveryProgress = (doing: string) => void;
+
 /**
  * Reads the old chain's last block; undefined if it has only block 0. Rejects with a StorageError or a RestoreError.
  */
-export async function readLastBlock(node: NodeDirectory, application: Application): Promise<LastBlock | undefined> {
+export async function readLastBlock(
+  node: NodeDirectory,
+  application: Application,
+  onProgress: OnRecoveryProgress,
+): Promise<LastBlock | undefined> {
   const directory = ChainDirectory.open(node.dir);
   const [sets, producers] = [directory.getNextProducerSets(), directory.listProducers()];
   directory.close();
-  return withStateAfterLastBlock(node, application, ({ last, versions, uncommitted, leftOut, damaged, view }) => {
-    const { height, id } = last;
-    if (height === 0) return undefined;
-    const { time } = last.block.header;
-    return {
-      height,
-      view: last.view,
-      id,
-      time,
-      uncommitted: uncommitted.length,
-      unproven: leftOut,
-      sets,
-      versions,
-      producers,
-      damaged,
-      hasDocuments: readDocumentState(view).readLastChange() > 0,
-    };
-  });
+  return withStateAfterLastBlock(
+    node,
+    application,
+    onProgress,
+    ({ last, versions, uncommitted, leftOut, damaged, view }) => {
+      const { height, id } = last;
+      if (height === 0) return undefined;
+      const { time } = last.block.header;
+      return {
+        height,
+        view: last.view,
+        id,
+        time,
+        uncommitted: uncommitted.length,
+        unproven: leftOut,
+        sets,
+        versions,
+        producers,
+        damaged,
+        hasDocuments: readDocumentState(view).readLastChange() > 0,
+      };
+    },
+  );
 }
 
 /** The chain of a stopped node, executed up to its last block. */
@@ -101,10 +113,11 @@ export interface LastState {
 export async function withStateAfterLastBlock<T>(
   { dir, genesis: file }: Pick<NodeDirectory, "dir" | "genesis">,
   application: Application,
+  onProgress: OnRecoveryProgress,
   use: (state: LastState) => T,
 ): Promise<T> {
   const genesis = toGenesis(file);
-  await rebuildState(dir, genesis, application, SILENT);
+  await rebuildState(dir, genesis, application, SILENT, (bytes) => onProgress(describeRebuild(bytes)));
   let failure: StorageError | undefined;
   const failed = (error: StorageError): void => void (failure ??= error);
   const databases = await NodeDatabases.open(
@@ -120,7 +133,10 @@ export async function withStateAfterLastBlock<T>(
       write: (level: string, layer: string, text: string) =>
         level === "error" && layer === "storage" && damaged.push(text),
     };
-    const restored = await restoreFromDisk(genesis, application, databases, log, { checksWholeState: true });
+    const restored = await restoreFromDisk(genesis, application, databases, log, {
+      onProgress,
+      checksWholeState: true,
+    });
     const { height } = restored.oldest.block.header;
     if (derived.readAppliedHeight() !== height) throw failure ?? new Error(`the state is not that of block ${height}`);
     const lookup: ProducerLookup = {

@@ -13,7 +13,12 @@ import { HARD_LIMITS } from "../../chain/constants.ts";
 import type { ContinuedChain } from "../../chain/genesis.ts";
 import { FIRST_APPLICATION_KEY, type ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { getTermsInForce } from "../../chain/producers/chainTerms.ts";
-import { type SnapshotEntry, encodeSnapshotParts, type SnapshotRoot } from "../../chain/snapshot.ts";
+import {
+  type SnapshotEntry,
+  encodeSnapshotParts,
+  SNAPSHOT_PART_BYTES,
+  type SnapshotRoot,
+} from "../../chain/snapshot.ts";
 import type { StateChange } from "../../chain/state/state.ts";
 import { appendOperatorDecision, DECISION_LOGS, NODE_FILES, type NodeDirectory } from "../directory/nodeDirectory.ts";
 import { type GenesisFile, formatGenesisFile, parseGenesis } from "../directory/genesisFile.ts";
@@ -24,7 +29,7 @@ import { writeStoredSnapshot } from "../storage/storedSnapshot.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { findCode } from "../directory/codeFiles.ts";
-import { type LastBlock, type LastState, withStateAfterLastBlock } from "./lastBlock.ts";
+import { type LastBlock, type LastState, type OnRecoveryProgress, withStateAfterLastBlock } from "./lastBlock.ts";
 import { chownNewFiles, makeDirectory } from "../system/ownership.ts";
 import {
   CLAUSE,
@@ -113,14 +118,15 @@ export function buildRecoveryGenesis(
  */
 export async function writeSuccessorChainFiles(
   recovery: Recovery,
+  onProgress: OnRecoveryProgress,
 ): Promise<Inheritance & { readonly genesis: GenesisFile }> {
   const { node, application, last, lost, producers, out, nowMs } = recovery;
   makeDirectory(out, getTermsInForce(last.sets.current, node.genesis.terms).private);
   const stateFile = join(out, FIRST_STATE_FILE);
   const genesisFile = join(out, NODE_FILES.genesis);
   try {
-    const inheritance = await withStateAfterLastBlock(node, application, (found) =>
-      writeInitialStateFile(recovery, found, stateFile),
+    const inheritance = await withStateAfterLastBlock(node, application, onProgress, (found) =>
+      writeInitialStateFile(recovery, found, stateFile, onProgress),
     );
     const genesis = buildRecoveryGenesis(recovery, inheritance);
     appendOperatorDecision(node.dir, "recoveries", {
@@ -145,7 +151,12 @@ export async function writeSuccessorChainFiles(
   }
 }
 
-function writeInitialStateFile(recovery: Recovery, found: LastState, file: string): Inheritance {
+function writeInitialStateFile(
+  recovery: Recovery,
+  found: LastState,
+  file: string,
+  onProgress: OnRecoveryProgress,
+): Inheritance {
   const { dir, genesis } = recovery.node;
   const { last, changes } = found;
   const { height, id } = last;
@@ -160,11 +171,16 @@ function writeInitialStateFile(recovery: Recovery, found: LastState, file: strin
     const anchor = { header: last.block.headerBytes, deleted, firstHeight, producerSets: [] };
     const { table, ...expiries } = collectOldChainOutcomes(recovery, found, state);
     const earlier = { key: new Uint8Array(0), value: table };
+    let written = 0;
+    const goesOn = (): true => {
+      onProgress(`writes ${FIRST_STATE_FILE}: ${Math.round((written++ * SNAPSHOT_PART_BYTES) / 1e6)} MB`);
+      return true;
+    };
     const made = writeStoredSnapshot(
       file,
       place,
       encodeSnapshotParts(anchor, mergeStateEntries(earlier, state, changes)),
-      () => true,
+      goesOn,
     );
     const { parts, root } = made as SnapshotRoot;
     return { state: { parts, root }, ...expiries };

@@ -3,8 +3,11 @@ import { formatSeconds } from "../terminal.ts";
 
 const REDRAW_INTERVAL_MS = 200;
 
-/** Updates the progress line. The callback gets the elapsed seconds, and runs only when the line is redrawn. */
-export type ShowProgress = (textOf: (seconds: number) => string) => void;
+/**
+ * Updates the progress line. The callback gets the elapsed seconds, and runs only when the line is redrawn.
+ * @param atOnce whether to redraw it in any case, because no further update follows soon
+ */
+export type ShowProgress = (textOf: (seconds: number) => string, atOnce?: boolean) => void;
 
 /** Runs work that shows its progress on standard error, if that is a terminal. The line is erased at the end. */
 export async function withProgress<T>(work: (show: ShowProgress) => Promise<T>): Promise<T> {
@@ -21,8 +24,8 @@ export function openProgressLine(): { readonly show: ShowProgress; readonly eras
   const started = performance.now();
   let shownAt = Number.NEGATIVE_INFINITY;
   return {
-    show: (textOf) => {
-      if (!process.stderr.isTTY || performance.now() < shownAt + REDRAW_INTERVAL_MS) return;
+    show: (textOf, atOnce = false) => {
+      if (!process.stderr.isTTY || (!atOnce && performance.now() < shownAt + REDRAW_INTERVAL_MS)) return;
       shownAt = performance.now();
       // Truncate to the terminal's width, because a wrapped line cannot be overwritten.
       const text = textOf((shownAt - started) / 1000).slice(0, (process.stderr.columns || 80) - 1);

@@ -129,28 +129,25 @@ async function saveSnapshotFile(
   };
   const bytes = writeSnapshot(all());
   const out = flags.out ?? getDefaultFileName(first.value);
+  let written = 0;
+  const writeTo = (sink: (chunk: Uint8Array) => unknown): Promise<void> =>
+    withProgress(async (show) => {
+      for await (const chunk of joinIntoChunks(bytes)) {
+        written += chunk.length;
+        show(() => formatStateProgress("writing", written));
+        await sink(chunk);
+      }
+    });
   if (out === "-") {
-    for await (const chunk of bytes) if (!process.stdout.write(chunk)) await once(process.stdout, "drain");
+    await writeTo((chunk) => process.stdout.write(chunk) || once(process.stdout, "drain"));
     return EXIT.ok;
   }
-  let written = 0;
-  await streamToNewFile(
-    out,
-    (sink) =>
-      withProgress(async (show) => {
-        for await (const chunk of joinIntoChunks(bytes)) {
-          written += chunk.length;
-          show(() => formatStateProgress("writing", written));
-          await sink(chunk);
-        }
-      }),
-    {
-      isPrivate: hasBeenPrivate(
-        { private: isPrivateGenesis(extractGenesis(first.value)) },
-        listConfigurations(first.value),
-      ),
-    },
-  ).catch((error: unknown) => throwWriteError(out, error));
+  await streamToNewFile(out, writeTo, {
+    isPrivate: hasBeenPrivate(
+      { private: isPrivateGenesis(extractGenesis(first.value)) },
+      listConfigurations(first.value),
+    ),
+  }).catch((error: unknown) => throwWriteError(out, error));
   await exportIsolatedCode(
     { findPackedCode: code, getGenesisJson: async () => extractGenesis(first.value) },
     listUpgradeCodeHashes(first.value),

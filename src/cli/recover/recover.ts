@@ -24,7 +24,7 @@ import {
   type ProposedEntry,
   readProducerEntry,
 } from "../../governance/proposedProducerSet.ts";
-import { type LastBlock, readLastBlock } from "../../recovery/lastBlock.ts";
+import { type LastBlock, type OnRecoveryProgress, readLastBlock } from "../../recovery/lastBlock.ts";
 import { buildRecoveryGenesis, writeSuccessorChainFiles } from "../../recovery/successorChain.ts";
 import {
   checkNoPreviousRecovery,
@@ -52,11 +52,15 @@ export async function recoverCommand(dir: string, flags: Flags["recover"]): Prom
   throw createRefusalError(dir, done.error);
 }
 
+function withSteps<T>(work: (onProgress: OnRecoveryProgress) => Promise<T>): Promise<T> {
+  return withProgress((show) => work((doing) => show(() => `the recovery ${doing}`)));
+}
+
 async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Promise<ExitStatus> {
   const { dir, genesis } = node;
   const { out, json, confirm, resetTime: resetsTime = false } = flags;
   const application = orThrow(findNodeApplication(genesis.application.name, dir), EXIT.usage);
-  const last = await readLastBlock(node, application);
+  const last = await withSteps((onProgress) => readLastBlock(node, application, onProgress));
   if (last === undefined)
     throw new CliError(EXIT.no, `${dir} has no block that a chain could continue: make a new chain`);
   const refuse = (refusal: RecoveryRefusal | undefined): void => {
@@ -126,8 +130,8 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
     throw new CliError(EXIT.usage, `nothing was done: ${next}`);
   }
 
-  const made = await writeSuccessorChainFiles({ ...recovery, producers }).catch((error: unknown) =>
-    throwWriteError(out, error),
+  const made = await withSteps((onProgress) => writeSuccessorChainFiles({ ...recovery, producers }, onProgress)).catch(
+    (error: unknown) => throwWriteError(out, error),
   );
   const { chainId, continues, time: begins } = made.genesis;
   if (resetsTime && made.unsignedExpiry > nowMs)

@@ -12,7 +12,7 @@ import { removeRestoredKeyMarker, wasKeyReplacedAfterRestore } from "../../direc
 import type { ChainReader } from "../../storage/chain/chainReader.ts";
 import { StartError, type StartOptions } from "../startTypes.ts";
 import { type DiskEvents, NodeDatabases } from "./nodeDatabases.ts";
-import { rebuildState } from "./rebuildState.ts";
+import { describeRebuild, rebuildState } from "./rebuildState.ts";
 import { type RestoredState, restoreFromDisk, findVoteRecordWarning } from "./restoreFromDisk.ts";
 import { ok } from "../../../base/result.ts";
 import { resolveApplication, getCodeHash } from "../../../chain/execution/codeSelection.ts";
@@ -49,9 +49,7 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
   const off = OperatorBlocklist.open(BANNED_PEERS, dir);
   const knownPeers = await KnownPeers.open(dir, chainId, log);
   onProgress("makes state.db from a snapshot or the first state, if it is missing");
-  await rebuildState(dir, genesis, application, log, (bytes) =>
-    onProgress(`makes state.db: ${Math.round(bytes / 1e6)} MB of entries`),
-  );
+  await rebuildState(dir, genesis, application, log, (bytes) => onProgress(describeRebuild(bytes)));
   // Packed code without collections can get some by an upgrade.
   const collections = application.describe?.().collections ?? (installed && []);
   onProgress("opens its databases: replays the journal, converts older formats and checks them");

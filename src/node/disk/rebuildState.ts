@@ -36,6 +36,11 @@ export async function rebuildState(
   await buildStateFromSnapshot({ dir, chainId: genesis.chainId, file: getSnapshotPath(dir, height) }, onRead);
 }
 
+/** Describes the progress of {@link rebuildState}. */
+export function describeRebuild(bytes: number): string {
+  return `makes state.db: ${Math.round(bytes / 1e6)} MB of entries`;
+}
+
 /** Creates state.db from the initial state file, if the genesis specifies one. Rejects with a StorageError. */
 export async function importGenesisState(
   dir: string,

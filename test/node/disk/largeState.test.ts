@@ -83,6 +83,16 @@ test("Each command that copies genesis.state shows the progress of checking it",
   expect((await watch("backup restore plain copy")).match(/checking the state: 1 MB/g)).toHaveLength(3);
 });
 
+test("A verification and a recovery show progress while they read the node's own state", async () => {
+  await commitWrite(copyFounded("last"));
+  expect(await watch("inspect last verify")).toMatch(/comparing the state: 20\d\d entries.*pages of last.state\.db/s);
+  await watch("backup create last saved");
+  await watch("backup restore saved old");
+  expect(await watch("recover old --lost founded --producer founded --confirm")).toMatch(
+    /the recovery reads the state.*the recovery writes genesis.state: 2 MB/s,
+  );
+});
+
 test("A first start, snapshots, backups, restores and audits show progress, and use stored trees", async () => {
   const dir = copyFounded("node");
   const grow = vi.spyOn(State.prototype, "buildTreeStep");

@@ -59,7 +59,7 @@ it("A recovery finds a damaged entry under a good tree, which the new chain woul
   cpSync(source, dir, { recursive: true });
   const damage = "DELETE FROM state WHERE key = (SELECT max(key) FROM state)";
   openWriter(getStateDbPath(dir), STATE_FORMAT.writer).exec(damage).close();
-  await expect(withStateAfterLastBlock(directoryOf(dir), createKvApplication(), () => 0)).rejects.toThrow(
+  await expect(withStateAfterLastBlock(directoryOf(dir), createKvApplication(), vi.fn(), () => 0)).rejects.toThrow(
     "state.db is damaged",
   );
 });
