@@ -8,9 +8,9 @@ import Database from "better-sqlite3";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { StateChange } from "../../../chain/state/state.ts";
+import { SCAN_CACHE_BYTES } from "../../storage/derived/stateDatabase.ts";
 
 const PAGE_BYTES = 8_192;
-const CACHE_KILOBYTES = 8_192;
 /** Minimum number of rows that a range reads once it has met deleted ones. */
 const SKIP_ROWS = 64;
 
@@ -33,7 +33,7 @@ function measureFreeBytes(): number {
 /** The file may take half of the free space, because the node's own databases can be on the same disk. */
 function openDatabase() {
   const connection = new Database("");
-  connection.exec(`PRAGMA page_size = ${PAGE_BYTES}; PRAGMA cache_size = -${CACHE_KILOBYTES};
+  connection.exec(`PRAGMA page_size = ${PAGE_BYTES}; PRAGMA cache_size = -${SCAN_CACHE_BYTES / 1_024};
     PRAGMA max_page_count = ${Math.ceil(measureFreeBytes() / 2 / PAGE_BYTES)};
     CREATE TABLE writes (key BLOB PRIMARY KEY, value BLOB) WITHOUT ROWID`);
   const prepareRange = (order: string) =>

@@ -7,8 +7,8 @@ import { decodeKey, isEncodedKey } from "../../application/key.ts";
 import { type StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import { TemporaryOverlay } from "./temporaryOverlay.ts";
 
-/** Memory of the writes at which they move to a temporary file. */
-const FLUSH_BYTES = 4 * 2 ** 20;
+/** Size of the writes at which they move to a temporary file. With their undo records, they hold several times as much. */
+const FLUSH_BYTES = 2 ** 19;
 /** The changed entries that a report shows: of each collection, and in all. */
 const SHOWN_ENTRIES = { each: 3, all: 12 } as const;
 const SHOWN_CHARACTERS = 1_000;

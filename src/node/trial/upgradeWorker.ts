@@ -22,7 +22,7 @@ import { openInstalledCode } from "../../directory/findApplication.ts";
 import { getApplicationFileHashes } from "../../runtime/packing/sourceFiles.ts";
 import { type GenesisFile, toGenesis } from "../../directory/genesisFile.ts";
 import { markOpen } from "../../storage/fileCheck.ts";
-import { getStateDbPath, StateReader } from "../../storage/derived/stateDatabase.ts";
+import { getStateDbPath, SCAN_CACHE_BYTES, StateReader } from "../../storage/derived/stateDatabase.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { checkEntries } from "./entryCheck.ts";
 import { describeMisfits } from "./misfits.ts";
@@ -108,7 +108,7 @@ function tryUpgrade(task: UpgradeTask): UpgradeReport {
     };
   // Mark state.db as open, so that this thread does not read the file outside SQLite (see `fileCheck`).
   markOpen(getStateDbPath(dir));
-  const database = StateReader.open(dir, file.chainId);
+  const database = StateReader.open(dir, file.chainId, SCAN_CACHE_BYTES);
   const copies: TrialState[] = [];
   try {
     const applied = beginReadAtHeight(database, height);
