@@ -4,7 +4,7 @@ import { Command } from "commander";
 import { integer } from "../../tools/bench/flags.ts";
 import { CONTROL, MODEL_CONTROL, MUTATIONS, testsControl } from "./mutations.ts";
 import { copySources, type Mutation, runMutation } from "./runner.ts";
-import { SHARE_SEEDS, shareOf } from "./share.ts";
+import { shareOf } from "./share.ts";
 
 /** Time after which the check of a mutation or control is taken to hang, ms. */
 const CHECK_MS = 60 * 60_000;
@@ -14,7 +14,7 @@ const command = new Command("npm run mutations --")
   .argument("[text]", "only mutations whose tag starts with this text, or whose name contains it", "")
   .option(
     "--share <seed>",
-    `only the mutations that this seed chooses, as in the release check. A mutation that needs more than ${SHARE_SEEDS} seeds stays undecided`,
+    "only the mutations that this seed chooses among those of tests and models, as in the release check",
   )
   .option("--count <n>", "number of mutations in the share", integer(1, 1_000), 10)
   .addHelpText("after", "\nExamples:\n  npm run mutations -- S5\n  npm run mutations -- --share 418")
@@ -24,7 +24,7 @@ const { share, count } = command.opts<{ share?: string; count: number }>();
 
 const named = MUTATIONS.filter(({ name, tag }) => tag.startsWith(text) || name.includes(text));
 const waiting = share === undefined ? named : shareOf(named, share, count);
-const outcomes = { found: 0, "NOT FOUND": 0, undecided: 0 };
+const outcomes = { found: 0, "NOT FOUND": 0 };
 
 const CAUGHT: Record<Mutation["check"], (at: number) => string> = {
   sweep: (seed) => `seed ${seed}`,
@@ -33,14 +33,12 @@ const CAUGHT: Record<Mutation["check"], (at: number) => string> = {
 };
 
 async function judge(mutation: Mutation, copy: string): Promise<[outcome: keyof typeof outcomes, detail: string]> {
-  const maxSeeds = share === undefined ? mutation.maxSeeds : Math.min(mutation.maxSeeds, SHARE_SEEDS);
   const signal = AbortSignal.timeout(CHECK_MS);
   try {
-    const { caughtAt, how, seconds } = await runMutation({ ...mutation, maxSeeds }, copy, signal);
+    const { caughtAt, how, seconds } = await runMutation(mutation, copy, signal);
     const took = `after ${seconds.toFixed(1)} s`;
     if (caughtAt !== undefined) return ["found", `${CAUGHT[mutation.check](caughtAt)} ${took}: ${how.slice(0, 240)}`];
-    if (mutation.check !== "sweep" || maxSeeds === mutation.maxSeeds) return ["NOT FOUND", took];
-    return ["undecided", `not in the first ${maxSeeds} of its ${mutation.maxSeeds} seeds`];
+    return ["NOT FOUND", took];
   } catch (error) {
     return ["NOT FOUND", signal.aborted ? "the check hangs" : String(error)];
   }
@@ -55,7 +53,7 @@ async function work(copy: string): Promise<void> {
 }
 
 const copies = Array.from({ length: availableParallelism() }, copySources);
-// The release check runs the model and sweeps on the unchanged sources itself. A test could fail only in the copy, though.
+// The release check runs the models on the unchanged sources itself. A test could fail only in the copy, though.
 const controls = [...(share === undefined ? [CONTROL, MODEL_CONTROL] : []), testsControl(waiting)];
 for (const unchanged of controls.filter(({ check }) => waiting.some((each) => each.check === check))) {
   const { caughtAt, how } = await runMutation(unchanged, copies[0] as string, AbortSignal.timeout(CHECK_MS));
@@ -64,7 +62,6 @@ for (const unchanged of controls.filter(({ check }) => waiting.some((each) => ea
   process.exit(1);
 }
 await Promise.all(copies.map(work));
-const { found, undecided, "NOT FOUND": missed } = outcomes;
-const run = found + missed + undecided;
-console.log(`${run} of ${MUTATIONS.length} mutations: ${found} found, ${missed} not found, ${undecided} undecided`);
+const { found, "NOT FOUND": missed } = outcomes;
+console.log(`${found + missed} of ${MUTATIONS.length} mutations: ${found} found, ${missed} not found`);
 if (found === 0 || missed > 0) process.exitCode = 1;
