@@ -1,13 +1,13 @@
 /** Every test is run by something. */
 import { globSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { LONG_FILES } from "../longFilesFirst.ts";
 import { filesOf, type Tier, TIERS } from "../tiers.ts";
 
 const REPOSITORY = join(import.meta.dirname, "..", "..");
 const find = (patterns: string | string[]): string[] =>
-  globSync(patterns, { cwd: REPOSITORY, exclude: ["**/node_modules"] });
+  globSync(patterns, { cwd: REPOSITORY, exclude: ["**/node_modules", "dist"] });
 
 function filesIn(tier: Tier): string[] {
   const { include, exclude } = filesOf(tier);
@@ -17,7 +17,16 @@ function filesIn(tier: Tier): string[] {
 
 test("Each test file is in exactly one tier; test/tiers.ts names the folders", () => {
   const inTiers = (Object.keys(TIERS) as Tier[]).flatMap(filesIn);
-  expect(inTiers.sort()).toEqual(find("{test,base,chain,consensus,net,src,tools,scripts}/**/*.test.*").sort());
+  // Node's own runner runs the tests of the projects that users copy.
+  const ofProjects = find("{examples,templates}/*/test/*.test.ts");
+  expect([...inTiers, ...ofProjects].sort()).toEqual(find("**/*.{test,spec}.?([cm])[jt]s?(x)").sort());
+});
+
+test("Each example with tests has a test of the same name that runs them all", () => {
+  const examples = find("examples/*/test").map((folder) => basename(dirname(folder)));
+  expect(examples).toContain("claims");
+  for (const name of examples)
+    expect(readFileSync(join(REPOSITORY, "test/e2e/applications", `${name}.test.ts`), "utf8")).toContain('"--test"');
 });
 
 test("Only tests of the built tier start the built command", () => {

@@ -46,7 +46,7 @@ const runNode = (args: readonly string[], env = {}, cwd = project) =>
 
 test("The example compiles, and passes its tests", { timeout: TEST_MS }, async () => {
   await runProgram(join(PACKAGE, "node_modules", ".bin", "tsc"), ["-p", project], { withinMs: TEST_MS });
-  const printed = await runNode(["test/netting.test.ts"]);
+  const printed = await runNode(["--test"]);
   expect(printed).toMatch(/pass 3\n.*fail 0\n/);
   expect(printed).not.toContain("is not isolated");
 });
