@@ -4,7 +4,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 exec </dev/null
 export CI=true NO_COLOR=1 npm_config_update_notifier=false npm_config_fund=false npm_config_audit=false
 
-passed=0 failed=0 skipped=0 cpu=0
+passed=0 failed=0 skipped=0 cpu=0 may_skip=
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -33,14 +33,15 @@ timed() {
   return $status
 }
 
-# step NAME COMMAND...: runs it, and shows its output only when it fails. Exit status 77 says that it cannot run here.
+# step NAME COMMAND...: runs it, and shows its output only when it fails. With $may_skip set, the exit
+# status 77 says that it cannot run here.
 step() {
   local name=$1
   shift
   timed "$@"
-  case $? in
-    0) passed=$((passed + 1)) && printf 'ok      %-18s %s\n' "$name" "$took" ;;
-    77) skip "$name" "$(tail -n 1 "$work/log")" ;;
+  case $?:$may_skip in
+    0:*) passed=$((passed + 1)) && printf 'ok      %-18s %s\n' "$name" "$took" ;;
+    77:yes) skip "$name" "$(tail -n 1 "$work/log")" ;;
     *)
       failed=$((failed + 1))
       printf 'FAILED  %-18s %s   %s\n' "$name" "$took" "$*" | tee -a "$work/failures"

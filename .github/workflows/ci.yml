@@ -30,7 +30,7 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${{ matrix.shard }}
 
-  # The commands that a developer uses. On Linux, the tier `built` runs the same test.
+  # The commands that a developer uses. On Linux, the release check runs the same test.
   portable:
     strategy:
       fail-fast: false

@@ -93,10 +93,10 @@ test.skipIf(!isThere)("nginx passes submissions and their lines on while the lon
   let told = "";
   asking.on("response", (response) => response.setEncoding("utf8").on("data", (chunk: string) => (told += chunk)));
   asking.flushHeaders();
-  await expect.poll(() => told, { timeout: 30_000 }).toBe("\n");
+  await expect.poll(() => told).toBe("\n");
   for (const count of [1, 2, 3]) {
     asking.write(Buffer.from([1, count]));
-    await expect.poll(() => told.split("irreversible").length - 1, { timeout: 30_000 }).toBe(count);
+    await expect.poll(() => told.split("irreversible").length - 1).toBe(count);
   }
   asking.end();
   await once(asking, "close");
@@ -109,7 +109,7 @@ test.skipIf(!isThere)("nginx passes each block of a stream on at once", async ()
   for (const height of [1, 2, 3]) {
     node.add();
     node.finalize();
-    await expect.poll(() => told, { timeout: 30_000 }).toContain(`id: ${height}\n`);
+    await expect.poll(() => told).toContain(`id: ${height}\n`);
   }
   expect(stream.complete).toBe(false);
   stream.destroy();

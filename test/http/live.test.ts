@@ -36,7 +36,7 @@ afterEach(async () => {
 });
 
 const set = (id: string, value: number) => node.client.for(BOARD).submit.set({ id, value });
-const soon = <T>(read: () => T) => expect.poll(read, { timeout: 20_000 });
+const soon = <T>(read: () => T) => expect.poll(read);
 
 async function open(queries: readonly object[], url = node.url, headers = {}) {
   const stop = new AbortController();

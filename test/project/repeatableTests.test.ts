@@ -22,21 +22,25 @@ function* findCalls(node: SyntaxNode): Generator<SyntaxNode> {
 }
 
 function listFaults(code: string, mayDraw = false): string[] {
-  if (!/vi\.wait|Math\.random|randomInt/.test(code)) return [];
+  if (!/vi\.wait|\.poll\(|Math\.random|randomInt/.test(code)) return [];
   const quote = (node?: SyntaxNode): string => (node === undefined ? "" : code.slice(node.start, node.end));
   return [...findCalls(parseAst(code, { lang: "ts" }))].flatMap((call) => {
-    const name = quote(call.callee);
+    const name = quote(call.callee).replace(/\s/g, "");
     const report = (advice: string) => [`${code.slice(0, call.start).split("\n").length}: ${name} ${advice}`];
     if (["Math.random", "randomInt"].includes(name) && !mayDraw) return report("has no seed; see fixtures/seed.ts");
-    if (!name.startsWith("vi.wait") || name.includes("(")) return [];
     const options = quote(call.arguments?.[1]);
+    // Without a limit, `expect.poll` has the one of vitest.config.ts.
+    const hasOwnLimit = name === "expect.poll" ? options.includes("timeout:") : name.startsWith("vi.wait");
+    if (!hasOwnLimit || name.includes("(")) return [];
     const limit = options.startsWith("{") ? (/timeout: (\w+)/.exec(options)?.[1] ?? "") : options;
     // A missing limit counts as zero, and a named constant passes.
-    return Number(limit.replaceAll("_", "")) < WAIT_MIN_MS ? report("waits less than a minute; use expect.poll") : [];
+    return Number(limit.replaceAll("_", "")) < WAIT_MIN_MS
+      ? report("waits less than a minute; use expect.poll without a limit")
+      : [];
   });
 }
 
-test("No test draws numbers without a seed, or gives vi.waitFor or vi.waitUntil a short limit", () => {
+test("No test draws numbers without a seed, or gives a wait a short limit", () => {
   const files = globSync("**/*.ts", { cwd: TESTS, exclude: (name) => name.endsWith("node_modules") });
   expect(files.length).toBeGreaterThan(400);
   const faults = files.flatMap((file) => {
@@ -52,6 +56,8 @@ test.each([
   "vi.waitUntil(check, 5_000)",
   "vi.waitFor(check, { interval: 1 })",
   "vi.waitFor(check, { timeout: 5_000 })",
+  "expect.poll(read, { timeout: 20_000 }).toBe(1)",
+  "expect\n.poll(read, { timeout: 20_000 })\n.toBe(1)",
 ])("The check finds %s", (code) => {
   expect(listFaults(code)).toHaveLength(1);
 });

@@ -13,7 +13,7 @@ const NPM = `#!/bin/bash
 echo "\${*%--outputFile*}, seed $PROPERTY_SEED\${npm_config_offline:+, offline}" >>calls
 report=\${@: -1}
 [[ $report == --outputFile* ]] && cp "$1.json" "\${report#*=}"
-[[ $* != *$FAILING* ]]`;
+[[ $* != *$FAILING* ]] || exit \${FAILING_STATUS:-1}`;
 
 function reportOf(status, tags = []) {
   const assertionResults = [{ status, tags, fullName: "A rule", failureMessages: ["it is broken"] }];
@@ -106,6 +106,11 @@ test.each(["seeds", "lint"])("A failure of the step %s is named again at the end
   const { status, stdout, lastLine } = runCi([], { failing });
   expect(stdout.match(new RegExp(`^FAILED +${failing}`, "gm"))).toHaveLength(2);
   expect([status, lastLine]).toEqual([1, "12 passed, 1 failed"]);
+});
+
+test("A step cannot skip itself by the exit status 77, as it can in the nightly run", () => {
+  const ran = runCi(["checks"], { failing: "lint", variables: { FAILING_STATUS: "77" } });
+  expect(ran).toMatchObject({ status: 1, lastLine: "7 passed, 1 failed" });
 });
 
 test.each([

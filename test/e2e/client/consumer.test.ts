@@ -1,6 +1,6 @@
 /**
  * A consumer that is killed at random gets every change once and in order, or an error that names the gap. Meanwhile real nodes
- * crash, prune, are cut off, join by a snapshot and are recovered. CONSUMER_SEED chooses another order of these.
+ * crash, prune, are cut off, join by a snapshot and are recovered. PROPERTY_SEED chooses another order of these.
  */
 // @module-tag release
 import { join } from "node:path";
@@ -11,9 +11,8 @@ import { SYNC_LIMITS } from "../../../consensus/sync/constants.ts";
 import { CairnClient, ClientError } from "../../../src/client/index.ts";
 import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
-import { TEST_SEED } from "../../fixtures/seed.ts";
+import { TEST_SEED as seed } from "../../fixtures/seed.ts";
 
-const seed = Number(process.env["CONSUMER_SEED"] ?? TEST_SEED);
 const numbers = fc.sample(fc.noBias(fc.nat(1_000_000)), { numRuns: 10_000, seed });
 let drawn = 0;
 const below = (limit: number): number => (numbers[drawn++ % numbers.length] as number) % limit;

@@ -152,7 +152,7 @@ class Client extends Duplex {
 }
 
 async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  await expect.poll(isSo, { interval: 1, timeout: 20_000 }).toBe(true);
+  await expect.poll(isSo, { interval: 1 }).toBe(true);
 }
 
 /** Lets everything happen that needs no time. */

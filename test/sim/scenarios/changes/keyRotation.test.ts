@@ -36,8 +36,8 @@ const SETS = [
   ["vsr", 3, 1],
 ] as const;
 
-/** Seeds of the runs with crashes; `ROTATION_SEEDS` asks for more. */
-const SEEDS = Array.from({ length: Number(process.env["ROTATION_SEEDS"] ?? 3) }, (_, seed) => seed);
+/** Seeds of the runs with crashes. */
+const SEEDS = [0, 1, 2];
 
 describe.each(SETS)("Under %s with %i producers, of which %i are down", (engine, producers, down) => {
   it.each(producers === 1 ? ["leader"] : ["leader", "follower"])("a %s rotates its key [K1]", (role) => {

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
 import { runRandomAdmissionDecisions } from "../../../../tools/sim/scenarios/admissionDecisions.ts";
 
-const SEEDS = Number(process.env["SEEDS"] ?? 8);
+const SEEDS = 8;
 
 for (const engine of ENGINE_NAMES)
   test(
