@@ -73,7 +73,7 @@ export interface NewNode {
   readonly isRecordLost?: boolean;
   /** Path of the initial state file, if the genesis references one. Default: the node gets the state elsewhere. */
   readonly firstState?: string | undefined;
-  /** Receives the progress of checking that file. */
+  /** @internal Receives the progress of checking that file. */
   readonly onStateRead?: OnStateRead;
   /** Whether the directory already holds the key, and possibly a config file, in which `settings` are then updated. */
   readonly isPrepared?: boolean;
