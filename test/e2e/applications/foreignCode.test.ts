@@ -92,8 +92,9 @@ step(
     await cairn("init follower --genesis genesis.json");
     const nodes = await Promise.all([start(join(root, "a")), start(join(root, "b"))]);
     for (const { stop } of nodes) onStepFinished(stop);
-    const [{ url }] = nodes;
+    const [{ url, awaitStored }] = nodes;
     await cairn(`call add {} --key a/node.key --url ${url}`);
+    await awaitStored();
     await cairn("backup create a backup");
     await cairn("snapshot create a --out state");
     await cairn("inspect a export --out blocks");
