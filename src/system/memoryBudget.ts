@@ -9,8 +9,6 @@ import { getMemoryLimitBytes } from "./memoryLimits.ts";
 export { MEMORY_MEGABYTES };
 
 const MIB = 2 ** 20;
-/** Part of the budget that a busy node needs for code, threads, garbage and the small caches. */
-const BASE_BYTES = 384 * MIB;
 /** Share of the budget up to which a cache may borrow. The rest is for threads that come and go, and for bursts. */
 const BORROWING_SHARE = 2 / 3;
 /** Estimated memory of a branch of the state tree, with its hashes and its key. */
@@ -40,10 +38,12 @@ export function scaleToMemoryBudget(fullBytes: number): number {
   return Math.floor(fullBytes * Math.min(1, getMemoryBudgetBytes() / (AMPLE_MEGABYTES * MIB)));
 }
 
-/** Returns the size of the state tree's leaf cache, which gains most from memory: a miss costs as much as several writes. */
+/**
+ * Returns the size that the state tree's leaf cache may always have. A miss costs as much as several writes, so the cache
+ * borrows whatever {@link measureRoomForCache} finds beyond that.
+ */
 export function computeLeafCacheBytes(): number {
-  const bytes = getMemoryBudgetBytes();
-  return Math.max(bytes / 32, (bytes - BASE_BYTES) / 4);
+  return getMemoryBudgetBytes() / 32;
 }
 
 /** Returns the number of the state tree's branches that fit into half as much memory as its leaves have. */

@@ -19,8 +19,8 @@ afterEach(() => {
 
 test.each([
   { setting: 256, container: 0, sizes: [8, 4, 1, 4, 30, 1] },
-  { setting: 512, container: 0, sizes: [32, 8, 2, 8, 50, 2] },
-  { setting: 1024, container: 0, sizes: [160, 16, 4, 16, 100, 8] },
+  { setting: 512, container: 0, sizes: [16, 8, 2, 8, 50, 2] },
+  { setting: 1024, container: 0, sizes: [32, 16, 4, 16, 100, 8] },
   { setting: 1024, container: 512, sizes: [12, 6, 1, 4, 30, 1] },
 ])("Caches and flags follow a setting of $setting and a container of $container", ({ setting, container, sizes }) => {
   vi.spyOn(process, "constrainedMemory").mockReturnValue(container * MIB);
