@@ -12,9 +12,10 @@ export const DEFAULT_SIZES = {
 export interface BackupProgress {
   /**
    * "checks": verifying existing files (counts bytes); "copies": copying blocks; "documents": copying files (total
-   * unknown); "copiesState" and "checksState": saving a snapshot or the initial state (counts bytes, total unknown).
+   * unknown); "copiesState" and "checksState": saving a snapshot or the initial state, and "rebuilds": rebuilding a
+   * lost manifest (all three count bytes, total unknown).
    */
-  readonly step: "checks" | "copies" | "documents" | "copiesState" | "checksState";
+  readonly step: "checks" | "copies" | "documents" | "copiesState" | "checksState" | "rebuilds";
   readonly done: number;
   readonly total: number;
 }

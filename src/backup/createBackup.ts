@@ -59,11 +59,12 @@ export async function createBackup(
   onProgress: BackupRun["onProgress"],
   sizes = DEFAULT_SIZES,
 ): Promise<BackupResult> {
-  if (!existsSync(join(folder, MANIFEST_FILE)) && (await rebuildManifest(folder)) === undefined)
+  const rebuild = () => rebuildManifest(folder, (done) => onProgress({ step: "rebuilds", done, total: 0 }));
+  if (!existsSync(join(folder, MANIFEST_FILE)) && (await rebuild()) === undefined)
     await createBackupFolder(source, folder);
   const lock = acquireLock(folder);
   try {
-    const salvaged = await rebuildManifest(folder);
+    const salvaged = await rebuild();
     // Give up if a block file is damaged too: without the manifest, the blocks that it contained are unknown.
     if (salvaged?.isWhole === false) throw salvaged.damage as BackupError;
     const before = salvaged?.manifest ?? (existsSync(join(folder, MANIFEST_FILE)) ? readManifest(folder) : undefined);

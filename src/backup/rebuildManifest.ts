@@ -30,8 +30,12 @@ import { type PartContent, addBlockToFileSummary } from "./writeBlockFiles.ts";
  * Rebuilds a manifest from the backup's files, up to the first damaged block file. `isWhole` is true if none is
  * damaged. Returns undefined if the manifest is readable, or the folder has no backup. Rejects like
  * {@link readManifest}.
+ * @param onRead receives the bytes of states and block files that have been read so far
  */
-export async function rebuildManifest(folder: string): Promise<(Backup & { readonly isWhole: boolean }) | undefined> {
+export async function rebuildManifest(
+  folder: string,
+  onRead: (bytes: number) => void,
+): Promise<(Backup & { readonly isWhole: boolean }) | undefined> {
   const names = existsSync(`${folder}/.`) ? readdirSync(folder).sort() : [];
   const isOld = names.includes(formatLegacyBlockFileName(0)) || !names.some((name) => PART_NAME.test(name));
   const hasBase = names.includes(BASE_FILE);
@@ -41,8 +45,11 @@ export async function rebuildManifest(folder: string): Promise<(Backup & { reado
   if (genesis?.ok !== true) return undefined;
   const { chainId, terms } = genesis.value;
   const code = new Set(terms.code === undefined ? [] : [terms.code]);
+  let bytes = 0;
   const describeSnapshot = async (file: string): Promise<ManifestEntry | undefined> => {
-    const checked = await checkSnapshot(join(folder, file), chainId).catch(ignoreBackupError);
+    const before = bytes;
+    const onStateRead = (stateBytes: number): void => onRead((bytes = before + stateBytes));
+    const checked = await checkSnapshot(join(folder, file), chainId, undefined, onStateRead).catch(ignoreBackupError);
     for (const hash of checked?.code ?? []) code.add(hash);
     return checked?.entry;
   };
@@ -62,6 +69,7 @@ export async function rebuildManifest(folder: string): Promise<(Backup & { reado
     ).catch(ignoreBackupError);
     if (part === undefined) break;
     parts.push(part);
+    onRead((bytes += part.bytes));
   }
   const broken = files[parts.length];
   const remedy =

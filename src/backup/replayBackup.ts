@@ -42,8 +42,9 @@ const ATTEMPTS_MAX = 5;
 /** Number of damaged files that a message names. */
 const NAMED_FILES_MAX = 20;
 
-/** The state, the blocks, or the files of documents, that are checked so far. */
-export type ReplayProgress = StateProgress | VerifiedCounts | { readonly files: number };
+/** The state, the blocks, or the files of documents, that are checked so far, or the bytes read for a lost manifest. */
+export type ReplayProgress =
+  StateProgress | VerifiedCounts | { readonly files: number } | { readonly rebuiltBytes: number };
 
 export interface ReplayOutput {
   readonly warn: (message: string) => void;
@@ -82,11 +83,11 @@ export interface RestoreOutcome extends ReplayResult {
 export function readBackup<T>(
   folder: string,
   trusted: string | undefined,
-  warn: ReplayOutput["warn"],
+  { warn, withProgress }: ReplayOutput,
   use: (backup: Backup) => Promise<T>,
 ): Promise<T> {
   const attempt = async (count: number): Promise<T> => {
-    const backup = await openTrustedBackup(folder, trusted);
+    const backup = await openTrustedBackup(folder, trusted, withProgress);
     try {
       return await use(backup);
     } catch (error) {
@@ -114,10 +115,15 @@ export function readBackup<T>(
  * Opens a backup, rebuilding its manifest in memory if necessary.
  * @param trusted path of the genesis file that the backup must match
  */
-export async function openTrustedBackup(folder: string, trusted: string | undefined): Promise<Backup> {
+export async function openTrustedBackup(
+  folder: string,
+  trusted: string | undefined,
+  withProgress: ReplayOutput["withProgress"],
+): Promise<Backup> {
   let backup: Backup;
   try {
-    backup = (await rebuildManifest(folder)) ?? openBackup(folder);
+    const rebuilt = await withProgress((show) => rebuildManifest(folder, (rebuiltBytes) => show({ rebuiltBytes })));
+    backup = rebuilt ?? openBackup(folder);
   } catch (error) {
     throw toReadError(folder, error);
   }

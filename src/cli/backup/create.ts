@@ -19,7 +19,7 @@ import { CliError, EXIT, type ExitStatus, orThrow, isSystemError } from "../erro
 import { isUrlArgument, explainDatabaseDamage } from "../inspect/openChainSource.ts";
 import { StaleResponseTracker } from "../staleNodes.ts";
 import { printError, printResult } from "../terminal.ts";
-import { formatPercentDone, formatStateProgress, withProgress } from "./progressLine.ts";
+import { formatPercentDone, formatRebuildProgress, formatStateProgress, withProgress } from "./progressLine.ts";
 import { openHttpBackupSource } from "./httpBackupSource.ts";
 import { formatRanges } from "../../../chain/history/heightRanges.ts";
 import type { Flags } from "./commands.ts";
@@ -169,6 +169,7 @@ function formatProgress({ step, done, total }: BackupProgress, seconds: number):
   if (step === "documents") return `copying documents: ${done} files`;
   if (step === "copiesState") return formatStateProgress("copying", done);
   if (step === "checksState") return formatStateProgress("checking", done);
+  if (step === "rebuilds") return formatRebuildProgress(done);
   if (step === "checks") return `checking the earlier parts: ${formatPercentDone(done, total, seconds)}`;
   return `copying block ${done} of ${total}: ${formatPercentDone(done, total, seconds)}`;
 }

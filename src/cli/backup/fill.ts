@@ -8,14 +8,14 @@ import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import { formatStateProgress, withProgress } from "./progressLine.ts";
 import { openTrustedBackup } from "../../backup/replayBackup.ts";
-import { withBackupErrors } from "./restore.ts";
+import { createOutput, withBackupErrors } from "./restore.ts";
 import { join } from "node:path";
 import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import type { Flags } from "./commands.ts";
 
 export function backupFillCommand(folder: string, dir: string, flags: Flags["fill"]): Promise<ExitStatus> {
   return withBackupErrors(dir, flags, async () => {
-    const backup = await openTrustedBackup(folder, join(dir, NODE_FILES.genesis));
+    const backup = await openTrustedBackup(folder, join(dir, NODE_FILES.genesis), createOutput().withProgress);
     const before = readStoredHeights(dir, backup.genesis);
     const { faults, ...held } = await withProgress((show) =>
       backfillNodeFromBackup(

@@ -51,6 +51,10 @@ export function formatStateProgress(doing: "checking" | "copying" | "writing", b
   return `${doing} the state: ${Math.round(bytes / 1e6)} MB`;
 }
 
+export function formatRebuildProgress(bytes: number): string {
+  return `rebuilding the manifest: ${Math.round(bytes / 1e6)} MB read`;
+}
+
 /** Formats progress, such as "40 %, 12 s left". */
 export function formatPercentDone(done: number, total: number, seconds: number): string {
   const share = total === 0 ? 1 : Math.min(1, done / total);

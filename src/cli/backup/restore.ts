@@ -26,7 +26,7 @@ import { resolveApplicationChoice } from "../setup/project.ts";
 import { colourize, formatFields, printError, printJson, printResult } from "../terminal.ts";
 import { describeDocumentNodeSetup } from "./documents.ts";
 import { resolveReplayCode, type ReplayCode } from "./replayCode.ts";
-import { formatPercentDone, formatStateProgress, withProgress } from "./progressLine.ts";
+import { formatPercentDone, formatRebuildProgress, formatStateProgress, withProgress } from "./progressLine.ts";
 // oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExport` decodes one that is text.
 import { readChunks } from "../../system/textFile.ts";
 import type { Flags } from "./commands.ts";
@@ -92,7 +92,7 @@ function withBackup(
   use: (backup: Backup, log: BackupLog & ReplayCode) => Promise<ExitStatus>,
 ): Promise<ExitStatus> {
   const run = (backup: Backup) => use(backup, openBackupLog(backup, flags));
-  return withBackupErrors(written, flags, () => readBackup(folder, flags.genesis, printError, run));
+  return withBackupErrors(written, flags, () => readBackup(folder, flags.genesis, createOutput(), run));
 }
 
 export function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog & ReplayCode {
@@ -153,9 +153,12 @@ function parseTrustedBlock({ trust }: Flags["verify"]): ReplayableLog["trusted"]
 }
 
 /** Shows warnings and progress on the terminal. `getShare` returns a total of 0 if that is unknown. */
-function createOutput(getShare: (counts: VerifiedCounts) => readonly [done: number, total: number]): ReplayOutput {
+export function createOutput(
+  getShare = (_counts: VerifiedCounts): readonly [done: number, total: number] => [0, 0],
+): ReplayOutput {
   const format = (counts: ReplayProgress, seconds: number): string => {
     if ("stateBytes" in counts) return formatStateProgress("checking", counts.stateBytes);
+    if ("rebuiltBytes" in counts) return formatRebuildProgress(counts.rebuiltBytes);
     if ("files" in counts) return `checking documents: ${counts.files} files`;
     const [done, total] = getShare(counts);
     const share = total === 0 ? "" : `: ${formatPercentDone(done, total, seconds)}`;

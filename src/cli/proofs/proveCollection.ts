@@ -22,11 +22,10 @@ import { toPrintable } from "../../system/displayText.ts";
 import { type Sink, streamToNewFile } from "../../system/streamedFile.ts";
 import { openHttpBackupSource } from "../backup/httpBackupSource.ts";
 import { withProgress } from "../backup/progressLine.ts";
-import { openBackupLog } from "../backup/restore.ts";
+import { createOutput, openBackupLog } from "../backup/restore.ts";
 import { CliError, EXIT, type ExitStatus, isSystemError, throwWriteError } from "../error.ts";
 import { isUrlArgument, openChainSource } from "../inspect/openChainSource.ts";
 import { createStaleNodeWarner } from "../staleNodes.ts";
-import { printError } from "../terminal.ts";
 import {
   parseMomentFlags,
   parseSelectionFlags,
@@ -70,7 +69,7 @@ async function withHistory<T>(
   use: (history: ChainHistory) => Promise<T>,
 ): Promise<T> {
   if (existsSync(join(where, MANIFEST_FILE)))
-    return readBackup(where, flags.genesis, printError, (backup) =>
+    return readBackup(where, flags.genesis, createOutput(), (backup) =>
       withBackupHistory(backup, openBackupLog(backup, flags), use),
     );
   const onStale = createStaleNodeWarner();

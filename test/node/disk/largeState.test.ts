@@ -4,6 +4,7 @@ import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterEach, beforeAll, expect, test, vi } from "vitest";
 import { State } from "../../../chain/state/state.ts";
+import { MANIFEST_FILE } from "../../../src/backup/backupFolder.ts";
 import { startNode } from "../../../src/node/startNode.ts";
 import { logLongTask } from "../../../src/snapshot/snapshotThread.ts";
 import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
@@ -119,6 +120,9 @@ test("A first start, snapshots, backups, restores and audits show progress, and 
     "inspect node verify --audit audit",
   ])
     expect(await watch(line), line).toContain("checking the state: 2 MB");
+  rmSync(join(root, "backup", MANIFEST_FILE));
+  for (const line of ["backup fill backup node", "backup create node backup"])
+    expect(await watch(line), line).toContain("rebuilding the manifest: 2 MB read");
   await watch("inspect node verify --audit audit");
   expect(grow).not.toHaveBeenCalled();
 
