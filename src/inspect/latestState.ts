@@ -14,7 +14,7 @@ import type { ProvableState } from "../../chain/ledger.ts";
 import { getSetsAt, type SetsFrom } from "../../chain/producers/producerSets.ts";
 import { LeafCache } from "../../chain/state/tree/leafCache.ts";
 import { replayBlock, restoreState, RestoreError } from "../../consensus/replica/restoreState.ts";
-import { computeLeafCacheBytes } from "../system/memoryBudget.ts";
+import { computeLeafCacheBytes, measureRoomForCache } from "../system/memoryBudget.ts";
 import { type StateReader, toCoreStateReader } from "../storage/derived/stateDatabase.ts";
 import { readTreeFile } from "../node/legacy/stateTreeFile.ts";
 
@@ -107,7 +107,7 @@ export class LatestState {
       irreversibleHeight: this.#height,
       duplicates: new DuplicateWindow(randomInt(2 ** 47)),
       isOnlyReplay: true,
-      leaves: new LeafCache(computeLeafCacheBytes()),
+      leaves: new LeafCache(computeLeafCacheBytes(), measureRoomForCache),
       tree: readTreeFile(dir),
     });
     this.#runUnlessFailed(() => {

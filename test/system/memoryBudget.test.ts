@@ -63,16 +63,6 @@ test("Memory is reported after a whole minute above the setting", () => {
   expect(reported).toEqual([false, false, false, false, false, true, false]);
 });
 
-test("A leaf in a reused buffer has only its own entries", () => {
-  const leaves = new LeafCache(10 * MIB);
-  for (let number = 0; number < 400; number++) {
-    const entries = { keys: ["k".repeat(100_000 - number)], hashes: [String(number).padEnd(32)] };
-    expect(leaves.readEntries(leaves.add(entries.keys, entries.hashes, 0))).toEqual(entries);
-    leaves.trim(number);
-    expect(leaves.bytes).toBeLessThanOrEqual(10 * MIB);
-  }
-});
-
 test("The leaf cache borrows unused memory only after misses, and gives it back", () => {
   const leaves = new LeafCache(MIB, budget.measureRoomForCache);
   const [key, value] = ["k".repeat(50_000), new Uint8Array(1)];
@@ -87,5 +77,15 @@ test("The leaf cache borrows unused memory only after misses, and gives it back"
   };
   const append = () => leaves.add([key], [hash], 0);
   const miss = () => leaves.loadLeafFromState(hash, key, undefined, () => [{ key, value }]);
-  expect([repeat(100, append), repeat(337, miss), repeat(400, miss)]).toEqual([1, 4, 1]);
+  const hit = () => undefined;
+  const sizes = [repeat(100, append), repeat(337, miss), repeat(400, miss), repeat(337, miss), repeat(400, hit)];
+  expect(sizes).toEqual([1, 4, 1, 4, 1]);
+});
+
+test("The memory of evicted leaves is free at once, so that the cache gives back only what the process lacks", () => {
+  const leaves = new LeafCache();
+  for (let count = 0; count < 100; count++) leaves.add(["k".repeat(100_000)], ["h".repeat(32)], 0);
+  const [{ bytes }, before] = [leaves, process.memoryUsage().arrayBuffers];
+  leaves.clear();
+  expect(before - process.memoryUsage().arrayBuffers).toBeGreaterThan(0.9 * bytes);
 });

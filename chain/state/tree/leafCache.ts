@@ -75,14 +75,10 @@ export class LeafCache {
   #borrowedBytes = 0;
   /** Whether a leaf has been read from the state since `#borrowedBytes` was last adjusted. */
   #hasMissed = false;
-  /** Size after the last {@link trim}. The room is measured only when the cache has grown since. */
-  #trimmedBytes = 0;
   /** Memory limit of the cache for the present size of the state. */
   #limitBytes: number;
   /** The chunks of the cache, oldest first. */
   readonly #chunks: Chunk[] = [];
-  /** Buffers of evicted chunks, for reuse. As garbage they would stay until a full collection, and cause more of those. */
-  readonly #spareBuffers: BinaryBuffer[] = [];
   /** Number of the first chunk. */
   #firstChunkNumber = 0;
   #bytes = 0;
@@ -156,8 +152,7 @@ export class LeafCache {
     if (newest !== undefined && newest.end + length <= newest.bytes.length && newest.starts.length < CHUNK_LEAVES)
       return newest;
     const size = Math.max(length, Math.min(CHUNK_BYTES_MAX, Math.max(CHUNK_BYTES_MIN, Math.floor(this.#bytes / 8))));
-    const spare = size === CHUNK_BYTES_MAX ? this.#spareBuffers.pop() : undefined;
-    const chunk = { bytes: spare ?? makeBinaryBuffer(size), starts: [], end: 0 };
+    const chunk = { bytes: makeBinaryBuffer(size), starts: [], end: 0 };
     this.#chunks.push(chunk);
     this.#bytes += size;
     return chunk;
@@ -342,7 +337,7 @@ export class LeafCache {
    * @param entries number of entries in the state
    */
   trim(entries: number): void {
-    if (this.#bytes > Math.max(this.#bytesMax, this.#trimmedBytes)) {
+    if (this.#bytes > this.#bytesMax) {
       const wanted = this.#hasMissed ? this.#bytes - this.#bytesMax : this.#borrowedBytes;
       this.#borrowedBytes = Math.max(0, Math.min(wanted, this.#borrowedBytes + this.#measureRoom()));
       this.#hasMissed = false;
@@ -350,7 +345,6 @@ export class LeafCache {
     const usefulBytes = Math.max(SMALL_CACHE_BYTES, ENTRY_BYTES * entries);
     this.#limitBytes = Math.min(this.#bytesMax + this.#borrowedBytes, usefulBytes);
     this.#evictDownTo(this.#limitBytes);
-    this.#trimmedBytes = this.#bytes;
   }
 
   /** Drops all leaves. */
@@ -362,8 +356,8 @@ export class LeafCache {
     while (this.#bytes > bytesMax) {
       const { bytes } = this.#chunks.shift() as Chunk;
       this.#bytes -= bytes.length;
-      if (bytes.length === CHUNK_BYTES_MAX && this.#spareBuffers.length < this.#chunks.length / 8)
-        this.#spareBuffers.push(bytes);
+      // As garbage, the chunk would count as used memory until a full collection, and the cache would go on shrinking.
+      (bytes.buffer as ArrayBuffer).transfer(0);
       this.drops++;
       this.#firstChunkNumber = this.drops & (CHUNK_NUMBERS - 1);
     }

@@ -119,7 +119,9 @@ it.each([undefined, 0])("After blocks, forks and crashes, the rows are the flush
       else if (each === "slow flush") model.flush(() => ["k2", "k10"].forEach((key) => model.execute([key], "c")));
       else if (each === "crash") model.restart();
       else if (model.undos.length > 0) model.state.undoBlock(model.undos.pop()!);
-      if (kept !== undefined) model.state.getPastTree(model.undos).prove("", undefined, model.base);
+      if (kept === undefined) continue;
+      model.state.trimTree();
+      model.state.getPastTree(model.undos).prove("", undefined, model.base);
     }
     expect(model.readAll()).toEqual({ rows: model.rows.size, missing: 0, entries: 0 });
   });
