@@ -61,13 +61,21 @@ export interface BackupSource extends Pick<
   readSnapshot(): AsyncIterable<SnapshotRecord>;
 }
 
+/**
+ * Waits until the newest writes of a running node, which are briefly only in its journal, have reached its databases.
+ * @returns whether the directory has a journal
+ */
+export async function awaitNewestWrites(dir: string): Promise<boolean> {
+  const isRunning = listJournalFiles(dir).length > 0;
+  if (isRunning) await sleep(2 * STORE_EVERY_MS);
+  return isRunning;
+}
+
 /** Opens the directory of a node that runs, is stopped or has crashed. No application is needed. Throws StorageError. */
 export async function openBackupSource(dir: string): Promise<BackupSource> {
   const genesis = readNodeGenesis(dir);
   const chain = openChain(dir, genesis.chainId);
-  // A running node's newest writes are briefly only in its journal, so wait for them to reach the database.
-  const isRunning = listJournalFiles(dir).length > 0;
-  if (isRunning) await sleep(2 * STORE_EVERY_MS);
+  const isRunning = await awaitNewestWrites(dir);
   const state = readIgnoringStorageErrors(() => StateReader.open(dir, genesis.chainId));
   try {
     const irreversibleHeight = chain.readMeta().irreversible?.height ?? 0;

@@ -528,8 +528,8 @@ describe("cairn start as a process", () => {
       expect((await cairn(["kv", "put", "a", "c", "--if-version", "0", ...url])).status).toBe(1);
       const second = await cairnProcess(["start", "n", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"]);
       expect([second.status, second.err]).toEqual([3, expect.stringContaining("in use by process")]);
-      const seen = JSON.parse((await cairn(["inspect", "n", "block", "head", "--json"])).out);
-      expect(seen.height).toBeGreaterThan(0);
+      const readHead = async () => JSON.parse((await cairn(["inspect", "n", "block", "head", "--json"])).out);
+      await expect.poll(async () => (await readHead()).height, { timeout: 60_000 }).toBeGreaterThan(0);
       expect((await cairn(["inspect", "n", "forks"])).out).toMatch(/irreversible/);
       expect(await endOf(node, "SIGTERM")).toBe(0);
 

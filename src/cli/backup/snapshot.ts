@@ -22,6 +22,7 @@ import { SignedSnapshotVerifier } from "../../snapshot/snapshotVerifier.ts";
 import { listConfigurations, listUpgradeCodeHashes } from "../../snapshot/snapshotCode.ts";
 import { readSnapshot, SnapshotError, type SnapshotRecord, writeSnapshot } from "../../snapshot/snapshotFile.ts";
 import { readSignedOrCurrentSnapshot, readUpToDateSnapshot } from "../../snapshot/takeSnapshot.ts";
+import { awaitNewestWrites } from "../../backup/backupSource.ts";
 import { replayJournalIfPossible } from "../../storage/chain/journalReplay.ts";
 import { toStorageError } from "../../storage/errors.ts";
 import { toPrintable } from "../../system/displayText.ts";
@@ -50,6 +51,7 @@ export async function snapshotCreateCommand(where: string, flags: Flags["snapsho
       return saveSnapshotFile(readSnapshot(bytes), (hash) => source.findPackedCode(hash), flags, newest);
     }
     replayJournalIfPossible(where);
+    await awaitNewestWrites(where);
     return saveSnapshotFile(
       flags.signed === true ? readSignedOrCurrentSnapshot(where) : readUpToDateSnapshot(where),
       async (hash) => findCode(where, hash),

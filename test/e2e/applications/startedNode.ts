@@ -1,9 +1,9 @@
 /** Starts the node of a directory in this process, with its HTTP server, until the test ends. */
-import { expect, onTestFinished, vi } from "vitest";
+import { expect, onTestFinished } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
 import type * as Directories from "../../../src/directory/nodeDirectory.ts";
 import type * as Cairn from "../../../src/index.ts";
-import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
+import { awaitStoredHeight } from "../../fixtures/storedHeight.ts";
 
 export type NodeLibrary = typeof Cairn & typeof Directories;
 
@@ -39,14 +39,4 @@ export async function startNodeOf(
   onTestFinished(stop);
   const awaitStored = () => awaitStoredHeight(dir, node.api.status().irreversible.height);
   return { api: node.api, url: http.url, client: new CairnClient(http.url), lines, stop, awaitStored };
-}
-
-/** Waits until a node's directory shows a block. A node answers a write first, and records the commit a moment later. */
-async function awaitStoredHeight(dir: string, height: number): Promise<void> {
-  const state = StateReader.open(dir);
-  try {
-    await vi.waitUntil(() => (state.readAppliedBlock()?.height ?? 0) >= height, 60_000);
-  } finally {
-    state.close();
-  }
 }

@@ -14,6 +14,7 @@ import { PROTOCOL_VERSION } from "../../../src/node/version.ts";
 import { startNode as startLinks, stopAll } from "../../net/link/nodes.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { awaitStoredHeight } from "../../fixtures/storedHeight.ts";
 
 const NAMES = ["first", "friend", "outsider", "second", "late", "latest"] as const;
 type Name = (typeof NAMES)[number];
@@ -33,6 +34,7 @@ const problemOf = (name: Name, code: string) =>
   apiOf(name)
     .status()
     .problems?.find((each) => each.code === code);
+const awaitStored = (name: Name) => awaitStoredHeight(join(root, name), apiOf(name).status().irreversible.height);
 const awaitProblem = (name: Name, code: string) => vi.waitUntil(() => problemOf(name, code), WAIT);
 
 async function cairn(words: string): Promise<string> {
@@ -107,6 +109,7 @@ async function closeChain(): Promise<void> {
   expect(message).toMatch(/the chain is private, and node \w{12} is not admitted/);
   expect(action).toContain(`cairn followers admit DIR ${keyOf("outsider")} --name outsider`);
   expect(has("outsider", "closed")).toBe(false);
+  await awaitStored("first");
   const copies = ["first", `http://${httpOf("first")}`].flatMap((where, index) => [
     `inspect ${where} export --to 1 --out copy${index}.jsonl`,
     `backup create ${where} copy${index}.backup`,
@@ -198,6 +201,7 @@ async function replaceProducer(): Promise<void> {
 
 /** A node with only the genesis links with a producer that the genesis does not name. */
 async function joinByGenesis(): Promise<void> {
+  await awaitStored("second");
   await cairn(`followers admit second ${keyOf("late")} --name late`);
   await start("late");
   await vi.waitUntil(() => has("late", "handed"), WAIT);
