@@ -1,19 +1,25 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
+import { Ledger } from "../../../../chain/ledger.ts";
+import { makeInitialSetsHistory } from "../../../../chain/producers/producerSets.ts";
 import { type BlockUndo, State } from "../../../../chain/state/state.ts";
 import { buildTreeForTimeSlice } from "../../../../chain/state/stateRoot.ts";
 import { LeafCache, StateReadError } from "../../../../chain/state/tree/leafCache.ts";
 import { StateTree } from "../../../../chain/state/tree/stateTree.ts";
 import { TreeBuilder } from "../../../../chain/state/tree/treeBuilder.ts";
 import { applyStateTreeRows } from "../../../../tools/sim/world/disk.ts";
-import { MemoryState } from "../../../fixtures/memoryLedger.ts";
+import { makeSetting, MemoryState } from "../../../fixtures/memoryLedger.ts";
+import { naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
 import { naiveStateHash } from "../../../fixtures/naiveTree.ts";
 import { cases } from "../../../fixtures/cases.ts";
 import { Branch } from "../../../../chain/state/tree/stateBranch.ts";
 import { TreeRowStream } from "../../../../chain/state/tree/treeStore.ts";
 
 const listKeys = (count: number, prefix = "k"): string[] => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
+
+const countBranches = (part: unknown): number =>
+  part instanceof Branch ? [0, 1, 2, 3, 4].reduce((sum, digit) => sum + countBranches(part.peekChild(digit)), 1) : 0;
 
 /** A state with its database, which counts reads. */
 class Model {
@@ -97,14 +103,33 @@ it("A start reads one row, and a write reads and stores only the rows on its pat
 });
 
 it("The branches in memory do not grow with the state, also if a flush is always under way", () => {
-  const count = (part: unknown): number =>
-    part instanceof Branch ? [0, 1, 2, 3, 4].reduce((sum, digit) => sum + count(part.peekChild(digit)), 1) : 0;
   const model = new Model([], 10);
   for (let block = 0; block < 60; block++) {
     model.flush(() => model.execute(listKeys(70, `${block}/`), "new"));
-    expect(count(model.state.tree.root)).toBeLessThan(70);
+    expect(countBranches(model.state.tree.root)).toBeLessThan(70);
   }
   expect(model.rows.size).toBeGreaterThan(200);
+});
+
+it("The branches in memory do not grow with the proofs of an idle chain", () => {
+  const model = new Model(listKeys(3_000), 10);
+  const genesis = testGenesis();
+  const { block, frontier } = naiveGenesis(genesis);
+  const ledger = new Ledger(
+    { ...makeSetting(genesis).setting, state: model.state },
+    {
+      block: { ...block, header: { ...block.header, stateHash: model.state.tree.stateHash } },
+      frontier,
+      producerSets: makeInitialSetsHistory(genesis.configuration),
+    },
+    () => undefined,
+  );
+  for (const key of listKeys(3_000)) {
+    const state = ledger.getProvableState(0)!;
+    state.tree.proveKeys([key], state);
+  }
+  expect(model.rows.size).toBeGreaterThan(100);
+  expect(countBranches(model.state.tree.root)).toBeLessThan(30);
 });
 
 it.each([undefined, 0])("After blocks, forks and crashes, the rows are the flushed tree (%s branches kept)", (kept) => {
