@@ -17,6 +17,8 @@ const BYTES_PER_READER_THREAD = 256 * MIB;
 
 /** V8's flags for the default budget. A parent passes them, because its IPC channel would not survive a restart with them. */
 export const HEAP_FLAGS = [toMemoryFlags(MEMORY_MEGABYTES).young, toMemoryFlags(MEMORY_MEGABYTES).old];
+/** The number of glibc's arenas for the default budget. */
+export const MALLOC_ARENAS = toMemoryFlags(MEMORY_MEGABYTES).arenas;
 
 const SHARED_NAME = "cairn.memoryMegabytes";
 /** The budget in MiB, or 0 before its first use. It is shared, because some threads start before the settings are read. */
