@@ -72,6 +72,7 @@ export class LatestState {
       tree: state.tree,
       get: (key) => state.getPastValue(key, []),
       range: (start, end, limit, reverse) => state.readPastRange(start, end, limit, [], reverse),
+      trimTree: () => state.trimTree(),
     });
   }
 

@@ -60,6 +60,8 @@ export class TreeStore {
   #flushedRoot: Branch | undefined;
   /** The number of loads since branches were last unloaded, and the last id in use at that time. */
   #sinceUnload = { loads: 0, branchId: 0 };
+  /** The number of branches that the last unloading had to keep. They count as loads once a flush may have freed them. */
+  #kept = 0;
   #mayReadStaleRows = false;
 
   /** @param range reads the state database */
@@ -91,6 +93,8 @@ export class TreeStore {
   /** Notes that all rows which {@link save} has returned can be read. */
   onFlushed(): void {
     this.#flushedRoot = this.#savedRoot;
+    this.#sinceUnload.loads += this.#kept;
+    this.#kept = 0;
   }
 
   /**
@@ -112,6 +116,7 @@ export class TreeStore {
         else pairs.push([old, child]);
       }
     this.#sinceUnload = { loads: 0, branchId: lastBranchId };
+    this.#kept = collectBranches([newest.root], () => true).length;
     this.#mayReadStaleRows = true;
   }
 

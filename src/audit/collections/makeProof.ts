@@ -75,6 +75,7 @@ export async function writeCollectionProof(
     for (let { start } = head; start < head.end;) {
       const page = makePage(state, head, start);
       const checked = checkPage(page, head, start);
+      state.trimTree?.();
       await write(page);
       start = checked.end;
       neighbours.push(...checked.neighbours);

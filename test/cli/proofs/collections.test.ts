@@ -1,8 +1,9 @@
 /** `cairn collections prove` and `verify`, on a chain that changes its producers, its engine and its application. */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { decodeStateProofTree } from "../../../chain/state/tree/stateProofTree.ts";
+import { TreeStore } from "../../../chain/state/tree/treeStore.ts";
 import { ColumnSample, createCsvFormat } from "../../../src/client/columns.ts";
 import { formatKey } from "../../../src/client/light/readableState.ts";
 import { usePythonVerifier } from "../../client/light/pythonVerifier.ts";
@@ -124,6 +125,21 @@ test("A proof of several pages gives all entries, and says from when until when 
   const { list, ...report } = await accept("all", `--collection claims --time ${timeOf(4, -1)}`);
   expect(report).toMatchObject({ height: 3, nextTime: Date.parse(timeOf(4)), entries: COUNT, migrating: false });
   expect(list.map(({ key }: { key: number }) => key)).toEqual([...Array(COUNT).keys()]);
+});
+
+test.each([
+  ["the stored state", NEWEST],
+  ["a replayed state", 3],
+])("A proof of %s can unload the tree's branches after each page", async (_, height) => {
+  const trim = vi.spyOn(TreeStore.prototype, "trim");
+  const count = async (name: string) => {
+    trim.mockClear();
+    await prove(`full ${name} --height ${height}`);
+    return { trims: trim.mock.calls.length, lines: readLines("proof").length };
+  };
+  const [small, large] = [await count("notes"), await count("claims")];
+  trim.mockRestore();
+  expect([large.lines - small.lines, large.trims - small.trims]).toEqual([2, 2]);
 });
 
 test.each([

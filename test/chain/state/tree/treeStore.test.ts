@@ -111,6 +111,15 @@ it("The branches in memory do not grow with the state, also if a flush is always
   expect(model.rows.size).toBeGreaterThan(200);
 });
 
+it("The branches that a wide block has changed are unloaded after its flush", () => {
+  const model = new Model(listKeys(3_000), 10);
+  model.execute([...listKeys(3_000), ...listKeys(3_000, "new")], "second");
+  expect(countBranches(model.state.tree.root)).toBeGreaterThan(100);
+  model.flush();
+  model.execute(["k7"], "third");
+  expect(countBranches(model.state.tree.root)).toBeLessThan(30);
+});
+
 it("The branches in memory do not grow with the proofs of an idle chain", () => {
   const model = new Model(listKeys(3_000), 10);
   const genesis = testGenesis();
