@@ -4,11 +4,19 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { formatTable, computeMediansAndRatios } from "../../tools/bench/comparison/report.ts";
 import type { Sample } from "../../tools/bench/comparison/interleavedRuns.ts";
+import { readProgramVersion } from "../../tools/bench/comparison/serverProcesses.ts";
 import { run } from "../../tools/bench/peers/command.ts";
 import { makeReportLayout } from "../../tools/bench/peers/reportLayout.ts";
 import { measureWrites, measureSystemOnce } from "../../tools/bench/peers/measurements.ts";
 import type { Server, System } from "../../tools/bench/peers/system.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+
+test.each([
+  ["nats-server: v2.15.1", "2.15.1"],
+  ["Version: latest, Go version: go1.26.3", "unknown"],
+])("A program that prints %j has the version %s", async (text, version) => {
+  expect(await readProgramVersion("echo", text)).toBe(version);
+});
 
 test("The report has the median of each system's turns, and a ratio only where both systems were measured", () => {
   const samples = (system: string, ...all: number[]): Sample[] =>

@@ -7,7 +7,9 @@ import { killOnExit, poll, runProgram } from "../../network/processes.ts";
 /** Version of a program on the PATH, or undefined if there is no such program. */
 export async function readProgramVersion(program: string, word = "--version"): Promise<string | undefined> {
   try {
-    return /\d{1,9}\.\d{1,9}\.\d{1,9}/.exec((await runProgram(program, [word])).slice(0, 200))?.[0] ?? "unknown";
+    const text = (await runProgram(program, [word])).slice(0, 200);
+    // A Go program that was built without a version still names that of its compiler, such as go1.26.3.
+    return /(?<!go)\d{1,9}\.\d{1,9}\.\d{1,9}/.exec(text)?.[0] ?? "unknown";
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
     throw error;
