@@ -66,7 +66,7 @@ function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
 }
 
 /** Cuts a text to a number of bytes, between two characters. */
-function truncateUtf8(words: string, bytesMax = MESSAGE_MAX_BYTES): string {
+export function truncateUtf8(words: string, bytesMax = MESSAGE_MAX_BYTES): string {
   // Slicing to `bytesMax` code units first is safe, because each UTF-16 code unit takes at least one byte in UTF-8.
   const bytes = utf8(words.slice(0, bytesMax));
   let end = Math.min(bytes.length, bytesMax);

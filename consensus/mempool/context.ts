@@ -1,5 +1,5 @@
 /** The answers and outcomes of submitted transactions, and the context of the mempool's components. */
-import type { Mempool } from "./mempool.ts";
+import type { LateRefusal, Mempool } from "./mempool.ts";
 import type { Core } from "../protocol/context.ts";
 
 export interface TransactionPlace {
@@ -10,7 +10,7 @@ export interface TransactionPlace {
 /** The immediate response to a submitted transaction. */
 export type SubmitAnswer =
   /** The transaction was accepted, or is already pending. Its outcomes follow. */
-  | { readonly status: "accepted"; readonly id: string; readonly warning?: string }
+  | { readonly status: "accepted"; readonly id: string; readonly warning?: string; readonly refusal?: LateRefusal }
   | { readonly status: "included"; readonly id: string; readonly place: TransactionPlace }
   /** The transaction was already irreversible when it was submitted. */
   | { readonly status: "inChain"; readonly id: string; readonly place: TransactionPlace }
@@ -35,7 +35,9 @@ export type TransactionOutcome =
 export type MempoolEffect =
   | { readonly kind: "submitted"; readonly request: number; readonly answers: readonly SubmitAnswer[] }
   /** Outcomes of transactions that were submitted to this node. */
-  | { readonly kind: "outcomes"; readonly outcomes: readonly TransactionOutcome[] };
+  | { readonly kind: "outcomes"; readonly outcomes: readonly TransactionOutcome[] }
+  /** The application refuses a transaction that was submitted to this node. Its outcome still follows. */
+  | { readonly kind: "refusedLate"; readonly id: string; readonly refusal: LateRefusal };
 
 export interface MempoolContext extends Core<unknown, MempoolEffect> {
   readonly mempool: Mempool;

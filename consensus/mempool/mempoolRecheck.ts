@@ -5,6 +5,7 @@
  */
 import { TokenBucket } from "../../base/tokenBucket.ts";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
+import { truncateUtf8 } from "../../chain/execution/failureReceipt.ts";
 import { STEPS_PER_MS } from "../../chain/execution/isolationLimits.ts";
 import type { PoolEntry } from "./mempool.ts";
 import { SLOW_STEPS } from "../constants.ts";
@@ -25,7 +26,7 @@ export function getUsedApplicationSteps({ options }: Pick<MempoolContext, "optio
 }
 
 /**
- * Runs the application's admission check on a waiting transaction.
+ * Runs the application's admission check on a waiting transaction, and keeps the reason of a refusal in its entry.
  * @param time of the next block. An expired transaction is not checked: its submitter waits for the block that proves
  * the expiry.
  * @param stepsMax steps after which the check is stopped without a verdict
@@ -38,10 +39,14 @@ export function runAdmissionCheck(
 ): "admitted" | "refused" | "expired" | "stopped" {
   if (entry.expiresAt < time) return "expired";
   const [decoded, stepsBefore] = [decodeTransaction(entry.bytes), getUsedApplicationSteps(core)];
-  if (decoded.ok && !checkTransactionPayload(core, decoded.value, stepsMax).ok)
-    return stepsMax !== undefined && getUsedApplicationSteps(core) - stepsBefore >= stepsMax ? "stopped" : "refused";
-  entry.needsCheck = false;
-  return "admitted";
+  const verdict = decoded.ok ? checkTransactionPayload(core, decoded.value, stepsMax) : undefined;
+  if (verdict === undefined || verdict.ok) {
+    entry.needsCheck = false;
+    return "admitted";
+  }
+  if (stepsMax !== undefined && getUsedApplicationSteps(core) - stepsBefore >= stepsMax) return "stopped";
+  entry.refusal = { code: verdict.error.code, message: truncateUtf8(verdict.error.detail) };
+  return "refused";
 }
 
 export class MempoolRecheck {

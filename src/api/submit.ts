@@ -148,7 +148,9 @@ export const submitBatchRoute = route({
     "As JSON lines, each line is a body of /v1/transactions. As bytes, each encoded transaction is " +
     "prefixed with its length as a varint. A transaction that fails gets the same error as a single " +
     "submission, in its line of the response. A line with migrating: true has no outcome yet because a " +
-    "migration stops all writes.",
+    "migration stops all writes. A pending line has refusal if the application has refused the transaction " +
+    "after its acceptance; only its expiry makes that certain. With Accept: application/x-ndjson; refusals=early, " +
+    "such a line comes at once instead of at the timeout, also in a stream.",
   query: submitQuery,
   bodyBytes: BATCH_BODY_BYTES,
   checksContentType: true,

@@ -66,6 +66,7 @@ const CALL_RULES: Readonly<Record<string, OptionRule>> = {
     (value) => Object.fromEntries(Object.entries(value as object).filter(([, member]) => member !== undefined)),
   ],
   onError: FUNCTION_RULE,
+  onRefusal: FUNCTION_RULE,
   onStale: FUNCTION_RULE,
   onWarning: FUNCTION_RULE,
 };

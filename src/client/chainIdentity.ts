@@ -5,6 +5,7 @@
 import { ClientError } from "./errors.ts";
 import type { HttpCaller } from "./request/httpRequest.ts";
 import { type WithDeadline, type ReadOptions, TIMEOUT_MS } from "./request/failoverReads.ts";
+import type { Outage } from "./request/retryUntil.ts";
 import { TimeLimit } from "./request/timeLimit.ts";
 
 export interface ChainIdentity {
@@ -22,6 +23,8 @@ interface IdentityRequest {
 }
 
 export class ChainIdentityCache {
+  /** Why no node has told the identity to the calls that wait for it. */
+  readonly outage: Outage = {};
   readonly #caller: HttpCaller;
   readonly #ask: (signal: AbortSignal, timeoutMs: number) => Promise<ChainIdentity>;
   #known: ChainIdentity | undefined;
@@ -34,6 +37,7 @@ export class ChainIdentityCache {
 
   set(identity: ChainIdentity): void {
     this.#known = identity;
+    this.outage.error = undefined;
   }
 
   /**

@@ -58,6 +58,8 @@ export type SubmitResult = SubmitStatus & {
   readonly isBehind?: boolean;
   /** With status `pending` or `full`: a state migration is running, and no block is produced until it ends. */
   readonly isMigrating?: boolean;
+  /** With status `pending`: the application has refused the transaction after this node had accepted it. */
+  readonly refusal?: { readonly code: string; readonly message: string };
 };
 
 type SubmitStatus =
@@ -148,6 +150,7 @@ export interface NodeApi extends NodeReports, ChainReports, ProposalReports {
    * @param onTaken called when the mempool has accepted or refused the transactions, so that the caller can free them
    * @param refusedAuthors a map, initially empty, shared by the calls for one batch. Once the full mempool has refused
    * an author, that author's later transactions in the batch are refused too, to preserve their order.
+   * @param endsAtRefusal whether the wait for a transaction ends, as `pending`, when the application begins to refuse it
    */
   submit(
     transactions: readonly Uint8Array[],
@@ -155,6 +158,7 @@ export interface NodeApi extends NodeReports, ChainReports, ProposalReports {
     timeoutMs: number,
     onTaken?: () => void,
     refusedAuthors?: Map<string, number>,
+    endsAtRefusal?: boolean,
   ): Promise<SubmitResult[]>;
   /** Free capacity of the mempool, in bytes. If this method is absent, only {@link submit} enforces a limit. */
   roomBytes?(): number;

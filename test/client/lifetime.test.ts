@@ -17,6 +17,8 @@ interface Chain {
   stalledMs?: number;
   /** Difference between the node's clock and the client's, ms. */
   aheadMs?: number;
+  /** Whether the application refuses each transaction after the node has accepted it. */
+  refusesLate?: boolean;
 }
 
 /** Scripts a node that checks expiries as a real one does. */
@@ -27,6 +29,9 @@ function begin(chain: Chain) {
     if (expiresAt > time + chain.limitMs + 1_000) return refuse("EXPIRES_TOO_LATE");
     if (expiresAt < START + (chain.aheadMs ?? 0)) return refuse("TRANSACTION_EXPIRED");
     if (nodes.time.now < START + (chain.stalledMs ?? 0)) return { status: "pending" };
+    // A healthy chain takes up to 2.5 s for the block that proves an expiry.
+    if (chain.refusesLate && time < expiresAt + 2_500)
+      return { status: "pending", refusal: { code: "NOT_ADMITTED", message: "SOLD_OUT: no seat is left" } };
     return expiresAt < time
       ? { status: "expired" }
       : { status: "irreversible", height: 1, index: 0, receipt: { ok: true } };
@@ -58,7 +63,8 @@ test.each([
   [600_000, {}, 300_000],
   [86_400_000, {}, 300_000],
   [600_000, { timeoutMs: 1_000 }, 30_000],
-  [600_000, { timeoutMs: 100_000 }, 100_000],
+  [600_000, { timeoutMs: 33_000 }, 30_000],
+  [600_000, { timeoutMs: 100_000 }, 95_000],
   [600_000, { timeoutMs: Infinity }, 595_000],
   [600_000, { timeoutMs: 500_000, expiresInMs: 2_000 }, 2_000],
 ])("Under a limit of %i ms, a call and a prepared transaction with %j live for %i ms", async (limitMs, options, ms) => {
@@ -85,6 +91,41 @@ test("A new client waits for its node only if the caller names a time limit", as
   expect(nodes.time.now).toBeGreaterThanOrEqual(START + 20_000);
   const patient = { timeoutMs: 100_000 };
   await nodes.run(Promise.all([app.submit.work({}, patient), app.prepare({ work: {} }, patient)]));
+});
+
+test.each([100, 3_000, 10_000, 60_000])(
+  "Calls that allow %i ms are told that no node listens, also those that wait behind others",
+  async (timeoutMs) => {
+    const { nodes, app } = begin({ limitMs: 600_000, downMs: Infinity });
+    for (let round = 0; round < 5; round++) {
+      const calls = Array.from({ length: 3_000 }, () => app.submit.work({}, { timeoutMs }));
+      const ends = await nodes.run(Promise.allSettled([...calls, app.prepare({ work: {} }, { timeoutMs })]));
+      expect(new Set(ends.map((end) => end.reason.code))).toEqual(new Set(["UNREACHABLE"]));
+    }
+  },
+);
+
+test.each([36_000, 45_000, 60_000, 600_000])(
+  "A caller who allows %i ms for a call that is refused late gets the reason at once, and NOT_DONE in time",
+  async (timeoutMs) => {
+    const { nodes, call } = begin({ limitMs: 600_000, refusesLate: true });
+    const told: unknown[] = [];
+    const onRefusal = ({ applicationCode }) => told.push([applicationCode, nodes.time.now - START < 1_000]);
+    await expect(call({ timeoutMs, onRefusal })).rejects.toMatchObject({
+      code: "NOT_DONE",
+      message: "it expired before it was in a block, because the application has refused it: SOLD_OUT: no seat is left",
+      details: { applicationCode: "SOLD_OUT" },
+    });
+    expect(told).toEqual([["SOLD_OUT", true]]);
+  },
+);
+
+test("A caller who gives up before the expiry of a refused call finds the reason in the error", async () => {
+  const { call } = begin({ limitMs: 600_000, refusesLate: true });
+  await expect(call({ timeoutMs: 10_000, onRefusal: () => undefined })).rejects.toMatchObject({
+    code: "OUTCOME_UNKNOWN",
+    message: expect.stringContaining("waits for its expiry, because the application has refused it: SOLD_OUT"),
+  });
 });
 
 test("A client's first unsigned call outlasts a stall, although it is encoded before the limit is known", async () => {

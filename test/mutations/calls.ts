@@ -66,7 +66,7 @@ export const CALLS: readonly MutationSpec[] = [
     tag: "one call",
     name: "a call lives for 30 s whatever its caller allows",
     file: "src/client/submit/lifetime.ts",
-    find: "Math.max(waitMs, SHORT_LIFETIME_MS)",
+    find: "Math.max(wantedMs, SHORT_LIFETIME_MS)",
     replace: "SHORT_LIFETIME_MS",
     tests: LIFETIME,
   },

@@ -10,17 +10,33 @@ export interface Patience {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Runs `read` until a node answers it. At the deadline, throws the error that says why none has. */
+/** What the reads of one kind know of the nodes. */
+export interface Outage {
+  /** Why the last read has failed, until a node answers again. */
+  error?: ClientError | undefined;
+}
+
+/**
+ * Runs `read` until a node answers it. At the deadline, throws the error that says why none has.
+ * @param outage is shared by the calls that need the same read, since the deadline of one may come before any attempt
+ */
 export async function retryUntil<T>(
   { deadline, signal }: Patience,
   platform: Platform,
   read: () => Promise<T>,
+  outage: Outage = {},
 ): Promise<T> {
   for (let attempt = 0; ; attempt++) {
     try {
-      return await read();
+      const answer = await read();
+      outage.error = undefined;
+      return answer;
     } catch (error) {
-      if (!(error instanceof ClientError) || !TRANSIENT_CODES.has(error.code)) throw error;
+      if (!(error instanceof ClientError)) throw error;
+      // The deadline has only ended the wait for a node that was known to be away.
+      if (error.code === "TIMEOUT") throw outage.error ?? error;
+      if (!TRANSIENT_CODES.has(error.code)) throw error;
+      outage.error = error;
       await platform.sleep(backoffMs(attempt, platform, deadline - platform.now()), signal);
       if (platform.now() >= deadline) throw error;
     }

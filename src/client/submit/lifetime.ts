@@ -1,6 +1,6 @@
 /**
- * How long a call lives. A transaction is signed once, so its expiry is chosen to last until its caller's deadline. The
- * chain's limit `expiryAheadMs` is undefined until a node has reported it, which nodes up to 0.6.0 do not.
+ * How long a call lives. A transaction is signed once, so its expiry is chosen to last almost until its caller's deadline.
+ * The chain's limit `expiryAheadMs` is undefined until a node has reported it, which nodes up to 0.6.0 do not.
  */
 
 /** Lifetime for a caller who waits less, or if the chain's limit is unknown, ms. */
@@ -11,17 +11,23 @@ const DEFAULT_LIFETIME_MAX_MS = 300_000;
 const CLOCK_MARGIN = { ms: 5_000, share: 1 / 10 };
 /** Time that a caller waits by default, after the expiry, for the block that proves it, ms. */
 const EXPIRY_PROOF_MS = 30_000;
+/** Time between the expiry and the caller's own deadline, in which a healthy chain proves the expiry, ms. */
+const PROOF_BEFORE_DEADLINE_MS = 5_000;
 
-/** Computes the lifetime of a transaction whose caller waits for `waitMs`, as far as the chain allows it. */
+/** Computes the lifetime of a transaction whose caller waits for `waitMs`, so that the caller learns of an expiry. */
 export function computeLifetimeMs(waitMs: number, limitMs: number | undefined): number {
+  return fitLifetimeMs(waitMs - PROOF_BEFORE_DEADLINE_MS, limitMs);
+}
+
+function fitLifetimeMs(wantedMs: number, limitMs: number | undefined): number {
   if (limitMs === undefined) return SHORT_LIFETIME_MS;
   const longestMs = limitMs - Math.min(CLOCK_MARGIN.ms, CLOCK_MARGIN.share * limitMs);
-  return Math.ceil(Math.min(Math.max(waitMs, SHORT_LIFETIME_MS), longestMs));
+  return Math.ceil(Math.min(Math.max(wantedMs, SHORT_LIFETIME_MS), longestMs));
 }
 
 /** Computes the lifetime of a transaction whose caller names no time limit. It is half of the chain's, as over HTTP. */
 export function computeDefaultLifetimeMs(limitMs: number | undefined): number {
-  return computeLifetimeMs(Math.min((limitMs ?? 0) / 2, DEFAULT_LIFETIME_MAX_MS), limitMs);
+  return fitLifetimeMs(Math.min((limitMs ?? 0) / 2, DEFAULT_LIFETIME_MAX_MS), limitMs);
 }
 
 /** Computes how long a caller waits by default: until even an expiry is certain. */

@@ -8,10 +8,12 @@
  * is found in it, or an irreversible block later than `expiresAt` proves that it never will be.
  */
 import { LIMIT_RANGES } from "../../../chain/constants.ts";
+import { NOT_ADMITTED } from "../../application/failureCode.ts";
 import type { NodeResponse, HttpCaller, NoResponse } from "../request/httpRequest.ts";
 import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
 import type { PooledNode } from "../request/nodePool.ts";
 import {
+  EXPIRED_TEXT,
   type Outcome,
   toOutcomeIfStatusReached,
   parseTransactionReplies,
@@ -74,8 +76,9 @@ interface Dropped {
 
 export type SubmissionResult = Outcome | Unknown | RequestRefused | NotSent | Dropped;
 
+const EXPIRED_CODE = "TRANSACTION_EXPIRED";
 /** Error codes for a transaction whose expiry has passed or is too far in the future. */
-const EXPIRY_ERROR_CODES = new Set(["TRANSACTION_EXPIRED", "EXPIRES_TOO_LATE"]);
+const EXPIRY_ERROR_CODES = new Set([EXPIRED_CODE, "EXPIRES_TOO_LATE"]);
 
 export interface SubmissionItem {
   transaction: PreparedTransaction;
@@ -95,6 +98,8 @@ export interface SubmissionItem {
   mayBeAccepted: boolean;
   isPending: boolean;
   refusal: Refusal | undefined;
+  /** The application's reason against the transaction, if it gave one when a node may have had the transaction already. */
+  lateRefusal?: Refusal;
   /** Number of times that a node refused the transaction for lack of capacity. */
   timesFull: number;
   lastFailure: { readonly message: string; readonly systemCode?: string | undefined } | undefined;
@@ -107,6 +112,8 @@ export interface SubmissionItem {
 /** Callbacks by which a submission settles, requeues or renews a transaction, or extends its deadline. */
 interface SubmissionCallbacks<T> {
   onSettled(item: T): void;
+  /** Called once if the application refuses a transaction that a node may have accepted. Its outcome still follows. */
+  onRefusedLate(item: T, refusal: Refusal): void;
   /**
    * Called when a node refuses a transaction for lack of capacity, and no node has accepted it. `retryAt` is in ms
    * since the epoch.
@@ -131,9 +138,17 @@ export function settleWithoutOutcome(item: SubmissionItem, isAborted: boolean): 
     return;
   }
   const why = item.refusal === undefined ? failure : `${item.refusal.message} (${item.refusal.code})`;
-  const awaited = item.metMigration ? "the end of a migration" : "a block";
+  const awaited = item.lateRefusal
+    ? `its expiry, ${describeLateRefusal(item.lateRefusal)}`
+    : item.metMigration
+      ? "the end of a migration"
+      : "a block";
   const message = item.isPending ? `still pending: a node has it and waits for ${awaited}` : why;
   item.settled = { status: "unknown", id, pending: item.isPending, message };
+}
+
+function describeLateRefusal({ message }: Refusal): string {
+  return `because the application has refused it: ${message}`;
 }
 
 export class Submission<T extends SubmissionItem> {
@@ -305,6 +320,7 @@ export class Submission<T extends SubmissionItem> {
       case "accepted":
       case "pending":
         if (wait === "accepted") item.settled = { status: "accepted", id };
+        else if ("refusal" in reply && reply.refusal) this.#onRefusedLate(item, reply.refusal);
         item.mayBeAccepted = true;
         return;
       case "placed":
@@ -342,6 +358,11 @@ export class Submission<T extends SubmissionItem> {
     }
   }
 
+  #onRefusedLate(item: T, refusal: Refusal): void {
+    if (item.lateRefusal === undefined) this.#host.onRefusedLate(item, refusal);
+    item.lateRefusal = refusal;
+  }
+
   /**
    * Whether the client has signed for longer than the chain allows, as after the limit was lowered, and the same bytes
    * become valid before the deadline.
@@ -369,7 +390,7 @@ export class Submission<T extends SubmissionItem> {
       const from = new Date(state.absentIfExpired.from).toJSON() ?? `${state.absentIfExpired.from} ms`;
       const message = `it expired before ${from}, and ${node.url} lacks blocks of that time: it may have been executed. Ask a node that has all blocks`;
       item.refusal = { ...item.refusal, message };
-    }
+    } else if (item.refusal?.code === NOT_ADMITTED) this.#onRefusedLate(item, item.refusal);
   }
 
   /** Asks the other nodes for a transaction's receipt, which a node lacks if it started from a later snapshot. */
@@ -389,24 +410,28 @@ export class Submission<T extends SubmissionItem> {
    * unknown limit was the cause.
    */
   #onExpired(item: T): void {
-    const { refusal, transaction } = item;
+    const { refusal, lateRefusal, transaction } = item;
     const hadTime = transaction.expiresAt > this.#startedAt + this.#caller.aheadMs;
     if ((!hadTime || item.metMigration || item.isCutShort) && this.#renewExpiry(item)) return;
-    const why = this.#explainLimit(item, refusal) ?? (refusal && this.#addClockSkewHint(refusal, transaction));
+    // The reason of a node's last refusal goes first, unless it is only the expiry.
+    const why =
+      lateRefusal && (refusal === undefined || refusal.code === EXPIRED_CODE)
+        ? { ...lateRefusal, code: EXPIRED_CODE, message: `${EXPIRED_TEXT}, ${describeLateRefusal(lateRefusal)}` }
+        : (this.#explainLimit(item, refusal) ?? (refusal && this.#addClockSkewHint(refusal, transaction)));
     item.settled = { status: "expired", id: transaction.id, ...(why && { refusal: why }) };
   }
 
   /** Says how to raise the chain's limit, if that has ended a transaction before the `timeoutMs` of its caller. */
   #explainLimit({ hasChosenExpiry }: T, refusal: Refusal | undefined): Refusal | undefined {
-    if (refusal !== undefined && refusal.code !== "TRANSACTION_EXPIRED") return undefined;
+    if (refusal !== undefined && refusal.code !== EXPIRED_CODE) return undefined;
     const { timeoutMs = 0 } = this.#target;
     const { lifetimeMaxMs = Number.POSITIVE_INFINITY } = this.#caller;
     if (!hasChosenExpiry || timeoutMs <= lifetimeMaxMs) return undefined;
     const wantedMs = Math.min(Math.ceil(timeoutMs), LIMIT_RANGES.expiryAheadMs[1]);
     const message =
-      `it expired before it was in a block, because the chain allows a lifetime of only ${lifetimeMaxMs / 1000} s. ` +
+      `${EXPIRED_TEXT}, because the chain allows a lifetime of only ${lifetimeMaxMs / 1000} s. ` +
       `The producers can raise that: cairn producers propose DIR --limit expiryAheadMs=${wantedMs}`;
-    return { code: "TRANSACTION_EXPIRED", message };
+    return { code: EXPIRED_CODE, message };
   }
 
   /**

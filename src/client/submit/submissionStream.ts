@@ -5,7 +5,7 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { HeaderReader } from "../../../base/httpSemantics.ts";
 import { RESULT_LINE_BYTES } from "../request/responseLimits.ts";
-import { encodeBatch, type PreparedTransaction } from "./transactionEncoding.ts";
+import { encodeBatch, type PreparedTransaction, WITH_EARLY_REFUSALS } from "./transactionEncoding.ts";
 
 /** Maximum size of a streamed transaction. */
 export const STREAMED_TRANSACTION_BYTES = 64 * 1024;
@@ -82,6 +82,7 @@ export class SubmissionStream {
       agent: false,
       noDelay: true,
       headers: {
+        accept: WITH_EARLY_REFUSALS,
         "content-type": "application/octet-stream",
         ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
       },

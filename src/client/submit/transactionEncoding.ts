@@ -166,3 +166,6 @@ export function encodeBatch(transactions: readonly Pick<PreparedTransaction, "by
 export function computeFramedSize({ bytes }: Pick<PreparedTransaction, "bytes">): number {
   return countVarintBytes(bytes.length) + bytes.length;
 }
+
+/** Value of the header `accept` that asks a node to answer as soon as the application refuses an accepted transaction. */
+export const WITH_EARLY_REFUSALS = "application/x-ndjson; refusals=early";

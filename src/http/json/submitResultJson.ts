@@ -38,8 +38,10 @@ export function formatResultLine(result: SubmitResult, form: JsonForm): string {
 function formatResultStatus(result: SubmitResult, form: JsonForm): string {
   switch (result.status) {
     case "accepted":
-    case "pending":
-      return `{"id":"${result.id}","status":"${result.status}"}`;
+    case "pending": {
+      const tail = result.refusal === undefined ? "" : `,"refusal":${JSON.stringify(result.refusal)}`;
+      return `{"id":"${result.id}","status":"${result.status}"${tail}}`;
+    }
     case "included":
     case "irreversible": {
       const { id, status, place, receipt } = result;
@@ -108,6 +110,10 @@ function toSubmitFailure(result: FailedResult, form: JsonForm): Failure {
             ...(result.detail !== undefined && { message: result.detail }),
           };
     case "pending":
+      if (result.refusal !== undefined) {
+        const message = `the transaction waits for its expiry, because the application refuses it: ${result.refusal.message}`;
+        return createFailure("WAIT_TIMEOUT", message, { refusal: result.refusal });
+      }
       return result.isMigrating === true
         ? createFailure("WAIT_TIMEOUT", "the transaction waits for the end of a migration: look it up by its id")
         : createFailure("WAIT_TIMEOUT");

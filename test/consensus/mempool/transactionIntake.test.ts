@@ -64,7 +64,7 @@ function makeNode(
         return world.now;
       },
     },
-    effects: { diskMs: 0, add: ({ outcomes }) => void told.push(...outcomes) },
+    effects: { diskMs: 0, add: ({ outcomes = [] }) => void told.push(...outcomes) },
   };
   const transport = {
     getMetric: () => undefined,

@@ -1,6 +1,8 @@
 /** Transactions that the application refuses reach no block, and cost nobody a view or a link. */
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
+import { toHex } from "../../../base/bytes.ts";
+import { computeTransactionId, decodeTransaction } from "../../../chain/block/transaction.ts";
 import { application, collection, fail } from "../../../src/application/index.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
@@ -78,6 +80,38 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
       undefined,
       undefined,
     ]);
+  });
+
+  it("A node reports at once that the application refuses a transaction that it has accepted", () => {
+    const { cluster, send } = open();
+    const reported: unknown[] = [];
+    cluster.simulation.listeners.push({
+      onStep: (_, __, effects) => void reported.push(...effects.filter(({ kind }) => kind === "refusedLate")),
+    });
+    send(cluster.leader, { lock: {} });
+    const id = send(FOLLOWER, { enter: {} });
+    cluster.runUntil("the refusal is reported", () => reported.length > 0, 1_000);
+    const refusal = { code: "NOT_ADMITTED", message: "LOCKED: the door is locked" };
+    expect(reported).toEqual([{ kind: "refusedLate", id, refusal }]);
+  });
+
+  it("An irreversible block proves the expiry of a refused transaction within 3 s, before its caller gives up", () => {
+    const { cluster, send } = open();
+    const { workload, listeners } = cluster.simulation;
+    const expiries = new Map<string, number>();
+    const delays: number[] = [];
+    const onStep = (_, input, effects): void => {
+      for (const bytes of input.kind === "submit" ? input.transactions : [])
+        expiries.set(toHex(computeTransactionId(bytes)), decodeTransaction(bytes).value.expiresAt);
+      const outcomes = effects.flatMap((effect) => effect.outcomes ?? []).filter(({ status }) => status === "expired");
+      const { time } = cluster.node(FOLLOWER).replica.ledger.head.block.header;
+      for (const { id } of outcomes) delays.push(time - expiries.get(id));
+    };
+    listeners.push({ onStep });
+    send(cluster.leader, { lock: {} });
+    send(FOLLOWER, { enter: {} });
+    cluster.runUntil("it expires", () => workload.counts.expired === 1, EXPIRED_MS);
+    expect(delays).toEqual([expect.toSatisfy((ms) => ms > 0 && ms < 3_000)]);
   });
 
   it("A producer does not suspect the leader for a transaction that was admitted when it was submitted", () => {
