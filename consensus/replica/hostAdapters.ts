@@ -113,7 +113,9 @@ export function makeEngine(
   };
   const adopt = ({ height, id, view, block }: BlockNode, bytes: Uint8Array): void => {
     const { historyRoot, configuration } = block.header;
-    admission.haltOnError(finality.addCertificate({ height, id, view, historyRoot, configuration, bytes }));
+    admission.certificates.haltOnError(
+      finality.addCertificate({ height, id, view, historyRoot, configuration, bytes }),
+    );
   };
   const host: EngineHost = {
     self,
@@ -156,7 +158,7 @@ export function makeEngine(
     persistRecord: () => effects.persistRecord(),
     whenDurable: (action) => effects.whenDurable({ kind: "action", action }),
     commitAcknowledged: (node, certify) => {
-      admission.haltOnError(finality.commit(node));
+      admission.certificates.haltOnError(finality.commit(node));
       certificates.broadcast(node, () => {
         // Skip the certificate if the block is no longer in memory, which happens when a later leader has extended the
         // chain.
@@ -278,7 +280,7 @@ export function makeSync(
     sendBlockAnnouncement: (to, block) =>
       effects.send(to, "chain", [STREAM_MESSAGES.blockAnnouncement.encode({ block })], false),
     applyCertificate: (certificate, from) => {
-      if (!admission.applyCertificate(certificate) || !certificate.isFinal) return;
+      if (!admission.certificates.apply(certificate) || !certificate.isFinal) return;
       // Relay a certificate that arrived in a hello message, because the other neighbours would not receive it
       // otherwise.
       const payload = encodeCertificatePayload(certificate.bytes);

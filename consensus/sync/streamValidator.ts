@@ -243,7 +243,7 @@ export class StreamValidator {
     const certificate = this.#dropKnownCertificate(decoded);
     if (certificate === "drop" || "fault" in certificate) return certificate;
     const take = (source: PeerKey): void => {
-      if (this.#parts.admission.applyCertificate(certificate) && certificate.isFinal)
+      if (this.#parts.admission.certificates.apply(certificate) && certificate.isFinal)
         this.#parts.certificates.sendToPeers(encodeCertificatePayload(certificate.bytes), source);
     };
     return { claims: this.#parts.verified.filterUnverified(certificate.claims), isCertified: true, take };
@@ -261,7 +261,7 @@ export class StreamValidator {
     if (showsOtherOwnHistory(this.#parts, certificate)) return true;
     // Ignore the certificate if it is far ahead, or if this node may have missed a producer change. The node then
     // compares its neighbours' chain proofs instead.
-    return !catchUp.isFarAhead(certificate) && !catchUp.mayBeSuperseded && admission.isNewCertificate(certificate);
+    return !catchUp.isFarAhead(certificate) && !catchUp.mayBeSuperseded && admission.certificates.isNew(certificate);
   }
 }
 

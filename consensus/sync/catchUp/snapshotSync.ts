@@ -240,7 +240,7 @@ export class SnapshotSync {
   }
 
   findOfferProofBase(peer: PeerKey): OfferBase | undefined {
-    return this.#selector.findOfferProofBase(peer);
+    return this.#selector.proofs.findOfferProofBase(peer);
   }
 
   /** @param offer undefined: the neighbour has none */

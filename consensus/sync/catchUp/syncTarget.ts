@@ -1,7 +1,6 @@
 /**
- * Chooses the sync target of a node that is far behind. Each neighbour sends a "chain proof": the certificates of its
- * chain's producer changes and newest block, in pages if it is long. The best chain's newest block is the target for
- * range sync and snapshots. Only each neighbour's latest proof counts.
+ * Chooses the sync target of a node that is far behind, among the chains that its neighbours have proven. The best
+ * chain's newest block is the target for range sync and snapshots.
  *
  * Stolen keys of former producers may sign a competing chain. So chains are compared by their producer changes [J1],
  * and all neighbours get time to answer before a chain is chosen.
@@ -10,27 +9,21 @@
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import { BoundedMap } from "../../../base/boundedMap.ts";
-import {
-  type Conflict,
-  findChainConflict,
-  containsBothHandovers,
-  hasLaterProducerChange,
-  type ChainSummary,
-} from "../chainComparison.ts";
-import type { ProducerSetEnd, Anchor } from "../../certificate.ts";
-import type { TwoChains } from "../../reasonCodes.ts";
-import type { ProvenChain } from "../catchUpProof.ts";
-import type { OfferBase } from "../snapshotMessages.ts";
-import { countEntriesBelowHeight } from "../../proofs/signerTransitions.ts";
-import type { KnownCertificate } from "../../finalityTracker.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import { SYNC_MESSAGES } from "../messages.ts";
-import type { BlockAdmission } from "../stream/blockAdmission.ts";
-import type { AncestorLookup } from "./ancestorLookup.ts";
+import type { ProducerSetEnd, Anchor } from "../../certificate.ts";
+import type { KnownCertificate } from "../../finalityTracker.ts";
+import type { TwoChains } from "../../reasonCodes.ts";
+import type { ProvenChain } from "../catchUpProof.ts";
+import { hasLaterProducerChange, type ChainSummary } from "../chainComparison.ts";
 import { OFFER_WAIT_MS } from "../constants.ts";
 import type { SyncContext } from "../context.ts";
+import type { CertificateAdmission } from "../stream/certificateAdmission.ts";
+import type { AncestorLookup } from "./ancestorLookup.ts";
+import { ChainJudge } from "./chainJudge.ts";
+import { countProducerChanges, getProvenHeight, isProofPageAwaited, NeighbourProofs } from "./neighbourProofs.ts";
+import type { TrustedBlock } from "./trustedBlock.ts";
 
 /** Time that neighbours get to prove their chains before a node that is far behind chooses one, ms. */
 export const CHAIN_PROOF_WAIT_MS = OFFER_WAIT_MS;
@@ -44,9 +37,6 @@ const PROOF_WAIT_PER_CHANGE_MS = 100;
  * deadline.
  */
 const PROOF_EXTRA_CHANGES_MAX = 256;
-/** Time after which a neighbour that has not proven its chain is asked again, ms; it doubles with each attempt. */
-export const PROOF_RETRY_MS = 3_000;
-const PROOF_RETRY_MAX_MS = 30_000;
 /**
  * Initial and maximum time for which a neighbour ranks last after its chain was unavailable, ms, and the maximum number
  * of such neighbours that are remembered.
@@ -55,81 +45,23 @@ export const UNFETCHABLE_PENALTY_MS = 60_000;
 const UNFETCHABLE_PENALTY_MAX_MS = 3_600_000;
 const UNFETCHABLE_MAX = 256;
 
-/**
- * A checkpoint that the operator trusts. Only chains that contain it count, which defeats a long-range attack with the
- * keys of former producers.
- */
-export class TrustedBlock {
-  readonly #core: SyncContext;
-  readonly #ancestors: AncestorLookup;
-
-  constructor(core: SyncContext, ancestors: AncestorLookup) {
-    this.#core = core;
-    this.#ancestors = ancestors;
-  }
-
-  /** Whether the trusted block is above this node's committed block. */
-  get isAwaited(): boolean {
-    const { options, ledger } = this.#core;
-    return options.trusted !== undefined && options.trusted.height > ledger.committed.height;
-  }
-
-  /** Whether a chain contains the trusted block; undefined if that is not proven yet, or the chain is too short. */
-  isInChain(newest: Anchor): boolean | undefined {
-    const { trusted } = this.#core.options;
-    if (trusted === undefined || !this.isAwaited) return true;
-    const id = trusted.height > newest.height ? undefined : this.#ancestors.findAncestorId(trusted.height, newest);
-    return id === undefined ? undefined : id === trusted.id;
-  }
-
-  /** Halts the node if another block becomes irreversible at the height of the trusted one. */
-  onIrreversible(nodes: readonly BlockNode[]): void {
-    const { options, effects } = this.#core;
-    const { trusted } = options;
-    const node = trusted && nodes.find(({ height }) => height === trusted.height);
-    if (trusted !== undefined && node !== undefined && node.id !== trusted.id)
-      effects.halt({ code: "TRUSTED_BLOCK_DIFFERS", height: trusted.height, own: node.id, other: trusted.id });
-  }
-}
-
-interface Neighbour {
-  chain: ProvenChain | undefined;
-  /** Number of unanswered chain proof requests. The field `askAt` is the earliest time of the next request, ms. */
-  asks: number;
-  askAt: number;
-  /** Certified height that the neighbour last claimed while it was ahead. */
-  claimed: number;
-  /**
-   * Progress of a chain proof that arrives in pages: the height reached, and its
-   * number of producer changes when chains were last compared.
-   */
-  proof: { height: number; compared: number };
-  /** The checkpoint above which the neighbour was last asked for a snapshot offer. */
-  offerBase?: OfferBase | undefined;
-}
-
 export class SyncTargetSelector {
+  readonly proofs: NeighbourProofs;
+  readonly #judge: ChainJudge;
   readonly #core: SyncContext;
-  readonly #transport: Transport;
-  readonly #admission: BlockAdmission;
   readonly #ancestors: AncestorLookup;
   readonly #trusted: TrustedBlock;
-  /** State of each connected neighbour: its verified chain proof and its open proof requests. */
-  readonly #neighbours = new Map<PeerKey, Neighbour>();
   /**
    * Neighbours whose chain could not be fetched: the number of failures, and the time until which they rank last, ms.
    */
   readonly #fetchFailures = new BoundedMap<PeerKey, { times: number; until: number }>(UNFETCHABLE_MAX);
   #chosen: ProvenChain | undefined;
-  /** Height at which the current producer set took over. Neighbours prove their chains from there. */
-  #producersSince: number;
   /**
    * Time at which this node connected to its first neighbour, ms. `#aheadAt` is the time since which a neighbour has
    * been far ahead.
    */
   #linkedAt = Number.POSITIVE_INFINITY;
   #aheadAt = Number.POSITIVE_INFINITY;
-  #ahead: readonly PeerKey[] = [];
   /** This node's committed height when it connected to its first neighbour. */
   #linkedHeight = -1;
   /** Whether a neighbour has sent a certificate signed by an unknown producer set since this node first connected. */
@@ -139,32 +71,23 @@ export class SyncTargetSelector {
    * peer after having none [J4].
    */
   #haveAllResponded = false;
-  /** Whether a neighbour has proven a chain since chains were last compared. */
-  #hasNewProof = false;
-  /**
-   * Two chains that disagree on the block at which a producer set was replaced. They outlast their neighbours' links,
-   * because an attacker may be able to close the honest one.
-   */
-  #dispute: { readonly chains: readonly ChainSummary[]; readonly reason: TwoChains } | undefined;
   /** Time until which the choice of a chain waits for further proof pages, ms. */
   #pagesAwaitedUntil = Number.NEGATIVE_INFINITY;
 
   constructor(
     core: SyncContext,
     transport: Transport,
-    admission: BlockAdmission,
+    certificates: CertificateAdmission,
     ancestors: AncestorLookup,
     trusted: TrustedBlock,
   ) {
     this.#core = core;
-    this.#transport = transport;
-    this.#admission = admission;
+    this.proofs = new NeighbourProofs(core, transport, certificates);
+    this.#judge = new ChainJudge(core, certificates, this.proofs);
     this.#ancestors = ancestors;
     this.#trusted = trusted;
-    const { shown, oldest } = core.options;
-    const sets = oldest.producerSets.findLast((each) => each.sets.next === undefined);
-    this.#producersSince = Math.max(0, (sets?.from ?? 0) - 1);
-    this.#chosen = shown && this.#trimAppliedProducerChanges(shown);
+    const { shown } = core.options;
+    this.#chosen = shown && this.proofs.trimAppliedProducerChanges(shown);
   }
 
   /**
@@ -172,19 +95,7 @@ export class SyncTargetSelector {
    * @returns height above which the offer must prove the producer changes
    */
   expectSnapshotOffer(peer: PeerKey): number {
-    const neighbour = this.#neighbours.get(peer);
-    // Base the offer on this neighbour's own chain proof. The chosen proof may skip producer changes, so an honest
-    // offer might not fit between its checkpoints.
-    const own = neighbour === undefined || hasNextProofPage(neighbour) ? undefined : neighbour.chain;
-    const { ends = [], checkpoints: [, from] = [] } = own ?? this.#chosen ?? {};
-    const isAhead = from !== undefined && from.height > this.#core.ledger.committed.height;
-    const base = isAhead ? { ...from, ends: ends.slice(0, countEntriesBelowHeight(ends, from.height + 1)) } : undefined;
-    if (neighbour !== undefined) neighbour.offerBase = base;
-    return base?.height ?? this.#producersSince;
-  }
-
-  findOfferProofBase(peer: PeerKey): OfferBase | undefined {
-    return this.#neighbours.get(peer)?.offerBase;
+    return this.proofs.expectSnapshotOffer(peer, this.#chosen);
   }
 
   /**
@@ -193,23 +104,18 @@ export class SyncTargetSelector {
    */
   get isProving(): boolean {
     if (this.#chosen !== undefined) return false;
-    const isLong = (peer: PeerKey): boolean => this.getPeerChain(peer)?.checkpoints?.[1] !== undefined;
-    return this.#dispute !== undefined || this.#paging.length > 0 || this.#ahead.some(isLong);
+    const isLong = (peer: PeerKey): boolean => this.proofs.getPeerChain(peer)?.checkpoints?.[1] !== undefined;
+    return this.dispute !== undefined || this.proofs.paging.length > 0 || this.proofs.ahead.some(isLong);
   }
 
   /** Whether no sync target is chosen yet, and another page of a neighbour's chain proof is expected. */
   get isPaging(): boolean {
-    return this.#chosen === undefined && this.#paging.length > 0;
-  }
-
-  /** Neighbours whose next proof page may still arrive. */
-  get #paging(): Neighbour[] {
-    return this.#ahead.flatMap((peer) => this.#neighbours.get(peer) ?? []).filter(isProofPageAwaited);
+    return this.#chosen === undefined && this.proofs.paging.length > 0;
   }
 
   /** The conflict for which this node chooses no chain, until a proof shows that the set was in force twice. */
   get dispute(): TwoChains | undefined {
-    return this.#dispute?.reason;
+    return this.#judge.dispute;
   }
 
   get chosen(): ProvenChain | undefined {
@@ -222,113 +128,47 @@ export class SyncTargetSelector {
   }
   /** Highest block height that any chain proof certifies, whether its chain is chosen or not; 0 if there is none. */
   get highest(): number {
-    return Math.max(this.#chosen?.newest.height ?? 0, ...[...this.#neighbours.values()].map(getProvenHeight));
+    return Math.max(this.#chosen?.newest.height ?? 0, ...[...this.proofs.neighbours.values()].map(getProvenHeight));
   }
   get deadline(): number {
-    if (this.#ahead.length === 0) return Number.POSITIVE_INFINITY;
+    if (this.proofs.ahead.length === 0) return Number.POSITIVE_INFINITY;
     // Past times need no timer, because every step handles whatever is due.
     const now = this.#core.now();
     const times = [
       this.#choosesAt,
       this.#pagesAwaitedUntil,
-      ...this.#ahead.map((peer) => this.#neighbours.get(peer)?.askAt ?? now),
+      ...this.proofs.ahead.map((peer) => this.proofs.neighbours.get(peer)?.askAt ?? now),
     ];
     return Math.min(...times.filter((at) => at > now));
   }
 
   onPeerUp(peer: PeerKey): void {
-    if (this.#neighbours.size === 0) {
+    if (this.proofs.neighbours.size === 0) {
       this.#linkedAt = this.#core.now();
       this.#hasUnknownProducers = this.#haveAllResponded = false;
       this.#linkedHeight = this.#core.ledger.committed.height;
     }
-    this.#neighbours.set(peer, {
-      chain: undefined,
-      asks: 0,
-      askAt: Number.NEGATIVE_INFINITY,
-      claimed: 0,
-      proof: { height: 0, compared: 0 },
-    });
+    this.proofs.onPeerUp(peer);
   }
 
   onPeerDown(peer: PeerKey): void {
-    this.#neighbours.delete(peer);
-    if (this.#neighbours.size === 0) this.#linkedAt = Number.POSITIVE_INFINITY;
+    this.proofs.onPeerDown(peer);
+    if (this.proofs.neighbours.size === 0) this.#linkedAt = Number.POSITIVE_INFINITY;
   }
 
   /**
    * Forgets the neighbours' chains that lack a change of the producers which this node has just executed.
    * @param change the block that ended the change
    */
-  onProducersChanged({ height: since, setsAfter }: BlockNode): void {
-    this.#producersSince = since;
-    for (const neighbour of this.#neighbours.values()) {
-      // Drop a neighbour's chain that lacks this producer change: a later replacement of a former set in that chain
-      // would be mistaken for a replacement of the new set.
-      const passed = neighbour.chain?.ends.findLast(({ height }) => height <= since);
-      const hasChange = passed?.next.hash === setsAfter.current.hash;
-      neighbour.chain = hasChange ? this.#trimAppliedProducerChanges(neighbour.chain as ProvenChain) : undefined;
-    }
-    this.#chosen &&= this.#trimAppliedProducerChanges(this.#chosen);
-    this.#reviewDispute();
-  }
-
-  /**
-   * Removes from a chain proof the producer changes that this node has already applied, so that all chains are compared
-   * from the same producer set.
-   * @returns undefined if one of those changes conflicts with the local chain
-   */
-  #trimAppliedProducerChanges<T extends ChainSummary>(chain: T): T | undefined {
-    const passed = chain.ends.slice(0, countEntriesBelowHeight(chain.ends, this.#producersSince + 1));
-    if (!passed.every(({ height, id }) => this.#admission.getIrreversibleId(height) === id)) return undefined;
-    return passed.length === 0 ? chain : { ...chain, ends: chain.ends.slice(passed.length) };
-  }
-
-  /** Asks a neighbour that need not be ahead for the proof of its chain, unless it was asked a moment ago. */
-  requestProof(peer: PeerKey): void {
-    const neighbour = this.#neighbours.get(peer);
-    if (neighbour !== undefined && neighbour.chain === undefined && this.#core.now() >= neighbour.askAt)
-      this.#sendProofRequest(peer, neighbour, this.#producersSince);
-  }
-
-  #sendProofRequest(peer: PeerKey, neighbour: Neighbour, above: number): void {
-    neighbour.askAt = this.#core.now() + computeBackoffMs(PROOF_RETRY_MS, PROOF_RETRY_MAX_MS, neighbour.asks++);
-    this.#transport.sendToNeighbour(peer, "bulk", SYNC_MESSAGES.proofRequest.encode({ above }));
-  }
-
-  /** Whether a proof request to this neighbour is unanswered, even if it has timed out. */
-  awaitsProof(peer: PeerKey): boolean {
-    return (this.#neighbours.get(peer)?.asks ?? 0) > 0;
-  }
-
-  /** Returns the chain from a neighbour's latest verified chain proof. */
-  getPeerChain(peer: PeerKey): ProvenChain | undefined {
-    return this.#neighbours.get(peer)?.chain;
+  onProducersChanged(change: BlockNode): void {
+    this.proofs.onProducersChanged(change);
+    this.#chosen &&= this.proofs.trimAppliedProducerChanges(this.#chosen);
+    this.#judge.reviewDispute();
   }
 
   /** Records a chain that a neighbour has proven. */
   onChainProof(peer: PeerKey, chain: ProvenChain): void {
-    const neighbour = this.#neighbours.get(peer);
-    if (neighbour === undefined) return;
-    neighbour.asks = 0;
-    // Drop the proof while a committed producer change is not yet irreversible locally: until then, new and stored
-    // proofs start from different producer sets. The proof is requested again later.
-    const { committed, irreversible } = this.#core.ledger;
-    if (committed.setsAfter !== irreversible.setsAfter) return;
-    neighbour.chain = this.#trimAppliedProducerChanges(chain);
-    // Request the next proof page at once only if this page reached a higher block. Otherwise repeated pages could keep
-    // this node verifying signatures.
-    const { proof } = neighbour;
-    const goesOn = hasNextProofPage(neighbour) && chain.newest.height > proof.height;
-    proof.height = Math.max(proof.height, chain.newest.height);
-    neighbour.askAt = this.#core.now() + (goesOn ? 0 : PROOF_RETRY_MS);
-    // Comparing chains reads all their changes, so an unfinished proof is compared only each time its length has
-    // doubled.
-    if (!goesOn || chain.ends.length >= 2 * proof.compared) {
-      proof.compared = chain.ends.length;
-      this.#hasNewProof = true;
-    }
-    this.#haltIfLocalChainRefuted(chain);
+    if (this.proofs.onChainProof(peer, chain)) this.#judge.haltIfLocalChainRefuted(chain);
   }
 
   /**
@@ -338,7 +178,7 @@ export class SyncTargetSelector {
    * @param isCompared whether the exchange of hello messages has compared a neighbour's chain with the local one
    */
   refresh(ahead: ReadonlyMap<PeerKey, number>, planned: number, isCompared: (peer: PeerKey) => boolean): void {
-    this.#ahead = [...ahead.keys()];
+    this.proofs.refresh(ahead, planned, this.dispute !== undefined);
     const now = this.#core.now();
     if (ahead.size === 0) {
       this.#aheadAt = Number.POSITIVE_INFINITY;
@@ -347,32 +187,9 @@ export class SyncTargetSelector {
       return;
     }
     this.#aheadAt = Math.min(this.#aheadAt, now);
-    for (const [peer, height] of ahead) {
-      const neighbour = this.#neighbours.get(peer);
-      if (neighbour === undefined) continue;
-      neighbour.claimed = height;
-      const above = now < neighbour.askAt ? undefined : this.#findProofStartHeight(neighbour, planned);
-      if (above === undefined) continue;
-      if (!hasNextProofPage(neighbour)) neighbour.proof = { height: 0, compared: 0 };
-      else if (neighbour.asks > 0) this.#hasNewProof = true;
-      this.#sendProofRequest(peer, neighbour, above);
-    }
     if (now < this.#linkedAt + CHAIN_PROOF_WAIT_MS) this.#haveAllResponded ||= this.#hasAllResponses(isCompared);
     const isUsedUp = this.#chosen === undefined || this.#chosen.newest.height <= planned;
-    if ((this.#hasNewProof || isUsedUp) && this.#canChooseTarget()) this.#chooseTarget(planned);
-  }
-
-  /** Returns the height from which to request a neighbour's chain proof; undefined if no request is needed. */
-  #findProofStartHeight(neighbour: Neighbour, planned: number): number | undefined {
-    const { chain, claimed } = neighbour;
-    if (chain === undefined) return this.#producersSince;
-    const shown = chain.newest.height;
-    if (hasNextProofPage(neighbour)) return shown;
-    const isUsedUp = shown <= planned && claimed > planned + this.#core.syncLimits.farBehindBlocks;
-    // A longer proof may reach the trusted block, or settle a dispute.
-    const isShort =
-      claimed > shown && (shown < (this.#core.options.trusted?.height ?? 0) || this.#dispute !== undefined);
-    return isUsedUp || isShort ? this.#producersSince : undefined;
+    if ((this.proofs.hasNewProof || isUsedUp) && this.#canChooseTarget()) this.#chooseTarget(planned);
   }
 
   /** Abandons the chosen chain, because no peer delivers its blocks [J2]. */
@@ -380,9 +197,7 @@ export class SyncTargetSelector {
     const left = this.#chosen;
     if (left === undefined) return;
     this.#chosen = undefined;
-    for (const [peer, neighbour] of this.#neighbours) {
-      if (neighbour.chain?.newest.id !== left.newest.id) continue;
-      neighbour.chain = undefined;
+    for (const peer of this.proofs.dropChainsEndingWith(left.newest.id)) {
       const times = (this.#fetchFailures.get(peer)?.times ?? 0) + 1;
       const ms = computeBackoffMs(UNFETCHABLE_PENALTY_MS, UNFETCHABLE_PENALTY_MAX_MS, times);
       this.#fetchFailures.setNewest(peer, { times, until: this.#core.now() + ms });
@@ -396,9 +211,9 @@ export class SyncTargetSelector {
    */
   isCompatibleWithTarget(offered: ChainSummary): boolean {
     const chosen = this.#chosen;
-    const chain = this.#trimAppliedProducerChanges(offered);
+    const chain = this.proofs.trimAppliedProducerChanges(offered);
     if (chain === undefined) return false;
-    const conflict = chosen && this.#findConflict(chosen, chain);
+    const conflict = chosen && this.#judge.findConflict(chosen, chain);
     if (chosen === undefined || conflict === undefined) return true;
     if (conflict.kind === "outlived" && conflict.wrong === "first") this.#dropRefutedChain(chosen, conflict.end);
     if (conflict.kind === "outlived") return this.#chosen !== chosen;
@@ -411,7 +226,7 @@ export class SyncTargetSelector {
    * compromised, so its snapshot is not trusted.
    */
   hasReplacedProducers(chain: ChainSummary): boolean {
-    const ends = this.#trimAppliedProducerChanges(chain)?.ends ?? [];
+    const ends = this.proofs.trimAppliedProducerChanges(chain)?.ends ?? [];
     return this.#chosen !== undefined && hasLaterProducerChange(this.#chosen, ends);
   }
 
@@ -420,7 +235,7 @@ export class SyncTargetSelector {
    * treat the leader as failed. Counted from the first connection, so that no neighbour can extend the wait.
    */
   get waitsUntil(): number {
-    return this.#ahead.length === 0 ? Number.NEGATIVE_INFINITY : this.#linkedAt + 2 * CHAIN_PROOF_WAIT_MS;
+    return this.proofs.ahead.length === 0 ? Number.NEGATIVE_INFINITY : this.#linkedAt + 2 * CHAIN_PROOF_WAIT_MS;
   }
 
   /**
@@ -450,10 +265,10 @@ export class SyncTargetSelector {
    * committed [J3].
    */
   get mayBeSuperseded(): boolean {
-    if (this.#dispute !== undefined) return true;
+    if (this.dispute !== undefined) return true;
     const end = this.#chosen?.ends.at(-1);
     if (end !== undefined && end.height > this.#core.ledger.committed.height) return true;
-    if (this.#paging.some((each) => getProvenHeight(each) > this.#core.ledger.committed.height)) return true;
+    if (this.proofs.paging.some((each) => getProvenHeight(each) > this.#core.ledger.committed.height)) return true;
     return this.#hasUnknownProducers && this.isArriving;
   }
 
@@ -470,13 +285,13 @@ export class SyncTargetSelector {
    * be ahead, so this lasts only for a fixed time after the first connection [J3].
    */
   get isChoosing(): boolean {
-    if (!this.isArriving || this.#ahead.length === 0) return false;
+    if (!this.isArriving || this.proofs.ahead.length === 0) return false;
     return this.#chosen !== undefined || !this.#canChooseTarget();
   }
 
   /** Whether a newly connected node would start to choose a chain if a hello showed a neighbour ahead. */
   get mayBeginToChoose(): boolean {
-    return this.isArriving && this.#ahead.length === 0;
+    return this.isArriving && this.proofs.ahead.length === 0;
   }
 
   /** Whether neighbours are ahead, but none has sent proof of a chain that contains the operator's trusted block. */
@@ -484,7 +299,7 @@ export class SyncTargetSelector {
     return (
       this.#chosen === undefined &&
       this.#trusted.isAwaited &&
-      this.#ahead.length > this.#paging.length &&
+      this.proofs.ahead.length > this.proofs.paging.length &&
       this.#canChooseTarget() &&
       this.#core.now() >= this.#pagesAwaitedUntil
     );
@@ -512,8 +327,8 @@ export class SyncTargetSelector {
     const now = this.#core.now();
     if (now >= this.#choosesAt) return true;
     if (now < this.#linkedAt + CHAIN_PROOF_WAIT_MS && !this.#haveAllResponded) return false;
-    return this.#ahead.every((peer) => {
-      const neighbour = this.#neighbours.get(peer);
+    return this.proofs.ahead.every((peer) => {
+      const neighbour = this.proofs.neighbours.get(peer);
       return neighbour?.chain !== undefined && !isProofPageAwaited(neighbour);
     });
   }
@@ -527,11 +342,11 @@ export class SyncTargetSelector {
     const configured = options.listConfiguredPeers?.();
     if (configured === undefined || this.#hasUnknownProducers) return false;
     const hasShown = (peer: PeerKey): boolean => {
-      const chain = this.#neighbours.get(peer)?.chain;
+      const chain = this.proofs.neighbours.get(peer)?.chain;
       if (chain !== undefined) return chain.ends.length === 0;
-      return isCompared(peer) && !this.#ahead.includes(peer);
+      return isCompared(peer) && !this.proofs.ahead.includes(peer);
     };
-    const awaited = [...ledger.committed.setsAfter.members, ...configured, ...this.#neighbours.keys()];
+    const awaited = [...ledger.committed.setsAfter.members, ...configured, ...this.proofs.neighbours.keys()];
     return awaited.every((peer) => peer === options.self || hasShown(peer));
   }
 
@@ -540,14 +355,12 @@ export class SyncTargetSelector {
    * sync with ever higher chains.
    */
   #chooseTarget(planned: number): void {
-    const isDue = this.#hasNewProof || (this.#dispute === undefined && this.#findBestChain(planned) !== undefined);
+    const isDue = this.proofs.hasNewProof || (this.dispute === undefined && this.#findBestChain(planned) !== undefined);
     if (!isDue) return;
     const best = this.#dropRefutedChains() ? this.#findBestChain(planned) : undefined;
     if (best === undefined) return;
     this.#chosen = best;
-    // The chain may have grown meanwhile, so allow an immediate new proof request to neighbours that have answered.
-    for (const neighbour of this.#neighbours.values())
-      if (neighbour.chain !== undefined && neighbour.asks === 0) neighbour.askAt = this.#core.now();
+    this.proofs.allowNewRequests();
   }
 
   /**
@@ -555,8 +368,8 @@ export class SyncTargetSelector {
    * node has reached that block.
    */
   get #credibleChains(): ProvenChain[] {
-    const skipped = this.#core.options.trusted !== undefined && this.#trusted.isAwaited ? this.#paging : [];
-    return [...this.#neighbours.values()]
+    const skipped = this.#core.options.trusted !== undefined && this.#trusted.isAwaited ? this.proofs.paging : [];
+    return [...this.proofs.neighbours.values()]
       .filter((neighbour) => !skipped.includes(neighbour))
       .flatMap(({ chain }) => (chain !== undefined && this.#trusted.isInChain(chain.newest) === true ? [chain] : []));
   }
@@ -566,12 +379,12 @@ export class SyncTargetSelector {
    * @returns false if one producer set has signed two conflicting producer changes
    */
   #dropRefutedChains(): boolean {
-    this.#hasNewProof = false;
-    this.#reviewDispute();
+    this.proofs.onChainsCompared();
+    this.#judge.reviewDispute();
     const chains = [...(this.#chosen ? [this.#chosen] : []), ...this.#credibleChains];
     for (const [i, first] of chains.entries()) {
       for (const second of chains.slice(i + 1)) {
-        const conflict = this.#findConflict(first, second);
+        const conflict = this.#judge.findConflict(first, second);
         if (conflict?.kind === "outlived")
           this.#dropRefutedChain(conflict.wrong === "first" ? first : second, conflict.end);
         if (conflict?.kind !== "changes") continue;
@@ -579,7 +392,7 @@ export class SyncTargetSelector {
         return false;
       }
     }
-    return this.#dispute === undefined;
+    return this.dispute === undefined;
   }
 
   /**
@@ -588,36 +401,22 @@ export class SyncTargetSelector {
    */
   #findBestChain(planned: number): ProvenChain | undefined {
     if (this.#chosen !== undefined && this.#chosen.newest.height > planned) return undefined;
-    const doubts = new Map([...this.#neighbours].map(([peer, { chain }]) => [chain, this.#countFailures(peer)]));
+    const doubts = new Map([...this.proofs.neighbours].map(([peer, { chain }]) => [chain, this.#countFailures(peer)]));
     // An unfinished proof is no sync target, because pruning nodes may have deleted its last block long ago.
-    const unfinished = [...this.#neighbours.values()].filter(isProofPageAwaited).map(({ chain }) => chain);
+    const unfinished = [...this.proofs.neighbours.values()].filter(isProofPageAwaited).map(({ chain }) => chain);
     const [best] = this.#credibleChains
       .filter((chain) => chain.newest.height > planned && !unfinished.includes(chain))
       .sort((a, b) => (doubts.get(a) ?? 0) - (doubts.get(b) ?? 0) || b.newest.height - a.newest.height);
     if (best === undefined) return undefined;
     // Wait longer for a proof with more producer changes, but only up to a limit, so that new connections or endless
     // changes cannot stall sync [J5].
-    const earned = this.#paging.map((each) =>
+    const earned = this.proofs.paging.map((each) =>
       Math.min(countProducerChanges(each), best.ends.length + PROOF_EXTRA_CHANGES_MAX),
     );
     this.#pagesAwaitedUntil = Math.max(
       ...earned.map((changes) => this.#choosesAt + changes * PROOF_WAIT_PER_CHANGE_MS),
     );
     return this.#core.now() < this.#pagesAwaitedUntil ? undefined : best;
-  }
-
-  /**
-   * Returns the conflict between two chain proofs; undefined if there is none, or a third neighbour's proof shows that
-   * they merely skip different producer changes.
-   */
-  #findConflict(first: ChainSummary, second: ChainSummary): Conflict | undefined {
-    const conflict = findChainConflict(first, second);
-    const others = [...this.#neighbours.values()].flatMap(({ chain }) => chain ?? []);
-    const isExplained = (chain: ChainSummary): boolean =>
-      conflict !== undefined &&
-      containsBothHandovers(chain, conflict) &&
-      [first, second].every((each) => findChainConflict(chain, each)?.kind !== "changes");
-    return others.some(isExplained) ? undefined : conflict;
   }
 
   /** Returns how often a neighbour's chain was unavailable; 0 if its penalty has expired. */
@@ -630,74 +429,12 @@ export class SyncTargetSelector {
   /** Drops a forged chain, which a producer set has continued after that set was replaced [J1]. */
   #dropRefutedChain(wrong: ProvenChain, end: ProducerSetEnd): void {
     if (this.#chosen === wrong) this.#chosen = undefined;
-    for (const neighbour of this.#neighbours.values()) {
-      // Retain a proof whose next page is expected, because former producers can forge a producer change below any
-      // page. The next page exposes the conflict.
-      if (neighbour.chain !== wrong || isProofPageAwaited(neighbour)) continue;
-      neighbour.chain = undefined;
-      neighbour.askAt = this.#core.now() + PROOF_RETRY_MAX_MS;
-      const { height, id } = wrong.newest;
-      this.#core.effects.log(
-        "info",
-        "sync",
-        "a neighbour shows a false chain, which former producers continued after their end",
-        {
-          height,
-          id,
-          endedAt: end.height,
-          endedBy: end.id,
-        },
-      );
-    }
+    this.proofs.dropRefutedChain(wrong, end);
   }
 
   /** Stops syncing, because one producer set has two ends. Either it has forked, or a proof omits its return. */
-  #beginDispute({ first, second }: Omit<TwoChains, "code">, ...chains: readonly ChainSummary[]): void {
+  #beginDispute(ends: Omit<TwoChains, "code">, ...chains: readonly ChainSummary[]): void {
     this.#chosen = undefined;
-    this.#dispute ??= { chains, reason: { code: "TWO_CHAINS", first, second } };
+    this.#judge.beginDispute(ends, chains);
   }
-
-  /** Ends the dispute if a proof or this node's own chain has settled it. */
-  #reviewDispute(): void {
-    const [first, second] = this.#dispute?.chains.map((chain) => this.#trimAppliedProducerChanges(chain)) ?? [];
-    if (!first || !second || this.#findConflict(first, second)?.kind !== "changes") this.#dispute = undefined;
-  }
-
-  /**
-   * Halts the node if a proof shows that its current producers were replaced at a committed height, by a block that is
-   * not on the local chain.
-   */
-  #haltIfLocalChainRefuted({ ends, newest }: ProvenChain): void {
-    const [end] = ends;
-    const own =
-      end && end.height <= this.#core.ledger.committed.height
-        ? this.#admission.getIrreversibleId(end.height)
-        : undefined;
-    if (end === undefined || own === undefined || own === end.id) return;
-    this.#core.effects.halt({ code: "FALSE_CHAIN", own, end }, [newest.bytes]);
-  }
-}
-
-function countProducerChanges({ chain }: Neighbour): number {
-  return chain?.ends.length ?? 0;
-}
-
-function getProvenHeight({ chain }: Neighbour): number {
-  return chain?.newest.height ?? 0;
-}
-
-/**
- * Whether a neighbour's proof has another page: it stops at a producer change that this node lacks, below the
- * neighbour's claimed height.
- */
-function hasNextProofPage({ chain, claimed }: Neighbour): boolean {
-  return chain?.continuation !== undefined && chain.ends.length > 0 && claimed > chain.newest.height;
-}
-
-/**
- * Whether the next page of a neighbour's chain proof is still expected. After one request has timed out, only the pages
- * received so far count.
- */
-function isProofPageAwaited(neighbour: Neighbour): boolean {
-  return hasNextProofPage(neighbour) && neighbour.asks <= 1;
 }

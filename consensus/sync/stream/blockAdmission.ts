@@ -1,28 +1,20 @@
-/**
- * Decides what enters the ledger: live blocks, blocks proven by a certificate, and certificates. Also applies the
- * operator's rejection of a block.
- */
-import { BoundedMap } from "../../../base/boundedMap.ts";
+/** Decides which blocks enter the ledger, live or proven by a certificate. Also applies the operator's rejections. */
 import type { Block } from "../../../chain/block/block.ts";
 import type { Header } from "../../../chain/block/header.ts";
-import { findAncestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
-import type { AddOutcome, CommitFault } from "../../../chain/ledger.ts";
-import type { Certificate } from "../../certificate.ts";
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { AddOutcome } from "../../../chain/ledger.ts";
 import type { Engine } from "../../engine.ts";
 import type { BlockSync } from "./blockSync.ts";
-import { toBase64Url } from "../../../base/base64url.ts";
+import { CertificateAdmission } from "./certificateAdmission.ts";
+import { DeferredBlockSenders } from "./deferredBlockSenders.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import type { Result } from "../../../base/result.ts";
 import { isTimestampFarAhead, isOverQuota } from "./uncommittedBlockQuota.ts";
 import type { StaleVoteRecordDetector } from "../../peers/staleVoteRecordDetector.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
-import { toInvalidBlockHaltReason, toRefusedBlockHaltReason } from "../../reasonCodes.ts";
+import { toRefusedBlockHaltReason } from "../../reasonCodes.ts";
 import { LOG_MESSAGES } from "../../protocol/logMessages.ts";
 import { HEAD_OVERDUE_MS } from "../../protocol/stepTimer.ts";
 import type { SyncContext } from "../context.ts";
-
-/** Maximum number of deferred blocks whose senders are remembered. */
-export const DEFERRED_BLOCKS_MAX = 1024;
 
 /** Dependencies that are constructed later, and used only while the replica runs. */
 interface AdmissionDependencies {
@@ -38,14 +30,12 @@ interface AdmissionDependencies {
 const DEFERRED_OUTCOMES: ReadonlySet<AddOutcome["kind"]> = new Set(["surplus", "orphan", "ofNextEngine"]);
 
 export class BlockAdmission {
+  readonly certificates: CertificateAdmission;
   readonly #core: SyncContext;
-  readonly #staleRecordDetector: Pick<StaleVoteRecordDetector, "onCertificate">;
   readonly #later: AdmissionDependencies;
-  readonly #senders = new BlockSenders();
+  readonly #senders = new DeferredBlockSenders();
   /** Certified blocks of the next consensus engine, which are added to the ledger once that engine starts. */
   #nextEngineBlocks: readonly Block[] = [];
-  /** Hashes of former producer sets that have contradicted the chain. */
-  readonly #byzantineFormerSets = new Set<string>();
 
   constructor(
     core: SyncContext,
@@ -53,7 +43,7 @@ export class BlockAdmission {
     later: AdmissionDependencies,
   ) {
     this.#core = core;
-    this.#staleRecordDetector = staleRecordDetector;
+    this.certificates = new CertificateAdmission(core, staleRecordDetector, later.getEngine);
     this.#later = later;
   }
 
@@ -79,7 +69,7 @@ export class BlockAdmission {
     // Otherwise former producers could certify another chain [P1].
     let proving: BlockNode | undefined = ledger.best;
     while (proving !== undefined && proving.block.proof === undefined) proving = proving.parent;
-    if (proving !== undefined) this.haltOnError(finality.onBlockAdded(proving));
+    if (proving !== undefined) this.certificates.haltOnError(finality.onBlockAdded(proving));
   }
 
   /** Adds a streamed or requested block with a valid signature to the ledger. */
@@ -140,7 +130,7 @@ export class BlockAdmission {
     }
     const top = blocks.at(-1) as Block;
     const last = ledger.get(top.id);
-    if (last !== undefined) this.haltOnError(ledger.commit(last));
+    if (last !== undefined) this.certificates.haltOnError(ledger.commit(last));
   }
 
   /**
@@ -151,7 +141,7 @@ export class BlockAdmission {
     const { getEngineAdapter, options } = this.#core;
     const proof = getEngineAdapter().readBlockProof(first);
     // The signatures are verified here, because their producer set may have been unknown when the block arrived.
-    if (proof?.id === first.header.parent && proof.claims.every(options.verify)) this.applyCertificate(proof);
+    if (proof?.id === first.header.parent && proof.claims.every(options.verify)) this.certificates.apply(proof);
   }
 
   /** Adds the blocks of the new engine that arrived before it started. */
@@ -170,40 +160,8 @@ export class BlockAdmission {
     this.#core.effects.persistBlock(toStoredBlock(node.block));
     this.#later.getEngine().onHeader(node.block.header, node);
     const proof = this.#core.getEngineAdapter().readBlockProof(node.block);
-    if (proof !== undefined) this.applyCertificate(proof);
-    this.haltOnError(this.#core.finality.onBlockAdded(node));
-  }
-
-  /** Applies a certificate with valid signatures. @returns whether it was new */
-  applyCertificate(certificate: Certificate): boolean {
-    const { height, id, header, bytes, isFinal } = certificate;
-    const { finality, effects } = this.#core;
-    if (!isFinal)
-      return this.#later.getEngine().bft?.onPrepareCertificate({ ...certificate, bytes: bytes.slice() }) === true;
-    this.#staleRecordDetector.onCertificate(certificate);
-    if (this.contradictsChain(certificate)) {
-      const own = this.getIrreversibleId(height) as string;
-      effects.halt({ code: "FINALITY_CONFLICT", own, other: id }, [...finality.certificates, bytes.slice()]);
-      return false;
-    }
-    if (this.#isNewForkByFormerProducers(certificate)) this.#reportForkByFormerProducers(certificate);
-    if (!finality.isNewCertificate(height, id)) return false;
-    // Copy the bytes: a view would keep the whole frame in memory.
-    const { view, historyRoot, configuration } = header;
-    this.haltOnError(finality.addCertificate({ height, id, view, historyRoot, configuration, bytes: bytes.slice() }));
-    const { oldest } = this.#core.ledger;
-    if (id === oldest.id) effects.persistFirstCertificate(oldest, bytes.slice());
-    return true;
-  }
-
-  /** Whether a certificate is useful enough to verify its signatures. */
-  isNewCertificate(certificate: Certificate): boolean {
-    if (this.#core.finality.isNewCertificate(certificate.height, certificate.id)) return true;
-    // Raft and VSR assume no Byzantine producers, so they do not verify a certificate that contradicts the chain.
-    return (
-      !this.#core.getEngineAdapter().trustsProducers &&
-      (this.contradictsChain(certificate) || this.#isNewForkByFormerProducers(certificate))
-    );
+    if (proof !== undefined) this.certificates.apply(proof);
+    this.certificates.haltOnError(this.#core.finality.onBlockAdded(node));
   }
 
   /** Marks a block as invalid at the operator's request. */
@@ -216,102 +174,8 @@ export class BlockAdmission {
     if (node !== undefined) this.#later.getEngine().onBlockRejected();
   }
 
-  haltOnError(outcome: Result<undefined, CommitFault>): void {
-    if (outcome.ok) return;
-    const { error } = outcome;
-    this.#core.effects.halt(
-      error.code === "FINALITY_CONFLICT" ? error : toInvalidBlockHaltReason(error.node),
-      this.#core.finality.certificates,
-    );
-  }
-
-  /**
-   * Returns the id of this chain's block at a height up to the committed height; undefined if it is not stored locally.
-   */
-  getIrreversibleId(height: number): string | undefined {
-    const { ledger, options } = this.#core;
-    return height < ledger.oldest.height
-      ? options.blockLog.getIdAt(height)
-      : findAncestorAt(ledger.committed, height)?.id;
-  }
-
-  /**
-   * Whether current producers have certified a block as irreversible at a height where this node has a different block.
-   * Certificates of former producers do not count [P2].
-   */
-  contradictsChain(certificate: Certificate): boolean {
-    return (
-      !this.#core.ledger.isFormerProducerSet(certificate.header.configuration) &&
-      this.#certifiesConflictingBlock(certificate)
-    );
-  }
-
-  #certifiesConflictingBlock({ height, id, isFinal }: Certificate): boolean {
-    if (!isFinal || height > this.#core.ledger.committed.height) return false;
-    const mine = this.getIrreversibleId(height);
-    return mine !== undefined && mine !== id;
-  }
-
-  /** Whether this is the first certificate by which a former producer set contradicts the chain. */
-  #isNewForkByFormerProducers(certificate: Certificate): boolean {
-    const { configuration } = certificate.header;
-    const isFormer =
-      this.#core.ledger.isFormerProducerSet(configuration) && !this.#byzantineFormerSets.has(configuration);
-    return isFormer && this.#certifiesConflictingBlock(certificate);
-  }
-
-  #reportForkByFormerProducers({ height, id, header, bytes, claims }: Certificate): void {
-    this.#byzantineFormerSets.add(header.configuration);
-    this.#core.effects.log("warn", "consensus", LOG_MESSAGES.formerProducersBlock, {
-      height,
-      id,
-      irreversible: this.getIrreversibleId(height),
-      producers: [...new Set(claims.map(({ key }) => key))],
-      certificate: toBase64Url(bytes),
-    });
-  }
-
   readonly #isSurplus = (block: Block, parent: BlockNode): boolean => {
     const { bft } = this.#later.getEngine();
     return bft === undefined ? isTimestampFarAhead(block, parent) : isOverQuota(this.#core, bft, block, parent);
   };
-}
-
-/**
- * Remembers the senders of blocks that could not enter the ledger at once (too early, orphaned or over quota). If the
- * block enters later, it is not sent back to them [H3]. A sender is forgotten when its link closes, which bounds the
- * senders per block.
- */
-class BlockSenders {
-  /** Senders by the id of the block; the oldest block comes first. */
-  readonly #senders = new BoundedMap<string, PeerKey[]>(DEFERRED_BLOCKS_MAX);
-
-  /** Records a sender. At the limit the oldest block is forgotten, so its senders may receive that block needlessly. */
-  add(id: string, from: PeerKey): void {
-    const known = this.#senders.get(id);
-    if (known !== undefined) {
-      if (!known.includes(from)) known.push(from);
-      return;
-    }
-    this.#senders.set(id, [from]);
-  }
-
-  /**
-   * Removes a peer from the recorded senders. If it crashed before storing the blocks, it needs them again when it
-   * reconnects.
-   */
-  onPeerDown(peer: PeerKey): void {
-    for (const [id, from] of this.#senders) {
-      const index = from.indexOf(peer);
-      if (index !== -1) from.splice(index, 1);
-      if (from.length === 0) this.#senders.delete(id);
-    }
-  }
-
-  /** Removes and returns the distinct senders of a block, in order of arrival. */
-  remove(id: string): readonly PeerKey[] {
-    const from = this.#senders.get(id) ?? [];
-    this.#senders.delete(id);
-    return from;
-  }
 }

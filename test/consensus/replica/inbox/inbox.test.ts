@@ -171,11 +171,13 @@ class Node {
     },
     admission: {
       isKnown: (id) => this.known.has(id),
-      applyCertificate: (certificate) => {
-        this.#adopted = certificate;
-        return true;
+      certificates: {
+        apply: (certificate) => {
+          this.#adopted = certificate;
+          return true;
+        },
+        isNew: ({ height }) => height > this.certifiedHeight,
       },
-      isNewCertificate: ({ height }) => height > this.certifiedHeight,
       onBlockDropped: (peer, { id }) => void this.dropped.push([peer, id]),
     },
     sync: {

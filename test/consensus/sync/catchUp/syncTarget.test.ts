@@ -4,9 +4,9 @@ import { makeConfiguration } from "../../../../chain/producers/configuration.ts"
 import {
   SyncTargetSelector,
   CHAIN_PROOF_WAIT_MS,
-  PROOF_RETRY_MS,
   UNFETCHABLE_PENALTY_MS,
 } from "../../../../consensus/sync/catchUp/syncTarget.ts";
+import { PROOF_RETRY_MS } from "../../../../consensus/sync/catchUp/neighbourProofs.ts";
 import { KEYS } from "../../../fixtures/naiveChain.ts";
 import { describeHalt } from "../../../../src/node/health/reasonTexts.ts";
 
@@ -308,7 +308,7 @@ it.each([
   bench.pass(CHAIN_PROOF_WAIT_MS);
   for (const chain of others) bench.chains.onChainProof("honest", chain);
   const page = chainOf(500, 300);
-  for (let answers = 0; answers < 100 && bench.chains.awaitsProof("byzantine"); answers++) {
+  for (let answers = 0; answers < 100 && bench.chains.proofs.awaitsProof("byzantine"); answers++) {
     bench.chains.onChainProof("byzantine", { ...page, continuation: {} });
     bench.look();
   }
@@ -344,7 +344,11 @@ function raceWithPages(changesAPage, pageMs, newest) {
 
 it("A node waits for the pages that refute a chain of former producers, and takes no blocks meanwhile [J5]", () => {
   const { chains } = raceWithPages(16, 1_000, 5_000);
-  expect([chains.anchor, chains.getPeerChain("whole"), chains.mayBeSuperseded]).toEqual([undefined, undefined, true]);
+  expect([chains.anchor, chains.proofs.getPeerChain("whole"), chains.mayBeSuperseded]).toEqual([
+    undefined,
+    undefined,
+    true,
+  ]);
 });
 
 it.each([
@@ -458,7 +462,7 @@ it.each([
   expect([bench.pass(60_000), bench.isDisputed, bench.halted]).toEqual([undefined, true, []]);
   bench.ahead.set("honest", 800);
   bench.look();
-  expect(bench.chains.awaitsProof("honest")).toBe(true);
+  expect(bench.chains.proofs.awaitsProof("honest")).toBe(true);
   bench.chains.onChainProof("honest", parseChain("AB10 BA20 AC30", 800));
   expect([bench.look(), bench.isDisputed]).toEqual([800, false]);
 });
