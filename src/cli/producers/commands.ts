@@ -59,7 +59,10 @@ export function addCommands(program: Command) {
     )
     .option("--bar <key>", "refuse links to this node key, whoever admits it; may be repeated", collectRepeatedOption)
     .option("--unbar <key>", "let a barred node key be admitted again; may be repeated", collectRepeatedOption)
-    .option("--upgrade", "upgrade to the newest versions of the rules and the application that the node has")
+    .option(
+      "--upgrade",
+      "upgrade to the newest versions of the rules and the application that the node has, or else the project",
+    )
     .option(
       "--application <file>",
       "upgrade to the application in this file from cairn pack; for trusted code, also consent to it",

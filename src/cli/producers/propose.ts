@@ -87,8 +87,12 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
       "--key: name a directory with the chain's genesis.json, which checks the node's answers",
     );
   const named = given.url ?? process.env["CAIRN_URL"];
-  const flags = await resolveUrlAndTokenFlags(dirs, named === undefined ? given : { ...given, url: named });
-  const asked = await fetchNodeContext(flags, dirs[0]);
+  const typed = await resolveUrlAndTokenFlags(dirs, named === undefined ? given : { ...given, url: named });
+  const asked = await fetchNodeContext(typed, dirs[0]);
+  const application = given.upgrade
+    ? await (await import("./projectUpgrade.ts")).packNewerSources(asked, typed, dirs[0])
+    : undefined;
+  const flags = application === undefined ? typed : { ...typed, application };
   const { client, status, now } = asked;
   const listed = await fetchProposals(client);
   const known = { ...asked, listed, time: listed.time };

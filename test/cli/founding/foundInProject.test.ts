@@ -1,10 +1,14 @@
 /** `cairn found` and `cairn join` in the project of an application. */
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { listCodeHashes } from "../../../src/directory/codeFiles.ts";
+import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
+import { startHttp } from "../../../src/index.ts";
+import { startNode } from "../../../src/node/startNode.ts";
+import { SILENT } from "../../../src/system/logging.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { scratchDirectory } from "../../fixtures/resources.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
 const SOURCE = 'import { application } from "cairn-ledger/application"; export default application("shop", {});';
 
@@ -16,7 +20,7 @@ async function openProject() {
   write("package.json", '{"type":"module","cairn":{"application":"./shop.js"}}');
   write("shop.js", SOURCE);
   mkdirSync(join(root, "out"));
-  await cairn("member north --address 127.0.0.1:26600");
+  await cairn(`member north --address 127.0.0.1:${await reservePorts()}`);
   const found = (flags = "") => cairn(`found north/north.member.json --name c --out out/genesis.json --json${flags}`);
   return { root, write, cairn, found };
 }
@@ -33,6 +37,24 @@ test("found packs the project's application, and a member who has only the genes
   cpSync(join(root, "out/genesis.json"), join(root, "genesis.json"));
   expect(await cairn("join north genesis.json --yes")).toMatchObject({ status: 0 });
   expect(listCodeHashes(join(root, "north"), "installed")).toEqual([application.code]);
+});
+
+test("propose --upgrade proposes the project's sources, once they have a newer version", async () => {
+  const { root, write, cairn, found } = await openProject();
+  await found();
+  await cairn("join north out/genesis.json --yes");
+  const directory = readNodeDirectory(join(root, "north"), {}).value;
+  const node = await startNode({ ...directory, log: SILENT, onFatal: (error) => expect.fail(error.message) });
+  const http = await startHttp(node.api, { ...directory.config.http, transactionBytes: 2 ** 20, log: SILENT });
+  onTestFinished(() => http.close().then(() => node.stop()));
+  const upgrade = (source: string) => (write("shop.js", source), cairn("producers propose north --upgrade"));
+  const refused = { status: 1, err: expect.stringContaining("has the newest versions") };
+
+  expect(await upgrade(`${SOURCE} // edited`)).toMatchObject(refused);
+  expect(await upgrade("export default {")).toMatchObject(refused);
+  expect(await upgrade(SOURCE.replace('"shop", {})', '"other", {}).nextVersion()'))).toMatchObject(refused);
+  expect(await upgrade(SOURCE.replace("{})", "{}).nextVersion()"))).toMatchObject({ status: 0 });
+  expect(JSON.parse((await cairn(`producers --url ${http.url} --json`)).out).versions.application).toBe(2);
 });
 
 test("A member may name the sources, if they give the code of the genesis", { tags: ["release"] }, async () => {
