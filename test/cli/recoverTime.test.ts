@@ -228,3 +228,11 @@ test("A chain that is a year ahead says so, and --reset-time brings it back with
   expect(api.status().irreversible.time).toBeLessThan(Date.now() + 1_000);
   expect(api.status().problems).not.toContainEqual(expect.objectContaining({ code: "CHAIN_TIME_AHEAD" }));
 });
+
+test("The preview announces the halt of the producer, and a rehearsal on a copy leaves it alone", async () => {
+  await makeOldChain("drill", { producers: 2, time: Date.now() - 1_000_000, blockIntervalMs: 1_000 });
+  expect((await recover("drill", "--lost", "node1")).out).toMatch(/the producer in drill.node0 halts .*\nto rehearse/);
+  fs.cpSync(join(root, "drill"), join(root, "copy"), { recursive: true });
+  expect(await recover("copy", "--lost", "node1", "--confirm")).toMatchObject({ status: 0 });
+  expect(JSON.stringify((await start("drill/node0")).api.status())).not.toContain("HALTED");
+});

@@ -47,6 +47,9 @@ Do it only if
 
 Without --confirm the command prints what it found, and changes nothing. docs/guides/recovery.md, "A lost majority", has every step.
 
+With --confirm, a producer whose directory is <dir> halts for good, wherever --out leads, so that it confirms no write that the
+new chain lacks. To rehearse, recover from a copy of that directory, or from a restored backup.
+
 --reset-time also works for a chain that has lost no producer. Stop producers, one after the other, until the chain cannot
 commit. Recover from the directory of the last one, and name the other stopped ones with --lost. The section "A chain that is
 ahead of the clocks" of that guide says what happens to deadlines.

@@ -103,6 +103,8 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   if (!json)
     for (const { name, governanceKey } of governed)
       if (governanceKey !== undefined) print(`governance key of ${toPrintable(name)}: ${governanceKey}`);
+  if (last.producers.some(({ key }) => key === node.key.publicKey) && !(json && confirm))
+    (json ? printError : print)(describeHalt(dir));
   refuse(refusal);
   if (nodes.some(({ state }) => state === "no answer"))
     printError("warning: not every follower answers; if one has newer blocks, recover from its directory instead");
@@ -160,6 +162,13 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
       `then each holder moves its folder documents there (docs/reference/backups.md, "Documents after a recovery")`,
     );
   return EXIT.ok;
+}
+
+function describeHalt(dir: string): string {
+  return (
+    `with --confirm, the producer in ${dir} halts for good, so that it confirms no write that the new chain lacks\n` +
+    `to rehearse, recover from a copy of ${dir}; after a rehearsal on ${dir} itself, delete ${join(dir, DECISION_LOGS.recoveries)}`
+  );
 }
 
 /** Resolves `--lost` to producer keys. Throws CliError (exit status 2) if the flag is missing. */
