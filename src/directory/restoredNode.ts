@@ -5,13 +5,15 @@
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ok, type Result } from "../../base/result.ts";
+import { decodeProducerSets } from "../../chain/producers/producerSets.ts";
+import { ChainReader } from "../storage/chain/chainReader.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { syncDirectory } from "../system/diskSync.ts";
 import { cancelRemoveOnExit, removeOnExit, removeNow } from "../system/removeOnExit.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { checkDirectoryEmpty, createNodeDirectory, type DirectoryError, type NewNode } from "./nodeDirectory.ts";
 import { readText } from "../system/textFile.ts";
-import { chownNewFiles, makeDirectory } from "../system/ownership.ts";
+import { chownNewFiles, closeIfOpenToAll, makeDirectory } from "../system/ownership.ts";
 
 /**
  * Staging folder in which the node is built. It lies inside the target directory, because that directory may be a
@@ -52,6 +54,7 @@ export async function createRestoredNodeDirectory<T>(
     if (!created.ok) return created;
     writeAtomically(join(unfinished, RESTORED_KEY_FILE), `${node.key.publicKey}\n`);
     const filled = await fill(unfinished);
+    if (hasBecomePrivate(unfinished)) closeIfOpenToAll(dir);
     // Move chain.db last, so that a directory without it is known never to have run a node.
     for (const name of readdirSync(unfinished))
       if (name !== "chain.db") renameSync(join(unfinished, name), join(dir, name));
@@ -65,6 +68,15 @@ export async function createRestoredNodeDirectory<T>(
   } finally {
     lock.release();
     removeNow(leftover);
+  }
+}
+
+function hasBecomePrivate(dir: string): boolean {
+  const chain = ChainReader.open(dir);
+  try {
+    return chain.readProducerSets().some(({ sets }) => decodeProducerSets(sets)?.current.private === true);
+  } finally {
+    chain.close();
   }
 }
 

@@ -24,7 +24,7 @@ import {
   writeAdmissions,
 } from "../directory/followersFile.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
-import { closeToOthers } from "../system/ownership.ts";
+import { closeIfOpenToAll, isOpenToAll } from "../system/ownership.ts";
 import { verifySignature } from "../system/signatureThreadPool.ts";
 import { describeWriteError } from "../system/systemError.ts";
 import { type AccessFacts, computePortExposure } from "./health/portExposure.ts";
@@ -46,8 +46,8 @@ export class PeerAdmissionService implements PeerAdmission {
   #fileFault: string | undefined;
   /** Encoded admission messages that could not be written to disk. `tick` retries the write. */
   #unwrittenFrames: readonly Uint8Array[] | undefined;
-  /** Whether the directory was closed to other users: when it was made, or since the chain has become private. */
-  #isDirectoryClosed: boolean;
+  /** Whether this node has seen the chain private, so that the directory's mode is its operator's choice. */
+  #wasPrivate: boolean;
 
   constructor(
     options: StartOptions,
@@ -55,11 +55,11 @@ export class PeerAdmissionService implements PeerAdmission {
     blockLog: Pick<BlockLog, "findChangeProof">,
     otherKey: () => SecondKey | undefined,
     history: () => readonly SetsFrom[],
+    wasPrivate: boolean | undefined,
   ) {
     const { dir, genesis, key, log } = options;
     this.#options = options;
     this.#history = history;
-    this.#isDirectoryClosed = genesis.terms.private === true;
     const kept = readAdmissions(dir);
     if (!kept.ok) log.write("warn", "net", `${kept.error}; the admissions are fetched from other nodes again`);
     this.#admission = new MemberAdmission({
@@ -76,6 +76,9 @@ export class PeerAdmissionService implements PeerAdmission {
     });
     this.#readFollowersFile();
     this.#applyFollowerDecisions();
+    this.#wasPrivate = genesis.terms.private === true || (wasPrivate ?? this.isPrivate);
+    if (wasPrivate === undefined && this.isPrivate && process.platform !== "win32" && isOpenToAll(dir))
+      log.write("warn", "node", `the chain is private, but every user can read ${dir}; run chmod o= on it`);
   }
 
   get isPrivate(): boolean {
@@ -93,9 +96,12 @@ export class PeerAdmissionService implements PeerAdmission {
   refresh(): void {
     this.#applyFollowerDecisions();
     this.#admission.refresh();
-    if (this.#isDirectoryClosed || !this.isPrivate) return;
-    this.#isDirectoryClosed = true;
-    closeToOthers(this.#options.dir);
+    if (this.#wasPrivate || !this.isPrivate) return;
+    this.#wasPrivate = true;
+    const { dir, log } = this.#options;
+    if (!isOpenToAll(dir)) return;
+    log.write("info", "node", `the chain has become private, so ${dir} is closed to other users`);
+    closeIfOpenToAll(dir);
   }
 
   /** Whether a node may connect as a peer while the chain is private. */

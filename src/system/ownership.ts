@@ -60,8 +60,24 @@ export function makeDirectory(dir: string, isPrivate = false): string | undefine
 }
 
 /** Leaves access only to the owner. Never throws, because a mounted volume may belong to another user. */
-export function closeToOthers(dir: string): void {
+function closeToOthers(dir: string): void {
   runBestEffort(() => chmodSync(dir, statSync(dir).mode & 0o7700));
+}
+
+/** Whether every user of the machine may enter a directory, as in the mode of a new one. */
+export function isOpenToAll(dir: string): boolean {
+  return ((statSync(dir, { throwIfNoEntry: false })?.mode ?? 0) & 0o007) !== 0;
+}
+
+/**
+ * Closes the directory of a chain that has become private, unless its operator has chosen who may read it. A group that
+ * is not this process's own is such a choice, and keeps its rights. Never throws.
+ */
+export function closeIfOpenToAll(dir: string): void {
+  runBestEffort(() => {
+    const { mode, gid } = statSync(dir);
+    if (isOpenToAll(dir)) chmodSync(dir, mode & (gid === process.getegid?.() ? 0o7700 : 0o7770));
+  });
 }
 
 /**

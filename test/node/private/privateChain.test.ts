@@ -1,7 +1,7 @@
 /** A chain of real nodes in this process is closed while it runs, and then changes its followers and its producer. */
 // @module-tag release
 import { spawnSync } from "node:child_process";
-import { copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -116,8 +116,17 @@ async function closeChain(): Promise<void> {
     `snapshot create ${where} --out copy${index}.snapshot`,
   ]);
   for (const words of copies) await cairn(words);
-  for (const name of ["first", "friend", ...copies.map((words) => words.split(" ").at(-1) as string)])
+  await cairn("backup restore copy0.backup restored --genesis first/genesis.json");
+  for (const name of ["first", "friend", "restored", ...copies.map((words) => words.split(" ").at(-1) as string)])
     expect(statSync(join(root, name)).mode & 0o077, name).toBe(0);
+  for (const mode of [0o750, 0o755]) {
+    await stop("friend");
+    chmodSync(join(root, "friend"), mode);
+    await start("friend");
+    await put("first", `mode${mode}`);
+    await vi.waitUntil(() => has("friend", `mode${mode}`), WAIT);
+    expect(statSync(join(root, "friend")).mode & 0o777, "a start keeps the operator's mode").toBe(mode);
+  }
   expect(apiOf("first").status().health?.state).toBe("healthy");
   await stop("outsider");
   const doctor = await run("doctor outsider");
