@@ -1,5 +1,5 @@
 /** The React hook under the real React. Its component renders nothing, so a stub stands in for the DOM. */
-import { act, createElement, StrictMode } from "react";
+import { act, createElement, StrictMode, useState } from "react";
 import { createRoot } from "react-dom/client";
 import { renderToString } from "react-dom/server";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -23,13 +23,18 @@ function createApp() {
   return { app, started, listOpen: () => started.filter(({ isOpen }) => isOpen) };
 }
 
-/** Mounts the hook in StrictMode, and calls arguments that are functions. `render` returns the result of each render that it has caused. */
-function mountHook(...first) {
+function createStubRoot() {
   vi.stubGlobal("window", { HTMLIFrameElement: Map });
   vi.stubGlobal("IS_REACT_ACT_ENVIRONMENT", true);
   const root = createRoot({ nodeType: 1, tagName: "DIV", ownerDocument: null, addEventListener() {} });
+  onTestFinished(() => (act(() => root.unmount()), void vi.unstubAllGlobals()));
+  return root;
+}
+
+/** Mounts the hook in StrictMode, and calls arguments that are functions. `render` returns the result of each render that it has caused. */
+function mountHook(...first) {
+  const root = createStubRoot();
   const unmount = () => act(() => root.unmount());
-  onTestFinished(() => (unmount(), void vi.unstubAllGlobals()));
   let states = [];
   const Probe = ({ given }) =>
     void states.push(useLiveQuery(...given.map((each) => (typeof each === "function" ? each() : each))));
@@ -113,6 +118,7 @@ test.each(["client", "input"])("A new %s in each render gives an error, and paus
     expect(getState()).toEqual(LOADING);
     act(() => void listOpen()[0].onAnswer(answer));
   }
+  act(() => void vi.runOnlyPendingTimers());
   expect(getState()).toMatchObject({ error: { code: "INVALID_ARGUMENT" }, isLoading: false });
   expect(getState().error).toBeInstanceOf(ClientError);
   expect(listOpen()).toEqual([]);
@@ -123,6 +129,36 @@ test.each(["client", "input"])("A new %s in each render gives an error, and paus
   expect(getState()).toEqual({ data: 7, isLoading: false });
   render(app, "count", {});
   expect([getState(), listOpen().length]).toEqual([LOADING, 1]);
+});
+
+test("A component that skips empty pages while it renders gets each page at once, without an error", () => {
+  const { app, listOpen } = createApp();
+  const seen = [];
+  function Pages() {
+    const [after, setAfter] = useState(0);
+    const { data, error } = useLiveQuery(app, "page", { after });
+    if (data?.items.length === 0) setAfter(data.next);
+    return void seen.push(error ?? data?.items[0]);
+  }
+  const root = createStubRoot();
+  act(() => root.render(createElement(StrictMode, null, createElement(Pages))));
+  for (let next = 1; next < 10; next++) act(() => void listOpen()[0].onAnswer({ items: [], next }));
+  act(() => void listOpen()[0].onAnswer({ items: ["a"] }));
+  expect(new Set(seen)).toEqual(new Set([undefined, "a"]));
+});
+
+test("Answers that always coincide with a change of the input cause no error", () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const { app, listOpen } = createApp();
+  let height = 0;
+  const { getState } = mountHook(app, "list", () => ({ height }));
+  for (; height < 20; act(() => void vi.advanceTimersByTime(100))) {
+    act(() => void listOpen()[0].onAnswer(height++));
+    expect(getState()).toEqual(LOADING);
+  }
+  act(() => void listOpen()[0].onAnswer(7));
+  expect(getState()).toEqual({ data: 7, isLoading: false });
 });
 
 test("A server renders the loading state, and subscribes to nothing", () => {

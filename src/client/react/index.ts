@@ -17,11 +17,13 @@ type Subscribe<Input, Answer> = (input: Input, onAnswer: (answer: Answer) => voi
 
 const LOADING: LiveQueryState<never> = { data: undefined, error: undefined, isLoading: true };
 
-/**
- * Number of answers in a row that no render could show, after which the hook reports restless arguments. One or two can
- * coincide with a change of the input.
- */
+/** Number of answers in a row that no render could show, after which the hook tests for restless arguments. */
 const UNSEEN_ANSWERS_MAX = 3;
+/**
+ * Answers can coincide with changes of the input. So the test is a render that nothing else has caused, after this
+ * time, in which `Date.now()` changes.
+ */
+const TEST_RENDER_DELAY_MS = 5;
 /** A query with restless arguments waits this long before it starts, so that it spares the node but can recover. */
 const RESTLESS_PAUSE_MS = 5_000;
 const RESTLESS_FAULT = {
@@ -70,9 +72,8 @@ export function useLiveQuery<Queries, Name extends keyof Queries>(
   );
   const [latest, setLatest] = useState({ query, state: LOADING });
   const unseenAnswers = useRef(0);
-  useEffect(() => {
-    if (latest.query === query || query.subscribe === undefined) unseenAnswers.current = 0;
-  }, [latest, query]);
+  // An effect would miss an answer whose render is discarded, because the component sets its state while it renders.
+  if (latest.query === query || query.subscribe === undefined) unseenAnswers.current = 0;
   useEffect(() => {
     let state = LOADING;
     const update = (change: Partial<typeof state>): void => {
@@ -93,7 +94,13 @@ export function useLiveQuery<Queries, Name extends keyof Queries>(
         onError(error as ClientError);
       }
     };
-    const timer = unseenAnswers.current < UNSEEN_ANSWERS_MAX ? undefined : setTimeout(start, RESTLESS_PAUSE_MS);
+    const testAndStart = (): void => {
+      unseenAnswers.current++;
+      setLatest({ query, state });
+      start();
+    };
+    const delayMs = unseenAnswers.current > UNSEEN_ANSWERS_MAX ? RESTLESS_PAUSE_MS : TEST_RENDER_DELAY_MS;
+    const timer = unseenAnswers.current < UNSEEN_ANSWERS_MAX ? undefined : setTimeout(testAndStart, delayMs);
     if (timer === undefined) start();
     return () => {
       clearTimeout(timer);
@@ -101,7 +108,7 @@ export function useLiveQuery<Queries, Name extends keyof Queries>(
     };
   }, [query]);
   if (latest.query === query) return latest.state;
-  return app === undefined || unseenAnswers.current < UNSEEN_ANSWERS_MAX ? LOADING : RESTLESS;
+  return unseenAnswers.current > UNSEEN_ANSWERS_MAX ? RESTLESS : LOADING;
 }
 
 /** Returns the same text for equal inputs. Unlike JSON, it ignores the order of members, and tells NaN from null. */
