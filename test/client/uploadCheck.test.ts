@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { UPLOAD_CHECK_FILES_MAX } from "../../chain/documents/records.ts";
 import type { NamedFile } from "../../src/client/submit/uploadCheck.ts";
+import { testDocument, testGrant } from "../../tools/sim/testDocument.ts";
 import { type Handler, json, type Reply, START, VirtualNodes } from "./virtual.ts";
 
 const HEX = "1".repeat(64);
@@ -43,6 +44,14 @@ test.each<[string, Record<string, Check>, string[]]>([
   const nodes = makeNodes(checks, holders);
   await expect(submit(nodes, { files: [toReference("a")] })).rejects.toMatchObject(GONE);
   expect(findSubmission(nodes)).toBeUndefined();
+});
+
+test("The references and grants of tests are submitted to any chain, without a check", async () => {
+  const nodes = makeNodes({ a: /./ }, ["a"]);
+  const file = testDocument({ by: "north", about: "paper", to: ["south"] });
+  const grant = testGrant({ document: file.id, by: "north", to: ["east"] });
+  await expect(submit(nodes, { file, grant })).rejects.toThrow("it was sent");
+  await expect(submit(nodes, { file: { ...file, body: toFile("real") } })).rejects.toMatchObject(GONE);
 });
 
 test.each<[string, Record<string, Check>, string[]]>([

@@ -119,6 +119,9 @@ type Json = string | Json[] | { [name: string]: Json };
 application("a", { a: collection<readonly Json[], readonly [string]>() }).nextVersion({ a: collection<Json[], [string]>() });
 shop.nextVersion({ items: collection<{ cents: number }, number>() }); // error: give nextVersion a generator
 
+[{ id: "a" }].map(chain.as().order)[0]!.result satisfies Approval;
+new Set([{ id: "a" }]).forEach(chain.as().order);
+chain.as().order({ id: "a" }, { idempotencyKey: "k" });
 const ordered = chain.as().order({ id: "a" }).result satisfies Approval;
 if (ordered.status === "executed") true satisfies Equal<typeof ordered.result, number>;
 const approved = (await app.submit.approve({ request: "" })).result;

@@ -5,6 +5,7 @@ import { ClientError } from "../errors.ts";
 import type { ReadOptions } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { TimeLimit } from "../request/timeLimit.ts";
+import { isTestRoot } from "./testFileRoots.ts";
 
 /** Longest time for which a silent node delays a call, ms. */
 const CHECK_TIMEOUT_MS = 2_000;
@@ -26,15 +27,16 @@ const isAnswer = objectWith<Answer>({
   missing: listOf(objectWith<Answer["missing"][number]>({ id: isText, root: isText, holders: listOf(isText) })),
 });
 
-/** Lists the files of the references and grants in operations that JSON can encode. */
+/** Lists the files of the references and grants in operations that JSON can encode, except those of tests. */
 export function listNamedFiles(operations: unknown): NamedFile[] {
   const files: NamedFile[] = [];
   const collect = (_: string, value: unknown): unknown => {
     if (!isObject(value)) return value;
-    const { document, id = document, by, body, key } = value;
-    for (const file of [body, key])
-      if (isText(id) && isText(by) && isObject(file) && isText(file["root"]))
-        files.push({ id, by, root: file["root"] });
+    const { document, id = document, by } = value;
+    for (const name of ["body", "key"] as const) {
+      const { root } = Object(value[name]) as { readonly root?: unknown };
+      if (isText(id) && isText(by) && isText(root) && !isTestRoot(root, name, value)) files.push({ id, by, root });
+    }
     return value;
   };
   // A replacer is slow, and few calls have a document.

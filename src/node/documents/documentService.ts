@@ -121,7 +121,7 @@ export class DocumentService {
     files: readonly Readonly<Record<"id" | "root" | "by", string>>[],
   ): Promise<RouteAnswer<typeof checkUploadsRoute>> {
     const { self: node, isDev } = this.#host;
-    // Seed scripts and tests may attach the references of `testDocument`, which never have an upload.
+    // Seed scripts and tests may attach references that they have made up, which never have an upload.
     if (isDev) return { node, missing: [] };
     const uploads = await Promise.all(files.map(({ id, root }) => this.#store.findUpload(id, root)));
     if (!uploads.includes(undefined)) return { node, missing: [] };
