@@ -83,6 +83,7 @@ function findHighestCredibleView(views: readonly number[]): number {
 }
 
 export const BFT_PROMISE_RULES: VoteRecordRules<BftRecord> = {
+  engine: "bft",
   isMissingFromRecord,
   advanceViewPastLostVotes,
   findHighestCredibleView,

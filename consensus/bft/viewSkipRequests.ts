@@ -34,7 +34,8 @@ export class ViewSkipRequests {
   tryGrant(producer: string, wanted: number, view: number, faults: number, now: number): boolean {
     if (wanted <= Math.max(view, this.#highestGranted) || wanted > view + 2 * (faults + 2)) return false;
     const last = this.#granted.get(producer);
-    if (last !== undefined && now < last.at + last.pauseMs) return false;
+    // Where no fault is tolerated, the requester could stop the chain anyway, and the chain waits for its request.
+    if (faults > 0 && last !== undefined && now < last.at + last.pauseMs) return false;
     this.#granted.setNewest(producer, { at: now, pauseMs: last === undefined ? INITIAL_BACKOFF_MS : 2 * last.pauseMs });
     this.#highestGranted = wanted;
     return true;

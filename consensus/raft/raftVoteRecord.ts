@@ -44,6 +44,7 @@ function advanceViewPastLostVotes(record: RaftRecord, view: number): Partial<Raf
  */
 export function createRaftVoteRecordRules(rootHeight: number): VoteRecordRules<RaftRecord> {
   return {
+    engine: "raft",
     isMissingFromRecord: (message, record) => isMissingFromRecord(message, record, rootHeight),
     advanceViewPastLostVotes,
   };

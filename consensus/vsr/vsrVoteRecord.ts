@@ -42,5 +42,5 @@ function isMissingFromRecord(message: ConsensusMessage, record: BaseVoteRecord, 
 
 /** @param rootHeight height of the block from which the engine starts */
 export function createVsrVoteRecordRules(rootHeight: number): VoteRecordRules<BaseVoteRecord> {
-  return { isMissingFromRecord: (message, record) => isMissingFromRecord(message, record, rootHeight) };
+  return { engine: "vsr", isMissingFromRecord: (message, record) => isMissingFromRecord(message, record, rootHeight) };
 }
