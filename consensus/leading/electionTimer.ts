@@ -86,11 +86,11 @@ export class ElectionTimer {
     return this.#timeout.ms + this.#idleMs;
   }
 
-  /** Lengthens the running timeout, too, because the leader's messages have waited while this node was blocked. */
-  onEventLoopStall(ms: number): void {
+  /** Lengthens the running timeout, too, if a leader's messages may have waited while this node was blocked. */
+  onEventLoopStall(ms: number, mayHaveLeader = true): void {
     const beforeMs = this.#timeout.ms;
     this.#timeout.onEventLoopStall(ms);
-    if (!this.#isLeaderLost) this.#at += this.#timeout.ms - beforeMs;
+    if (mayHaveLeader && !this.#isLeaderLost) this.#at += this.#timeout.ms - beforeMs;
   }
 
   /**
@@ -100,7 +100,9 @@ export class ElectionTimer {
    */
   reset(isAttempt = false): void {
     const { electionTimeoutMs, electionSpread, brokenLinkJitterMs } = this.#host.settings;
-    const usualMs = (isAttempt ? Math.min(this.maxSilenceMs, this.#attemptMaxMs) : this.maxSilenceMs) * this.#growth;
+    const attemptMs = Math.min(this.maxSilenceMs, this.#attemptMaxMs) * this.#growth;
+    // The backoff is for attempts that collide, so it does not multiply the allowance for a busy leader.
+    const usualMs = isAttempt ? attemptMs : Math.max(attemptMs, this.maxSilenceMs);
     const quickMs = Math.min(electionTimeoutMs, Math.max(RETRY_MIN_MS, 2 * brokenLinkJitterMs) * this.#growth);
     const grown = this.#isLeaderLost && this.#leaderlessViews <= QUICK_VIEWS_MAX ? quickMs : usualMs;
     this.#at = this.#host.now() + grown * (1 + electionSpread * this.#host.random());
@@ -109,6 +111,8 @@ export class ElectionTimer {
 
   onViewEntered(): void {
     this.#leaderlessViews++;
+    // The time until the next leader's first heartbeat is a failover, and says nothing about gaps between heartbeats.
+    this.#lastHeartbeatAt = undefined;
   }
 
   /** Lengthens the timeout after a failed attempt. */

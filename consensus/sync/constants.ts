@@ -185,7 +185,7 @@ export const HELLO_INTERVAL_MS = 250;
 /** Number of blocks by which a node may lag and still count as live, because they are in transit. */
 export const LIVE_LAG_BLOCKS = 3;
 /**
- * Maximum number of views by which a node advances beyond its newest certified view while it may have missed an engine
- * switch from Raft or VSR [E3]. Short outages stay below this limit, and BFT passes that many views in seconds.
+ * Maximum number of views by which a node advances beyond its newest certified view once Raft or VSR has ended [E3]. BFT
+ * passes that many views in seconds.
  */
 export const UNCERTIFIED_VIEWS_MAX = 4;

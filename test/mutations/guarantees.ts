@@ -336,7 +336,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     tag: "J3",
     name: "a claim to be ahead makes a fresh node drop blocks at any time",
     file: "consensus/sync/catchUp/syncTarget.ts",
-    find: "return this.isFresh && this.isJustLinked;",
+    find: "return this.isFresh && this.#core.now() < this.#linkedAt + 2 * CHAIN_PROOF_WAIT_MS;",
     replace: "return this.isFresh;",
     tests: ["test/sim/scenarios/guarantees/neighbours.test.ts"],
   },

@@ -231,14 +231,6 @@ export class SyncTargetSelector {
   }
 
   /**
-   * Time until which this node may wait for neighbours before it chooses a chain, ms. Until then a producer does not
-   * treat the leader as failed. Counted from the first connection, so that no neighbour can extend the wait.
-   */
-  get waitsUntil(): number {
-    return this.proofs.ahead.length === 0 ? Number.NEGATIVE_INFINITY : this.#linkedAt + 2 * CHAIN_PROOF_WAIT_MS;
-  }
-
-  /**
    * Whether this node has committed no block since it first connected. If so, it may have missed a producer change
    * while offline.
    */
@@ -251,7 +243,7 @@ export class SyncTargetSelector {
    * chain.
    */
   get isArriving(): boolean {
-    return this.isFresh && this.isJustLinked;
+    return this.isFresh && this.#core.now() < this.#linkedAt + 2 * CHAIN_PROOF_WAIT_MS;
   }
 
   /** Records that a peer's hello message carried a block of this height, certified by an unknown producer set. */
@@ -270,14 +262,6 @@ export class SyncTargetSelector {
     if (end !== undefined && end.height > this.#core.ledger.committed.height) return true;
     if (this.proofs.paging.some((each) => getProvenHeight(each) > this.#core.ledger.committed.height)) return true;
     return this.#hasUnknownProducers && this.isArriving;
-  }
-
-  /**
-   * Whether this node is in the grace period after its first connection, in which neighbours send hello messages and
-   * chain proofs.
-   */
-  get isJustLinked(): boolean {
-    return this.#core.now() < this.#linkedAt + 2 * CHAIN_PROOF_WAIT_MS;
   }
 
   /**

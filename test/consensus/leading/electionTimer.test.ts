@@ -71,3 +71,19 @@ it("An idle leader may be silent for longer, until it is asked for something [S1
   hear(heartbeatMs + idleMs, heartbeatMs);
   expect(timer.maxSilenceMs).toBe(timeout);
 });
+
+it("A failover is no gap between heartbeats", () => {
+  const { timer, hear } = makeTimer();
+  timer.onLeaderActivity();
+  timer.onViewEntered();
+  hear(2 * timeout);
+  expect(timer.maxSilenceMs).toBe(timeout);
+});
+
+it("The backoff after failed attempts does not multiply the allowance for a busy leader", () => {
+  const { timer } = makeTimer();
+  timer.onEventLoopStall(4_000);
+  for (let i = 0; i < 10; i++) timer.backOff();
+  timer.reset();
+  expect(timer.at).toBe(timer.maxSilenceMs);
+});

@@ -10,8 +10,8 @@ import type { Lane } from "../../../../net/types.ts";
 import { createKvApplication } from "../../../../src/kv/kv.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import type { TestedApplication } from "../../../../tools/sim/world/application.ts";
-import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
+import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const PRODUCERS = [0, 1, 2, 3];
 /** A producer and a follower that are away. All engines go on without one of four producers. */
@@ -151,10 +151,14 @@ it("The first leader of BFT makes no block when it has fetched the last block of
   cluster.propose(0, [0, 1, 2].toSpliced(firstView % PRODUCERS.length, 0, AWAY), "bft");
   cluster.runUntil("BFT commits", () => cluster.head(0).sets.current.engine === "bft", 15_000);
   cluster.growChain(0, 10);
-  // No more ranges come once it has the last block of Raft.
+  // Nothing but summaries comes once it has the last block of Raft.
+  const isSummary = (lane: Lane, parts: readonly Uint8Array[]): boolean =>
+    lane === "urgent" && decodeWireFrame(lane, parts).kind === "summary";
   const hasLast = (): boolean => cluster.node(AWAY).engine === "bft" || cluster.node(AWAY).replica.ledger.isEngineOver;
   for (const index of cluster.up)
-    cluster.interceptFrames(index, (lane, parts, to) => (to === AWAY && lane === "bulk" && hasLast() ? [] : [parts]));
+    cluster.interceptFrames(index, (lane, parts, to) =>
+      to === AWAY && hasLast() && !isSummary(lane, parts) ? [] : [parts],
+    );
   cluster.start(AWAY);
   cluster.runUntil("it runs BFT", () => cluster.node(AWAY).engine === "bft", 10_000);
   cluster.advance(1_000);

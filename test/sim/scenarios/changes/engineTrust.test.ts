@@ -82,8 +82,9 @@ describe.each([
       cluster.start(away);
       byzantine.connect(away);
       // The forgery comes before every hello, and again after each step up to the change of the engine.
+      let raised = view;
       const hasChanged = (): boolean => {
-        const content = { view, round: 1, irreversibleHeight: 0, height: 0, id: first.id };
+        const content = { view: raised++, round: 1, irreversibleHeight: 0, height: 0, id: first.id };
         if (sent === "Blocks") byzantine.sendFrame(away, "chain", encodeBlockFrame(block));
         else byzantine.sendSignedMessage(away, { kind: engine === "raft" ? "heartbeat" : "commitNotice", content });
         return cluster.node(away).engine === "bft";
