@@ -20,6 +20,11 @@ export interface AccidentResult extends SimulationResult {
 
 /** Time within which a chain commits again after a restart or a confirmed loss, ms. */
 const RESUME_MS = 45_000;
+/**
+ * The times that docs/guides/recovery.md promises, counted from the last start of a producer, ms: until a small chain
+ * continues after a confirmed loss, and until a quorum of VSR producers has restored a record.
+ */
+const PROMISED_MS = { continues: 60_000, restored: 10_000 };
 /** Time for which clients write to a chain that may have forked, before and after a restart of its producers, ms. */
 const FORKED_MS = 5_000;
 
@@ -156,40 +161,72 @@ class AccidentRun {
   #loseOne(index: number, restore?: (index: number) => void): void {
     const { cluster } = this;
     const { simulation } = cluster;
-    const { producers, engine, confirmsAtOnce } = this.#plan;
+    const { producers, engine, confirmsAtOnce, mishaps } = this.#plan;
     // The blocks of an only producer survive only if a follower has them.
     if (producers === 1) {
       simulation.endWorkload();
       simulation.run(awaitQuiescence(simulation));
     }
+    this.#setLoss(mishaps.loss);
+    cluster.advance(simulation.random.between(0, 1_000));
     cluster.crash(index, simulation.random.chance(0.5));
     if (restore !== undefined) restore(index);
-    else cluster.damageDisk(index, confirmsAtOnce && engine !== "vsr" ? "replaced" : "disk");
+    else cluster.damageDisk(index, confirmsAtOnce ? "replaced" : "disk");
     this.#oracle.onDiskReplaced(index);
     cluster.advance(simulation.random.between(3_000, 10_000));
+    const survivors = this.#producers.filter((each) => each !== index);
+    if (survivors.length > 0) cluster.node(simulation.random.pick(survivors)).pause(mishaps.pauseMs);
+    cluster.advance(mishaps.pauseMs + mishaps.longerMs);
     cluster.start(index);
-    cluster.advance(5_000);
-    if (cluster.status(index).abstention?.code === "RECORD_LOST") {
-      cluster.runUntil("it catches up", () => cluster.status(index).sync.state === "synced", RESUME_MS);
-      cluster.crash(index);
-      cluster.damageDisk(index, "confirmed");
-      cluster.start(index);
-    }
-    if (simulation.random.chance(0.5)) {
-      cluster.advance(simulation.random.between(0, 8_000));
-      simulation.restart(simulation.random.pick(this.#producers));
-    }
+    if (engine === "vsr" && producers === 3) {
+      const isRestored = (): boolean => cluster.status(index).knowsPromises;
+      cluster.runUntil("a quorum restores a record as soon as the guide promises", isRestored, PROMISED_MS.restored);
+    } else this.#confirmLoss(index);
+    this.#restartDuringRejoin(index);
     if (producers === 1) simulation.beginWorkload();
+    const promisedAt = simulation.nowMs + PROMISED_MS.continues;
     const votes = (each: number): boolean => cluster.engineStatus(each).status !== "recovering";
     cluster.runUntil("a producer that has forgotten votes again", () => this.#producers.every(votes), RESUME_MS);
-    this.#awaitCommit();
+    this.#awaitCommit(Math.min(RESUME_MS, promisedAt - simulation.nowMs));
+    this.#setLoss(0);
+  }
+
+  #setLoss(loss: number): void {
+    const { network, profile } = this.cluster.simulation;
+    network.profile = { ...profile, urgent: { ...NO_FAULTS.urgent, loss } };
+  }
+
+  #confirmLoss(index: number): void {
+    const { cluster } = this;
+    // A record that was confirmed in the empty directory lets the rejoin begin at once.
+    if (cluster.status(index).abstention?.code === "AWAITS_PRODUCERS") return;
+    cluster.advance(5_000);
+    if (cluster.status(index).abstention?.code !== "RECORD_LOST") return;
+    cluster.runUntil("it catches up", () => cluster.status(index).sync.state === "synced", RESUME_MS);
+    cluster.crash(index);
+    cluster.damageDisk(index, "confirmed");
+    cluster.start(index);
+  }
+
+  #restartDuringRejoin(index: number): void {
+    const { cluster } = this;
+    const { simulation } = cluster;
+    const { mishaps, latencyMs } = this.#plan;
+    const restartWithin = (ms: number): void => {
+      cluster.advance(simulation.random.between(0, ms));
+      simulation.restart(simulation.random.pick([index, ...this.#producers]));
+    };
+    for (let i = 0; i < mishaps.restarts; i++) restartWithin(simulation.random.pick([500, 8_000]));
+    if (!mishaps.restartsAtRejoin) return;
+    cluster.runUntil("the new record becomes complete", () => cluster.status(index).knowsPromises, RESUME_MS);
+    restartWithin(2 * latencyMs);
   }
 
   /** Waits until every node has a new irreversible block. */
-  #awaitCommit(): void {
+  #awaitCommit(boundMs = RESUME_MS): void {
     const { cluster } = this;
     const { height } = cluster.simulation.oracles.finality;
-    cluster.runUntil("the chain goes on", () => cluster.up.every((index) => cluster.height(index) > height), RESUME_MS);
+    cluster.runUntil("the chain goes on", () => cluster.up.every((index) => cluster.height(index) > height), boundMs);
   }
 }
 

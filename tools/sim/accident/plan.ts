@@ -18,6 +18,20 @@ export interface ClockJump {
   readonly isForgotten: boolean;
 }
 
+/** What else goes wrong while a producer loses its disk and rejoins. */
+export interface Mishaps {
+  /** Share of the consensus messages that the links lose. */
+  readonly loss: number;
+  /** Time for which the process of another producer stands still while the lost one is down, ms. */
+  readonly pauseMs: number;
+  /** Time by which the outage is longer than usual, so that the others back off, ms. */
+  readonly longerMs: number;
+  /** Number of restarts of any producer during the rejoin. */
+  readonly restarts: number;
+  /** Whether a producer also restarts within a round trip after the new record has become complete. */
+  readonly restartsAtRejoin: boolean;
+}
+
 export interface AccidentPlan {
   readonly seed: number;
   readonly engine: EngineName;
@@ -38,6 +52,7 @@ export interface AccidentPlan {
   /** Whether producers that have all returned to their images upgrade the rules before they meet their followers. */
   readonly upgradesApart: boolean;
   readonly clockJump: ClockJump | undefined;
+  readonly mishaps: Mishaps;
 }
 
 /** The chain catches up with the shortest jump during a run, and the next one outlasts every transaction. */
@@ -65,9 +80,21 @@ export function drawAccidentPlan(seed: number, engine: EngineName): AccidentPlan
     confirmsAtOnce: random.chance(0.5) && !isAlone,
     upgradesApart: random.chance(0.4) && kind === "oldImages",
     clockJump: random.chance(0.5) ? drawClockJump(random) : undefined,
+    mishaps: drawMishaps(random),
   };
-  // A jump makes a run much longer, so its load is light.
-  return plan.clockJump === undefined ? plan : { ...plan, transactionsPerSecond: random.pick([2, 5]) };
+  // A jump or a long outage makes a run much longer, so its load is light.
+  const isLong = plan.clockJump !== undefined || plan.mishaps.longerMs > 0;
+  return isLong ? { ...plan, transactionsPerSecond: random.pick([2, 5]) } : plan;
+}
+
+function drawMishaps(random: SeededRandom): Mishaps {
+  return {
+    loss: random.pick([0, 0, 0.02, 0.1]),
+    pauseMs: random.pick([0, 0, 4_000, 25_000]),
+    longerMs: random.pick([0, 0, 40_000]),
+    restarts: random.pick([0, 0, 1, 3]),
+    restartsAtRejoin: random.chance(0.5),
+  };
 }
 
 function drawClockJump(random: SeededRandom): ClockJump {

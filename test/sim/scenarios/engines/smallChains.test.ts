@@ -6,11 +6,16 @@ import { certificateMessage } from "../../../../consensus/certificate.ts";
 import { encodeCertificatePayload } from "../../../../consensus/sync/messages.ts";
 import { runAccident } from "../../../../tools/sim/accident/accident.ts";
 import { type AccidentPlan, drawAccidentPlan } from "../../../../tools/sim/accident/plan.ts";
+import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
+import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
 import { Cluster, createByzantineToolkit } from "../../../../tools/sim/scenarios/cluster.ts";
+
+const DISTANT = { ...NO_FAULTS, latency: { ...NO_FAULTS.latency, lowMs: 15, highMs: 35 } };
+const NO_MISHAPS = { loss: 0, pauseMs: 0, longerMs: 0, restarts: 0, restartsAtRejoin: false };
 
 function run(engine: EngineName, given: Partial<AccidentPlan>) {
   const calm = { followers: 1, latencyMs: 5, transactionsPerSecond: 2, restarts: 0, upgrades: false, apartMs: 0 };
-  const plain = { upgradesApart: false, clockJump: undefined };
+  const plain = { upgradesApart: false, clockJump: undefined, mishaps: NO_MISHAPS };
   const { violation, accident } = runAccident({ ...drawAccidentPlan(1, engine), ...calm, ...plain, ...given });
   expect(violation).toBeUndefined();
   return accident;
@@ -110,6 +115,28 @@ describe.each([
     expect(run(engine, { producers, ...given }).halted).toBe(0);
   });
 
+  it("The chain goes on if a producer restarts just after the rejoin", () => {
+    const cluster = Cluster.open(producers, { engine, faults: DISTANT });
+    cluster.commit(0, 3);
+    cluster.awaitConvergence();
+    cluster.crash(1);
+    cluster.damageDisk(1, "confirmed");
+    cluster.start(1);
+    cluster.runUntil("its record is whole", () => cluster.status(1).knowsPromises, 30_000);
+    cluster.advance(10);
+    const height = cluster.height(0);
+    cluster.simulation.restart(1);
+    cluster.write(0, "order");
+    cluster.runUntil("the chain goes on", () => cluster.height(1) > height, 30_000);
+  });
+
+  it.each([
+    ["pauses of another producer in a long outage", { pauseMs: 25_000, longerMs: 40_000 }],
+    ["restarts during the rejoin, on lossy links", { restarts: 5, restartsAtRejoin: true, loss: 0.1 }],
+  ])("The chain goes on as soon as the guide promises after %s", (_, given) => {
+    run(engine, { producers, kind: "lostDisk", confirmsAtOnce: true, mishaps: { ...NO_MISHAPS, ...given } });
+  });
+
   function loseDisks(lost: readonly number[]): Cluster {
     const cluster = Cluster.open(producers, { engine });
     cluster.commit(0, 3);
@@ -146,3 +173,28 @@ it.each([["vsr", 2], ["vsr", 3], ...ENGINE_NAMES.map((engine) => [engine, 1] as 
     expect(run(engine, { producers, kind: "lostDisk", confirmsAtOnce: false }).halted).toBe(0);
   },
 );
+
+it("A BFT producer that has forgotten a commit vote leaves no evidence, although its prepare was lost [S18]", () => {
+  const cluster = Cluster.open(2, { engine: "bft", faults: DISTANT });
+  cluster.commit(0, 3);
+  cluster.awaitConvergence();
+  const [other, lost] = [cluster.leader, 1 - cluster.leader];
+  let hasVoted = false;
+  cluster.interceptFrames(lost, (lane, parts) => {
+    const frame = lane === "urgent" ? decodeWireFrame(lane, parts) : undefined;
+    if (frame?.kind !== "votes") return [parts];
+    hasVoted ||= frame.votes.some(({ commit }) => commit);
+    return hasVoted ? [parts] : [];
+  });
+  cluster.write(other, "order");
+  cluster.runUntil("it votes to commit", () => hasVoted, 5_000);
+  cluster.advance(45);
+  cluster.crash(lost, true);
+  cluster.node(lost).hostile = undefined;
+  cluster.damageDisk(lost, "replaced");
+  cluster.advance(10_000);
+  const height = cluster.height(other);
+  cluster.start(lost);
+  cluster.runUntil("the chain goes on", () => cluster.height(lost) > height, 60_000);
+  expect(cluster.node(other).replica.evidence).toEqual([]);
+});
