@@ -4,14 +4,14 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { expect, test } from "vitest";
-import { previousRelease, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
+import { previousRelease, RELEASE_0_6, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 import { fillNode } from "../node/filledNode.ts";
 
-test.skipIf(whyNoPreviousRelease() !== undefined)(
+test.skipIf(whyNoPreviousRelease(RELEASE_0_6) !== undefined)(
   "Release 0.6.0 refuses only a state.db with long values, and reads it after the manual's conversion",
   async () => {
-    const [cairn, root] = [await previousRelease(), scratchDirectory()];
+    const [cairn, root] = [await previousRelease(RELEASE_0_6), scratchDirectory()];
     const verify = (name: string) => {
       const args = [cairn, "inspect", join(root, name), "verify"];
       const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });

@@ -10,12 +10,13 @@ import {
   previousRelease,
   RELEASE_0_4,
   RELEASE_0_5,
+  RELEASE_0_6,
   whyNoPreviousRelease,
 } from "../../fixtures/previousRelease.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { makeWith } from "../../soak/upgrade.ts";
 
-const RELEASES = [RELEASE_0_4, RELEASE_0_5, PREVIOUS];
+const RELEASES = [RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, PREVIOUS];
 const limit = { timeout: 900_000 };
 
 test.for(RELEASES)("The clients of $release write, read, stream and prove", limit, async (release, { skip }) => {

@@ -11,6 +11,7 @@ import {
   previousRelease,
   RELEASE_0_4,
   RELEASE_0_5,
+  RELEASE_0_6,
   whyNoPreviousRelease,
 } from "../../fixtures/previousRelease.ts";
 import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
@@ -65,7 +66,7 @@ async function startChain(command: string, root: string, module: string, ...flag
 
 const limit = { timeout: 900_000 };
 
-const RELEASES = [RELEASE_0_4, RELEASE_0_5, PREVIOUS];
+const RELEASES = [RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, PREVIOUS];
 
 test.for(RELEASES)("Cursors and live queries work with a node of $release", limit, async (release, { skip }) => {
   const why = whyNoPreviousRelease(release);
@@ -92,13 +93,13 @@ test.for(RELEASES)("Cursors and live queries work with a node of $release", limi
   expect(shown.filter((each) => typeof each !== "number")).toEqual([]);
 });
 
-test("Today's isolated code with schemas pays a keyed call once on the previous release", limit, async ({ skip }) => {
-  const why = whyNoPreviousRelease();
+test("Today's isolated code with schemas pays a keyed call once on release 0.6.0", limit, async ({ skip }) => {
+  const why = whyNoPreviousRelease(RELEASE_0_6);
   if (why !== undefined) skip(why);
   const root = scratchDirectory();
   const packed = join(root, "payments.cairn");
   await runProgram(process.execPath, [CAIRN, "pack", writeProject(root, PAYMENTS), "--out", packed], { cwd: root });
-  const node = await startChain(await previousRelease(), root, packed, "--engine", "bft");
+  const node = await startChain(await previousRelease(RELEASE_0_6), root, packed, "--engine", "bft");
 
   const signer = await newSigner();
   const connect = () => new CairnClient(node.url).for("payments", { signer });
@@ -111,48 +112,43 @@ test("Today's isolated code with schemas pays a keyed call once on the previous 
   expect(await connect().query.paid({})).toEqual({ sum: 7 });
 });
 
-test(
-  "A new follower's file gives events their versions after an upgrade on the previous release",
-  limit,
-  async ({ skip }) => {
-    const why = whyNoPreviousRelease();
-    if (why !== undefined) skip(why);
-    const [root, command] = [scratchDirectory(), await previousRelease()];
-    const run = (entry: string, line: string) =>
-      runProgram(process.execPath, [entry, ...line.split(" ")], { cwd: root });
-    const module = writeProject(root, VERSIONS, join(command, "..", ".."));
-    await run(command, "pack application.ts --out 1.cairn");
-    writeFileSync(module, `${VERSIONS}.nextVersion({}, { rows: (row) => -row })`);
-    await run(command, "pack application.ts --out 2.cairn");
-    const node = await startChain(command, root, join(root, "1.cairn"), "--engine", "bft");
-    const tell = async () => (await new CairnClient(node.url).for("versions").submit.tell(null)).result;
-    await tell();
-    await run(command, "producers propose node --application 2.cairn --yes");
-    await expect.poll(tell, { timeout: 300_000, interval: 200 }).toBe(2);
-    await node.stop();
-    await node.start();
+test("A new follower's file gives events their versions after an upgrade on release 0.6.0", limit, async ({ skip }) => {
+  const why = whyNoPreviousRelease(RELEASE_0_6);
+  if (why !== undefined) skip(why);
+  const [root, command] = [scratchDirectory(), await previousRelease(RELEASE_0_6)];
+  const run = (entry: string, line: string) => runProgram(process.execPath, [entry, ...line.split(" ")], { cwd: root });
+  const module = writeProject(root, VERSIONS, join(command, "..", ".."));
+  await run(command, "pack application.ts --out 1.cairn");
+  writeFileSync(module, `${VERSIONS}.nextVersion({}, { rows: (row) => -row })`);
+  await run(command, "pack application.ts --out 2.cairn");
+  const node = await startChain(command, root, join(root, "1.cairn"), "--engine", "bft");
+  const tell = async () => (await new CairnClient(node.url).for("versions").submit.tell(null)).result;
+  await tell();
+  await run(command, "producers propose node --application 2.cairn --yes");
+  await expect.poll(tell, { timeout: 300_000, interval: 200 }).toBe(2);
+  await node.stop();
+  await node.start();
 
-    /** Lists the events whose version a node does not tell, or tells wrongly. */
-    const listUnknown = async (url: string) => {
-      const unknown = [];
-      for await (const event of new CairnClient(url).for("versions").events({ from: 1 })) {
-        if (event.applicationVersion !== event.data) unknown.push(event);
-        if (event.data === 2) break;
-      }
-      return unknown;
-    };
-    expect(await listUnknown(node.url)).not.toEqual([]);
+  /** Lists the events whose version a node does not tell, or tells wrongly. */
+  const listUnknown = async (url: string) => {
+    const unknown = [];
+    for await (const event of new CairnClient(url).for("versions").events({ from: 1 })) {
+      if (event.applicationVersion !== event.data) unknown.push(event);
+      if (event.data === 2) break;
+    }
+    return unknown;
+  };
+  expect(await listUnknown(node.url)).not.toEqual([]);
 
-    const [address, http, dir] = [await reserveAddress(), await reserveAddress(), join(root, "follower")];
-    await run(CAIRN, `join follower node/genesis.json --yes --listen ${address} --http ${http}`);
-    const follower = new NodeProcess({ name: "new", dir, role: "follower", key: "", address, url: `http://${http}` });
-    onTestFinished(async () => void (await follower.stop("SIGKILL")));
-    await follower.start(["--set", "storage.snapshotSeconds=0"]);
-    expect(await listUnknown(follower.url)).toEqual([]);
+  const [address, http, dir] = [await reserveAddress(), await reserveAddress(), join(root, "follower")];
+  await run(CAIRN, `join follower node/genesis.json --yes --listen ${address} --http ${http}`);
+  const follower = new NodeProcess({ name: "new", dir, role: "follower", key: "", address, url: `http://${http}` });
+  onTestFinished(async () => void (await follower.stop("SIGKILL")));
+  await follower.start(["--set", "storage.snapshotSeconds=0"]);
+  expect(await listUnknown(follower.url)).toEqual([]);
 
-    await node.stop();
-    copyFileSync(join(dir, "application-versions.json"), join(root, "node", "application-versions.json"));
-    await node.start();
-    expect(await listUnknown(node.url)).toEqual([]);
-  },
-);
+  await node.stop();
+  copyFileSync(join(dir, "application-versions.json"), join(root, "node", "application-versions.json"));
+  await node.start();
+  expect(await listUnknown(node.url)).toEqual([]);
+});
