@@ -1,7 +1,7 @@
 /**
  * Handles requests from producers that may vote only in a later view, as after a lost vote record [B11]. The other
  * producers then advance to that view, even with nothing to commit. Against Byzantine abuse, a request may skip only a
- * few views, and each producer's waiting time doubles with every request.
+ * few views, and where a fault is tolerated, each producer's waiting time doubles with every request.
  */
 import { BoundedMap } from "../../base/boundedMap.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";

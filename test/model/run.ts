@@ -5,20 +5,21 @@
  *     npm run model -- --fast        the part that the tests run
  *     npm run model -- --json        a line of JSON for each search
  *     npm run model -- TEXT          searches whose name contains TEXT
+ *     npm run model producers        another model: the engines of two or three producers that crash and lose disks
  *     npm run model bft              another model: the votes of BFT producers
  *     npm run model engines          another model: a chain that changes its engine
  *
  * Exit 1 when a rule is broken, with what led there; 2 when a search was cut off by its bound of states.
  */
-import { Search } from "./search.ts";
-import { FAST, WHOLE } from "./searches.ts";
-import { shapes } from "./universe.ts";
-
 const args = process.argv.slice(2);
-if (args[0] === "bft" || args[0] === "engines") {
+if (args[0] === "producers" || args[0] === "bft" || args[0] === "engines") {
   await import(`./${args[0]}/run.ts`);
   process.exit();
 }
+// These are loaded only here, because the search of the producers loads the sources in its own way.
+const { Search } = await import("./search.ts");
+const { FAST, WHOLE } = await import("./searches.ts");
+const { shapes } = await import("./universe.ts");
 const json = args.includes("--json");
 const wanted = args.find((arg) => !arg.startsWith("--")) ?? "";
 const plans = (args.includes("--fast") ? FAST : WHOLE).filter(({ name }) => name.includes(wanted));

@@ -4,6 +4,7 @@ import { concatBytes } from "../../../../base/bytes.ts";
 import { VIEW_REQUEST_ID } from "../../../../consensus/bft/viewSkipRequests.ts";
 import { decodePayload } from "../../../../consensus/replica/protocols.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
+import { ViewSkipRequests } from "../../../../consensus/bft/viewSkipRequests.ts";
 import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 function loseDisk(cluster: Cluster, loser: number): void {
@@ -67,4 +68,15 @@ it("A Byzantine producer that asks for later views all the time gets ever fewer 
   expect(viewsIn(38, 6)).toBeLessThanOrEqual(3 * 7);
   expect(viewsIn(28, 6)).toBe(0);
   cluster.commit(0);
+});
+
+it("Requests for a later view are granted without a pause only where no fault is tolerated", () => {
+  const grantTwice = (faults: number): boolean[] => {
+    const requests = new ViewSkipRequests();
+    return [1, 3].map((view) => requests.tryGrant("producer", view + 2, view, faults, 0));
+  };
+  expect([grantTwice(0), grantTwice(1)]).toEqual([
+    [true, true],
+    [true, false],
+  ]);
 });
