@@ -10,13 +10,14 @@ import type { Certificate } from "../certificate.ts";
 import type { Core } from "../protocol/context.ts";
 import type { TwoHistories } from "../reasonCodes.ts";
 
-type Place = Pick<Header, "height" | "view" | "time">;
+export type Place = Pick<Header, "height" | "view" | "time">;
 
 /** This node's key and chain. `blockLog` has the irreversible blocks that have left the memory. */
 export interface OwnHistory extends Pick<Core, "ledger"> {
   readonly options: {
     readonly self: string;
     readonly genesis: Pick<Genesis, "engine">;
+    readonly listRestartBlocks?: () => readonly Place[];
     readonly blockLog: {
       getIdAt(height: number): string | undefined;
       getBlockAt(height: number): { readonly headerBytes: Uint8Array } | undefined;
@@ -32,6 +33,15 @@ export function areOutOfOrder(a: Place, b: Place): boolean {
 }
 
 /**
+ * Whether a block is out of order with this node's newest block, or with the first one after a restart. A producer that
+ * has started from an older disk made that block after all that it forgot, and still knows it when it has pruned.
+ */
+function isOutOfOrderWithChain({ ledger, options }: OwnHistory, block: Place): boolean {
+  const known = [ledger.committed.block.header, ...(options.listRestartBlocks?.() ?? [])];
+  return known.some((each) => areOutOfOrder(block, each));
+}
+
+/**
  * Whether this producer is among the signers of a commit that contradicts its committed chain. The caller verifies the
  * signatures.
  */
@@ -40,7 +50,7 @@ export function showsOtherOwnHistory(own: OwnHistory, certificate: Certificate):
   const { ledger, options } = own;
   if (!isFinal || !claims.some(({ key }) => key === options.self)) return false;
   const mine = header.height > ledger.committed.height ? undefined : findCommittedId(own, header.height);
-  const contradicts = mine === undefined ? areOutOfOrder(header, ledger.committed.block.header) : mine !== id;
+  const contradicts = mine === undefined ? isOutOfOrderWithChain(own, header) : mine !== id;
   return contradicts && provesCommit(own, certificate);
 }
 

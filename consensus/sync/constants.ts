@@ -184,6 +184,8 @@ export const HELLO_INTERVAL_MS = 250;
 
 /** Number of blocks by which a node may lag and still count as live, because they are in transit. */
 export const LIVE_LAG_BLOCKS = 3;
+/** Age up to which a block of a live node may still wait for its certificate or for the disk, ms. */
+export const LIVE_LAG_MS = 2_000;
 /**
  * Maximum number of views by which a node advances beyond its newest certified view once Raft or VSR has ended [E3]. BFT
  * passes that many views in seconds.

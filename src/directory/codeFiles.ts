@@ -118,16 +118,6 @@ export function findFetchableGenesisCode(genesis: GenesisFile): string | undefin
   return getInitialVersions(genesis).rules >= ISOLATION_RULES ? genesis.terms.code : undefined;
 }
 
-/** Returns a message with the commands that an operator runs to review and install a code file. */
-export function formatInstallAdvice(dir: string, code: string): string {
-  return `Read it (cairn code fetch ${code}), then install it: cairn code install ${dir} ${code}`;
-}
-
-/** Returns the advice for installing a code file by hand when no peer provides it. */
-export function formatManualInstallAdvice(dir: string, code: string): string {
-  return `Get the file with the hash ${code} from a member or a backup, then install it: cairn code install ${dir} FILE`;
-}
-
 /** Reads a packed file and checks that it matches the genesis, without evaluating it. */
 export function readGenesisCode(
   file: string,

@@ -16,12 +16,12 @@ import {
   getCodePath,
   listCodeFolders,
   listCodeHashesByAge,
-  formatInstallAdvice,
   listCodeHashes,
   readCodeHashList,
   parseCodeFileName,
   readCode,
 } from "./codeFiles.ts";
+import { formatInstallAdvice } from "./installAdvice.ts";
 
 /** A source of packed applications. Each file may execute the blocks for which the chain references its hash. */
 export interface CodeSource {

@@ -31,6 +31,7 @@ import type { Transport } from "../../../net/transport/types.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockSync } from "../stream/blockSync.ts";
 import type { PeerScore } from "../../peers/peerScore.ts";
+import { areOutOfOrder } from "../../peers/twoHistories.ts";
 import type { SyncTargetSelector } from "./syncTarget.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import { hasInvalidSignature } from "../../../chain/blockValidity.ts";
@@ -367,6 +368,10 @@ export class SnapshotSync {
         const detail = `the blocks that it needs do not begin at ${firstHeight}: see block ${wrong.header.height}`;
         return this.#tryAnotherSnapshot(() => this.#snapshot.rejectOffer(detail));
       }
+      const { committed } = this.#core.ledger;
+      const other = blocks.find((block) => contradictsCommitted(block, committed.block));
+      if (other !== undefined)
+        return this.#core.effects.halt({ code: "FINALITY_CONFLICT", own: committed.id, other: other.id });
       this.#storeBlocks(blocks);
     }
     if (this.#isWritingBlocks || !this.#rangePull.isDone) return;
@@ -425,6 +430,15 @@ export class SnapshotSync {
     this.#isWritingBlocks = true;
     this.#core.effects.add({ kind: "keepBlocks", blocks: blocks.map(toStoredBlock) });
   }
+}
+
+/** Whether an irreversible block shows that its chain lacks this node's committed block. */
+function contradictsCommitted({ id, header }: Block, committed: Block): boolean {
+  const { height } = committed.header;
+  if (header.height === height) return id !== committed.id;
+  return header.height === height + 1
+    ? header.parent !== committed.id
+    : height > 0 && areOutOfOrder(header, committed.header);
 }
 
 /** Creates the host functions that all range downloads share. */

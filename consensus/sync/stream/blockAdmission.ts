@@ -8,7 +8,7 @@ import type { BlockSync } from "./blockSync.ts";
 import { CertificateAdmission } from "./certificateAdmission.ts";
 import { DeferredBlockSenders } from "./deferredBlockSenders.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import { isTimestampFarAhead, isOverQuota } from "./uncommittedBlockQuota.ts";
+import { isTimestampFarAhead, isOverQuota, lacksCertificateBelow } from "./uncommittedBlockQuota.ts";
 import type { StaleVoteRecordDetector } from "../../peers/staleVoteRecordDetector.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import { toRefusedBlockHaltReason } from "../../reasonCodes.ts";
@@ -75,7 +75,10 @@ export class BlockAdmission {
   /** Adds a streamed or requested block with a valid signature to the ledger. */
   accept(from: PeerKey, block: Block): AddOutcome {
     const isIgnored = this.#later.shouldIgnoreBlocks() || this.#later.isViewTooHigh(block.header);
-    const outcome: AddOutcome = isIgnored ? { kind: "surplus" } : this.#core.ledger.add(block, this.#isSurplus);
+    // This check needs no parent, so that the rest of such a stream is not held as orphans.
+    const isUnproven = this.#later.getEngine().bft === undefined && lacksCertificateBelow(this.#core, block);
+    const outcome: AddOutcome =
+      isIgnored || isUnproven ? { kind: "surplus" } : this.#core.ledger.add(block, this.#isSurplus);
     if (outcome.kind === "ofNextEngine") this.#finalizeLastBlockOfEngine(block);
     if (outcome.kind === "added") this.#onBlocksAdded(outcome.nodes);
     else if (outcome.kind === "rejected") this.#senders.remove(block.id);

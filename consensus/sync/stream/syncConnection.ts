@@ -239,13 +239,14 @@ export class SyncConnection {
   }
 
   /**
-   * Sends a new hello after range sync, so that the peer streams the remaining blocks and shows its certificate.
+   * Sends a new hello after range sync. A peer that is ahead then streams the remaining blocks, and one that is behind
+   * gets the certificate of the pulled blocks.
    * @returns the last streamed block if this node dropped it, because the peer does not stream it again
    */
   onPullFinished(now: number): BlockRef | undefined {
     const last = this.#peer.lastReceived;
     const dropped = last !== undefined && this.#lacksBlock(last) ? last : undefined;
-    if ((this.phase !== "initLow" && dropped === undefined) || this.#hellos.isEchoWithheld) return undefined;
+    if (this.#hellos.isEchoWithheld) return undefined;
     this.#renewHello(now);
     return dropped;
   }
@@ -278,6 +279,7 @@ export class SyncConnection {
       const next = known === undefined ? undefined : this.#chain.getBlockAt(known + 1);
       if (next === undefined) return this.#becomeIdle();
       this.#stream();
+      if (this.#chain.lacksCertificateFor(next)) return;
       // If the stored block's signature is wrong, the stream waits until it is repaired, or the peer gets the block
       // elsewhere.
       if (!this.#sender.stream(next)) return;

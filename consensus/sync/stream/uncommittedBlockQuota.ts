@@ -1,12 +1,13 @@
 /**
- * Limits the blocks that a Byzantine leader can make a node store (docs/design/protocol.md, section 7, "Blocks that a
- * node keeps"). Requested blocks count too, because a sender can provoke a request. Only a quorum's signatures exempt a
- * block [B14].
+ * Limits the uncommitted blocks that a node stores: those that a peer streams without their certificate, and those of a
+ * Byzantine leader (docs/design/protocol.md, section 7, "Blocks that a node keeps").
+ * Requested blocks count too, because a sender can provoke a request. Only a quorum's signatures exempt a block [B14].
  */
 import { type Block, estimateBlockBytes } from "../../../chain/block/block.ts";
 import { TIME_MAX_MS } from "../../../chain/constants.ts";
 import { findAncestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../bft/guarantees.ts";
+import { WINDOW_BLOCKS } from "../../constants.ts";
 import type { BftEngine } from "../../engine.ts";
 import type { SyncContext } from "../context.ts";
 
@@ -22,6 +23,22 @@ const AHEAD_MAX_MS = 24 * 3_600_000;
  */
 export function isTimestampFarAhead({ header }: Block, parent: BlockNode, time = TIME_MAX_MS): boolean {
   return header.time > Math.max(parent.block.header.time, time) + AHEAD_MAX_MS;
+}
+
+/**
+ * Whether a block of Raft or VSR is kept out of the ledger, because its header shows that this node lacks the certificate
+ * of too many blocks. They are pulled as ranges once a peer has it. Blocks that no node has committed are never kept
+ * out, and their leaders limit them.
+ */
+export function lacksCertificateBelow({ ledger, finality, syncLimits }: SyncContext, { header }: Block): boolean {
+  const certified = Math.max(ledger.committed.height, finality.newest?.height ?? 0);
+  // A leader's certificates are throttled, so its blocks can be a window ahead of them.
+  if (header.irreversibleHeight > certified + syncLimits.farBehindBlocks + WINDOW_BLOCKS) return true;
+  if (header.irreversibleHeight <= certified || ledger.blockBytes < UNCERTIFIED_BYTES_MAX) return false;
+  let bytes = 0;
+  for (let at: BlockNode | undefined = ledger.best; at !== undefined && at.height > certified; at = at.parent)
+    bytes += estimateBlockBytes(at.block);
+  return bytes >= UNCERTIFIED_BYTES_MAX;
 }
 
 /**

@@ -11,14 +11,13 @@ import { decodePackedFile, type Packed } from "../../runtime/loading/packedFile.
 import {
   listCodeHashesByAge,
   findCode,
-  formatInstallAdvice,
   readCodeHashList,
   moveCode,
   removeCode,
-  formatManualInstallAdvice,
   writeCode,
   writeCodeHashList,
 } from "../../directory/codeFiles.ts";
+import { formatInstallAdvice, formatManualInstallAdvice } from "../../directory/installAdvice.ts";
 import type { InstalledCode } from "../../directory/installedCode.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import type { StartOptions } from "../startTypes.ts";

@@ -17,13 +17,8 @@ import { MemberAdmission } from "../../../consensus/membership/memberAdmission.t
 import { LinkLayer } from "../../../net/link/linkLayer.ts";
 import type { Init } from "../../../net/link/types.ts";
 import { decodePackedFile } from "../../runtime/loading/packedFile.ts";
-import {
-  getCodePath,
-  findFetchableGenesisCode,
-  findCode,
-  formatInstallAdvice,
-  writeCode,
-} from "../../directory/codeFiles.ts";
+import { getCodePath, findFetchableGenesisCode, findCode, writeCode } from "../../directory/codeFiles.ts";
+import { formatInstallAdvice } from "../../directory/installAdvice.ts";
 import { awaitsGenesisCode, createDeferredChainDb } from "../../directory/nodeDirectory.ts";
 import { openInstalledCode } from "../../directory/findApplication.ts";
 import { toGenesis } from "../../directory/genesisFile.ts";

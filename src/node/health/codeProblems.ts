@@ -1,7 +1,7 @@
 /**
  * Detects application code problems: this node lacks code that the chain references, or producers run different code.
  */
-import { formatInstallAdvice, formatManualInstallAdvice } from "../../directory/codeFiles.ts";
+import { formatInstallAdvice, formatManualInstallAdvice } from "../../directory/installAdvice.ts";
 
 interface Code {
   readonly version: number;

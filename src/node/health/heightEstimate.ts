@@ -23,6 +23,8 @@ export interface HeightEstimate {
   readonly height: number;
   /** Whether no peer is a producer, and each peer is behind or has not reported yet. */
   readonly isCutOff: boolean;
+  /** Set if too few producers have reported for `height` to mean anything. */
+  readonly lacksReports?: true;
 }
 
 export function estimateChainHeight(
@@ -36,5 +38,6 @@ export function estimateChainHeight(
   return {
     height: computeReportedHeight(reports, producers, byzantineCount),
     isCutOff: neighbours.length > 0 && neighbours.every(bringsNoNews),
+    ...(producers.filter((key) => reports.has(key)).length <= byzantineCount && { lacksReports: true }),
   };
 }

@@ -82,22 +82,23 @@ export class LocalBackfill {
   }
 
   /**
-   * Deletes the local files and archive folders whose blocks and receipts have all been copied.
+   * Deletes the local files and archive folders whose blocks and receipts have all been copied. Sets an archive folder
+   * aside as soon as the chain contradicts its last block, so that no reader calls its blocks irreversible.
    * @param height height of the newest irreversible block
    */
   async removeCopiedSources(height: number): Promise<void> {
-    const { firstWithReceipts } = this.#writer;
-    const copied = this.pages.sources.filter(({ from, to }) => from >= firstWithReceipts && to <= height);
-    if (copied.length > 0) await this.#writer.makeDurable();
-    for (const source of copied) {
+    const { firstBlock, firstWithReceipts } = this.#writer;
+    const reached = this.pages.sources.filter(({ to }) => to >= firstBlock && to <= height);
+    if (reached.some(({ from }) => from >= firstWithReceipts)) await this.#writer.makeDurable();
+    for (const source of reached) {
       const id = this.#writer.findBlockId(source.to);
       if (id === undefined) continue;
       const kept = await source.preserveIfForked?.(id);
-      if (kept === undefined) await source.remove();
-      else
+      if (kept !== undefined)
         this.#options.onFault(
           `${kept} has irreversible blocks of another fork; keep it, and compare it with other nodes`,
         );
+      else if (source.from >= firstWithReceipts) await source.remove();
     }
   }
 

@@ -73,7 +73,7 @@ function begin({
       isVoter: () => false,
     },
     finality: { newest: undefined },
-    effects: { add: ({ kind }) => effects.push(kind), log: () => undefined },
+    effects: { add: ({ kind }) => effects.push(kind), log: () => undefined, halt: ({ code }) => effects.push(code) },
   };
   const shown = {
     anchor: block.header,
@@ -129,6 +129,26 @@ it("A snapshot replaces the blocks below it, and no more blocks are taken meanwh
   givePart(node);
   expect(node.effects).toEqual(["join", "keepBlocks", "keepPart", "install"]);
   expect(node.joining.isInstalling).toBe(true);
+});
+
+it.each([
+  ["has another block at its height", { ...chain[16].block, id: "other" }, true],
+  ["goes on from another block", { ...chain[14].block, id: "other" }, true],
+  [
+    "has higher blocks that are older",
+    { id: "other", header: { ...chain[3].block.header, time: block.header.time } },
+    true,
+  ],
+  ["has its block", chain[16].block, false],
+  ["goes on from its block", chain[14].block, false],
+])("A node halts instead of taking a snapshot only if its history differs: the snapshot's %s", (_, own, halts) => {
+  const node = begin({
+    own: { ...OWN, committed: { id: own.id, height: own.header.height, block: own } },
+    deniedMs: BLOCKS_UNAVAILABLE_MS,
+  });
+  giveBlocks(node);
+  expect(node.effects.includes("FINALITY_CONFLICT")).toBe(halts);
+  expect(node.effects.includes("keepBlocks")).toBe(!halts);
 });
 
 it.each([

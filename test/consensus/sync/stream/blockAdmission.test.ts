@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../../../consensus/bft/guarantees.ts";
+import { WINDOW_BLOCKS } from "../../../../consensus/constants.ts";
 import { FinalityTracker } from "../../../../consensus/finalityTracker.ts";
 import { BlockAdmission } from "../../../../consensus/sync/stream/blockAdmission.ts";
 import { StepEffects } from "../../../../consensus/protocol/stepEffects.ts";
@@ -22,6 +23,7 @@ function make(prepared: readonly string[] = [], state = { takesNoBlocks: false }
   const core = {
     options: { oldest: root, blocks: [] },
     ledger,
+    syncLimits: { farBehindBlocks: 4 },
     commonTime: { agreed: START_TIME },
     finality: new FinalityTracker(ledger, undefined),
     effects: new StepEffects(() => 0),
@@ -34,7 +36,7 @@ function make(prepared: readonly string[] = [], state = { takesNoBlocks: false }
     isViewTooHigh: () => false,
   };
   const admission = new BlockAdmission(core, { onCertificate: () => undefined }, later);
-  return { admission, ledger, sentBefore };
+  return { admission, ledger, sentBefore, engine };
 }
 
 describe("Admission of blocks", () => {
@@ -54,6 +56,19 @@ describe("Admission of blocks", () => {
     expect(admission.accept(B, last.block).kind).toBe("added");
     expect(ledger.get(child.id)).toBeDefined();
     expect(sentBefore).toContainEqual([last.id, [A]]);
+  });
+
+  it.each([
+    ["whose certificate its peer lacks has a bound", (height: number) => height - 1, WINDOW_BLOCKS + 5],
+    ["that no node has committed enters the ledger", () => 0, 100],
+  ])("Under Raft and VSR, a stream of blocks %s", (_, getIrreversibleHeight, kept) => {
+    const { admission, ledger, engine } = make();
+    engine.bft = undefined;
+    for (let [parent, height] = [root, 1]; height <= 100; height++) {
+      parent = naiveChild(genesis, parent, { irreversibleHeight: getIrreversibleHeight(height) });
+      admission.accept(A, parent.block);
+    }
+    expect([ledger.best.height, ledger.sizes.orphans]).toEqual([kept, 0]);
   });
 
   it("Orphans count towards the quota when their parent arrives", () => {
