@@ -231,7 +231,8 @@ function throwIfReplaced(backup: Backup, faults: readonly (string | Error)[]): v
 }
 
 function toReadError(name: string, error: unknown): unknown {
-  if (error instanceof ExportError) return new BackupError(`${name} is not a complete export: ${error.message}`);
+  if (error instanceof ExportError)
+    return new BackupError(`${error.file ?? name} is not a complete export: ${error.message}`);
   if (!(error instanceof Error && "syscall" in error)) return error;
   return new Failure("unavailable", describeReadError("path" in error ? String(error.path) : name, error));
 }

@@ -126,7 +126,7 @@ async function replayBlocks(
     throw new FaultFound("chain row", `the blocks begin after the trusted block ${log.trusted.height}`, {
       height: lowest,
     });
-  const chain = dir === undefined ? undefined : new RestoredChainWriter(dir);
+  const chain = dir === undefined ? undefined : new RestoredChainWriter(dir, base.audit !== undefined);
   const uncommitted: LoadedBlock[] = [];
   let spoiled: ReplayResult["spoiled"];
   let end!: Omit<ReplayResult, keyof VerifiedCounts | "checks">;
@@ -141,6 +141,7 @@ async function replayBlocks(
       chain?.writeIrreversible(verifier, certificate);
       onProgress(verifier.counts);
     },
+    onCheckpoint: () => chain?.commit(),
     async onEnd(replay) {
       const { verifier, reexecutor } = replay;
       const irreversibleHeight = verifier.height;
@@ -154,6 +155,7 @@ async function replayBlocks(
       const evidenceRows = () => log.evidence.map((piece) => ({ ...piece, isIntact: true }));
       const evidence = checkStoredEvidence({ file: log.name, readEvidenceRows: evidenceRows }, verifier.adapter);
       chain?.finish(
+        irreversibleHeight,
         uncommitted.map(({ block }) => block),
         log.evidence,
       );

@@ -1,6 +1,7 @@
 /** Parsers for a command's input: numbers, durations, ids, files, standard input. */
 import { parseDuration, type Unit, UNIT_MS } from "../system/duration.ts";
-import { normalizeHex, formatUtcTime } from "../system/displayText.ts";
+import { normalizeHex } from "../system/displayText.ts";
+import { parseIsoTime, type TimeSpan } from "../system/isoTime.ts";
 import { describeReadError } from "../system/systemError.ts";
 import { CliError, EXIT } from "./error.ts";
 // oxlint-disable-next-line no-restricted-imports -- A transaction may be binary, and callers pass text to `decodeText`.
@@ -28,7 +29,6 @@ export function parseDurationFlag(flag: string, text: string, { bare, minMs = 0,
   throw new CliError(EXIT.usage, `${flag} ${text}: must be a duration such as 500ms, 30s, 5m, 12h or 7d${bounds}`);
 }
 
-const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d|:\d\d\.\d{3})?(?:Z|[+-]\d\d:\d\d))?$/;
 /** Upper bound of a time argument, well below the maximum block time. */
 const TIME_LIMIT_MS = Date.UTC(9000, 0);
 
@@ -37,21 +37,30 @@ const TIME_LIMIT_MS = Date.UTC(9000, 0);
  * @param now if given, a duration relative to this time is also accepted
  */
 export function parseTime(flag: string, text: string, now?: number): number {
-  const [, day] = ISO_TIME.exec(text) ?? [];
-  // Check that the date round-trips, because `Date.parse` rolls 30 February over into March.
-  const isDay = day !== undefined && formatUtcTime(Date.parse(day)).startsWith(day);
-  const time = isDay ? Date.parse(text) : (now ?? Number.NaN) + parseDuration(text);
+  const time = now === undefined ? Number.NaN : now + parseDuration(text);
   if (time < TIME_LIMIT_MS) return time;
-  if (ISO_TIME.test(`${text}Z`))
-    throw new CliError(
-      EXIT.usage,
-      `${flag} ${text}: the time zone is missing; write ${text}Z for UTC, or ${text}+01:00`,
-    );
-  const forms = `${now === undefined ? "" : "30d, "}2040-01-31 or 2040-01-31T18:00:00Z`;
-  throw new CliError(
-    EXIT.usage,
-    `${flag} ${text}: must be a ${Number.isNaN(time) ? "time" : "time before the year 9000"}, such as ${forms}`,
-  );
+  if (Number.isNaN(time))
+    return parseTimeSpan(flag, text, now === undefined ? "a time, such as" : "a time, such as 30d,").at;
+  throw createLateTimeError(flag, text);
+}
+
+/**
+ * Parses a UTC date, or a time with its zone, as the whole unit that it names. Throws a usage error.
+ * @param expected the words of that error between "must be" and its examples
+ */
+export function parseTimeSpan(flag: string, text: string, expected: string): TimeSpan {
+  const span = parseIsoTime(text);
+  if (span !== undefined && span.at >= TIME_LIMIT_MS) throw createLateTimeError(flag, text);
+  if (span !== undefined) return span;
+  const why =
+    parseIsoTime(`${text}Z`) === undefined
+      ? `must be ${expected} 2040-01-31 or 2040-01-31T18:00:00Z`
+      : `the time zone is missing; write ${text}Z for UTC, or ${text}+01:00`;
+  throw new CliError(EXIT.usage, `${flag} ${text}: ${why}`);
+}
+
+function createLateTimeError(flag: string, text: string): CliError {
+  return new CliError(EXIT.usage, `${flag} ${text}: must be a time before the year 9000`);
 }
 
 /** Writes a duration in the largest unit that gives a whole number. */

@@ -1,6 +1,6 @@
 /** Entry point of the command `cairn`: parses the command line, and turns errors into an exit status. */
 import { type Command, CommanderError, InvalidArgumentError } from "@commander-js/extra-typings";
-import { redactSecrets } from "../system/displayText.ts";
+import { redactSecrets, toPrintable } from "../system/displayText.ts";
 import { getErrorMessage } from "../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, toCliError } from "./error.ts";
 import { moveSubcommandFirst } from "./inspect/argumentOrder.ts";
@@ -68,11 +68,16 @@ function rejectCommandSynonym(group: string, word = ""): void {
   throw new CliError(EXIT.usage, `there is no cairn kv ${word}; did you mean cairn kv ${SYNONYMS[word]}?`);
 }
 
+/** Errors repeat their input, and have no colours of their own. */
+function escapeColours(line: string): string {
+  return line.replaceAll("\x1b", toPrintable("\x1b"));
+}
+
 function reportCommandError(error: unknown): number {
   // commander prints this error only if a flag's parser throws it, and then throws another one.
   const expected = error instanceof InvalidArgumentError ? new CliError(EXIT.usage, error.message) : toCliError(error);
   if (expected !== undefined) {
-    for (const line of redactSecrets(expected.message).split("\n")) printError(`cairn: ${line}`);
+    for (const line of redactSecrets(expected.message).split("\n")) printError(`cairn: ${escapeColours(line)}`);
     return expected.status;
   }
   // commander has already printed the message. It also throws for --help and --version, with exit code 0.

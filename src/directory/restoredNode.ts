@@ -8,6 +8,7 @@ import { ok, type Result } from "../../base/result.ts";
 import { decodeProducerSets } from "../../chain/producers/producerSets.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { acquireLock } from "../storage/lock.ts";
+import { isEmptyDirectory } from "../system/emptyDirectory.ts";
 import { syncDirectory } from "../system/diskSync.ts";
 import { cancelRemoveOnExit, removeOnExit, removeNow } from "../system/removeOnExit.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
@@ -23,33 +24,42 @@ const STAGING_FOLDER = ".unfinished";
 /** File with the public key for which the restored node's initial vote record was created, to detect a replaced key. */
 const RESTORED_KEY_FILE = "restored-key.txt";
 
+/** Returns the folder in which a resumable command keeps its work while it makes a node in `dir`. */
+export function getProgressDir(dir: string): string {
+  return join(dir, STAGING_FOLDER, "progress");
+}
+
 /**
  * Makes a node in a directory that is new or empty. Rejects with a StorageError, LOCKED if another command is making a node
  * there, with the system's error, or with the error of `fill`.
  * @param fill writes the databases in a directory whose chain.db has no blocks yet
+ * @param isResumable whether {@link getProgressDir} outlasts an interruption. A run that finds it also keeps it if it fails
  */
 export async function createRestoredNodeDirectory<T>(
   dir: string,
   node: NewNode,
   fill: (unfinished: string) => Promise<T>,
+  isResumable = false,
 ): Promise<Result<T, DirectoryError>> {
   const work = join(dir, STAGING_FOLDER);
+  const unfinished = join(work, "node");
+  const isResumed = isResumable && existsSync(getProgressDir(dir)) && isEmptyDirectory(dir, [STAGING_FOLDER]);
   if (existsSync(work)) {
-    // Remove the staging folder left by a killed command. Acquiring the lock throws if that command still runs.
+    // Remove what a killed command has left. Acquiring the lock throws if that command still runs.
     acquireLock(work).release();
-    rmSync(work, { recursive: true, force: true });
+    rmSync(isResumed ? unfinished : work, { recursive: true, force: true });
   }
-  const free = checkDirectoryEmpty(dir);
+  const free = isResumed ? ok(undefined) : checkDirectoryEmpty(dir);
   if (!free.ok) return free;
   const outer = makeDirectory(dir, node.genesis.terms.private);
   const inner = makeDirectory(work);
   // On failure, leave newly created parent folders, because others may have put files there during a long restore.
   const made = outer === undefined ? (inner ?? work) : dir;
   const lock = acquireLock(work);
-  removeOnExit(made);
-  let leftover = made;
+  const removedOnExit = isResumable ? unfinished : made;
+  removeOnExit(removedOnExit);
+  let leftover = isResumed ? unfinished : made;
   try {
-    const unfinished = join(work, "node");
     const created = createNodeDirectory(unfinished, { ...node, home: dir });
     if (!created.ok) return created;
     writeAtomically(join(unfinished, RESTORED_KEY_FILE), `${node.key.publicKey}\n`);
@@ -62,12 +72,12 @@ export async function createRestoredNodeDirectory<T>(
     renameSync(join(unfinished, "chain.db"), join(dir, "chain.db"));
     syncDirectory(dir);
     chownNewFiles(dir);
-    cancelRemoveOnExit(made);
     leftover = work;
     return ok(filled);
   } finally {
     lock.release();
     removeNow(leftover);
+    cancelRemoveOnExit(removedOnExit);
   }
 }
 

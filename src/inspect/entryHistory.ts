@@ -24,7 +24,7 @@ import { toTransactionContentJson } from "../http/json/blockJson.ts";
 import { loadChainCode } from "./source/chainCode.ts";
 import { type ChainSource, loadGenesis } from "./source/chainSource.ts";
 import { explainMissingHistory } from "./source/missingHistoryMessages.ts";
-import { LIST_LENGTH_MAX, type SearchRange } from "./source/search.ts";
+import { type Coverage, LIST_LENGTH_MAX, type SearchRange, toNextPage } from "./source/search.ts";
 import { getTransactionId } from "../node/reads/chainReads.ts";
 import { getTransactionJsonFormat } from "../runtime/loading/applicationByName.ts";
 import { Failure } from "../system/failure.ts";
@@ -44,10 +44,10 @@ type EntryChange = ReturnType<typeof toChangeJson>;
 export async function findEntryChanges(
   source: ChainSource,
   entry: CollectionEntry,
-  { from = 0, to, limit }: SearchRange,
+  { from = 0, to, toIndex = Infinity, limit }: SearchRange,
   paths: { readonly application?: string; readonly genesis?: string },
   onBlock: (height: number) => void,
-): Promise<Result<{ readonly changes: readonly EntryChange[]; readonly more: boolean }, string>> {
+): Promise<Result<{ readonly changes: readonly EntryChange[]; readonly next: Coverage["next"] }, string>> {
   const lacking = await explainMissingHistory(source, 1, await source.getFirstHeight());
   if (lacking !== undefined) return err(lacking);
   const genesis = await loadGenesis(source);
@@ -70,19 +70,24 @@ export async function findEntryChanges(
   };
   const key = toBinaryString(entry.range.start);
   const changes: EntryChange[] = [];
-  let [length, more] = [0, false];
+  let length = 0;
+  let omitted: EntryChange | undefined;
   let last: Uint8Array | undefined;
   const onTransaction = (replay: ChainReplay, index?: number): void => {
     const value = replay.reexecutor?.read(key);
     if (value === undefined || last === undefined ? value === last : equalBytes(value, last)) return;
     last = value;
-    if (replay.verifier.block.header.height < from) return;
+    const { height } = replay.verifier.block.header;
+    if (height < from || (height === to && (index ?? 0) > toIndex)) return;
     const shown = toChangeJson(replay, index, getTransactionJsonFormat(genesis.application.name), entry);
     changes.push(shown);
     length += JSON.stringify(shown).length;
     while (changes.length > limit || (length > LIST_LENGTH_MAX && changes[0]?.height !== shown.height)) {
-      length -= JSON.stringify(changes.shift()).length;
-      more = true;
+      // A migration has no index by which a page could end before it, so it stays while a later change of its block does.
+      if (changes[0]?.index === undefined && changes[0]?.height === changes[1]?.height && changes.length <= limit + 1)
+        break;
+      omitted = changes.shift();
+      length -= JSON.stringify(omitted).length;
     }
   };
   await withReplayStartState({ genesis: toGenesis(genesis), application: code.value.application, firstState }, (base) =>
@@ -92,7 +97,8 @@ export async function findEntryChanges(
     const why = formatFault(error.fault);
     throw new Failure("refused", `the chain cannot be executed again with this application: ${why}`);
   });
-  return ok({ changes: changes.reverse(), more });
+  const next = omitted && toNextPage(omitted, changes[0]);
+  return ok({ changes: changes.reverse(), next });
 }
 
 /** @param index index of the transaction; undefined if the genesis or a migration made the change */

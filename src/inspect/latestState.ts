@@ -57,6 +57,12 @@ export class LatestState {
     return this.#receipts.get(height) ?? this.#state?.readReceipts(height);
   }
 
+  /** Recomputes the receipts that state.db lacks up to a height, and returns them. */
+  recomputeReceipts(height: number): ReadonlyMap<number, Uint8Array> {
+    this.#executeUpTo(height);
+    return this.#receipts;
+  }
+
   /**
    * Returns the state after an irreversible block, or why it is unavailable. It is valid until a later block is
    * requested.

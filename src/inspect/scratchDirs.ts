@@ -6,6 +6,9 @@ import { existsSync, lstatSync, mkdirSync, mkdtempSync, readdirSync } from "node
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { acquireLock, type Lock } from "../storage/lock.ts";
+import { isNoSpaceError } from "../storage/errors.ts";
+import { Failure } from "../system/failure.ts";
+import { describeWriteError } from "../system/systemError.ts";
 import { makeUntilExit, removeNow } from "../system/removeOnExit.ts";
 
 /** The folder that is lent. It is made once the lock is held, so a directory that has it and no holder is abandoned. */
@@ -30,6 +33,15 @@ export function makeLockedScratchDir(prefix: string): string {
 export function removeScratchDir(dir: string): void {
   locks.get(dir)?.release();
   removeNow(locks.delete(dir) ? dirname(dir) : dir);
+}
+
+/** Explains the error of a full or missing temporary directory; undefined for other errors. */
+export function explainScratchError(error: unknown): Failure | undefined {
+  const isMissing = error instanceof Error && "syscall" in error && error.syscall === "mkdtemp";
+  if (!isMissing && !isNoSpaceError(error)) return undefined;
+  const why = isMissing ? describeWriteError(tmpdir(), error) : `${tmpdir()}: no space left on the disk`;
+  const what = "executing blocks again needs a temporary directory, with about as much space as state.db";
+  return new Failure("unavailable", `${why}; ${what}: name a place with TMPDIR`);
 }
 
 function removeAbandonedDirs(prefix: string): void {

@@ -125,12 +125,23 @@ export function formatCheckLines(checks: readonly Check[]): [string, string][] {
   ]);
 }
 
+export interface DamagedRange {
+  readonly what: "blocks" | "certificates" | "receipts";
+  readonly file: string;
+  readonly from: number;
+  readonly to: number;
+}
+
 /** The result of a verification. The fields after `signers` are set only for a directory. */
 export interface VerificationReport extends VerifiedCounts {
   readonly ok: boolean;
   readonly checks: readonly Check[];
   /** The first fault that was found; absent if `ok`. */
   readonly fault?: Fault;
+  /** All heights with damaged rows. It is set only if a directory has a fault. */
+  readonly damaged?: readonly DamagedRange[];
+  /** Set if `damaged` is cut at its limit. */
+  readonly hasMoreDamage?: true;
   /** Keys of the producers that signed the certificates; absent unless `ok`. */
   readonly signers?: readonly string[];
   /** Height of the first block, if earlier blocks are not kept. */
@@ -166,7 +177,8 @@ export interface StateProgress {
   readonly stateBytes: number;
 }
 
-/** The entries of a node's state that are compared so far, or the database whose integrity check begins. */
-type StoreProgress = { readonly comparedRows: number } | { readonly checksFile: string };
+/** The state's entries that are compared so far, the database whose integrity check begins, or the search for damage. */
+type StoreProgress =
+  { readonly comparedRows: number } | { readonly checksFile: string } | { readonly scannedHeight: number };
 
 export type OnProgress = (progress: Progress | StateProgress | StoreProgress) => void;

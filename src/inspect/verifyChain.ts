@@ -7,6 +7,7 @@ import { type GenesisFile, readGenesisFile, toGenesis } from "../directory/genes
 import { FIRST_STATE_FILE, getGenesisStatePath } from "../directory/genesisStateFile.ts";
 import { NODE_FILES } from "../directory/nodeDirectory.ts";
 import { findDirectoryApplication } from "./chainDirectory.ts";
+import { listDamagedRanges } from "./damagedRanges.ts";
 import type { LoadedBlock } from "./exportChain.ts";
 import { readFirstHeight } from "./lastGoodBlock.ts";
 import { createAlternatingApplication } from "./replay/blockReexecutor.ts";
@@ -57,7 +58,16 @@ export async function verifyChain(request: VerifyRequest, onProgress: OnProgress
       "unavailable",
       `--against executes all blocks, and ${where} lacks ${FIRST_STATE_FILE}: copy it from another node`,
     );
-  const report = await verifyDirectory(where, genesis, application, onProgress, request.audit);
+  const report = await verifyWithArchive(where, genesis, application, onProgress, request.audit);
+  if (report.ok) return report;
+  const dirs = [...listSegments(where).map((range) => getSegmentDir(where, range)), where];
+  return { ...report, ...(await listDamagedRanges(dirs, genesis.chainId, onProgress)) };
+}
+
+async function verifyWithArchive(
+  ...[where, genesis, application, onProgress, audit]: Parameters<typeof verifyDirectory>
+): Promise<VerificationReport> {
+  const report = await verifyDirectory(where, genesis, application, onProgress, audit);
   const archived = listSegments(where);
   if (!report.ok || archived.length === 0 || isResumedAudit(report)) return report;
   const checks: Check[] = [];

@@ -30,6 +30,12 @@ export function getRecoveryAdvice(kind: FileKind, file: string): string {
 
 const NO_SPACE_CODES = new Set(["SQLITE_FULL", "SQLITE_IOERR_SHMSIZE", "ENOSPC", "EDQUOT"]);
 
+export function isNoSpaceError(error: unknown): boolean {
+  return error instanceof StorageError
+    ? error.code === "DISK_FULL"
+    : NO_SPACE_CODES.has(getSystemErrorCode(error) ?? "");
+}
+
 function classifyErrorCode(code: string): StorageErrorCode {
   if (NO_SPACE_CODES.has(code)) return "DISK_FULL";
   if (code === "EACCES" || code === "EPERM" || code === "EROFS") return "CANNOT_OPEN";

@@ -1,11 +1,16 @@
 /**
  * `cairn inspect export` and its counterpart `cairn import`, on a chain of 20 irreversible and 2 uncommitted blocks.
  */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { gunzipSync } from "node:zlib";
 import Database from "better-sqlite3";
-import { beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { replayLog } from "../../src/backup/replayLog.ts";
 import { readExport } from "../../src/inspect/exportChain.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
@@ -14,6 +19,7 @@ import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
+const CLI = fileURLToPath(new URL("../../src/cli/run.ts", import.meta.url));
 const root = scratchDirectory();
 const cairn = (line: string) => answerOf(line.trim().split(" "), root);
 const json = async (line: string) => JSON.parse((await cairn(`${line} --json`)).out);
@@ -108,7 +114,8 @@ describe("cairn import", () => {
   };
 
   test.each<[string, (lines: string[]) => string[], RegExp]>([
-    ["A missing block", (lines) => lines.toSpliced(7, 1), /link at height 8/],
+    ["A missing block", (lines) => lines.toSpliced(7, 1), /block 7 is missing before block 8\n.*good block is 6/],
+    ["A doubled block", (lines) => lines.toSpliced(7, 0, lines[6]!), /block 6 is there twice/],
     ["A late beginning", (lines) => lines.slice(5), /all blocks from height 1 on/],
     ["A line that is cut short", (lines) => lines.with(22, lines[22]!.slice(0, 99)), /line 23: .*cut short/],
     ["A forged signature of a block", (lines) => forged(lines, 7, "signature"), /signature at height 7/],
@@ -120,6 +127,60 @@ describe("cairn import", () => {
     expect(await cairn(`import wrong never ${GENESIS}`)).toMatchObject(refusal(1, words));
     expect(existsSync(join(root, "never"))).toBe(false);
   });
+
+  test("Several files are imported as one, in either format, and a name that ends in .gz is compressed", async () => {
+    await cairn("inspect node export --to 8 --out one.jsonl.gz");
+    await cairn("inspect node export --from 9 --to 12 --format protobuf --out two.gz");
+    await cairn("inspect node export --from 13 --out three.jsonl");
+    expect(gunzipSync(readFileSync(join(root, "one.jsonl.gz"))).toString()).toBe(
+      `${(await linesOf("--to 8")).join("\n")}\n`,
+    );
+    expect(await json(`import one.jsonl.gz two.gz three.jsonl joined ${GENESIS}`)).toMatchObject({
+      irreversibleHeight: 20,
+    });
+    expect(await cairn(`import one.jsonl.gz three.jsonl never ${GENESIS}`)).toMatchObject(
+      refusal(1, /three.jsonl .*blocks 9 to 12 are missing/),
+    );
+    writeFileSync(join(root, "cut.gz"), readFileSync(join(root, "one.jsonl.gz")).subarray(0, -20));
+    expect(await cairn(`import cut.gz never ${GENESIS}`)).toMatchObject(
+      refusal(1, /cut.gz .*gzip data is damaged or cut short/),
+    );
+  });
+
+  test.each(["SIGINT", "SIGKILL"])(
+    "An import goes on after %s, and a failing run keeps its progress",
+    { tags: ["slow"] },
+    async (signal) => {
+      const lines = await linesOf();
+      const child = spawn(process.execPath, [CLI, "import", "-", signal, ...GENESIS.split(" ")], { cwd: root });
+      const readCheckpoint = (): number => {
+        const file = join(root, signal, ".unfinished/progress/audit/state/state.db");
+        const state = new Database(file, { readonly: true });
+        onTestFinished(() => void state.close());
+        return state.prepare("SELECT height FROM applied").pluck().get();
+      };
+      child.stdin.write(`${lines.slice(0, 5).join("\n")}\n`);
+      await vi.waitFor(readCheckpoint, 60_000);
+      // A checkpoint is saved with the first block that comes after this time.
+      await sleep(2_500);
+      child.stdin.write(`${lines.slice(5, 13).join("\n")}\n`);
+      await vi.waitUntil(() => readCheckpoint() > 0, 60_000);
+      child.kill(signal);
+      await once(child, "exit");
+      writeFileSync(join(root, "all"), lines.join("\n"));
+      const trust = `--trust 1:${"0".repeat(64)}`;
+      expect(await cairn(`import absent ${signal} ${GENESIS}`)).toMatchObject({ status: 3 });
+      expect(await cairn(`import all ${signal} ${GENESIS} ${trust}`)).toMatchObject(refusal(1, /trusted/));
+      const resumed = await cairn(`import all ${signal} ${GENESIS} --json`);
+      expect(resumed).toMatchObject({ status: 0, err: expect.stringContaining("going on after block") });
+      expect(JSON.parse(resumed.out)).toMatchObject({
+        irreversibleHeight: 20,
+        checks: [{ kind: "audited" }, { to: 20 }],
+      });
+      expect(await json(`inspect ${signal} verify`)).toMatchObject({ ok: true, blocks: 20, stateHeight: 20 });
+      expect(existsSync(join(root, signal, ".unfinished"))).toBe(false);
+    },
+  );
 
   test("An export of another chain is refused", async () => {
     const genesis = JSON.parse(readFileSync(join(root, "node", "genesis.json"), "utf8"));

@@ -135,6 +135,34 @@ describe.each(["stopped", "crashed", "running", "asked over HTTP"])("A node that
     expect(await inspect(where(), "export", ...empty)).toMatchObject({ status: 0, out: "" });
   });
 
+  test("Two periods that adjoin at a second together have every transaction", async () => {
+    const count = async (...range) =>
+      (await json(where(), "transactions", "--limit", "99", ...range)).transactions.length;
+    const [before, after] = [
+      await count("--to", "2026-01-01 01:00:01+0100"),
+      await count("--from", "2026-01-01T00:00:02Z"),
+    ];
+    expect([before, before + after]).toEqual([await count("--to", "19"), await count()]);
+  });
+
+  test.each([
+    ["blocks", ["--from", "20"]],
+    ["blocks", ["--to", "7"]],
+    ["certificates", ["--from", "18"]],
+    ["transactions", ["--from", "23"]],
+  ])("A cut list of %s with %j says how to go on, and its pages have each entry once", async (list, range) => {
+    const name = ({ height, index }) => `${height}.${index}`;
+    const all = await json(where(), list, ...range, "--limit", "99");
+    const paged = [];
+    for (let next = {}, more = true; more;) {
+      const flags = Object.entries(next).flatMap(([flag, value]) => [`--${flag}`, value]);
+      const page = await json(where(), list, ...range, ...flags, "--limit", "3");
+      paged.push(...page[list].map(name));
+      ({ next, more } = page);
+    }
+    expect([all.more, paged.length > 3, paged.toSorted()]).toEqual([false, true, all[list].map(name).toSorted()]);
+  });
+
   test("Proofs hold with the genesis alone after changes of producers and engine", async () => {
     const [{ id }] = (await json(where(), "history", "key 8.0")).transactions;
     for (const [index, [subject, said]] of (
@@ -161,6 +189,17 @@ test("A node that caught up across a change of the engine labels each block as a
   expect(new Set(expected[1])).toEqual(new Set(["raft", "bft"]));
   expect(await engines(urls.late)).toEqual(expected);
   expect((await json(urls.late)).changes).toEqual((await json("stopped")).changes);
+});
+
+test.each([
+  ["20260101", 0, "is a height, and the head is at 26; for a time, write --from 2026-01-01"],
+  ["1767225600", 0, "write --from 2026-01-01T00:00:00.000Z"],
+  ["yesterday", 2, "must be a time, a date or a height"],
+  ["\x1b[31mred", 2, "[31mred: must be"],
+])("The flag --from %j gets a hint, without any colour code of its own", async (text, status, hint) => {
+  const answer = await inspect("stopped", "transactions", "--from", text);
+  expect(answer).toMatchObject({ status, err: expect.stringContaining(hint) });
+  expect(answer.err).not.toContain("\x1b");
 });
 
 test("A history lists the transactions of uncommitted blocks apart", async () => {

@@ -69,6 +69,7 @@ export async function openNodeHistory(
     async withStateAfter(block, use) {
       const stored = directory?.readStateAfter(block.height);
       if (stored?.ok) return use(stored.value);
+      directory?.unpinState();
       await replayUpTo(block, async ({ reexecutor }) => {
         if (reexecutor?.hashState() === block.header.stateHash) return use(reexecutor.state);
         throw new Failure(

@@ -62,13 +62,14 @@ function addBackupCommands(program: Command) {
     .addHelpText(...formatExamples("cairn backup fill /backup/cairn /var/lib/cairn"));
   const importBlocks = withNewNodeFlags(withVerificationFlags(program.command("import")))
     .description("verify exported blocks, and create the directory of a follower with a new key and these blocks")
-    .argument("<file>", "output of inspect export, in either format; - for standard input")
-    .argument("<dir>", "a new or empty directory")
+    .usage("[options] <file...> <dir>")
+    .argument("<file>", "output of inspect export, in either format, also with gzip; - for standard input")
+    .argument("<dir...>", "any further files, and then a new or empty directory, or that of an interrupted import")
     .requiredOption("--genesis <file>", "genesis.json of the chain")
     .addHelpText(
       ...formatExamples(
         "cairn import blocks.jsonl me --genesis genesis.json",
-        "cat 2025.jsonl 2026.jsonl | cairn import - me --genesis genesis.json",
+        "cairn import 2025.jsonl.gz 2026.jsonl me --genesis genesis.json",
       ),
     );
   return { create, verify, restore, fill, importBlocks };

@@ -31,7 +31,7 @@ export interface ReplayCode {
   readonly module: string | undefined;
   /**
    * Lists the application bundles to install on a restored node: the user's file, those used in the replay, and the
-   * permitted unsandboxed ones whose hashes are in `named`.
+   * permitted ones whose hashes are in `named`.
    */
   readonly listPackedFilesToInstall: (named: ReadonlySet<string>) => readonly Packed[];
 }
@@ -101,9 +101,7 @@ export function resolveReplayCode(
     application: installed.application,
     module,
     listPackedFilesToInstall: (named) => [
-      ...found.flatMap((file) =>
-        !file.isIsolated && named.has(file.code) ? (readPackedFileByHash([file], file.code)?.packed ?? []) : [],
-      ),
+      ...readNamedFiles(found, named),
       ...(chosen?.packed?.name === name ? [chosen.packed] : []),
       ...installed.evaluated,
     ],
@@ -122,7 +120,16 @@ function withUnpackedFallback(
   const files = found.filter(({ isIsolated, name }) => isIsolated && name === unpacked.name);
   if (files.length === 0) return { application: unpacked, module, listPackedFilesToInstall: () => [] };
   const installed = new InstalledCode(unpacked.name, createFileCodeSource({ files }));
-  return { application: installed.withFallback(unpacked), module, listPackedFilesToInstall: () => installed.evaluated };
+  return {
+    application: installed.withFallback(unpacked),
+    module,
+    listPackedFilesToInstall: (named) => [...readNamedFiles(files, named), ...installed.evaluated],
+  };
+}
+
+/** Reads the bundles that the chain names. A resumed import has not used those of its earlier blocks. */
+function readNamedFiles(files: readonly ListedFile[], named: ReadonlySet<string>): Packed[] {
+  return files.flatMap((file) => (named.has(file.code) ? (readPackedFileByHash([file], file.code)?.packed ?? []) : []));
 }
 
 /** Writes the isolated code of the genesis, and of later upgrades, beside an export or a snapshot. Throws CliError. */

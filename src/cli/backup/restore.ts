@@ -7,14 +7,15 @@ import { listBackupOrganisations } from "../../backup/checkDocuments.ts";
 import { disableImageCache } from "../../runtime/isolation/loadMachine.ts";
 import { AuditError } from "../../inspect/replay/resumableAudit.ts";
 import { formatRanges } from "../../../chain/history/heightRanges.ts";
+import { importResumably } from "../../backup/resumableImport.ts";
 import type { ReplayableLog } from "../../backup/replayLog.ts";
 import { writeCode } from "../../directory/codeFiles.ts";
 import { isNodeDirectory } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE, getGenesisStatePath } from "../../directory/genesisStateFile.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
-import { createRestoredNodeDirectory } from "../../directory/restoredNode.ts";
-import { ExportError, readExport } from "../../inspect/exportChain.ts";
+import { createRestoredNodeDirectory, getProgressDir } from "../../directory/restoredNode.ts";
+import { ExportError, readExports } from "../../inspect/exportChain.ts";
 import { formatCheckLines, type VerifiedCounts } from "../../inspect/verificationReport.ts";
 import { listMissingCode, listReferencedCodeHashes } from "../../snapshot/snapshotCode.ts";
 import { StorageError } from "../../storage/types.ts";
@@ -27,7 +28,7 @@ import { colourize, formatFields, printError, printJson, printResult } from "../
 import { describeDocumentNodeSetup } from "./documents.ts";
 import { resolveReplayCode, type ReplayCode } from "./replayCode.ts";
 import { formatPercentDone, formatRebuildProgress, formatStateProgress, withProgress } from "./progressLine.ts";
-// oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExport` decodes one that is text.
+// oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExports` decodes one that is text.
 import { readChunks } from "../../system/textFile.ts";
 import type { Flags } from "./commands.ts";
 import {
@@ -40,7 +41,6 @@ import {
   describeDamagedFiles,
   prepareRestore,
   readBackup,
-  replayUntilDamage,
   restoreBackup,
   verifyBackup,
 } from "../../backup/replayBackup.ts";
@@ -78,10 +78,12 @@ export function backupRestoreCommand(folder: string, dir: string, flags: Flags["
   });
 }
 
-export function importCommand(file: string, dir: string, flags: Flags["importBlocks"]): Promise<ExitStatus> {
+/** @param more any further files, and then the new directory */
+export function importCommand(file: string, more: string[], flags: Flags["importBlocks"]): Promise<ExitStatus> {
+  const [files, dir] = [[file, ...more.slice(0, -1)], more.at(-1) as string];
   return withBackupErrors(dir, flags, () => {
-    const log = openExportLog(file, flags);
-    return restore(log, dir, flags, (unfinished) => replayUntilDamage(log, unfinished));
+    const log = openExportLog(files, flags);
+    return restore(log, dir, flags, (unfinished) => importResumably(log, unfinished, getProgressDir(dir)), true);
   });
 }
 
@@ -120,24 +122,26 @@ export function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog
   };
 }
 
-function openExportLog(file: string, flags: Flags["importBlocks"]): OpenLog & ReplayCode {
-  const name = getInputName(file);
+function openExportLog(files: readonly string[], flags: Flags["importBlocks"]): OpenLog & ReplayCode {
   const genesis = orThrow(readGenesisFile(flags.genesis));
+  const paths = files.filter((file) => file !== "-");
   let [done, total] = [0, 0];
-  const chunks = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
-    if (file !== "-") total = statSync(file).size;
+  const chunks = async function* (file: string): AsyncGenerator<Uint8Array, void, undefined> {
+    // This also finds a wrong name before the work on the earlier files.
+    total ||= paths.reduce((sum, path) => sum + statSync(path).size, 0);
     for await (const chunk of file === "-" ? (process.stdin as AsyncIterable<Uint8Array>) : readChunks(file)) {
       done += chunk.length;
       yield chunk;
     }
-    if (done === 0) throw new ExportError("it is empty");
+    // One of several exports may be of a period without blocks.
+    if (done === 0 && file === files.at(-1)) throw new ExportError("it is empty");
   };
   return {
-    name,
+    name: files.map(getInputName).join(", "),
     genesis,
-    ...resolveReplayCode(genesis, flags.application, { beside: [flags.genesis, file === "-" ? undefined : file] }),
+    ...resolveReplayCode(genesis, flags.application, { beside: [flags.genesis, ...paths] }),
     firstState: getGenesisStatePath(flags.genesis),
-    blocks: () => readExport(chunks()),
+    blocks: () => readExports(files.map((file) => ({ name: getInputName(file), open: () => chunks(file) }))),
     to: flags.to === undefined ? undefined : parseIntegerFlag("--to", flags.to, 1),
     evidence: [],
     trusted: parseTrustedBlock(flags),
@@ -175,6 +179,7 @@ async function restore(
   dir: string,
   flags: Flags["restore"],
   replayInto: (unfinished: string) => Promise<RestoreOutcome>,
+  isResumable = false,
 ): Promise<ExitStatus> {
   if (log.module !== undefined && isNodeDirectory(log.module))
     throw new CliError(EXIT.usage, `--application ${log.module}: a new node needs the application's file or package`);
@@ -193,7 +198,12 @@ async function restore(
   };
   const replayed = orThrow(
     await log.withProgress((show) =>
-      createRestoredNodeDirectory(dir, { ...node, onStateRead: (stateBytes) => show({ stateBytes }) }, fill),
+      createRestoredNodeDirectory(
+        dir,
+        { ...node, onStateRead: (stateBytes) => show({ stateBytes }) },
+        fill,
+        isResumable,
+      ),
     ),
   );
   for (const code of log.base === undefined ? [] : listMissingCode(dir, log.genesis)) {

@@ -49,6 +49,7 @@ export function addCommands(program: Command) {
       "search transactions, newest first",
       "node0 transactions --author 9be1440c",
       "node0 transactions --from 2040-01-31 --to 2040-01-31",
+      "node0 transactions --to 812.5  # up to the transaction with the index 5 in block 812",
     ),
   )
     .option("--author <key>", "the key that signed them, or at least its first 8 digits")
@@ -101,10 +102,10 @@ export function addCommands(program: Command) {
   const exportBlocks = withRangeFlags(
     subcommand(
       "export",
-      "write blocks for cairn import or another program",
+      "write blocks for cairn import or another program; --out FILE.gz compresses them",
       "node0 export --from 10 > blocks.jsonl",
       "node0 export --from 2040-01-31T09:00:00+01:00 --to 2040-01-31T17:00:00+01:00",
-      "node0 export --format protobuf --out blocks.bin",
+      "node0 export --format protobuf --out blocks.bin.gz",
     ),
     { to: "irreversible", limit: "all" },
   ).addOption(

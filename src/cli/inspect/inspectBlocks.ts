@@ -13,6 +13,7 @@ import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.
 import { EXIT, type ExitStatus } from "../error.ts";
 import { formatFields, formatTable } from "../terminal.ts";
 import {
+  describeCutList,
   reportIncompleteOutput,
   type InspectFlags,
   type RangeFlags,
@@ -24,8 +25,10 @@ import { createNameLookup } from "./producerNames.ts";
 import { summarizeOperations } from "./inspectTransactions.ts";
 
 export async function inspectBlocks(source: ChainSource, flags: RangeFlags): Promise<ExitStatus> {
-  const { to, limit, ...range } = await resolveRangeFlags(source, flags, "head");
-  const from = range.from ?? Math.min(to, Math.max(await source.getFirstHeight(), to - limit + 1));
+  const range = await resolveRangeFlags(source, flags, "head");
+  const { to, limit } = range;
+  const firstHeight = await source.getFirstHeight();
+  const from = range.from ?? Math.min(to, Math.max(firstHeight, to - limit + 1));
   const blocks = await Array.fromAsync(source.listBlocks(from, Math.min(limit, to - from + 1)));
   const history = await source.getProducerHistory();
   const nameOf = createNameLookup(history);
@@ -35,7 +38,8 @@ export async function inspectBlocks(source: ChainSource, flags: RangeFlags): Pro
   }));
   const isCut = range.from === undefined && from > 0 && blocks.length < limit;
   const older = isCut ? `\n\n${await explainMissingBlocks(source, from)}` : "";
-  return outputResult(flags, { blocks: named }, () => {
+  const cut = describeCutList(range, { from, to: from + blocks.length - 1 }, firstHeight);
+  return outputResult(flags, { blocks: named, ...cut.fields }, () => {
     const rows = blocks.map(({ height, id, status, header: { view, producer, time }, transactionCount }) => {
       return [
         String(height),
@@ -47,9 +51,7 @@ export async function inspectBlocks(source: ChainSource, flags: RangeFlags): Pro
         String(transactionCount),
       ];
     });
-    const next = from + blocks.length;
-    const rest = next <= to ? `\n\nthere are more: raise --limit, or continue with --from ${next}` : "";
-    return formatTable(["HEIGHT", "ID", "STATUS", "VIEW", "PRODUCER", "TIME", "TX"], rows) + rest + older;
+    return formatTable(["HEIGHT", "ID", "STATUS", "VIEW", "PRODUCER", "TIME", "TX"], rows) + cut.text + older;
   });
 }
 

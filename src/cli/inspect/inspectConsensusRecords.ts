@@ -9,6 +9,7 @@ import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { parseTrustedGenesis } from "../proofs/audit.ts";
 import { colourize, formatTable } from "../terminal.ts";
 import {
+  describeCutList,
   reportIncompleteOutput,
   type InspectFlags,
   type RangeFlags,
@@ -20,11 +21,14 @@ import { formatVoteRecord } from "./voteRecord.ts";
 import { type CheckedEvidence, checkEvidence, listCertificates } from "../../inspect/source/consensusRecords.ts";
 
 export async function inspectCertificates(source: ChainSource, flags: RangeFlags): Promise<ExitStatus> {
-  const { to, limit, ...range } = await resolveRangeFlags(source, flags, "irreversible");
+  const range = await resolveRangeFlags(source, flags, "irreversible");
+  const { to, limit } = range;
   const history = await source.getProducerHistory();
-  const { certificates, next: from } = await listCertificates(source, history, { to, limit, ...range });
+  const { certificates, next: from } = await listCertificates(source, history, range);
   const nameOf = createNameLookup(history);
-  outputResult(flags, { certificates }, () => {
+  const listed = { from: to - limit + 1, to: certificates.length === limit ? from - 1 : to };
+  const cut = describeCutList(range, listed, Math.max(1, await source.getFirstHeight()));
+  outputResult(flags, { certificates, ...cut.fields }, () => {
     const rows = certificates.map(({ height, id, view, signers, headers, bytes }) => {
       return [
         String(height),
@@ -35,9 +39,7 @@ export async function inspectCertificates(source: ChainSource, flags: RangeFlags
         String(bytes),
       ];
     });
-    const isCut = certificates.length === limit && from <= to;
-    const rest = isCut ? `\n\nthere may be more: raise --limit, or continue with --from ${from}` : "";
-    return formatTable(["HEIGHT", "ID", "VIEW", "SIGNED BY", "HEADERS", "BYTES"], rows) + rest;
+    return formatTable(["HEIGHT", "ID", "VIEW", "SIGNED BY", "HEADERS", "BYTES"], rows) + cut.text;
   });
   // Report an incomplete result only if no certificate was found: on a busy chain, the newest blocks briefly have none
   // yet.

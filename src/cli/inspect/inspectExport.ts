@@ -1,6 +1,7 @@
 /** `cairn inspect WHERE export`: writes exactly the blocks that were asked for, or fails. */
 import { once } from "node:events";
 import { exportBlocks } from "../../inspect/exportChain.ts";
+import { withGzip } from "../../system/gzip.ts";
 import { type Sink, streamToNewFile } from "../../system/streamedFile.ts";
 import { formatPercentDone, type ShowProgress, withProgress } from "../backup/progressLine.ts";
 import { CliError, EXIT, type ExitStatus, throwWriteError } from "../error.ts";
@@ -17,7 +18,8 @@ export async function inspectExport(source: ChainSource, flags: Flags["exportBlo
   const { format = "jsonl", json } = flags;
   const out = flags.out === "-" ? undefined : flags.out;
   const range = await resolveExportRange(source, await resolveExportFlags(source, flags));
-  const { from, to, committed } = range;
+  const { from, to, committed, isCut } = range;
+  const next = isCut ? { from: String(to + 1) } : undefined;
   const codes = new Set<string>();
   const write = (sink: Sink, show: ShowProgress = () => undefined): Promise<number> => {
     const blocks = readContiguousBlocks(source, range, format, ({ header: { height }, nextConfiguration }) => {
@@ -29,14 +31,21 @@ export async function inspectExport(source: ChainSource, flags: Flags["exportBlo
   if (out === undefined) await write(writeToStdout);
   else {
     const isPrivate = await source.isPrivate();
-    const blocks = await withProgress((show) => streamToNewFile(out, (sink) => write(sink, show), { isPrivate })).catch(
-      (error: unknown) => throwWriteError(out, error),
-    );
+    const blocks = await withProgress((show) =>
+      streamToNewFile(
+        out,
+        (sink) => (out.endsWith(".gz") ? withGzip(sink, (inner) => write(inner, show)) : write(sink, show)),
+        { isPrivate },
+      ),
+    ).catch((error: unknown) => throwWriteError(out, error));
     // Export the application code only if the export starts at the first block, as no other export can be imported.
     if (from <= 1) await exportIsolatedCode(source, codes, out);
-    if (json) printJson({ file: out, format, blocks, from, to: blocks === 0 ? null : to });
+    if (json)
+      printJson({ file: out, format, blocks, from, to: blocks === 0 ? null : to, more: isCut, ...(next && { next }) });
     else printError(`${blocks} blocks in ${out}`);
   }
+  if (next !== undefined && !(json && out !== undefined))
+    printError(`there are more: raise --limit, or continue with --from ${next.from}`);
   if (to > committed) printError(`blocks above ${committed} have the status pending: the chain can still drop them`);
   return EXIT.ok;
 }

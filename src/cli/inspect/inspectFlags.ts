@@ -1,6 +1,7 @@
 /** Parses the shared flags of `cairn inspect`, and writes its output. */
 import { existsSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
+import type { HeightRange } from "../../../chain/history/heightRanges.ts";
 import type { SearchRange } from "../../inspect/source/search.ts";
 import { escapeKeepingColours } from "../../system/displayText.ts";
 import { describeWriteError } from "../../system/systemError.ts";
@@ -39,12 +40,17 @@ const LIMIT_MAX = 100_000;
 /**
  * Parses `--from`, `--to` and `--limit`. Throws CliError.
  * @param top whether the range may extend to the head block or only to the irreversible block
+ * @param listsTransactions whether `--to` may be HEIGHT.INDEX, the place of a transaction in its block
  */
 export async function resolveRangeFlags(
   source: ChainSource,
   flags: RangeFlags,
   top: "head" | "irreversible",
+  listsTransactions = false,
 ): Promise<SearchRange> {
+  const [, height, index] = (listsTransactions && /^(\d+)\.(\d{1,9})$/.exec(flags.to ?? "")) || [];
+  if (height !== undefined)
+    return { ...(await resolveRangeFlags(source, { ...flags, to: height }, top)), toIndex: Number(index) };
   const limit = parseIntegerFlag("--limit", flags.limit ?? LIMIT_DEFAULT, 1, LIMIT_MAX);
   const timed = await resolveTimeFlags(source, flags, top);
   const from = timed.from ?? parseHeightFlag("--from", flags.from);
@@ -59,6 +65,27 @@ export async function resolveRangeFlags(
       `--to ${named}: the ${top === "head" ? top : "irreversible block"} is at height ${newest}`,
     );
   return { from, to: named ?? Math.min(newest, summary[given as typeof top].height), limit };
+}
+
+/** The flag with which a cut list goes on, and its value. */
+export type NextPage = { readonly from: string } | { readonly to: string };
+
+export function formatNextPage(next: NextPage): string {
+  return "from" in next ? `--from ${next.from}` : `--to ${next.to}`;
+}
+
+/**
+ * Tells whether a list of blocks or certificates is cut. Without `--from` it has the newest ones, so older ones follow.
+ * @param listed the heights that the list covers
+ * @returns the fields for JSON, and the end of the text
+ */
+export function describeCutList(range: SearchRange, listed: HeightRange, firstHeight: number) {
+  const hasOlder = range.from === undefined && listed.from > firstHeight;
+  const older = hasOlder ? { to: String(listed.from - 1) } : undefined;
+  const next: NextPage | undefined = listed.to < range.to ? { from: String(listed.to + 1) } : older;
+  if (next === undefined) return { fields: { more: false }, text: "" };
+  const text = `\n\nthere are ${next === older ? "older ones" : "more"}: raise --limit, or continue with ${formatNextPage(next)}`;
+  return { fields: { more: true, next }, text };
 }
 
 /** Prints an answer as text or JSON, or writes it to the new file of `--out`. @returns the exit status 0 */

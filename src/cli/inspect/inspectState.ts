@@ -73,7 +73,7 @@ export async function inspectHistory(
   flags: RangeFlags & KeyFlags,
 ): Promise<ExitStatus> {
   const named = await resolveStateKey(source, text, flags);
-  const range = await resolveRangeFlags(source, flags, "irreversible");
+  const range = await resolveRangeFlags(source, flags, "irreversible", true);
   if (named.collection !== undefined) return inspectEntryHistory(source, named, range, flags);
   const key = toBytesJson(named.key);
   const wanted = { key: toBase64Url(named.key), encoding: "base64url" } as const;
@@ -108,10 +108,20 @@ async function inspectEntryHistory(
     const answer = { collection, key, ...found, complete: false, missing };
     return printSearchResults(source, { text }, flags, answer, () => formatTransactionTable(found.transactions));
   }
-  const { changes, more } = followed.value;
+  const { changes, next } = followed.value;
+  const more = next !== undefined;
   const missing = more ? undefined : await explainMissingHistory(source, range.from, 0);
   const searched = { from: (more ? changes.at(-1)?.height : range.from) ?? 0, to: range.to };
-  const answer = { collection, key, changes, complete: !more && !missing, more, ...(missing && { missing }), searched };
+  const answer = {
+    collection,
+    key,
+    changes,
+    complete: !more && !missing,
+    more,
+    ...(next && { next }),
+    ...(missing && { missing }),
+    searched,
+  };
   // Use an empty filter to list all uncommitted transactions, because any of them may change the entry.
   return printSearchResults(source, {}, flags, answer, () => {
     const noteVersion = (version: number | undefined): string =>

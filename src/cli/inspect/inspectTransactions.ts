@@ -108,7 +108,7 @@ export async function inspectTransactions(source: ChainSource, flags: Flags["tra
   const answer = await searchBlockRange(
     source,
     wanted,
-    await resolveRangeFlags(source, flags, "irreversible"),
+    await resolveRangeFlags(source, flags, "irreversible", true),
     showSearchProgress,
   );
   return printSearchResults(source, wanted, flags, answer, () => formatTransactionTable(answer.transactions));
@@ -132,13 +132,13 @@ export async function printSearchResults(
     uncommitted.length === 0
       ? ""
       : `In blocks that are not irreversible here yet (${listed.length} of ${uncommitted.length}):\n${formatTransactionTable(listed)}\n\nIrreversible:\n`;
-  const { more, missing, searched } = answer;
+  const { next, missing, searched } = answer;
   const blocks = searched.from > searched.to ? "no blocks" : `irreversible blocks ${searched.from} to ${searched.to}`;
   const end =
     missing !== undefined
       ? colourize("yellow", `INCOMPLETE (${blocks}): ${missing}`)
-      : more
-        ? `there are older transactions: raise --limit if the list has reached it, or continue with --to ${searched.from}`
+      : next !== undefined
+        ? `there are older transactions: raise --limit if the list has reached it, or continue with --to ${next.to}`
         : `complete for ${blocks}`;
   outputResult(flags, { ...answer, undecided: uncommitted }, () => `${newer}${textOf()}\n\n${end}`);
   if (missing === undefined) return EXIT.ok;

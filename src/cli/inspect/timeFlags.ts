@@ -3,9 +3,9 @@ import { findFirstBlockSince, type TimedBlocks } from "../../client/blockTimes.t
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { createNoSuchBlockError } from "../../inspect/source/missingHistoryMessages.ts";
 import { formatUtcTime } from "../../system/displayText.ts";
-import { UNIT_MS } from "../../system/duration.ts";
+import { parseIsoTime, type TimeSpan } from "../../system/isoTime.ts";
 import { CliError, EXIT } from "../error.ts";
-import { parseTime } from "../input.ts";
+import { parseTimeSpan } from "../input.ts";
 import { printError } from "../terminal.ts";
 
 interface Heights {
@@ -14,19 +14,20 @@ interface Heights {
 }
 
 /**
- * Finds the heights for those flags that are times. Both ends are included, and a date stands for its whole day in UTC.
- * If the node lacks the blocks at an end, the range includes them, so that the command reports them as missing.
+ * Finds the heights for those flags that are times. Each end includes the whole unit that was typed, such as a day in
+ * UTC or a second. If the node lacks the blocks at an end, the range includes them, so that the command reports them as
+ * missing.
  */
 export async function resolveTimeFlags(
   source: ChainSource,
   flags: { readonly from?: string | undefined; readonly to?: string | undefined },
   top: "head" | "irreversible",
 ): Promise<Heights> {
-  const first = parseTimeFlag("--from", flags.from);
-  const last = parseTimeFlag("--to", flags.to);
-  if (first === undefined && last === undefined) return {};
-  const end = last === undefined ? undefined : last + (flags.to?.includes("T") ? 1 : UNIT_MS.d);
-  if (first !== undefined && end !== undefined && end <= first)
+  const since = parseTimeFlag("--from", flags.from);
+  const [first, end] = [since?.from, parseTimeFlag("--to", flags.to)?.end];
+  for (const name of ["from", "to"] as const) await warnOfTimeAsNumber(source, `--${name}`, flags[name]);
+  if (first === undefined && end === undefined) return {};
+  if (since !== undefined && end !== undefined && end <= since.at)
     throw new CliError(EXIT.usage, `--to ${flags.to} is before --from ${flags.from}`);
   const newest = (await source.getSummary())[top];
   const blocks: TimedBlocks = {
@@ -47,7 +48,28 @@ export async function resolveTimeFlags(
   return { from, to };
 }
 
-/** Returns undefined for a height or a word. Text with a separator is meant as a time, and must be a valid one. */
-function parseTimeFlag(flag: string, text: string | undefined): number | undefined {
-  return text !== undefined && /^\d+(?:[-/:]|\.\d+\.)/.test(text) ? parseTime(flag, text) : undefined;
+/** Returns undefined for a height, a transaction's place, or the name of a block. */
+function parseTimeFlag(flag: string, text: string | undefined): TimeSpan | undefined {
+  if (text === undefined || /^-?\d+(?:\.\d+)?$/.test(text)) return undefined;
+  if (flag !== "--to") return parseTimeSpan(flag, text, "a time, a date or a height, such as");
+  if (text === "head" || text === "irreversible") return undefined;
+  return parseTimeSpan(flag, text, "a time, a date, a height, head or irreversible, such as");
+}
+
+/** A number is a height. Says how to write it as a time, if it looks like one and the chain is not that long. */
+async function warnOfTimeAsNumber(source: ChainSource, flag: string, text: string | undefined): Promise<void> {
+  const time = text && readNumberAsTime(text, flag === "--to");
+  if (time === undefined || time === "") return;
+  const { height } = (await source.getSummary()).head;
+  if (Number(text) > height + 1)
+    printError(`note: ${flag} ${text} is a height, and the head is at ${height}; for a time, write ${flag} ${time}`);
+}
+
+/** Rewrites a year, a date without hyphens, or a Unix time in seconds or milliseconds. */
+function readNumberAsTime(text: string, isEnd: boolean): string | undefined {
+  if (/^(?:\d{10}|\d{13})$/.test(text)) return formatUtcTime(Number(text.padEnd(13, isEnd ? "9" : "0")));
+  const [, year, month = isEnd ? "12" : "01", day = isEnd ? "31" : "01"] =
+    /^(20\d\d)(?:(\d\d)(\d\d))?$/.exec(text) ?? [];
+  const date = `${year}-${month}-${day}`;
+  return parseIsoTime(date) && date;
 }

@@ -1,6 +1,6 @@
 /** `cairn status`: shows a node's state and health. */
 import type { NodeStatus, Usage } from "../../api/node.ts";
-import { formatPercentage, formatSteps } from "../../../chain/execution/costText.ts";
+import { describePayer, formatPercentage, formatSteps } from "../../../chain/execution/costText.ts";
 import { UNKNOWN_PAYER } from "../../node/usage/usageWindow.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { createCliClient } from "../client.ts";
@@ -90,15 +90,19 @@ function listStepUsageFields({ windowMs, steps: total, members, authors, operati
           `${toPrintable(name ?? (key === undefined ? "unsigned" : shortenId(key)))} ${format(steps)}`,
       )
       .join(", ");
-  const outside = members.map(({ name, outsideSteps }) => ({ name, steps: outsideSteps }));
+  const outside = members.map((each) => ({ name: describePayer(each), steps: each.outsideSteps }));
+  const outsideText = join(outside, (steps) => `${formatSteps(steps)} steps`);
   // A leader reports who has used its blocks about a second after them. Until then, no member is known.
   const isAttributed = members.some(({ key, name, steps }) => steps > 0 && (key ?? name) !== UNKNOWN_PAYER);
   const lines: [string, string][] = [
-    ["use", `${formatSteps(total)} steps in the blocks of the last ${windowMs / 1000} s`],
-    ["  members", isAttributed ? join(members) : ""],
+    [
+      "use",
+      `${formatSteps(total)} steps in the blocks of the last ${windowMs / 1000} s (a step is a unit of computing work)`,
+    ],
+    ["  members", isAttributed ? join(members.map((each) => ({ ...each, name: describePayer(each) }))) : ""],
     ["  authors", join(authors)],
     ["  operations", join(operations)],
-    ["  outside", join(outside, (steps) => `${formatSteps(steps)} steps`)],
+    ["  outside", outsideText && `this node's work on messages from: ${outsideText}`],
   ];
   return lines.filter(([, text]) => text !== "");
 }

@@ -1,5 +1,5 @@
 /** Updates the overview's tables of execution steps (gas) used, by member, author and operation. */
-import { formatPercentage, formatSteps } from "../../../chain/execution/costText.ts";
+import { describePayer, formatPercentage, formatSteps } from "../../../chain/execution/costText.ts";
 import type { Status } from "../nodeApi.ts";
 import { renderAuthorLink } from "../application/authors.ts";
 import { type Child, createElement, renderUntrustedName, getPageElement, renderRow, renderTable } from "../dom.ts";
@@ -17,10 +17,10 @@ export function showStepUsage({ usage }: Status): void {
     );
   tables.replaceChildren(
     renderTable(
-      ["Member", "#Share", "#Steps", "#Outside blocks"],
+      ["Member", "#Share", "#Steps", "#Steps for its messages"],
       usage.members.map(({ key, name, steps, outsideSteps }) =>
         makeRow(
-          key === undefined ? createElement("span", "faint", name) : renderUntrustedName(name),
+          key === undefined ? createElement("span", "faint", describePayer({ name })) : renderUntrustedName(name),
           steps,
           outsideSteps,
         ),

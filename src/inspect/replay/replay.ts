@@ -32,6 +32,8 @@ export interface ReplaySink {
   onTransaction?(run: ChainReplay, index: number | undefined): void;
   /** Called after each block. If the block was executed, `read` has the recomputed receipts. */
   onBlock?(run: ChainReplay, read: LoadedBlock): Promise<void> | void;
+  /** Called before an audit saves a checkpoint. Every block so far is verified. */
+  onCheckpoint?(): void;
   /** Called when the state of the last block is in its database. */
   onEnd?(run: ChainReplay): Promise<void> | void;
 }
@@ -187,6 +189,7 @@ export class ChainReplay {
     const { audit } = this.#base;
     if (audit === undefined || this.reexecutor === undefined) return this.reexecutor?.flushBatch();
     await this.verifier.awaitSignatureChecks();
+    this.#sink.onCheckpoint?.();
     await audit.saveCheckpoint(this.verifier, this.reexecutor);
   }
 

@@ -11,7 +11,7 @@ import { SnapshotError, type SnapshotRecord } from "../../snapshot/snapshotFile.
 import { ChainReader } from "../../storage/chain/chainReader.ts";
 import { createChainDatabase } from "../../storage/chain/chainSchema.ts";
 import { decodeStoredBlock, decodeStoredProducerSets, readPrunedIdsSummary } from "../../storage/chain/storedBlocks.ts";
-import { makeLockedScratchDir, removeScratchDir } from "../scratchDirs.ts";
+import { explainScratchError, makeLockedScratchDir, removeScratchDir } from "../scratchDirs.ts";
 import { ResumableAudit, AuditError } from "./resumableAudit.ts";
 import type { Anchor, ChainStart } from "./chainVerifier.ts";
 import { fromTrustedHex } from "../../../base/bytes.ts";
@@ -29,6 +29,7 @@ export interface ReplayBaseOptions extends ChainDefinition {
   readonly state?: "genesis" | "none" | AsyncIterableIterator<SnapshotRecord> | undefined;
   /**
    * Target directory for state, receipts and index; its chain.db must have no blocks. Default: a temporary directory.
+   * With an audit, they go to the audit's folder instead.
    */
   readonly dir?: string | undefined;
   /** The folder of an audit. Its checkpoint, if it has one, takes the place of `state`. */
@@ -64,13 +65,14 @@ export async function withReplayStartState<T>(
   const audit = options.audit === undefined ? undefined : ResumableAudit.open(options.audit, genesis, options.gapEnd);
   const base = { genesis, application, audit, keepsReceipts: options.dir !== undefined };
   let scratch: string | undefined;
+  const isTemporary = (options.dir ?? options.audit) === undefined;
   try {
     if (audit?.anchor !== undefined) return await use({ ...base, dir: audit.stateDir, anchor: audit.anchor });
     if (state === "none") {
       if (audit === undefined) return await use({ ...base, dir: undefined });
       throw new AuditError("an audit begins with block 1 or a signed snapshot; use a node or backup that has one");
     }
-    const dir = options.dir ?? audit?.stateDir ?? (scratch = makeLockedScratchDir("cairn-verify-"));
+    const dir = audit?.stateDir ?? options.dir ?? (scratch = makeLockedScratchDir("cairn-verify-"));
     if (state === "genesis") {
       await importGenesisState(dir, genesis, application, firstState, onStateRead);
       return await use({ ...base, dir });
@@ -85,6 +87,8 @@ export async function withReplayStartState<T>(
     const anchor = readSnapshotAnchor(dir, genesis, check);
     audit?.beginAfterSnapshot(anchor);
     return await use({ ...base, dir, anchor });
+  } catch (error) {
+    throw (isTemporary && explainScratchError(error)) || error;
   } finally {
     audit?.close();
     if (scratch !== undefined) removeScratchDir(scratch);

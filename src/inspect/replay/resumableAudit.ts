@@ -55,6 +55,10 @@ export class AuditError extends Error {
   override readonly name = "AuditError";
 }
 
+export function getAuditStateDir(folder: string): string {
+  return join(folder, "state");
+}
+
 /** Reads the height of an audit's checkpoint; undefined for a new audit. Throws AuditError. */
 export function readAuditedHeight(folder: string, genesis: Genesis): number | undefined {
   const audit = ResumableAudit.open(folder, genesis);
@@ -77,7 +81,7 @@ export class ResumableAudit {
 
   private constructor(folder: string) {
     this.folder = folder;
-    this.stateDir = join(folder, "state");
+    this.stateDir = getAuditStateDir(folder);
   }
 
   /**

@@ -19,6 +19,8 @@ interface ExportRange {
   readonly to: number;
   /** Height up to which the blocks must be irreversible. */
   readonly committed: number;
+  /** Whether the limit has ended the range early. */
+  readonly isCut: boolean;
 }
 
 export async function resolveExportRange(source: ChainSource, request: ExportRequest): Promise<ExportRange> {
@@ -26,7 +28,7 @@ export async function resolveExportRange(source: ChainSource, request: ExportReq
   const named = typeof end === "number" ? end : undefined;
   // With a fixed `--to`, avoid reading the head, so that the export works even if the newest blocks are damaged.
   if (named !== undefined && from >= (await source.getFirstHeight()) && (await isIrreversible(source, named)))
-    return { from, to: Math.min(named, from + limit - 1), committed: named };
+    return { from, to: Math.min(named, from + limit - 1), committed: named, isCut: from + limit <= named };
   const { head, irreversible, firstReceiptHeight = 0 } = await source.getSummary();
   // An incremental export may start right after the head. Any greater height is a mistake.
   if (from > head.height + 1) {
@@ -37,7 +39,8 @@ export async function resolveExportRange(source: ChainSource, request: ExportReq
     const why = named > head.height ? `the head is at height ${head.height}` : "that block is not irreversible yet";
     throw new Failure("refused", `--to ${named}: ${why}; --to irreversible ends with block ${irreversible.height}`);
   }
-  const to = Math.min(named ?? (end === "head" ? head : irreversible).height, from + limit - 1);
+  const last = named ?? (end === "head" ? head : irreversible).height;
+  const to = Math.min(last, from + limit - 1);
   const gap = (await source.listMissingRanges()).find((each) => from <= each.to && each.from <= Math.max(1, to));
   const later = gap && (await source.describePendingBackfill());
   if (later) throw new Failure("refused", `blocks ${gap.from} to ${gap.to} are ${later}`);
@@ -51,7 +54,7 @@ export async function resolveExportRange(source: ChainSource, request: ExportReq
     const whole = isProtobuf ? first : Math.max(first, firstReceiptHeight);
     throw new Failure("refused", `${why}. Ask another node, or export what it has in full with --from ${whole}`);
   }
-  return { from, to, committed: irreversible.height };
+  return { from, to, committed: irreversible.height, isCut: to < last };
 }
 
 async function isIrreversible(source: ChainSource, height: number): Promise<boolean> {

@@ -20,6 +20,8 @@ export interface SearchRange {
   /** Lowest height to search; undefined for the whole history. */
   readonly from: number | undefined;
   readonly to: number;
+  /** Index of the last transaction to search in the block `to`; default: all of them. */
+  readonly toIndex?: number;
   readonly limit: number;
 }
 
@@ -92,12 +94,12 @@ export async function searchUncommittedBlocks(source: ChainSource, query: Search
 async function* searchPages(
   source: ChainSource,
   wanted: SearchFilter,
-  highest: number | undefined,
+  firstBefore: string | undefined,
   limit: number,
   onSearch: OnSearchProgress | undefined,
 ): AsyncGenerator<SearchAnswer, void, undefined> {
   try {
-    for (let before = highest === undefined ? undefined : String(highest + 1); ;) {
+    for (let before = firstBefore; ;) {
       const page = await source.searchTransactions({ ...wanted, limit, ...(before !== undefined && { before }) });
       yield page;
       if (page.next === null) return;
@@ -129,9 +131,18 @@ export interface Coverage {
   readonly complete: boolean;
   /** True if older entries were omitted because of the count or size limit. */
   readonly more: boolean;
+  /** The value of `--to` that lists the omitted entries. */
+  readonly next?: { readonly to: string };
   /** A message that explains which history this node lacks, and where to get it. */
   readonly missing?: string;
   readonly searched: { readonly from: number; readonly to: number };
+}
+
+type Place = { readonly height: number; readonly index?: number };
+
+/** Names the first omitted entry: by its height, or as HEIGHT.INDEX if the list ends within its block. */
+export function toNextPage({ height, index }: Place, lastListed: Place | undefined): { readonly to: string } {
+  return { to: height === lastListed?.height ? `${height}.${index}` : String(height) };
 }
 
 /** Limit of a result list, in characters of JSON. The list has to fit into the heap, and into one string. */
@@ -141,17 +152,22 @@ export const LIST_LENGTH_MAX = 128 * 1024 * 1024;
 export async function searchBlockRange(
   source: ChainSource,
   wanted: SearchFilter,
-  { from, to, limit }: SearchRange,
+  { from, to, toIndex, limit }: SearchRange,
   onSearch?: OnSearchProgress,
 ): Promise<Coverage & { readonly transactions: readonly FoundTransaction[] }> {
   const transactions: FoundTransaction[] = [];
   let [length, more] = [0, false];
   const floor = Math.max(1, from ?? 0);
   let lowest = to + 1;
-  for await (const page of searchPages(source, wanted, to, Math.min(limit + 1, SEARCH_LIMIT), onSearch)) {
+  let next: Coverage["next"];
+  const before = toIndex === undefined ? String(to + 1) : `${to}.${toIndex + 1}`;
+  for await (const page of searchPages(source, wanted, before, Math.min(limit + 1, SEARCH_LIMIT), onSearch)) {
     for (const each of page.transactions.filter(({ height }) => height >= floor)) {
       more = transactions.length === limit || (length > LIST_LENGTH_MAX && each.height !== transactions.at(-1)?.height);
-      if (more) break;
+      if (more) {
+        next = toNextPage(each, transactions.at(-1));
+        break;
+      }
       transactions.push(each);
       length += JSON.stringify(each).length;
     }
@@ -166,5 +182,12 @@ export async function searchBlockRange(
     (more ? undefined : await explainMissingHistory(source, from, first)) ??
     (withoutResult && (await explainMissingReceipts(source, withoutResult.height)));
   const searched = { from: more ? (transactions.at(-1) as FoundTransaction).height : first, to };
-  return { transactions, complete: !more && missing === undefined, more, ...(missing && { missing }), searched };
+  return {
+    transactions,
+    complete: !more && missing === undefined,
+    more,
+    ...(next && { next }),
+    ...(missing && { missing }),
+    searched,
+  };
 }
