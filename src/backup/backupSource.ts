@@ -108,13 +108,8 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
           genesis.terms,
           chain.readProducerSets().map(({ sets }) => decodeProducerSets(sets)?.current),
         ),
-      *readBlocks({ from, to }) {
-        for (let height = from; height <= to; height++) {
-          const block = history.readBlock(height);
-          if (block === undefined) return;
-          const receipts = readIgnoringStorageErrors(() => history.readReceipts(height));
-          yield { block, receipts, certificate: history.readCertificate(height) };
-        }
+      async *readBlocks(range) {
+        for await (const batch of history.readInBatches(readEntries(history, range))) yield* batch;
       },
       async getFrontier(height) {
         const segment =
@@ -136,6 +131,18 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
   } catch (error) {
     for (const reader of [chain, state]) reader?.close();
     throw error;
+  }
+}
+
+function* readEntries(
+  history: HistoryReader,
+  { from, to }: HeightRange,
+): Generator<VerifiedPageEntry, void, undefined> {
+  for (let height = from; height <= to; height++) {
+    const block = history.readBlock(height);
+    if (block === undefined) return;
+    const receipts = readIgnoringStorageErrors(() => history.readReceipts(height));
+    yield { block, receipts, certificate: history.readCertificate(height) };
   }
 }
 

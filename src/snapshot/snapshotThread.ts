@@ -8,6 +8,8 @@ import type { Logger } from "../system/logging.ts";
 const WORKER = locateWorker("./snapshotWorker.js", import.meta.url);
 /** Heap limits of the thread. Each task needs a few MB, whatever the size of the state. */
 const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 1_024 };
+/** Building a database keeps the entries of a part as objects, which a smaller young generation would copy again and again. */
+const BUILDER_LIMITS = { ...WORKER_LIMITS, maxYoungGenerationSizeMb: 24 };
 const LOG_INTERVAL_MS = 10_000;
 
 /** Returns a listener for a thread's parts, which logs the progress of a long task. @param total its parts, if known */
@@ -41,7 +43,7 @@ export class SnapshotThread {
    */
   constructor(task: SnapshotTask, onPart: (part: number) => void, holds: () => void = () => undefined) {
     const workerData: SnapshotWorkerData = { task, stop: this.#stop };
-    this.#worker = new Thread(WORKER, workerData, WORKER_LIMITS);
+    this.#worker = new Thread(WORKER, workerData, task.kind === "make" ? WORKER_LIMITS : BUILDER_LIMITS);
     let last: Exclude<FromSnapshotWorker, { kind: "holds" | "part" }> | undefined;
     let parts = 0;
     let thrown: Error | undefined;

@@ -13,7 +13,7 @@ import type { Flags } from "./commands.ts";
 import { resolveTimeFlags } from "./timeFlags.ts";
 import { type ExportRequest, readContiguousBlocks, resolveExportRange } from "../../inspect/source/exportRange.ts";
 
-/** Streams blocks to standard output or a file, holding one block in memory at a time. */
+/** Streams blocks to standard output or a file. */
 export async function inspectExport(source: ChainSource, flags: Flags["exportBlocks"]): Promise<ExitStatus> {
   const { format = "jsonl", json } = flags;
   const out = flags.out === "-" ? undefined : flags.out;

@@ -250,15 +250,16 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
       return chain.readCertificate(height);
     },
     async *exportBlocks(from, to) {
-      for (const view of readBlocks(from, to - from + 1)) {
-        const { block, certificate, status } = view;
-        yield {
-          read: () => ({ block, certificate }),
-          toJsonLine: () => json(chain.withReceipts(view), true),
-          isIrreversible: status === "irreversible",
-          lacksReceipts: () => chain.withReceipts(view).receipts === undefined,
-        };
-      }
+      for await (const batch of chain.readInBatches(readBlocks(from, to - from + 1)))
+        for (const view of batch) {
+          const { block, certificate, status } = view;
+          yield {
+            read: () => ({ block, certificate }),
+            toJsonLine: () => json(chain.withReceipts(view), true),
+            isIrreversible: status === "irreversible",
+            lacksReceipts: () => chain.withReceipts(view).receipts === undefined,
+          };
+        }
     },
     isPrivate: async () =>
       hasBeenPrivate(

@@ -12,7 +12,16 @@ import type { ChainReader } from "../chain/chainReader.ts";
 import { decodeStoredBlock, getFirstRetainedHeight } from "../chain/storedBlocks.ts";
 import type { StateReader } from "../derived/stateDatabase.ts";
 
-type ReceiptReader = Pick<StateReader, "readReceipts" | "readFirstReceiptHeight">;
+type ReceiptReader = Pick<StateReader, "readReceipts" | "readFirstReceiptHeight"> &
+  Partial<Pick<StateReader, "beginTickScopedRead">>;
+
+interface BlockWithReceipts {
+  readonly block: Block;
+  readonly receipts?: Uint8Array | readonly Uint8Array[] | undefined;
+}
+
+/** Limits of the blocks that share one read transaction. */
+const BATCH_LIMITS = { blocks: 256, bytes: 1024 * 1024 } as const;
 
 /**
  * Reads history from the databases and the archive. All methods throw StorageError. Block 0 is not stored, and counts
@@ -70,6 +79,43 @@ export class HistoryReader implements RetainedBlocks {
    */
   findBlockIdsByPrefix(prefix: string): Set<string> {
     return new Set([this.chain, this.archive].flatMap((store) => store.findIdsByPrefix(prefix, 2)));
+  }
+
+  /**
+   * Reads consecutive blocks in batches that share a read transaction, whose file locks cost more than a small block.
+   * None is open while the caller works. An error is thrown after the blocks before it.
+   */
+  async *readInBatches<T extends BlockWithReceipts>(reads: Iterator<T>): AsyncGenerator<T[], void, undefined> {
+    for (let isDone = false; !isDone;) {
+      const batch: T[] = [];
+      try {
+        isDone = this.#fillBatch(batch, reads);
+      } catch (error) {
+        yield batch;
+        throw error;
+      }
+      yield batch;
+    }
+  }
+
+  /** @returns whether the blocks have ended */
+  #fillBatch<T extends BlockWithReceipts>(batch: T[], reads: Iterator<T>): boolean {
+    // The state comes second, so that it has the receipts of as many of these blocks as it can.
+    this.chain.beginRead();
+    try {
+      this.#state?.beginTickScopedRead?.();
+      for (let bytes = 0; batch.length < BATCH_LIMITS.blocks && bytes < BATCH_LIMITS.bytes;) {
+        const next = reads.next();
+        if (next.done === true) return true;
+        const { block, receipts = [] } = next.value;
+        batch.push(next.value);
+        bytes += block.body.length;
+        for (const { length } of receipts instanceof Uint8Array ? [receipts] : receipts) bytes += length;
+      }
+      return false;
+    } finally {
+      this.chain.endRead();
+    }
   }
 
   #readStored(height: number): StoredBlock | undefined {

@@ -33,9 +33,11 @@ export class SimulatedBackfill implements HistoryStore {
 
   get isComplete(): boolean {
     const { firstCompleteHeight } = this;
-    if (firstCompleteHeight <= 1) return true;
-    const newest = { height: this.#host.disk.irreversibleHeight, time: 0 };
-    return !shouldRetainBlock(this.#host, { height: firstCompleteHeight - 1, time: 0 }, newest);
+    return firstCompleteHeight <= 1 || !this.wantsBlock({ height: firstCompleteHeight - 1 });
+  }
+
+  wantsBlock({ height }: { readonly height: number }): boolean {
+    return shouldRetainBlock(this.#host, { height, time: 0 }, { height: this.#host.disk.irreversibleHeight, time: 0 });
   }
 
   findNewestMissingBlock(): TrustedRef | undefined {

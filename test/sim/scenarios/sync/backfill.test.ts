@@ -6,6 +6,7 @@ import { decodePayload } from "../../../../consensus/replica/protocols.ts";
 import { SYNC_MESSAGES } from "../../../../consensus/sync/messages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { PAGE_FORGERIES } from "../../../../tools/sim/byzantine/forgedHistoryPages.ts";
+import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const LIMITS = { farBehindBlocks: 8, rangeBlocks: 2, rangeBytes: 16 * 1024, pullRanges: 8 };
@@ -63,6 +64,17 @@ test.for(Object.keys(PAGE_FORGERIES))("A page with %s is refused, in any place",
   );
   complete(240_000);
   expect(asked.filter(({ to }) => to === asked[0].to)).toHaveLength(places.length + 1);
+});
+
+test("The next page is requested before the last one is stored, and no page twice", () => {
+  let stored = () => 0;
+  const gaps = [];
+  const { node, complete, asked } = join(1, (piece) => (gaps.push(stored() - 1 - piece.to), piece), {
+    faults: { ...NO_FAULTS, disk: { typicalMs: 50, capMs: 50 } },
+  });
+  stored = () => node.backfill.firstCompleteHeight;
+  complete(30_000);
+  expect([Math.max(...gaps) > 0, new Set(asked.map(({ to }) => to)).size]).toEqual([true, asked.length]);
 });
 
 test("A true page of other heights is refused", () => {
