@@ -160,7 +160,12 @@ describe.each(["stopped", "crashed", "running", "asked over HTTP"])("A node that
       paged.push(...page[list].map(name));
       ({ next, more } = page);
     }
-    expect([all.more, paged.length > 3, paged.toSorted()]).toEqual([false, true, all[list].map(name).toSorted()]);
+    expect([all.more, paged.length > 3, paged.length, new Set(paged)]).toEqual([
+      false,
+      true,
+      all[list].length,
+      new Set(all[list].map(name)),
+    ]);
   });
 
   test("Proofs hold with the genesis alone after changes of producers and engine", async () => {

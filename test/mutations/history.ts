@@ -75,7 +75,7 @@ export const HISTORY: readonly MutationSpec[] = [
     tag,
     name: "a source is deleted before all of it is copied",
     file: "src/storage/history/localBackfill.ts",
-    find: "from >= firstWithReceipts && ",
+    find: " if (source.from >= firstWithReceipts)",
     replace: "",
     tests: NODES,
   },
