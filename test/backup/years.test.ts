@@ -245,10 +245,12 @@ describe("A gap", () => {
     const node = copy("node44");
     const { manifest } = await create(node, copy("first"), (source) => ({
       async *readBlocks(range) {
-        for await (const entry of source.readBlocks(range)) {
-          if (entry.block.header.height === 16) deleteBlocks(at(node), 30);
-          yield entry;
-        }
+        // A source reads ahead, so the blocks after the pruning are requested anew.
+        if (range.from <= 16 && range.to > 16) {
+          yield* source.readBlocks({ ...range, to: 16 });
+          deleteBlocks(at(node), 30);
+          yield* source.readBlocks({ ...range, from: 17 });
+        } else yield* source.readBlocks(range);
       },
     }));
     expect(manifest.parts.map(({ from, height }) => `${from}-${height}`)).toEqual(["1-12", "13-16", "30-44"]);

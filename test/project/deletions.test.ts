@@ -59,7 +59,7 @@ const HARMLESS = `
   snapshot/snapshotDownloadStore storage/chain/chainSchema storage/derived/changedKeyLog storage/derived/indexSegments storage/errors
   storage/derived/treeTable storage/derived/treeLog storage/chain/historyRootCache inspect/replay/resumableAudit runtime/isolation/memoryImageCache
   backup/auditedParts storage/lock system/removeOnExit system/streamedFile system/atomicFile directory/findApplication
-  node/reads/servingVersions cli/code/projectChecks
+  node/reads/servingVersions cli/code/projectChecks directory/restartBlocksFile backup/resumableImport
 `.split(/\s+/);
 
 test("Every module that deletes or replaces data belongs to a row of the manual, or is known to be harmless", () => {
