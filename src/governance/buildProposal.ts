@@ -47,31 +47,25 @@ function hasNonUpgradeChange(wanted: RequestedChanges): boolean {
   );
 }
 
-/** Whether the flags request only an upgrade, and the node has no newer version to offer. */
-export function hasOnlyCodeToUpgrade({ now, status }: NodeContext, wanted: RequestedChanges): boolean {
-  const hasNewer = Object.keys(findNewerVersions(now, status.node)).length > 0;
-  return wanted.upgrade === true && !hasNonUpgradeChange(wanted) && !hasNewer;
-}
-
 /**
  * Drafts the proposal for the requested changes. Throws a Failure.
  * @param expiresAt ms since the epoch, by the node's clock
  * @param first the limits in the genesis, if it is available
  */
 export function buildProposal(
-  node: NodeContext,
+  { now, status }: NodeContext,
   wanted: RequestedChanges,
   expiresAt: number,
   first?: ChainLimits,
 ): ProducerProposal {
-  const { now, status } = node;
   const { engine, upgrade = false } = wanted;
   if (wanted.cancelWaiting === true && (upgrade || hasNonUpgradeChange(wanted))) {
     const why = "leave it out to propose another change, which replaces the waiting change";
     throw new Failure("invalid", `--cancel-waiting: ${why}`);
   }
   const newer = upgrade ? findNewerVersions(now, status.node) : {};
-  if (hasOnlyCodeToUpgrade(node, wanted)) throw createNothingToUpgradeError(now, status.node);
+  if (upgrade && !hasNonUpgradeChange(wanted) && Object.keys(newer).length === 0)
+    throw createNothingToUpgradeError(now, status.node);
   const current = now.producers.map(({ key, name, address }) => ({ key, name, address }));
   const set = buildProposedProducerSet(current, wanted);
   const producers = set.map(({ key, name, address }) => ({ key, name, address }));

@@ -35,6 +35,7 @@ import { FILE_MODES } from "../../system/ownership.ts";
 import type { Flags } from "./commands.ts";
 import { type InitialState, readInitialState, mapFirstStateValue, writeStateFile } from "./initialState.ts";
 import { collectOrganisations, requireValidKeys, withOrganisations } from "./organisations.ts";
+import { getGenesisNotePath, writeSourcesNote } from "./sourcesNote.ts";
 
 export function foundCommand(files: readonly string[], flags: Flags["found"]): ExitStatus {
   const { name, engine, out } = flags;
@@ -61,6 +62,7 @@ export function foundCommand(files: readonly string[], flags: Flags["found"]): E
     ? writeGenesisWithInlineState({ ...plan, initialState: state.value }, code, out)
     : writeGenesisWithStateFile(plan, state, code, out);
   const written = ofProject?.packed && writeBesideGenesis(ofProject.packed, out);
+  if (ofProject !== undefined) writeSourcesNote(getGenesisNotePath(out), genesis.chainId, ofProject.module);
   const packedFile = written ?? (chosen?.packed && basename(chosen.module));
   const stateFile = genesis.firstState && getGenesisStatePath(out);
   const sent = new Intl.ListFormat("en-GB").format(["it", stateFile ?? [], packedFile ?? []].flat());

@@ -27,11 +27,13 @@ import {
   readGenesis,
   toNodeSettings,
 } from "../setup/init.ts";
-import { chooseApplicationForJoin, packGenesisCode } from "../setup/project.ts";
+import { chooseApplicationForJoin, packGenesisCode, resolveApplicationChoice } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import { FINGERPRINT_DIGITS, formatFingerprint, toGenesisSummaryJson, formatGenesisSummary } from "./genesisSummary.ts";
 import { requireOrganisationInGenesis } from "./organisations.ts";
+import { getGenesisNotePath, getNodeNotePath, readSourcesNote, writeSourcesNote } from "./sourcesNote.ts";
+import { CODE_FOLDER } from "../../directory/codeFiles.ts";
 
 export async function joinCommand(dir: string, genesisFile: string, flags: Flags["join"]): Promise<ExitStatus> {
   tuneV8ForShortRuns();
@@ -92,6 +94,12 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
   if (!made.ok && made.error.code === "APPLICATION_UNKNOWN")
     throw new CliError(EXIT.usage, [...made.error.messages, "--application FILE names the application"].join("\n"));
   orThrow(made);
+  const sources =
+    firstCode === undefined
+      ? readSourcesNote(getGenesisNotePath(genesisFile), genesis.chainId)
+      : (keptModule ?? resolveApplicationChoice(flags.application)?.module);
+  if (sources !== undefined && existsSync(join(dir, CODE_FOLDER)))
+    writeSourcesNote(getNodeNotePath(dir), genesis.chainId, sources);
   return printResult(flags, facts, () =>
     [
       `${dir} is a ${role} of chain ${JSON.stringify(genesis.name)}`,

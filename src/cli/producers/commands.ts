@@ -61,7 +61,7 @@ export function addCommands(program: Command) {
     .option("--unbar <key>", "let a barred node key be admitted again; may be repeated", collectRepeatedOption)
     .option(
       "--upgrade",
-      "upgrade to the newest versions of the rules and the application that the node has, or else the project",
+      "upgrade to the newest versions of the rules and the application that the node, or its project, has",
     )
     .option(
       "--application <file>",

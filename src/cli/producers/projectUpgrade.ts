@@ -1,55 +1,54 @@
-/** `propose --upgrade` on a chain with isolated code: packs the newer version that the project's sources have. */
+/** `propose --upgrade` on a chain whose isolated code was packed from a project: packs the newer version of its sources. */
 import { existsSync } from "node:fs";
-import { findCode, getCodePath, writeCode } from "../../directory/codeFiles.ts";
+import { getCodePath, writeCode } from "../../directory/codeFiles.ts";
 import { loadConfig } from "../../directory/config.ts";
-import { hasOnlyCodeToUpgrade, type RequestedChanges } from "../../governance/buildProposal.ts";
+import type { RequestedChanges } from "../../governance/buildProposal.ts";
 import type { NodeContext } from "../../governance/proposalSafetyChecks.ts";
-import { APPLICATION_NAMES } from "../../runtime/loading/applicationByName.ts";
-import { isPackedFile } from "../../runtime/loading/packedFile.ts";
+import { isPackedFile, type Packed } from "../../runtime/loading/packedFile.ts";
 import { findEntryFile, pack } from "../code/pack.ts";
 import { CliError, throwWriteError } from "../error.ts";
-import { readProject } from "../setup/project.ts";
+import { getNodeNotePath, readSourcesNote } from "../founding/sourcesNote.ts";
 import { printError } from "../terminal.ts";
 
 /**
- * Returns the packed file that `--upgrade` proposes, or undefined if there is none. Sources count only if the command
- * would otherwise change nothing, so an upgrade of the rules never brings code along.
+ * Returns the packed file that `--upgrade` proposes, or undefined if there is none. An upgrade of the rules never brings
+ * code along.
  * @param dir the proposer's node directory, which receives the file
  */
 export async function packNewerSources(
-  node: NodeContext,
+  { now, status }: NodeContext,
   wanted: RequestedChanges,
   dir: string | undefined,
 ): Promise<string | undefined> {
-  const { terms, versions, skippedVersion = 0 } = node.now;
-  if (dir === undefined || terms.code === undefined || !hasOnlyCodeToUpgrade(node, wanted)) return undefined;
-  const inForce = findCode(dir, terms.code);
-  if (inForce?.isIsolated !== true) return undefined;
+  const { terms, versions, skippedVersion = 0 } = now;
+  if (dir === undefined || terms.code === undefined || wanted.application !== undefined) return undefined;
+  const noted = readSourcesNote(getNodeNotePath(dir), status.chainId);
+  if (noted === undefined) return undefined;
+  const config = loadConfig(dir, {});
+  const named = config.ok ? config.value.config.applicationModule : undefined;
+  const entry = named === undefined || isPackedFile(named) ? noted : named;
+  const packed = await tryPacking(entry);
+  if (packed === undefined || packed.version <= Math.max(versions.application, skippedVersion)) return undefined;
+  if (status.node.understands.rules > versions.rules) {
+    printError(`warning: this upgrades only the rules; repeat it afterwards for version ${packed.version} of ${entry}`);
+    return undefined;
+  }
+  printError(`cairn: the chain runs isolated code, so this proposes version ${packed.version}, packed from ${entry}`);
+  const file = getCodePath(dir, "received", packed.code);
   try {
-    const entry = findSources(dir);
-    if (entry === undefined) return undefined;
-    const { packed } = await pack(entry, true);
-    if (packed.name !== inForce.name || packed.version <= Math.max(versions.application, skippedVersion))
-      return undefined;
-    printError(`cairn: the chain runs isolated code, so this proposes version ${packed.version}, packed from ${entry}`);
-    const file = getCodePath(dir, "received", packed.code);
-    try {
-      if (!existsSync(file)) writeCode(dir, "received", packed);
-    } catch (error) {
-      throwWriteError(file, error);
-    }
-    return file;
+    if (!existsSync(file)) writeCode(dir, "received", packed);
+  } catch (error) {
+    throwWriteError(file, error);
+  }
+  return file;
+}
+
+async function tryPacking(entry: string): Promise<Packed | undefined> {
+  try {
+    return (await pack(findEntryFile(entry), true)).packed;
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
     printError(`warning: the sources cannot be proposed: ${error.message}`);
     return undefined;
   }
-}
-
-/** Finds the sources that the node's settings name, or else those of the project. Throws CliError. */
-function findSources(dir: string): string | undefined {
-  const config = loadConfig(dir, {});
-  const named = config.ok ? config.value.config.applicationModule : undefined;
-  if (named !== undefined && !isPackedFile(named) && !APPLICATION_NAMES.includes(named)) return findEntryFile(named);
-  return readProject() && findEntryFile(undefined);
 }

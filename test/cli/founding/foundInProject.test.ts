@@ -39,22 +39,40 @@ test("found packs the project's application, and a member who has only the genes
   expect(listCodeHashes(join(root, "north"), "installed")).toEqual([application.code]);
 });
 
-test("propose --upgrade proposes the project's sources, once they have a newer version", async () => {
-  const { root, write, cairn, found } = await openProject();
-  await found();
+/** Founds a chain in a project, and runs its node. `upgrade` edits the sources, and proposes from another folder. */
+async function runChain(prepare: (project) => Promise<unknown>) {
+  const project = await openProject();
+  const { root, write, cairn } = project;
+  await prepare(project);
   await cairn("join north out/genesis.json --yes");
   const directory = readNodeDirectory(join(root, "north"), {}).value;
   const node = await startNode({ ...directory, log: SILENT, onFatal: (error) => expect.fail(error.message) });
   const http = await startHttp(node.api, { ...directory.config.http, transactionBytes: 2 ** 20, log: SILENT });
   onTestFinished(() => http.close().then(() => node.stop()));
-  const upgrade = (source: string) => (write("shop.js", source), cairn("producers propose north --upgrade"));
-  const refused = { status: 1, err: expect.stringContaining("has the newest versions") };
+  const upgrade = (source: string, ...flags: string[]) => {
+    write("shop.js", source);
+    return answerOf(["producers", "propose", join(root, "north"), "--upgrade", ...flags], scratchDirectory());
+  };
+  return { upgrade, readProducers: async () => JSON.parse((await cairn(`producers --url ${http.url} --json`)).out) };
+}
 
-  expect(await upgrade(`${SOURCE} // edited`)).toMatchObject(refused);
-  expect(await upgrade("export default {")).toMatchObject(refused);
-  expect(await upgrade(SOURCE.replace('"shop", {})', '"other", {}).nextVersion()'))).toMatchObject(refused);
-  expect(await upgrade(SOURCE.replace("{})", "{}).nextVersion()"))).toMatchObject({ status: 0 });
-  expect(JSON.parse((await cairn(`producers --url ${http.url} --json`)).out).versions.application).toBe(2);
+const SECOND_VERSION = SOURCE.replace("{})", "{}).nextVersion()");
+const REFUSED = { status: 1, err: expect.stringContaining("has the newest versions") };
+
+test("propose --upgrade proposes the sources that found has packed, once they have a newer version", async () => {
+  const { upgrade, readProducers } = await runChain(({ found }) => found());
+  expect(await upgrade(`${SOURCE} // edited`)).toMatchObject(REFUSED);
+  expect(await upgrade("export default {")).toMatchObject(REFUSED);
+  expect(await upgrade(SECOND_VERSION, "--limit", "expiryAheadMs=90000")).toMatchObject({ status: 0 });
+  expect(await readProducers()).toMatchObject({ versions: { application: 2 }, limits: { expiryAheadMs: 90_000 } });
+});
+
+test("propose --upgrade leaves the sources alone if the chain was founded with a packed file", async () => {
+  const { upgrade } = await runChain(async ({ cairn, found }) => {
+    await cairn("pack --out out/release.cairn");
+    await found(" --application out/release.cairn");
+  });
+  expect(await upgrade(SECOND_VERSION)).toMatchObject(REFUSED);
 });
 
 test("A member may name the sources, if they give the code of the genesis", { tags: ["release"] }, async () => {
