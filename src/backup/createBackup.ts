@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { findRangeContaining, formatRanges, listGaps } from "../../chain/history/heightRanges.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { isEmptyDirectory } from "../system/emptyDirectory.ts";
-import { makeDirectory } from "../system/ownership.ts";
+import { closeIfOpenToAll, makeDirectory } from "../system/ownership.ts";
 import { TEMPORARY_SUFFIX } from "../system/atomicFile.ts";
 import { addBlocks, addLastBlockCertificate, addReceipts, requireSameLastBlock } from "./addBlocks.ts";
 import {
@@ -197,7 +197,8 @@ async function createBackupFolder(source: BackupSource, folder: string): Promise
   if (existsSync(folder) && !isEmptyDirectory(folder, IGNORED_FILE_NAMES))
     throw new BackupError(`${folder} is not empty, and has no ${MANIFEST_FILE}; choose a new or empty folder`);
   if ((await source.listMissingRanges()).length === 0) requireInitialStateFile(source);
-  makeDirectory(folder, await source.isPrivate());
+  makeDirectory(folder, source.genesis.terms.private);
+  if (await source.isPrivate()) closeIfOpenToAll(folder);
 }
 
 /** Writes an empty manifest first, so that a run after a crash recognizes the folder as a backup. */

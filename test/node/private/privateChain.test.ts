@@ -1,7 +1,7 @@
 /** A chain of real nodes in this process is closed while it runs, and then changes its followers and its producer. */
 // @module-tag release
 import { spawnSync } from "node:child_process";
-import { chmodSync, copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, copyFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -119,6 +119,9 @@ async function closeChain(): Promise<void> {
   await cairn("backup restore copy0.backup restored --genesis first/genesis.json");
   for (const name of ["first", "friend", "restored", ...copies.map((words) => words.split(" ").at(-1) as string)])
     expect(statSync(join(root, name)).mode & 0o077, name).toBe(0);
+  mkdirSync(join(root, "shared.backup"), 0o750);
+  await cairn("backup create first shared.backup");
+  expect(statSync(join(root, "shared.backup")).mode & 0o777, "a backup keeps the operator's mode").toBe(0o750);
   for (const mode of [0o750, 0o755]) {
     await stop("friend");
     chmodSync(join(root, "friend"), mode);
