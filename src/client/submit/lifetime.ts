@@ -2,14 +2,17 @@
  * How long a call lives. A transaction is signed once, so its expiry is chosen to last almost until its caller's deadline.
  * The chain's limit `expiryAheadMs` is undefined until a node has reported it, which nodes up to 0.6.0 do not.
  */
-import { PROOF_BEFORE_DEADLINE_MS, SHORT_LIFETIME_MS } from "../../application/callLifetime.ts";
 
+/** Lifetime for a caller who waits less, or if the chain's limit is unknown, ms. */
+export const SHORT_LIFETIME_MS = 30_000;
 /** Longest default lifetime, ms. A chain can allow a day, which no caller would wait for unasked. */
 const DEFAULT_LIFETIME_MAX_MS = 300_000;
 /** Distance that an expiry keeps from the chain's limit, so that a small error of a clock causes no refusal. */
 const CLOCK_MARGIN = { ms: 5_000, share: 1 / 10 };
 /** Time that a caller waits by default, after the expiry, for the block that proves it, ms. */
 const EXPIRY_PROOF_MS = 30_000;
+/** Time between the expiry and the caller's own deadline, in which a healthy chain proves the expiry, ms. */
+const PROOF_BEFORE_DEADLINE_MS = 5_000;
 
 /** Computes the lifetime of a transaction whose caller waits for `waitMs`, so that the caller learns of an expiry. */
 export function computeLifetimeMs(waitMs: number, limitMs: number | undefined): number {

@@ -91,7 +91,12 @@ function toSubmitFailure(result: FailedResult, form: JsonForm): Failure {
     case "rejected":
       return { statusCode: 400, code: result.code, message: result.detail, details: toPositionJson(result) };
     case "expired":
-      return createFailure("TRANSACTION_EXPIRED");
+      if (result.refusal === undefined) return createFailure("TRANSACTION_EXPIRED");
+      return createFailure(
+        "TRANSACTION_EXPIRED",
+        `the transaction has expired, because the application has refused it: ${result.refusal.message}`,
+        { refusal: result.refusal },
+      );
     case "inChain": {
       const { place, receipt, chainId } = result;
       const chain = chainId === undefined ? "the chain" : `chain ${chainId}, which this one continues,`;

@@ -3,8 +3,7 @@ import { expect, it } from "vitest";
 import { HARD_LIMITS, ISOLATED_EXPIRY_AHEAD_MS } from "../../../../chain/constants.ts";
 import { INCLUSION_MAX_MS } from "../../../../consensus/bft/guarantees.ts";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
-import { SHORT_LIFETIME_MS } from "../../../../src/application/callLifetime.ts";
-import { computeDefaultTimeoutMs } from "../../../../src/client/submit/lifetime.ts";
+import { computeDefaultTimeoutMs, SHORT_LIFETIME_MS } from "../../../../src/client/submit/lifetime.ts";
 import { TIMELY_NETWORK } from "../../../../tools/sim/attack/attack.ts";
 import {
   computeStepCosts,
