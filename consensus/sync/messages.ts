@@ -41,7 +41,9 @@ export const SYNC_MESSAGES = {
     from: "identified",
   },
   proofRequest: { ...encodedBy(41, proofRequestMessage), from: "anybody", requests: PROOF_STEPS_MAX },
-  proofResponse: { ...encodedBy(42, proofResponseMessage), decode: decodeProofResponse, from: "identified" },
+  // Only a requested proof is read. A neighbour whose hello contradicts this node's chain stays a stranger, and its proof
+  // may show a history that this producer has forgotten [S17].
+  proofResponse: { ...encodedBy(42, proofResponseMessage), decode: decodeProofResponse, from: "anybody" },
   // Snapshot roots carry their producers' signatures, so anybody may relay them.
   snapshotRoot: { ...encodedInField(43, "signed", signedRootMessage), from: "anybody", by: "both" },
   // Snapshots and history are verified by their hashes. Any sender is allowed, because a new neighbour is asked before

@@ -27,6 +27,7 @@ describe.each(ENGINE_NAMES)("Under %s, the only producer returns to an older ima
     ["after it has made the longer history", { apartMs: 15_000 }],
     ["after it has forgotten several views", { restarts: 3 }],
     ["after it has forgotten an upgrade of the rules", { upgrades: true, apartMs: 500 }],
+    ["after it has forgotten an upgrade and made the longer history", { upgrades: true, apartMs: 15_000 }],
     ["after it has upgraded the rules in its new history", { upgradesApart: true }],
     ["after it has made the longer history under newer rules", { upgradesApart: true, apartMs: 15_000 }],
     ["after it has repeated a forgotten upgrade", { upgrades: true, upgradesApart: true }],
