@@ -56,3 +56,13 @@ it("A BFT chain that is ahead of the clocks becomes idle beside a transaction th
   expect(plan).toMatchObject({ producers: 3, followers: 1, clockJump: { aheadMs: 600_000 } });
   expect(runAccident(plan).violation).toBeUndefined();
 });
+
+it("The time of a chain that is ahead of the clocks does not run on while a node is idle", () => {
+  const cluster = Cluster.open(1);
+  cluster.node(0).jumpClock(600_000);
+  cluster.simulation.restart(0);
+  cluster.awaitLeader();
+  cluster.node(0).jumpClock(-600_000);
+  cluster.advance(1_550);
+  expect(cluster.node(0).timeMs).toBe(cluster.head(0).block.header.time);
+});
