@@ -73,7 +73,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: "a BFT vote leaves before it is on disk",
-    search: "bft pair, view change and restart",
+    search: "bft pair, slow disks",
     file: "consensus/bft/voting.ts",
     find: "...votes], { durable: true });",
     replace: "...votes], { durable: false });",

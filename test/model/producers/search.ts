@@ -53,7 +53,7 @@ export class Search {
     try {
       let world = this.#cluster.first;
       if (this.#bounds.begin !== "genesis") world = new CalmRun(this.#cluster, world).runUntilCommit();
-      if (this.#bounds.begin === "confirmed") world = new CalmRun(this.#cluster, world).loseDisk(0);
+      if (this.#bounds.begin === "confirmed") world = new CalmRun(this.#cluster, world).loseDisk(1);
       const { timeouts: timeoutsLeft = Number.POSITIVE_INFINITY } = this.#bounds;
       this.#add({ world, crashes: 0, timeoutsLeft, messages: [], from: undefined, by: [], isCovered: false });
       while (this.#next.length > 0)

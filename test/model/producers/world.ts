@@ -8,7 +8,7 @@ export interface Bounds {
   readonly engine: EngineName;
   readonly producers: number;
   /**
-   * The search begins at the genesis, when all have committed a first block, or when after that the first producer has
+   * The search begins at the genesis, when all have committed a first block, or when after that producer 1 has
    * lost its disk, caught up, and had the loss confirmed.
    */
   readonly begin: "genesis" | "running" | "confirmed";
