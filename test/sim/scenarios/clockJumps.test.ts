@@ -50,6 +50,21 @@ it("An only BFT producer goes on after more empty blocks than a leader of severa
   cluster.commit(0);
 });
 
+it("An only BFT producer goes on if its clock is corrected while it builds a block", () => {
+  const cluster = Cluster.open(1, { engine: "bft" });
+  cluster.awaitLeader();
+  cluster.node(0).jumpClock(86_400_000);
+  cluster.advance(1_000);
+  cluster.commit(0);
+  cluster.advance(1_000);
+  cluster.submit(0, 3_000);
+  cluster.advance(0);
+  cluster.node(0).resetClock();
+  cluster.advance(8_000);
+  expect(cluster.height(0)).toBe(cluster.head(0).height);
+  cluster.commit(0);
+});
+
 // The leaders postpone a transaction that expires a few ms too late. A node that counted it as work would wait for ever.
 it("A BFT chain that is ahead of the clocks becomes idle beside a transaction that expires just too late", () => {
   const plan = drawAccidentPlan(84, "bft");
