@@ -29,6 +29,7 @@ import { writeStoredSnapshot } from "../storage/storedSnapshot.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { findCode } from "../directory/codeFiles.ts";
+import { moveFutureKeys } from "./futureKeys.ts";
 import { type LastBlock, type LastState, type OnRecoveryProgress, withStateAfterLastBlock } from "./lastBlock.ts";
 import { chownNewFiles, makeDirectory } from "../system/ownership.ts";
 import {
@@ -176,12 +177,9 @@ function writeInitialStateFile(
       onProgress(`writes ${FIRST_STATE_FILE}: ${Math.round((written++ * SNAPSHOT_PART_BYTES) / 1e6)} MB`);
       return true;
     };
-    const made = writeStoredSnapshot(
-      file,
-      place,
-      encodeSnapshotParts(anchor, mergeStateEntries(earlier, state, changes)),
-      goesOn,
-    );
+    const kept = mergeStateEntries(earlier, state, changes);
+    const entries = recovery.resetsTime ? moveFutureKeys(kept, found.view, recovery.nowMs) : kept;
+    const made = writeStoredSnapshot(file, place, encodeSnapshotParts(anchor, entries), goesOn);
     const { parts, root } = made as SnapshotRoot;
     return { state: { parts, root }, ...expiries };
   } finally {

@@ -24,6 +24,7 @@ import {
   type ProposedEntry,
   readProducerEntry,
 } from "../../governance/proposedProducerSet.ts";
+import { findEarlyLapse } from "../../recovery/futureKeys.ts";
 import { type LastBlock, type OnRecoveryProgress, readLastBlock } from "../../recovery/lastBlock.ts";
 import { buildRecoveryGenesis, writeSuccessorChainFiles } from "../../recovery/successorChain.ts";
 import {
@@ -118,6 +119,12 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
     printError(
       `warning: a private document that was erased after block ${height}, ${formatUtcTime(time)}, is not erased on the ` +
         'new chain, and can be read again. Erase it again (docs/reference/backups.md, "Documents after a recovery")',
+    );
+  const lapsedBefore = findEarlyLapse(last.time, nowMs);
+  if (lapsedBefore !== undefined && application.describe?.(last.versions.application).hasIdempotencyKeys)
+    printError(
+      `warning: the chain's time has ended the idempotency keys that were used before ${formatUtcTime(lapsedBefore)}, ` +
+        "so a repetition of such a call can be executed again. Tell those who call the chain",
     );
   // Only such a chain can be registered on another one.
   if (engine === "bft" && genesis.application.name !== "kv")
