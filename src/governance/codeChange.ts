@@ -84,7 +84,7 @@ export function computeCodeChange(
     );
   const hasBegun = current?.version === version && version <= (serving ?? version);
   const migrationWarnings = hasBegun ? checkBegunMigration(current, proposed, before, after) : [];
-  const allWarnings = [...(warnings ?? []), ...migrationWarnings];
+  const allWarnings = [...(warnings ?? []), ...migrationWarnings, ...(before && after ? checkKeys(before, after) : [])];
   const overridden = mistakes.map(({ problem }) => problem);
   const notCompared = listGaps(dir, { hash, file: current, description: before }, proposed, after);
   if (hasBegun && version > 1 && migrationWarnings.length === 0)
@@ -122,6 +122,20 @@ function checkBegunMigration(
     `the migration to version ${version} has begun or ended, and this code changes it, in ${places.join(" and ")}. ` +
       "No conversion or setUp runs again, so such a change needs a new version: put it aside, run cairn freeze, and bring it back",
   ];
+}
+
+/** Warns of code that would not find the idempotency keys that calls have used. */
+function checkKeys(before: ApplicationDescription, after: ApplicationDescription): string[] {
+  if (!before.hasIdempotencyKeys) return [];
+  if (!after.hasIdempotencyKeys)
+    return [
+      "idempotency keys end with this code. Calls with a key fail, and a repetition cannot learn whether its call was done. " +
+        "To keep them, add .idempotencyKeys(), and pack it again",
+    ];
+  const hasAccounts = ({ operations }: ApplicationDescription): boolean => Object.hasOwn(operations, "replaceKeys");
+  return hasAccounts(before) && !hasAccounts(after)
+    ? ["the idempotency keys of accounts end with this code, which has no accounts. A repetition is executed again"]
+    : [];
 }
 
 function compareNames(before: ApplicationDescription, after: ApplicationDescription): Pick<CodeChange, NameKind> {

@@ -77,6 +77,24 @@ test("A review names the inputs and stored types that it could not compare", () 
   expect(listGaps(trusted, known)).toEqual([expect.stringContaining("runs here only after cairn code install")]);
 });
 
+test("A review warns of code with which idempotency keys would end", () => {
+  const dir = scratchDirectory();
+  const pack = (hasKeys: boolean, operations: string[]): Packed => {
+    const toy = isolatedToy(1, 1, operations);
+    const statement = `answers.describe.hasIdempotencyKeys = ${hasKeys};`;
+    const modules = toy.modules.map((each) => ({ ...each, text: each.text + statement }));
+    return unwrapOrFail(encodePackedFile({ ...toy, modules }), "invalid");
+  };
+  const listWarnings = (current: Packed, proposed: Packed) => {
+    writeCode(dir, "received", current);
+    return computeCodeChange(dir, proposed, { code: { from: current.code, to: proposed.code } } as never).warnings;
+  };
+  const [keyless, keyed, withAccounts] = [pack(false, ["add"]), pack(true, ["add"]), pack(true, ["replaceKeys"])];
+  expect(listWarnings(keyed, keyless)).toEqual([expect.stringContaining("idempotency keys end")]);
+  expect(listWarnings(withAccounts, keyed)).toEqual([expect.stringContaining("keys of accounts end")]);
+  expect([listWarnings(keyless, keyed), listWarnings(keyed, withAccounts)]).toEqual([undefined, undefined]);
+});
+
 test("A review names the events that are new, gone, or have another schema", () => {
   const dir = scratchDirectory();
   const packEvents = (events: object): Packed => {
