@@ -26,6 +26,22 @@ const PAGE = ["index.html", "icon.svg", "icon-attention.svg", "icon-failing.svg"
 /** Annotations of pure calls serve the tree shaking here. In the output they would take up to a kilobyte. */
 const SMALL = { minify: true, comments: { annotation: false } };
 
+/** These functions only declare a codec or a type guard, so a declaration that nothing uses can be left out. */
+const DECLARATIONS = [
+  "message",
+  "bytes",
+  "nested",
+  "optional",
+  "uint",
+  "bool",
+  "repeated",
+  "fixedBytes",
+  "objectWith",
+  "listOf",
+  "orNull",
+  "orAbsent",
+];
+
 const lightApart = {
   name: "light-apart",
   resolveId(source, importer) {
@@ -41,7 +57,7 @@ for (const [name, input] of Object.entries(ENTRIES)) {
     input: join(root, input),
     platform: "browser",
     plugins: [lightApart, forBrowsers],
-    treeshake: { moduleSideEffects: false },
+    treeshake: { moduleSideEffects: false, manualPureFunctions: DECLARATIONS },
     tsconfig: false,
   });
   await bundle.write({ file: out, format: "esm", ...SMALL, sourcemap: true });
