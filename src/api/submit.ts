@@ -51,7 +51,7 @@ const resultSchema = z.object({
   warning: z
     .string()
     .optional()
-    .describe("names fields that the application does not have, and says whether they were left out"),
+    .describe("names fields that the application does not have, or a header that has no effect"),
 });
 
 export const submitRoute = route({

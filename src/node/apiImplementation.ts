@@ -113,7 +113,7 @@ export function makeNodeApi(parts: NodeComponents): NodeApi {
     headProof: (from) => reads.proveHead(from),
     producersProof: (above) => reads.proveProducerChanges(above),
     limits: () => replica.ledger.nextLimits,
-    stateProof: (start, end, limits) => reads.proveState(start, end, limits),
+    stateProof: (start, end, limits, minHeight) => reads.proveState(start, end, limits, minHeight),
     linearizable: () => parts.pendingReads.wait(),
     read: (key, at) => ledger.read(toBinaryString(key), at),
     readRange: (start, end, limit, at, reverse) =>

@@ -175,9 +175,14 @@ export interface NodeApi extends NodeReports, ChainReports, ProposalReports {
   producersProof(above: number): Promise<ProofAnswer<ProducersProof>>;
   /**
    * Builds a proof of the entries with `start <= key < end` (`end` undefined: no upper bound) in the state after the
-   * newest certified block. `limits` may truncate the range.
+   * newest certified block. `limits` may truncate the range. There is no proof while that block is below `minHeight`.
    */
-  stateProof(start: Uint8Array, end: Uint8Array | undefined, limits: RangeLimits): Promise<ProofAnswer<StateProof>>;
+  stateProof(
+    start: Uint8Array,
+    end: Uint8Array | undefined,
+    limits: RangeLimits,
+    minHeight?: number,
+  ): Promise<ProofAnswer<StateProof>>;
   /**
    * Waits until a read of the irreversible state is linearizable. The guarantee covers reads in the same event loop
    * iteration. Never rejects.

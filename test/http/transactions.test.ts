@@ -29,6 +29,14 @@ function submittedOne(node: FakeNode) {
 }
 
 describe("POST /v1/transactions", () => {
+  test.each([
+    ["", "idempotency-key", "application/json"],
+    ["/batch", "x-idempotency-key", "application/x-ndjson"],
+  ])("The answer of /v1/transactions%s warns that the header %s has no effect", async (path, header, type) => {
+    const answer = await post(new FakeNode(), PUT, path, { "content-type": type, [header]: "order 7" });
+    expect(answer.json()).toMatchObject({ warning: expect.stringContaining("has no effect") });
+  });
+
   test("An operation is submitted as a transaction, and its result is the answer", async () => {
     const node = new FakeNode();
     const answer = await post(node, PUT, "?wait=irreversible&timeout=1234");

@@ -27,6 +27,8 @@ import { ChainReads, type ChainTip, type ForkTree, getTransactionId } from "./ch
 const STORE_WAIT_TIMEOUT_MS = 2_000;
 const STORE_WAIT_POLL_MS = 5;
 
+const NO_NEW_CERTIFICATE = { refused: "no certificate of a new block has arrived yet", lasting: false };
+
 export class ChainQueryService extends ChainReads {
   readonly #replica: Replica;
   readonly #derived: DerivedStore;
@@ -131,18 +133,21 @@ export class ChainQueryService extends ChainReads {
   /**
    * Proves the entries of a key range, or its first entries, as of the newest certified block.
    * @param end undefined for no upper bound
+   * @param minHeight the oldest block whose state will do
    */
   async proveState(
     start: Uint8Array,
     end: Uint8Array | undefined,
     limits: RangeLimits,
+    minHeight = 0,
   ): Promise<ProofAnswer<StateProof>> {
     const { ledger } = this.#replica;
     const until = performance.now() + STORE_WAIT_TIMEOUT_MS;
     // Wait briefly, because a block's certificate can arrive shortly after the block became irreversible.
-    while (this.#getCertifiedHeight() < ledger.oldest.height && performance.now() < until)
+    while (this.#getCertifiedHeight() < Math.max(minHeight, ledger.oldest.height) && performance.now() < until)
       await sleep(STORE_WAIT_POLL_MS);
     const height = this.#getCertifiedHeight();
+    if (height < minHeight) return NO_NEW_CERTIFICATE;
     const state = ledger.getProvableState(height);
     const view = this.blockAt(height);
     if (state === undefined || view === undefined) return this.#explainMissingState(height);
@@ -152,7 +157,7 @@ export class ChainQueryService extends ChainReads {
   #explainMissingState(height: number): ProofAnswer<never> {
     const { ledger } = this.#replica;
     if (height < ledger.oldest.height || ledger.getVersionsAt("irreversible").rules >= TREE_RULES)
-      return { refused: "no certificate of a new block has arrived yet", lasting: false };
+      return NO_NEW_CERTIFICATE;
     return NO_TREE;
   }
 
