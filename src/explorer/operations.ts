@@ -11,6 +11,7 @@ import {
   describeRequestStep,
 } from "../application/approvalRequestSteps.ts";
 import { describeBytes } from "../application/displayJson.ts";
+import { IDEMPOTENCY_KEY, isValidKey } from "../application/idempotency/keyedCalls.ts";
 import { isObject } from "../../base/jsonGuards.ts";
 import { isBytesJson } from "../client/stream/kvWatch.ts";
 import type { BytesJson } from "../kv/kvJson.ts";
@@ -201,7 +202,7 @@ function renderTransactionEffects(
     return [
       createElement("span", "", renderUserText(describeBytes(payload, undecoded), TEXT_MAX_LENGTH), " was recorded"),
     ];
-  return renderTruncatedList(operations, (operation) => {
+  return renderOperations(operations, (operation) => {
     const kv = parseKeyOperation(operation);
     if (kv === undefined && who === undefined) return renderNameAndFields(operation, " was executed");
     if (kv === undefined)
@@ -268,10 +269,19 @@ export function renderOperationLines(
     key === undefined
       ? operations
       : operations.filter((each) => toDisplayText(parseKeyOperation(each)?.key ?? "") === key);
-  return renderTruncatedList(wanted, (operation) => {
+  return renderOperations(wanted, (operation) => {
     const kv = parseKeyOperation(operation);
     return kv === undefined ? renderNameAndFields(operation, "") : renderKeyOperation(kv, key !== undefined);
   });
+}
+
+/** Shows the operations of a transaction. Its idempotency key is no operation, and follows them as a note. */
+function renderOperations(all: readonly unknown[], tell: (each: unknown) => readonly Child[]): HTMLElement[] {
+  const last = all.length > 1 ? all.at(-1) : undefined;
+  const key = isObject(last) ? last[IDEMPOTENCY_KEY] : undefined;
+  if (!isValidKey(key)) return renderTruncatedList(all, tell);
+  const note = createElement("div", "faint", "with the idempotency key ", renderUserText(key, TEXT_MAX_LENGTH));
+  return [...renderTruncatedList(all.slice(0, -1), tell), note];
 }
 
 /** Shows the first elements of a list, each on a line of its own, and how many more there are. */
