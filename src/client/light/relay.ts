@@ -1,6 +1,7 @@
 /** Carries proven facts to another chain. That chain counts each fact once, so a relay stores nothing. */
 import { isListOf, isNonNegativeInteger, isObject } from "../../../base/jsonGuards.ts";
-import { encodeKey, encodeTextPrefix, type Key } from "../../application/key.ts";
+import { encodeEntriesPrefix, type EntriesOptions } from "./verifiedStateReads.ts";
+import { encodeKey, type Key } from "../../application/key.ts";
 import type { ApplicationClient } from "../application.ts";
 import { ClientError } from "../errors.ts";
 import type { Refusal } from "../submit/outcome.ts";
@@ -74,7 +75,7 @@ export class Relay<A extends TypedApplication> {
    */
   async carryEntries(
     collection: string,
-    { prefix = "", except = [] }: { readonly prefix?: string; readonly except?: readonly Key[] } = {},
+    { prefix = "", except = [] }: Pick<EntriesOptions, "prefix"> & { readonly except?: readonly Key[] } = {},
   ): Promise<Key[]> {
     await this.#followProducers();
     const heights = await this.#accepted.readHeights();
@@ -99,7 +100,7 @@ export class Relay<A extends TypedApplication> {
     for (const hash of doubtful) {
       const accepted = this.#accepted.getEntry(hash);
       if (accepted?.collection !== collection || accepted.chainId === this.#from.genesis.chainId) continue;
-      const hasPrefix = prefix === "" || encodeKey(accepted.key).startsWith(encodeTextPrefix(prefix));
+      const hasPrefix = encodeKey(accepted.key).startsWith(encodeEntriesPrefix(prefix));
       if (hasPrefix && !excepted.has(hash) && !present.has(hash)) present.set(hash, { key: accepted.key });
     }
     const differences = [...present].flatMap(([hash, entry]) => this.#describeDifference(collection, hash, entry));
@@ -204,7 +205,10 @@ export class Relay<A extends TypedApplication> {
     throw new ClientError("INVALID_ARGUMENT", problem);
   }
 
-  async *#readEntries(collection: string, prefix: string): AsyncGenerator<{ hash: string; key: Key; value: unknown }> {
+  async *#readEntries(
+    collection: string,
+    prefix: NonNullable<EntriesOptions["prefix"]>,
+  ): AsyncGenerator<{ hash: string; key: Key; value: unknown }> {
     for (let after: Key | undefined, more = true; more;) {
       const page = await this.#from.entries(collection, { prefix, ...(after !== undefined && { after }) });
       for (const { key, value } of page.entries) {

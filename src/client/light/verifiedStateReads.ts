@@ -11,8 +11,8 @@ import { toSuccessorKey } from "../../../chain/state/tree/stateProofTree.ts";
 import type { CommittedBy } from "../../../consensus/proofs/proofs.ts";
 import type { ProducersProof } from "../../../consensus/proofs/producerChangeProof.ts";
 import type { ProvenState, StateProof, StateRange } from "../../../consensus/proofs/stateProof.ts";
-import { toCollectionPrefix } from "../../application/collection.ts";
-import { decodeKey, encodeKey, type Key, encodeTextPrefix } from "../../application/key.ts";
+import { encodeKeyPrefix, toCollectionPrefix } from "../../application/collection.ts";
+import { decodeKey, encodeKey, type Key } from "../../application/key.ts";
 import { toDisplayValue } from "../../application/displayJson.ts";
 import { decodeKvValue } from "../../kv/kvPayload.ts";
 import { ClientError } from "../errors.ts";
@@ -97,8 +97,8 @@ export function validateFreshnessOptions({ minHeight, maxAgeMs }: Freshness): vo
 
 /** Options that select entries of a collection. */
 export interface EntriesOptions extends Freshness {
-  /** Only entries whose key begins with this text. For a key that is a list, its first element is compared. */
-  readonly prefix?: string;
+  /** Only entries whose key begins with this text, or with these elements. Text is compared with a list's first element. */
+  readonly prefix?: string | Extract<Key, readonly unknown[]>;
   /** Only entries whose keys sort after this key. */
   readonly after?: Key;
   /** Maximum number of entries, up to 1,000. Default: 100. */
@@ -171,10 +171,17 @@ export function toEntryRange(collection: string, key: Key): KeyRange {
   return toSingleKeyRange(fromBinaryString(toCollectionPrefix(collection) + encodeCollectionKey(encodeKey, key)));
 }
 
+/** @throws ClientError INVALID_ARGUMENT */
+export function encodeEntriesPrefix(prefix: NonNullable<EntriesOptions["prefix"]>): string {
+  if (typeof prefix !== "string" && !Array.isArray(prefix))
+    throw new ClientError("INVALID_ARGUMENT", "prefix: must be text, or a list such as [2040]");
+  return prefix === "" ? "" : encodeCollectionKey(encodeKeyPrefix, prefix);
+}
+
 export function toEntriesRange(collection: string, options: EntriesOptions): KeyRange {
   const { prefix = "", after, limit = LIMIT_DEFAULT } = options;
   const all = toCollectionPrefix(collection);
-  const begin = prefix === "" ? all : all + encodeCollectionKey(encodeTextPrefix, prefix);
+  const begin = all + encodeEntriesPrefix(prefix);
   const behind = after === undefined ? begin : toSuccessorKey(all + encodeCollectionKey(encodeKey, after));
   return {
     start: fromBinaryString(behind < begin ? begin : behind),

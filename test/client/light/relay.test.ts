@@ -4,6 +4,7 @@ import { ClientError } from "../../../src/client/errors.ts";
 import { hashFact } from "../../../src/client/light/acceptedFacts.ts";
 import { LightClient, Relay } from "../../../src/client/light/index.ts";
 import { OtherChain } from "../../accounts/chains/otherChain.ts";
+import { toEntriesRange, toEntryRange } from "../../../src/client/light/verifiedStateReads.ts";
 
 const refusal = (code: string) => ({ code: "TRANSACTION_FAILED", applicationCode: code, message: code });
 
@@ -245,4 +246,19 @@ test("The first call finds what a recovery has dropped, however old it is, and n
   accept("of another collection", 1);
   values.c = 1;
   expect([await relay.carryEntries("nets"), countSearches()]).toEqual([[], 12]);
+});
+
+test("A prefix of elements selects the keys that begin with them, and another value is explained", async () => {
+  const { start, end } = toEntriesRange("nets", { prefix: [2040] });
+  const isInside = (key) =>
+    [start, end].map((bound) => Buffer.compare(toEntryRange("nets", key).start, bound)).join() === "1,-1";
+  expect(
+    [
+      [2039, 12],
+      [2040, 1],
+      [2040, "z"],
+      [2041, 0],
+    ].map(isInside),
+  ).toEqual([false, true, true, false]);
+  expect(() => toEntriesRange("nets", { prefix: 2040 as never })).toThrow("a list such as [2040]");
 });
