@@ -5,6 +5,7 @@
 import { fromBase64Url } from "../../base/base64url.ts";
 import { isValidKey, KEY_RULE } from "../application/idempotency/keyedCalls.ts";
 import { ClientError } from "./errors.ts";
+import { createOneTimeWarner } from "./warnings.ts";
 import { isHexId, isObject, isText } from "../../base/jsonGuards.ts";
 
 /** Validation rule for an option. `convert` runs before the check, and returns undefined to select the default. */
@@ -95,7 +96,7 @@ export function throwInvalidArgument(name: string, expected: string): never {
  * Validates and converts options, and replaces null by undefined. A value that is not an object counts as no options,
  * because `ids.map(app.query.get)` passes an index.
  */
-export function checkOptions<T extends object>(options: T, rules = CALL_RULES): T {
+export function checkKeyedOptions<T extends object>(options: T, rules = CALL_RULES): T {
   if (!isObject(options)) return {} as T;
   let checked: T = options;
   for (const name in options) {
@@ -114,12 +115,25 @@ export function checkOptions<T extends object>(options: T, rules = CALL_RULES): 
   return checked;
 }
 
+const KEY_PLACES = "give it to submit, outcome or prepare of client.for(...), whose application has .idempotencyKeys()";
+const warnOfKey = createOneTimeWarner();
+
+/** Validates the options of a read or of a client, and warns of an idempotency key among them. */
+export function checkOptions<T extends object>(options: T, rules = CALL_RULES): T {
+  const checked = checkKeyedOptions(options, rules);
+  if (hasKey(checked)) warnOfKey(`idempotencyKey has no effect here: ${KEY_PLACES}`);
+  return checked;
+}
+
+function hasKey(options: { readonly idempotencyKey?: string }): boolean {
+  return options.idempotencyKey !== undefined;
+}
+
 /** Validates the options of a call that cannot have an idempotency key, which must not be ignored. */
 export function checkUnkeyedOptions<T extends object>(options: T): T {
-  const checked = checkOptions(options);
-  if ((checked as { readonly idempotencyKey?: string }).idempotencyKey === undefined) return checked;
-  const where = "give it to submit, outcome or prepare of client.for(...), whose application has .idempotencyKeys()";
-  throw new ClientError("INVALID_ARGUMENT", `idempotencyKey: ${where}. Nothing was sent`);
+  const checked = checkKeyedOptions(options);
+  if (!hasKey(checked)) return checked;
+  throw new ClientError("INVALID_ARGUMENT", `idempotencyKey: ${KEY_PLACES}. Nothing was sent`);
 }
 
 /**

@@ -11,8 +11,8 @@ import { TimeLimit } from "./request/timeLimit.ts";
 export interface ChainIdentity {
   readonly chainId: string;
   readonly application: string;
-  /** True if the chain was recovered from an earlier chain, which it continues. */
-  readonly isRecovered: boolean;
+  /** Id of the earlier chain that this one continues, if it was recovered. */
+  readonly continues: string | undefined;
 }
 
 /** A request for the chain's identity that several calls share. It is cancelled when no call waits for it. */
@@ -38,6 +38,11 @@ export class ChainIdentityCache {
   set(identity: ChainIdentity): void {
     this.#known = identity;
     this.outage.error = undefined;
+  }
+
+  /** Makes the next read ask a node, unless the identity is of another chain than this one already. */
+  doubt(chainId: string | undefined): void {
+    if ((chainId ?? this.#known?.chainId) === this.#known?.chainId) this.#known = undefined;
   }
 
   /**

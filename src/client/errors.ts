@@ -32,6 +32,8 @@ export interface ClientErrorDetails {
   readonly nodeCode?: string;
   /** The code that the application gave to `fail`. */
   readonly applicationCode?: string;
+  /** With IDEMPOTENCY_KEY_CONFLICT: the transaction that has used the key. */
+  readonly usedBy?: { readonly id: string; readonly height: number };
   /** Details of the node's error. */
   readonly nodeDetails?: unknown;
   readonly height?: number;

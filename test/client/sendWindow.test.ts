@@ -38,7 +38,7 @@ function makeBusyNode(room: number, instead: (asked: Asked) => ReturnType<Handle
   const nodes = new VirtualNodes({ a: (asked) => instead(asked) ?? answer(asked) });
   const client = nodes.client();
   const sign = (): Uint8Array => new Uint8Array(64).fill(seen.signatures++);
-  const identify = async () => ({ chainId: "0".repeat(64), application: "notes", isRecovered: false });
+  const identify = async () => ({ chainId: "0".repeat(64), application: "notes", continues: undefined });
   const signAs = (digit: string): CallOptions => ({
     drafting: { form: PLAIN_FORM, signer: { publicKey: digit.repeat(64), sign }, fetchChainIdentity: identify },
   });
@@ -145,4 +145,45 @@ test("Quick calls open no window for the signed calls of another operation", asy
   const heavy = countTo(100).map((n) => ({ sum: { n: 1_000 + n } }));
   await nodes.run(client.submitMany(heavy as never, { ...signAs("a"), timeoutMs: 1_000 }));
   expect(seen.signatures).toBe(300 + 32);
+});
+
+const NEVER = (): Promise<Uint8Array> => new Promise(() => undefined);
+const withSign = ({ drafting }: CallOptions, sign: () => Promise<Uint8Array>) =>
+  ({ drafting: { ...drafting, signer: { ...drafting!.signer, sign } } }) as CallOptions;
+
+test("A call whose signer does not answer ends unsent at its deadline, or when its signal aborts", async () => {
+  const { nodes, submit, signAs } = makeBusyNode(10);
+  const abort = new AbortController();
+  void nodes.time.sleep(2_000).then(() => abort.abort());
+  const ended = [{ timeoutMs: 7_000 }, { signal: abort.signal }, {}].map((options) =>
+    submit(1, { ...withSign(signAs("a"), NEVER), ...options }).catch(({ code, message }) => {
+      expect(message).toContain("waited for its signer; nothing was sent");
+      return [code, Math.floor((nodes.time.now - START) / 1_000)];
+    }),
+  );
+  expect((await nodes.run(Promise.all(ended))).flat()).toEqual(["TIMEOUT", 7, "ABORTED", 2, "TIMEOUT", 60]);
+  expect(nodes.asked).toEqual([]);
+});
+
+test("A signer that hangs holds up no other author, and is not asked for its whole backlog", async () => {
+  const { nodes, seen, submit, signAs } = makeBusyNode(1_000);
+  let asked = 0;
+  const slow = withSign(signAs("a"), async () => {
+    asked++;
+    await nodes.time.sleep(START + 20_000 - nodes.time.now);
+    return new Uint8Array(64);
+  });
+  const backlog = Promise.all(countTo(100).map((n) => submit(2_000 + n, slow)));
+  await nodes.run(Promise.all(countTo(100).map((n) => submit(1_000 + n, {}, "b"))));
+  expect([nodes.time.now - START < 2_000, asked]).toEqual([true, 32]);
+  await nodes.run(backlog);
+  expect(new Set(seen.executed).size).toBe(200);
+});
+
+test("One signature that never comes holds up no other call of its signer", async () => {
+  const { nodes, submit, signAs } = makeBusyNode(1_000);
+  const lost = submit(0, withSign(signAs("a"), NEVER)).catch(() => undefined);
+  await nodes.run(nodes.time.sleep(5_000).then(() => submit(1)));
+  expect(nodes.time.now - START).toBeLessThan(6_000);
+  await nodes.run(lost);
 });

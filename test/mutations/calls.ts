@@ -58,8 +58,8 @@ export const CALLS: readonly MutationSpec[] = [
     tag: "one call",
     name: "the client reports a refused repetition as not done",
     file: "src/client/submit/idempotencyKeys.ts",
-    find: 'outcome.status === "invalid" || ',
-    replace: "",
+    find: 'return outcome.status !== "accepted"',
+    replace: 'return outcome.status !== "invalid" && outcome.status !== "accepted"',
     tests: AT_NODE,
   },
   {

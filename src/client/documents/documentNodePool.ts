@@ -11,7 +11,7 @@ import { formatShortMessage } from "../errors.ts";
 import { findRedirectFailure, readBoundedText, type HttpCaller, REDIRECT } from "../request/httpRequest.ts";
 import type { PooledNode } from "../request/nodePool.ts";
 import { backoffMs } from "../request/platform.ts";
-import { TimeLimit } from "../request/timeLimit.ts";
+import { TimeLimit, untilAborted } from "../request/timeLimit.ts";
 import {
   type Guard,
   isNonNegativeInteger,
@@ -175,8 +175,10 @@ export class DocumentNodePool {
     // Another request, such as another part of the same upload, may have been told to pause.
     while (entry.pauseMs > 0 && !signal?.aborted) await platform.sleep(entry.pauseMs, signal);
     throwIfAborted(signal);
+    const access = await untilAborted(this.#signAccessHeader(holder, scope), signal);
+    throwIfAborted(signal);
     const headers = {
-      "cairn-account": await this.#signAccessHeader(holder, scope),
+      "cairn-account": access as string,
       ...(entry.token !== undefined && { authorization: `Bearer ${entry.token}` }),
       ...(body !== undefined && { "content-type": isText(body) ? "application/json" : "application/octet-stream" }),
     };

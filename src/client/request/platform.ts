@@ -80,7 +80,7 @@ function sleep(ms: number, signal?: AbortSignal): Promise<void> {
       signal?.removeEventListener("abort", end);
       resolve();
     };
-    const timer = setTimeout(end, Math.min(ms, TIMER_MAX_MS));
+    const timer = setTimeout(end, Math.max(0, Math.min(ms, TIMER_MAX_MS)));
     signal?.addEventListener("abort", end);
   });
 }

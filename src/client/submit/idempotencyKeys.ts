@@ -7,6 +7,7 @@ import { sha256Hex } from "../../../base/hash.ts";
 import { isHexId, isNonNegativeInteger, objectWith } from "../../../base/jsonGuards.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import {
+  CONFLICTING_CALL,
   describeMissingSupport,
   IDEMPOTENCY_KEY,
   isValidKey,
@@ -23,12 +24,13 @@ import type { ReadOptions, WithDeadline } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
 import type { QueryOptions } from "../typedApplication.ts";
-import { type Outcome, toOutcomeIfStatusReached } from "./outcome.ts";
+import { type Outcome, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
 import { findTransactionOnAnyNode } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
 
 /** Pause between two looks at a first transaction that is not irreversible yet, ms. */
 const POLL_MS = 200;
+const KEYLESS_TEXT = "The code in force has no idempotency keys, so no node can tell until they return";
 
 /** An idempotency key with the public key of its signer. */
 export interface OwnedKey {
@@ -38,13 +40,13 @@ export interface OwnedKey {
 
 const isKeyUse = objectWith<KeyUse>({ id: isHexId, height: isNonNegativeInteger, hash: isHexId });
 
-/** Whether an earlier transaction with the same key may have done what this one has not. */
+/**
+ * Whether an earlier transaction with the same key may have done what this one has not. No failure rules that out,
+ * because a node's refusal, and code without keys, look at no key. Without its receipt, a transaction may have failed.
+ */
 export function mayBeRepetition(outcome: Outcome): boolean {
-  // A transaction in a block checks its key before anything else. A node that refuses one does not.
-  if (outcome.status === "rejected") return outcome.applicationCode === REPEATED_CALL;
-  // Without its receipt, a transaction in a block may have failed.
   if (outcome.status === "irreversible") return outcome.receipt === undefined;
-  return outcome.status === "invalid" || outcome.status === "expired";
+  return outcome.status !== "accepted" && outcome.status !== "included";
 }
 
 export class IdempotencyKeys {
@@ -70,9 +72,9 @@ export class IdempotencyKeys {
   }
 
   /** Whether a transaction has an idempotency key that an earlier one has used. Throws ClientError. */
-  async isUsed(bytes: Uint8Array, author: string, options: ReadOptions): Promise<boolean> {
+  async isUsed(bytes: Uint8Array, author: string, options: QueryOptions & WithDeadline): Promise<boolean> {
     const keyed = readKeyedCall(bytes, author);
-    return Boolean(keyed && (await this.#findUse(keyed, { ...options, linearizable: true })).use);
+    return Boolean(keyed && (await this.#findUse(keyed, options)).use);
   }
 
   /**
@@ -88,14 +90,17 @@ export class IdempotencyKeys {
       new ClientError("OUTCOME_UNKNOWN", `an earlier call may have used this idempotency key; call again. ${why}`, {
         id: outcome.id,
       });
+    const { applicationCode, message = "no node has the receipt" } = outcome as Partial<Refusal>;
+    const isConflict = applicationCode === CONFLICTING_CALL;
     const use = await this.#awaitIrreversibleUse(keyed, minHeight, patience).catch((error: ClientError) => {
-      if (isUnknownQuery(error)) return undefined;
-      throw error.code === "ABORTED" ? error : unknown(error.message);
+      if (isConflict) return undefined;
+      // The chain has gone back to code without keys, so the next call is refused before it is sent.
+      if (isUnknownQuery(error)) this.#isSupported = false;
+      throw error.code === "ABORTED" ? error : unknown(isUnknownQuery(error) ? KEYLESS_TEXT : error.message);
     });
-    if (use?.id === outcome.id && outcome.status === "irreversible") return outcome;
     if (use?.hash === keyed.hash) return this.#fetchOutcome(use, patience);
-    if (isInBlock) throw unknown("message" in outcome ? outcome.message : "no node has the receipt");
-    return outcome;
+    if (outcome.status === "irreversible" || applicationCode === REPEATED_CALL) throw unknown(message);
+    return isConflict && use ? ({ ...outcome, usedBy: { id: use.id, height: use.height } } as Outcome) : outcome;
   }
 
   /**
@@ -136,7 +141,7 @@ export class IdempotencyKeys {
       if (state?.status === "pending" || state?.status === "included") continue;
       const hasReceipt = state?.status === "irreversible" && state.receipt !== undefined;
       if (hasReceipt) return toOutcomeIfStatusReached(state, "irreversible") as Outcome;
-      const message = `already done by transaction ${id} at height ${height}, whose result no node has returned`;
+      const message = `already done by transaction ${id} at height ${height}, whose result no node has returned. An operation that needs approvals may still wait for them`;
       throw new ClientError("ALREADY_DONE", message, { id, height });
     }
   }

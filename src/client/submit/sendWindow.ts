@@ -1,7 +1,7 @@
 /**
  * Flow control for a client's transactions. A window limits how many are in flight, and the rest wait unsigned. Each
  * kind of transaction has its own, so that quick calls open none for heavy ones. Authors are served round-robin, each in
- * order.
+ * order. A transaction whose signer is slow gives up its place, so that it holds up no other author.
  */
 import { addCount } from "../../../base/counts.ts";
 import { FairQueue } from "../../../base/fairQueue.ts";
@@ -30,6 +30,8 @@ const BYPASS_AUTHORS_MAX = 64;
  * call.
  */
 const CHECK_INTERVAL_MS = 50;
+/** Time for which a transaction keeps its place in the window while it waits for its signer, ms. */
+const SLOW_SIGNER_MS = 1_000;
 
 export interface QueuedItem {
   /** Key of the author; empty for unsigned transactions. */
@@ -47,10 +49,10 @@ export interface SendWindowCallbacks<T> {
   /** Sends transactions. The host must later call `finish` or `requeue` for each. */
   send(items: readonly T[]): void;
   /**
-   * Ends a queued transaction if its call was aborted or has timed out.
+   * Ends a transaction that is queued or waits for its signer, if its call was aborted or has timed out.
    * @returns whether the transaction was ended
    */
-  endIfCancelled(item: T, now: number): boolean;
+  endIfCancelled(item: T, now: number, isSigning: boolean): boolean;
 }
 
 export class SendWindow<T extends QueuedItem> {
@@ -60,6 +62,10 @@ export class SendWindow<T extends QueuedItem> {
   readonly #windows = new RecentMap<string, FlowWindow>(KINDS_MAX);
   /** Number of queued or in-flight transactions, by author. */
   readonly #activeByAuthor = new Map<string, number>();
+  /** The batches that wait for their signers, with the time since which they do. */
+  readonly #signing = new Map<readonly T[], number>();
+  /** Number of transactions that have given up their places, by author. */
+  readonly #asideByAuthor = new Map<string, number>();
   #bytes = 0;
   #pausedUntil = 0;
   #isScheduled = false;
@@ -76,11 +82,57 @@ export class SendWindow<T extends QueuedItem> {
     for (const item of items) {
       const mayPass = !this.#activeByAuthor.has(item.flow) && this.#activeByAuthor.size < BYPASS_AUTHORS_MAX;
       addCount(this.#activeByAuthor, item.flow, 1);
-      if (mayPass || (this.#queue.count === 0 && this.#hasRoom(item, now))) sent.push(this.#addInFlight(item, now));
+      if (mayPass || (this.#queue.count === 0 && this.#hasRoom(item, now) && !this.#isSignerBehind(item)))
+        sent.push(this.#addInFlight(item, now));
       else this.#queue.add(item);
     }
     this.#host.send(sent);
     this.#scheduleRefill();
+  }
+
+  /** Waits for the signatures of one call's transactions. Resolves with false if the call has ended meanwhile. */
+  async awaitSigner(items: readonly T[], signing: Promise<unknown>): Promise<boolean> {
+    this.#signing.set(items, this.#platform.now());
+    this.#scheduleRefill();
+    await signing.catch(() => undefined);
+    if (!this.#endSigning(items)) return false;
+    await signing;
+    return true;
+  }
+
+  /** Gives the transactions their places back. Returns false if they did not wait for their signer any more. */
+  #endSigning(items: readonly T[]): boolean {
+    if (!this.#signing.delete(items)) return false;
+    for (const item of items) {
+      if (item.slot !== undefined) continue;
+      addCount(this.#asideByAuthor, item.flow, -1);
+      this.#queue.charge(item.flow, 0);
+      this.#addInFlight(item, this.#platform.now());
+    }
+    return true;
+  }
+
+  #checkSigners(now: number): void {
+    for (const [items, since] of this.#signing) {
+      // The transactions belong to one call, so all or none of them end.
+      if (items.filter((item) => this.#host.endIfCancelled(item, now, true)).length > 0) {
+        this.#endSigning(items);
+        for (const item of items) this.finish(item, false);
+      } else if (now > since + SLOW_SIGNER_MS) for (const item of items) this.#setAside(item);
+    }
+  }
+
+  #setAside(item: T): void {
+    if (item.slot === undefined) return;
+    item.slot.owner.cancel(item.slot.flight);
+    item.slot = undefined;
+    addCount(this.#asideByAuthor, item.flow, 1);
+    this.#removeInFlight(item);
+  }
+
+  /** Whether an author's signer owes so many signatures that it is not asked for more. */
+  #isSignerBehind({ flow }: T): boolean {
+    return (this.#asideByAuthor.get(flow) ?? 0) >= INITIAL_SIGNED_WINDOW;
   }
 
   /** Removes a finished transaction from the window. */
@@ -130,7 +182,7 @@ export class SendWindow<T extends QueuedItem> {
    * requeued transaction.
    */
   #scheduleRefill(): void {
-    if (this.#isScheduled || this.#queue.count === 0) return;
+    if (this.#isScheduled || !this.#hasWaiting()) return;
     this.#isScheduled = true;
     void this.#platform.sleep(0).then(() => {
       this.#isScheduled = false;
@@ -142,25 +194,31 @@ export class SendWindow<T extends QueuedItem> {
   #refillWindow(): void {
     const now = this.#platform.now();
     const sent: T[] = [];
-    for (let item = this.#queue.findNext(); item && this.#hasRoom(item, now); item = this.#queue.findNext()) {
-      this.#queue.delete(item);
-      this.#queue.charge(item.flow, 1);
-      if (this.#retainUnlessCancelled(item, now)) sent.push(this.#addInFlight(item, now));
+    for (let item = this.#queue.findNext(false); item && this.#hasRoom(item, now); item = this.#queue.findNext(false)) {
+      const isHeld = this.#isSignerBehind(item);
+      if (!isHeld) this.#queue.delete(item);
+      this.#queue.charge(item.flow, isHeld ? 0 : 1, isHeld);
+      if (!isHeld && this.#retainUnlessCancelled(item, now)) sent.push(this.#addInFlight(item, now));
     }
     this.#host.send(sent.sort((a, b) => a.rank - b.rank));
   }
 
   #retainUnlessCancelled(item: T, now: number): boolean {
-    const isOver = this.#host.endIfCancelled(item, now);
+    const isOver = this.#host.endIfCancelled(item, now, false);
     if (isOver) addCount(this.#activeByAuthor, item.flow, -1);
     return !isOver;
   }
 
+  #hasWaiting(): boolean {
+    return this.#queue.count + this.#signing.size > 0;
+  }
+
   async #pollCancellations(): Promise<void> {
     this.#isWatching = true;
-    while (this.#queue.count > 0) {
+    while (this.#hasWaiting()) {
       await this.#platform.sleep(CHECK_INTERVAL_MS);
       const now = this.#platform.now();
+      this.#checkSigners(now);
       this.#queue.deleteWhere((item) => !this.#retainUnlessCancelled(item, now));
       this.#refillWindow();
     }

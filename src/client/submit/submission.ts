@@ -5,7 +5,8 @@
  * A node proves `irreversible` and `expired`, so the client accepts them from any node. A refusal means "not in the
  * chain" only if it comes from the first node that received the transaction. After a lost answer, another node may have
  * the transaction, or it may be in blocks that the refusing node lacks. Then the chain decides: either the transaction
- * is found in it, or an irreversible block later than `expiresAt` proves that it never will be.
+ * is found in it, or an irreversible block later than `expiresAt`, a used idempotency key or a recovery proves that it
+ * never will be.
  */
 import { LIMIT_RANGES } from "../../../chain/constants.ts";
 import { NOT_ADMITTED } from "../../application/failureCode.ts";
@@ -76,6 +77,7 @@ interface Dropped {
 
 export type SubmissionResult = Outcome | Unknown | RequestRefused | NotSent | Dropped;
 
+export const BAD_SIGNATURE_CODE = "SIGNATURE_INVALID";
 const EXPIRED_CODE = "TRANSACTION_EXPIRED";
 /** Error codes for a transaction whose expiry has passed or is too far in the future. */
 const EXPIRY_ERROR_CODES = new Set([EXPIRED_CODE, "EXPIRES_TOO_LATE"]);
@@ -124,6 +126,13 @@ interface SubmissionCallbacks<T> {
    * change.
    */
   requeueWithNewExpiry(item: T): boolean;
+  /** Requeues a transaction whose signature the first node has refused, if it can be signed for another chain. */
+  requeueForOtherChain(item: T): boolean;
+  /**
+   * Whether a refused transaction can never be executed, whichever node has it.
+   * @param isAbsent true if a node has searched all blocks so far that could have it
+   */
+  isFutile(item: T, isAbsent: boolean): Promise<boolean>;
   /** Called when a node reports that a migration stops all writes. Returns the new deadline. */
   onWritesPausedByMigration(): number;
 }
@@ -297,7 +306,9 @@ export class Submission<T extends SubmissionItem> {
   async #lookUpInconclusiveOutcomes(node: PooledNode, open: readonly T[]): Promise<boolean> {
     // The others may belong to other calls, which must not wait for these lookups.
     this.#reportSettledTransactions(open.filter(hasCompleteOutcome));
-    const unproven = open.filter((item) => item.settled === undefined && item.refusal !== undefined);
+    const unproven = open.filter(
+      (item) => item.settled === undefined && (item.refusal ?? item.lateRefusal) !== undefined,
+    );
     await runInParallel(unproven, PARALLEL_LOOKUPS, (item) => this.#lookUpRefusedTransaction(node, item));
     await runInParallel(this.#listRemainingTransactions(open).filter(lacksReceipt), PARALLEL_LOOKUPS, (item) =>
       this.#fetchMissingReceipt(node, item),
@@ -334,6 +345,7 @@ export class Submission<T extends SubmissionItem> {
         const { refusal } = reply;
         const isOutOfTime = EXPIRY_ERROR_CODES.has(refusal.code);
         if ((item.mayBeAccepted || item.wasKnown) && !PERMANENT_ERROR_CODES.has(refusal.code)) item.refusal = refusal;
+        else if (refusal.code === BAD_SIGNATURE_CODE && this.#host.requeueForOtherChain(item)) item.owner = undefined;
         else if (!isOutOfTime) item.settled = { status: reply.kind, id, ...refusal };
         else if (this.#renewExpiry(item)) return;
         else if (this.#isOnlyEarly(item, refusal)) item.refusal = refusal;
@@ -378,16 +390,14 @@ export class Submission<T extends SubmissionItem> {
     const { wait, deadline, signal } = this.#target;
     const { id, expiresAt } = item.transaction;
     const state = await lookUpTransaction(id, node, this.#caller, { deadline, signal });
-    if (state === undefined) return;
-    if (state.status === "pending") item.isPending = true;
-    else if (state.status !== "unknown") item.settled = toOutcomeIfStatusReached(state, wait);
-    else if (isProvablyAbsent(state, expiresAt)) this.#onExpired(item);
-    else if (
-      item.refusal !== undefined &&
-      state.absentIfExpired !== undefined &&
-      expiresAt < state.absentIfExpired.from
-    ) {
-      const from = new Date(state.absentIfExpired.from).toJSON() ?? `${state.absentIfExpired.from} ms`;
+    const absentFrom = state?.status === "unknown" ? state.absentIfExpired?.from : undefined;
+    if (state !== undefined && "height" in state) item.settled = toOutcomeIfStatusReached(state, wait);
+    else if (state !== undefined && isProvablyAbsent(state, expiresAt)) this.#onExpired(item);
+    else if (await this.#host.isFutile(item, expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY)))
+      item.settled = { status: "invalid", id, ...((item.refusal ?? item.lateRefusal) as Refusal) };
+    else if (state?.status === "pending") item.isPending = true;
+    else if (item.refusal !== undefined && absentFrom !== undefined && expiresAt < absentFrom) {
+      const from = new Date(absentFrom).toJSON() ?? `${absentFrom} ms`;
       const message = `it expired before ${from}, and ${node.url} lacks blocks of that time: it may have been executed. Ask a node that has all blocks`;
       item.refusal = { ...item.refusal, message };
     } else if (item.refusal?.code === NOT_ADMITTED) this.#onRefusedLate(item, item.refusal);
@@ -430,7 +440,8 @@ export class Submission<T extends SubmissionItem> {
     const wantedMs = Math.min(Math.ceil(timeoutMs), LIMIT_RANGES.expiryAheadMs[1]);
     const message =
       `${EXPIRED_TEXT}, because the chain allows a lifetime of only ${lifetimeMaxMs / 1000} s. ` +
-      `The producers can raise that: cairn producers propose DIR --limit expiryAheadMs=${wantedMs}`;
+      "The producers can raise that, which lowers the chain's highest rate for good: " +
+      `cairn producers propose DIR --limit expiryAheadMs=${wantedMs}`;
     return { code: EXPIRED_CODE, message };
   }
 

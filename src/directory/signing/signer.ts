@@ -20,8 +20,9 @@ export interface Signer {
  * Failure.
  * @param key a file with a private or a public key, or a public key in hex
  * @param program a shell command
+ * @param signal ends the requests that the program or the agent has not answered
  */
-export function openSigner(key: string, program?: string): Signer {
+export function openSigner(key: string, program?: string, signal?: AbortSignal): Signer {
   const found = findPublicKey(key);
   if (found === undefined) {
     const own = unwrapOrFail(readNodeKey(key));
@@ -32,12 +33,12 @@ export function openSigner(key: string, program?: string): Signer {
   const shown = mayBeSecret ? `in ${key}` : publicKey;
   if (program !== undefined)
     return createVerifyingSigner(publicKey, shown, "the program of --signer", (bytes) =>
-      signWithProgram(program, bytes),
+      signWithProgram(program, bytes, signal),
     );
   const socket = findAgentSocket();
   if (socket)
     return createVerifyingSigner(publicKey, shown, "ssh-agent", (bytes) =>
-      signWithAgent(socket, publicKey, shown, bytes),
+      signWithAgent(socket, publicKey, shown, bytes, signal),
     );
   const remedy = "start ssh-agent and add the private key, or name a program that signs with --signer";
   throw new Failure("unavailable", `${key} is a public key, and SSH_AUTH_SOCK is not set; ${remedy}`);

@@ -10,9 +10,10 @@ const OUTPUT_MAX_BYTES = 1024;
 /**
  * Runs the signing command, without a timeout because a hardware token may wait for a touch. Error messages omit the
  * command, which may contain a PIN. Throws a Failure.
+ * @param signal ends the command
  */
-export async function signWithProgram(command: string, bytes: Uint8Array): Promise<Uint8Array> {
-  const child = spawn(command, { shell: true, stdio: ["pipe", "pipe", "inherit"] });
+export async function signWithProgram(command: string, bytes: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+  const child = spawn(command, { shell: true, stdio: ["pipe", "pipe", "inherit"], signal });
   let output = Buffer.alloc(0);
   child.stdout.on("data", (chunk: Buffer) => {
     output = Buffer.concat([output, chunk]);
@@ -20,13 +21,16 @@ export async function signWithProgram(command: string, bytes: Uint8Array): Promi
   });
   // Ignore write errors on stdin, because the exit status reports the failure.
   child.stdin.on("error", () => undefined).end(bytes);
-  const [status, signal] = (await once(child, "close").catch((error: unknown) => {
+  const [status, killedBy] = (await once(child, "close").catch((error: unknown) => {
+    // A process that the shell has started may outlive it, and must not keep this one waiting.
+    child.stdout.destroy();
+    child.unref();
     throw new Failure("unavailable", `the program of --signer cannot start: ${getErrorMessage(error)}`);
   })) as [number | null, string | null];
   if (status !== 0 && output.length <= OUTPUT_MAX_BYTES)
     throw new Failure(
       "refused",
-      `the program of --signer ended with ${signal ?? `status ${status}`}, and did not sign`,
+      `the program of --signer ended with ${killedBy ?? `status ${status}`}, and did not sign`,
     );
   if (output.length === SIGNATURE_BYTES) return output;
   const text = output.toString("latin1").replaceAll(/\s/g, "");

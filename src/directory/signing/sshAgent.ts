@@ -32,8 +32,9 @@ export async function signWithAgent(
   publicKey: string,
   shownKey: string,
   bytes: Uint8Array,
+  signal?: AbortSignal,
 ): Promise<Uint8Array> {
-  const socket = connect(socketPath);
+  const socket = connect({ path: socketPath, signal });
   let answer = Buffer.alloc(0);
   try {
     const noFlags = Buffer.alloc(4);

@@ -1,10 +1,13 @@
 /** Clients and commands repeat keyed calls at a running node. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
+import { toHex } from "../../../base/bytes.ts";
+import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { application } from "../../../src/application/index.ts";
 import { CairnClient, newSigner } from "../../../src/client/index.ts";
+import { parseBinaryBatch } from "../../../src/http/json/batchParser.ts";
 import { readNodeKey } from "../../../src/keys.ts";
 import { payments } from "../../application/payments.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
@@ -35,11 +38,11 @@ test("Programs that make the same keyed calls at once all get the outcomes of si
 });
 
 test("The same key with another input is an error that names the first transaction", async () => {
-  const { id } = await connect().submit.pay({ to: "one" }, { idempotencyKey: "conflict" });
+  const { id, height } = await connect().submit.pay({ to: "one" }, { idempotencyKey: "conflict" });
   await expect(connect().submit.pay({ to: "two" }, { idempotencyKey: "conflict" })).rejects.toMatchObject({
     code: "NOT_DONE",
     message: expect.stringContaining(id),
-    details: { applicationCode: "IDEMPOTENCY_KEY_CONFLICT" },
+    details: { applicationCode: "IDEMPOTENCY_KEY_CONFLICT", usedBy: { id, height } },
   });
 });
 
@@ -79,6 +82,9 @@ test("A repetition whose first block is pruned says that it is done, and where",
   const pruned: Fetch = async (url, init) =>
     url.endsWith(id) ? answerError(404, "TRANSACTION_NOT_FOUND") : fetch(url, init);
   await expect(pay(pruned)).rejects.toMatchObject({ code: "ALREADY_DONE", details: { id, height } });
+  const prepared = await connect().prepare({ pay: { to: "pruned" } }, { idempotencyKey: "pruned" });
+  const outcomes = await new CairnClient(node.url, { platform: { fetch: pruned } }).submitMany([prepared]);
+  expect(outcomes).toMatchObject([{ status: "irreversible", id, height }]);
 });
 
 test("A repetition is not reported as failed when no node tells of the first transaction", async () => {
@@ -132,6 +138,69 @@ test("A call whose receipt no node has counts as done only if its key says so", 
   const first = await pay("bare");
   expect(await pay("bare")).toMatchObject({ id: first.id, result: 1 });
   await expect(pay("never")).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});
+
+test("A call without a key whose receipt no node has is not reported as done", async () => {
+  const withoutReceipt = changeReplies(({ id, height, index }) => ({ id, status: "inChain", height, index }));
+  await expect(connect(ann, withoutReceipt).submit.pay({ to: "bare" })).rejects.toMatchObject({
+    code: "OUTCOME_UNKNOWN",
+  });
+});
+
+test.each([
+  ["refuses", { status: "invalid", error: { code: "UNKNOWN_OPERATION", message: "no keys" } }],
+  ["fails", { status: "rejected", height: 1, index: 0, error: { code: "TRANSACTION_FAILED", message: "FULL: no" } }],
+])("A repetition that code without keys %s is not reported as failed", async (_, reply) => {
+  const keyless = changeReplies(
+    ({ id }) => ({ id, ...reply }),
+    () => answerError(404, "UNKNOWN_QUERY"),
+  );
+  const app = connect(ann, keyless);
+  const pay = () => app.submit.pay({ to: "back" }, { idempotencyKey: "back" });
+  await expect(pay()).rejects.toMatchObject({
+    code: "OUTCOME_UNKNOWN",
+    message: expect.stringContaining("no idempotency keys"),
+  });
+  await expect(pay()).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+});
+
+test.each([
+  ["after a lost answer", refuseAccount],
+  ["after a node has accepted it", ({ id }) => ({ id, status: "pending", refusal: refuseAccount({ id }).error })],
+])("A repetition that is refused %s gets the first outcome without waiting for its expiry", async (_, refuse) => {
+  const options = { idempotencyKey: "lost", timeoutMs: 20_000, onRefusal: () => undefined };
+  const first = await connect().submit.pay({ to: "lost" }, options);
+  let submissions = 0;
+  const breaking: Fetch = async (url, init) => {
+    if (!url.includes("/transactions/batch")) return fetch(url, init);
+    if (submissions++ === 0) throw new TypeError("fetch failed");
+    const [bytes] = parseBinaryBatch(Buffer.from(init.body as Uint8Array));
+    return Response.json(refuse({ id: toHex(computeTransactionId(bytes as Uint8Array)) }));
+  };
+  expect(await connect(ann, breaking).submit.pay({ to: "lost" }, options)).toEqual(first);
+  expect(submissions).toBe(2);
+});
+
+test("A key among the options of a read gets a warning, and one of a call gets none", async () => {
+  const warn = vi.spyOn(console, "warn").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const [app, pay, key] = [connect(), { pay: { to: "warn" } }, { idempotencyKey: "warn" }];
+  await Promise.all([app.dryRun(pay, key), app.prepare(pay, key), app.outcome(pay, key)]);
+  expect(warn).not.toHaveBeenCalled();
+  await app.query.paid({ to: "warn" }, key as never);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("idempotencyKey has no effect here")]]);
+});
+
+test("prepare and cairn call end at their deadlines while the signer does not answer", async () => {
+  const app = connect({ publicKey: ann.publicKey, sign: () => new Promise(() => undefined) } as never);
+  const pay = { pay: { to: "silent" } };
+  await expect(app.prepare(pay, { timeoutMs: 500 })).rejects.toMatchObject({ code: "TIMEOUT" });
+  await expect(app.prepare(pay, { signal: AbortSignal.timeout(50) })).rejects.toMatchObject({ code: "ABORTED" });
+  const flags = ["--url", node.url, "--key", ann.publicKey, "--signer", "exec sleep 600", "--timeout", "0"];
+  expect(await answerOf(["call", "pay", '{"to":"silent"}', ...flags], root)).toMatchObject({
+    status: 3,
+    err: expect.stringContaining("waited for its signer"),
+  });
 });
 
 test("A key that cannot protect a call is refused before anything is sent", async () => {

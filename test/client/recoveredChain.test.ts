@@ -1,0 +1,59 @@
+/** A client that outlives the recovery of its chain. */
+import { expect, test } from "vitest";
+import { toHex } from "../../base/bytes.ts";
+import { computeTransactionId } from "../../chain/block/transaction.ts";
+import { genesisRoute } from "../../src/api/chain.ts";
+import { parseBinaryBatch } from "../../src/http/json/batchParser.ts";
+import { failure, json, START, VirtualNodes } from "./virtual.ts";
+
+const [OLD, NEW] = ["a".repeat(64), "b".repeat(64)];
+
+/** A node whose answers to submissions do not name its chain, as on a stream. `reply` gets the number of the submission. */
+function connect(reply: (count: number, chain: { id: string; continues?: object }) => "lost" | "done" | "refused") {
+  const chain = { id: OLD, continues: undefined };
+  const seen = { ids: [] as string[], digests: [] as string[] };
+  const nodes = new VirtualNodes({
+    a: ({ path, body }) => {
+      const headers = { "cairn-chain": chain.id };
+      const application = { name: "notes", version: 1 };
+      if (path === "/v1/genesis")
+        return json({ ...genesisRoute.example, application, continues: chain.continues }, 200, headers);
+      if (!path.endsWith("/batch"))
+        return failure(404, "TRANSACTION_NOT_FOUND", { absentIfExpired: { from: 0, to: 1 } }, headers);
+      const id = toHex(computeTransactionId([...parseBinaryBatch(Buffer.from(body))][0] as Uint8Array));
+      const kind = reply(seen.ids.push(id), chain);
+      if (kind === "lost") return kind;
+      if (kind === "refused")
+        return json({ id, status: "invalid", error: { code: "SIGNATURE_INVALID", message: "no" } });
+      return json({ id, status: "irreversible", height: 1, index: 0, receipt: { ok: true } });
+    },
+  });
+  const sign = (digest: Uint8Array) => (seen.digests.push(toHex(digest)), Uint8Array.of(...digest, ...digest));
+  const app = nodes.client().for("notes", { signer: { publicKey: "c".repeat(64), sign } });
+  return { nodes, seen, call: () => nodes.run(app.outcome({ add: {} }, { timeoutMs: 20_000 })) };
+}
+
+const recover = (chain: object, from = OLD) => Object.assign(chain, { id: NEW, continues: { chainId: from } });
+
+test("A call that the recovered chain refuses at once is signed for that chain", async () => {
+  const { seen, call } = connect((count, chain) => (count === 1 ? (recover(chain), "refused") : "done"));
+  expect(await call()).toMatchObject({ status: "irreversible" });
+  expect(new Set(seen.digests).size).toBe(2);
+});
+
+test("A node that refuses a signature gets no second one for the same chain", async () => {
+  const { seen, call } = connect(() => "refused");
+  expect(await call()).toMatchObject({ status: "invalid", code: "SIGNATURE_INVALID" });
+  expect([seen.digests.length, new Set(seen.ids).size]).toEqual([1, 1]);
+});
+
+test("A call that the old chain may have had fails at once if the new one lacks it, and is not signed again", async () => {
+  const { nodes, seen, call } = connect((count, chain) => (count === 1 ? (recover(chain), "lost") : "refused"));
+  expect(await call()).toMatchObject({ status: "invalid" });
+  expect([nodes.time.now - START < 2_000, seen.digests.length]).toEqual([true, 1]);
+});
+
+test("A node of an unrelated chain cannot end a call that another node may have", async () => {
+  const { call } = connect((count, chain) => (count === 1 ? (recover(chain, "d".repeat(64)), "lost") : "refused"));
+  await expect(call()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});
