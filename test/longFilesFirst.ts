@@ -6,6 +6,7 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 /** The beginnings of paths below `test`, longest first. */
 export const LONG_FILES = [
+  "e2e/answers",
   "installed/commands",
   "installed/benchmarks",
   "e2e/migrationSoak",

@@ -21,12 +21,6 @@ test("a client tells every outcome truly, and streams are gapless, while leaders
   expect(figures["irreversible"]).toBeGreaterThan(500);
 }, 600_000);
 
-test("Keyed payments are made once, while programs and nodes are killed", async () => {
-  const { figures, faults } = await soak("payments", { transactions: 600, times: 4, seconds: 1 });
-  expect(faults).toEqual([]);
-  expect(figures).toMatchObject({ payments: 600, "kills of programs": 1, "kills of nodes": 2 });
-}, 600_000);
-
 test("Two producers that only dial out lead through a proxy, also after its restart", async ({ skip }) => {
   const { faults, skipped } = await soak("proxy", { seconds: 0 });
   if (skipped !== undefined) skip(skipped);

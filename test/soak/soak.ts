@@ -123,10 +123,10 @@ const SOAKS = {
     defaults: { engine: "bft", producers: 4, times: 20, transactions: 2_000 },
     run: async (options) => (await import("./client.ts")).rideThroughKills(options),
   },
-  payments: {
-    about: "has two programs make the same keyed payments, while they and the nodes are killed, and the quorum is away",
-    defaults: { transactions: 5_000, times: 20, seconds: 120, seed: 1 },
-    run: async (options) => (await import("./payments/payments.ts")).payOnce(options),
+  answers: {
+    about: "draws callers and what operators do meanwhile, and checks every answer against the final chain",
+    defaults: { seed: 1, times: 60, parallel: 4, checkout: "", dir: "" },
+    run: async (options) => (await import("./answers/answers.ts")).checkAnswers(options),
   },
   fill: {
     about: "submits many transactions by batches, and measures memory and time",
@@ -184,6 +184,8 @@ const NOTHING: Omit<SoakOptions, "port"> = {
   transactions: 0,
   entries: 0,
   cpu: 0,
+  parallel: 1,
+  checkout: "",
   dir: "",
   isLight: false,
   note: () => undefined,
@@ -210,9 +212,11 @@ async function main(): Promise<number> {
     .addOption(new Option("--engine <name>", "how the producers commit").choices(ENGINE_NAMES))
     .option("--producers <n>", "number of producers (grow-shrink: the most at a time)", count)
     .option("--followers <n>", "number of followers", count)
-    .option("--times <n>", "how often something goes wrong (prune: how often all kept blocks are replaced)", count)
+    .option("--times <n>", "how often something goes wrong (prune: all kept blocks are replaced; answers: runs)", count)
     .option("--seconds <n>", "how long something goes wrong (migration: the load before and after it)", count)
-    .option("--seed <n>", "seed of the delays before kills", count)
+    .option("--seed <n>", "seed of the delays before kills (answers: of the first run)", count)
+    .option("--parallel <n>", "number of runs at a time", integer(1, 50))
+    .option("--checkout <dir>", "a built checkout whose nodes, commands and client are tested (default: this one)")
     .option("--blocks <n>", "length of the chain at the beginning", count)
     .option(
       "--transactions <n>",
@@ -226,7 +230,7 @@ async function main(): Promise<number> {
     )
     .option(
       "--dir <dir>",
-      "a stopped node, which is only read, in place of a new chain (kill-history, migration: a cache of chains)",
+      "a stopped node, which is only read, in place of a new chain (kill-history, migration: a cache of chains; answers: a folder for the records)",
     )
     .option("--cpu <percent>", "share of one core that each producer gets, or 0 for no limit (Linux)", integer(0, 100))
     .option("--names", "prints the names of all soaks")

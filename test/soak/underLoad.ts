@@ -34,6 +34,10 @@ export interface SoakOptions {
   readonly entries: number;
   /** Percentage of one core that each producer gets; 0 for no limit. */
   readonly cpu: number;
+  /** Number of runs at a time. */
+  readonly parallel: number;
+  /** A built checkout that is tested in place of this one. */
+  readonly checkout: string;
   /** Directory of a stopped node, whose chain is used in place of a new one. */
   readonly dir: string;
   /** The first of the ports that the nodes listen on. */

@@ -1,0 +1,83 @@
+/** The checker of answers finds each kind of false answer in a short history, and lets the true ones pass. */
+import { expect, test } from "vitest";
+import { checkHistory } from "../soak/answers/checkHistory.ts";
+import type { Action, Call, Execution, History, Read } from "../soak/answers/history.ts";
+
+const DAY_MS = 86_400_000;
+const CALL = { entry: "submit", order: "a", size: 0, signer: "ann", key: "signed", limitMs: 20_000, informedAt: 0 };
+const call = (start: number, given: Partial<Call>) => ({ ...CALL, start, end: start + 100, ...given }) as Call;
+const read = (start: number, told: Read["told"]): Read => ({ ...CALL, entry: "read", start, end: start + 100, told });
+const act = (start: number, facts: Partial<Action> = {}): Action => ({ name: "", start, end: start + 100, ...facts });
+
+const RUN: Execution = { order: "a", size: 0, result: 1, id: "first", time: 0 };
+const DONE = call(0, { told: "done", id: "first", result: 1, height: 5 });
+const TWICE = [RUN, { ...RUN, id: "second" }];
+const refuse = (given: Partial<Call> = {}) => call(1_000, { told: "not done", isOfApplication: true, ...given });
+const UNKNOWN = call(1_000, { told: "unknown", end: 21_000 });
+const recover = (lastBlock: number) => [act(50, { recovery: { stoppedAt: 120, lastBlock } })];
+
+test.each<[string, Partial<History>, string?]>([
+  ["a repeated success", { calls: [DONE, { ...DONE, start: 200, end: 300 }], executions: [RUN] }],
+  ["two executions", { calls: [DONE], executions: TWICE }, "is executed twice"],
+  [
+    "two after a jump of 6 days",
+    { calls: [DONE], executions: TWICE, actions: [act(0, { jumpedTo: 6 * DAY_MS })] },
+    "is executed twice",
+  ],
+  ["two after a jump of 7 days", { calls: [DONE], executions: TWICE, actions: [act(0, { jumpedTo: 7 * DAY_MS })] }],
+  ["a success without an execution", { calls: [DONE] }, "is told done, but was never executed"],
+  ["a success that a recovery has dropped", { calls: [DONE], actions: recover(4) }],
+  [
+    "a success that a recovery must keep",
+    { calls: [DONE], actions: recover(5) },
+    "is told done, but was never executed",
+  ],
+  ["another result", { calls: [DONE], executions: [{ ...RUN, result: 2 }] }, "is told another result"],
+  [
+    "a missing result",
+    { calls: [{ ...DONE, result: undefined }], executions: [RUN] },
+    "is told done without its result",
+  ],
+  ["a refusal before the success", { calls: [refuse(), { ...DONE, start: 2_000, end: 2_100 }], executions: [RUN] }],
+  [
+    "a refusal after the success",
+    { calls: [DONE, refuse()], executions: [RUN] },
+    "is told not done, but its key was done",
+  ],
+  [
+    "an executed refusal",
+    { calls: [refuse({ id: "first" })], executions: [RUN] },
+    "is told not done, but was executed",
+  ],
+  [
+    "an executed request",
+    { calls: [{ ...DONE, told: "waiting" }], executions: [RUN] },
+    "is told waiting, but was executed",
+  ],
+  ["a conflict of equal inputs", { calls: [refuse({ told: "conflict" })] }, "is told of a conflict that there is not"],
+  ["a refusal without a reason", { calls: [refuse({ isOfApplication: false })] }, "fails without a reason or a fault"],
+  [
+    "a key in a header",
+    { calls: [{ ...DONE, key: "header" }], executions: [RUN] },
+    "has an ignored key, and no warning",
+  ],
+  ["a late answer", { calls: [{ ...DONE, end: 23_000 }], executions: [RUN] }, "outlasts its time limit"],
+  ["an unknown outcome during a fault", { calls: [UNKNOWN], actions: [act(18_000)] }],
+  [
+    "an unknown outcome long after a fault",
+    { calls: [UNKNOWN], actions: [act(2_000)] },
+    "ends unknown without a fault",
+  ],
+  [
+    "an unknown outcome beside another signer's fault",
+    { calls: [UNKNOWN], actions: [act(18_000, { signer: "bob" })] },
+    "ends unknown without a fault",
+  ],
+  ["a read beside the call", { calls: [DONE], reads: [read(50, "absent")], executions: [RUN] }],
+  ["a stale read", { calls: [DONE], reads: [read(200, "absent")], executions: [RUN] }, "misses an order that was done"],
+])("The checker judges %s", (_, given, rule) => {
+  const rules = checkHistory({ calls: [], reads: [], actions: [], stalls: [], executions: [], ...given }).map(
+    (each) => each.rule,
+  );
+  expect(rules).toEqual(rule === undefined ? [] : expect.arrayContaining([rule]));
+});

@@ -1,0 +1,26 @@
+/** Runs of the checker of answers, `npm run soak answers`. */
+import { expect, test } from "vitest";
+import { TEST_SEED } from "../fixtures/seed.ts";
+import { drawPlan } from "../soak/answers/plan.ts";
+import { soak } from "../soak/soak.ts";
+
+const GATE = { seed: 319, times: 4 };
+const RELEASE_RUNS = 36;
+
+test("The gate's seeds draw the actions after which an answer is hardest to give", () => {
+  const plans = Array.from({ length: GATE.times }, (_, index) => drawPlan(GATE.seed + index));
+  expect(plans.flatMap(({ steps }) => steps.map(({ action }) => action))).toEqual(
+    expect.arrayContaining(["upgrade", "go-back", "disconnect", "signer", "recover", "reset-time"]),
+  );
+});
+
+test("Every answer to a caller is true in a few fixed schedules", async () => {
+  const { figures, faults } = await soak("answers", { ...GATE, parallel: 3 });
+  expect(faults).toEqual([]);
+  expect(figures["done"]).toBeGreaterThan(100);
+}, 1_200_000);
+
+test("Every answer to a caller is true in fresh schedules", { tags: ["release"], timeout: 5_400_000 }, async () => {
+  const { faults } = await soak("answers", { seed: TEST_SEED, times: RELEASE_RUNS, parallel: 3 });
+  expect(faults).toEqual([]);
+});

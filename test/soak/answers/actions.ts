@@ -1,0 +1,264 @@
+/** What operators and accidents do to a chain, one row each. An action follows the guide, and ends when it has been undone or has taken effect. */
+import { readdirSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type NodeProcess, poll } from "../../../tools/network/processes.ts";
+import type { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
+import type { Callers } from "./callers.ts";
+import { type Chain, type ChainPlan, SIGNERS, STEP_MS } from "./chain.ts";
+import type { ActionFacts } from "./history.ts";
+import { type Code, packOrders } from "./orders.ts";
+import { RELAY_FAULTS } from "./relay.ts";
+
+export interface Scene {
+  readonly chain: Chain;
+  readonly callers: Callers;
+  readonly random: SeededRandom;
+  readonly now: () => number;
+}
+
+interface ActionRow {
+  /** Two actions can overlap unless they use the same thing. */
+  readonly uses: readonly ("processes" | "proposals" | "relays" | "signers")[];
+  /** What the action needs of the chain. */
+  readonly needs?: Partial<ChainPlan>;
+  readonly run: (scene: Scene) => Promise<ActionFacts | void>;
+}
+
+const WHOLE_CHAIN = ["processes", "proposals"] as const;
+const [OWN_CODE, FOLLOWER] = [{ application: "orders" }, { hasFollower: true }] as const;
+const DAY_MS = 86_400_000;
+
+export const ACTIONS = {
+  kill: { uses: ["processes"], run: (scene) => restart(scene, "SIGKILL") },
+  restart: { uses: ["processes"], run: (scene) => restart(scene, "SIGTERM") },
+  pause: { uses: ["processes"], run: pause },
+  disconnect: { uses: ["relays"], run: disconnect },
+  signer: { uses: ["signers"], run: troubleSigner },
+  upgrade: { uses: ["proposals"], needs: OWN_CODE, run: upgradeInput },
+  "go-back": { uses: ["proposals"], needs: OWN_CODE, run: goBack },
+  migration: { uses: ["proposals"], needs: OWN_CODE, run: migrate },
+  "rotate-key": { uses: WHOLE_CHAIN, run: rotateKey },
+  clock: { uses: WHOLE_CHAIN, run: jumpAhead },
+  prune: { uses: WHOLE_CHAIN, needs: { hasShortExpiry: true }, run: prune },
+  snapshot: { uses: WHOLE_CHAIN, needs: FOLLOWER, run: (scene) => restoreFollower(scene, "snapshot") },
+  restore: { uses: WHOLE_CHAIN, needs: FOLLOWER, run: (scene) => restoreFollower(scene, "backup") },
+  "lost-disk": { uses: WHOLE_CHAIN, run: loseDisk },
+  recover: { uses: WHOLE_CHAIN, run: loseMajority },
+  "reset-time": { uses: WHOLE_CHAIN, run: resetTime },
+} satisfies Record<string, ActionRow>;
+
+export type ActionName = keyof typeof ACTIONS;
+
+export const getAction = (name: ActionName): ActionRow => ACTIONS[name];
+
+const waitAWhile = ({ random }: Scene): Promise<void> => sleep(random.pick([500, 2_000, 5_000]));
+
+async function restart(scene: Scene, signal: "SIGKILL" | "SIGTERM"): Promise<ActionFacts> {
+  const node = scene.random.pick(scene.chain.nodes);
+  await node.stop(signal);
+  await waitAWhile(scene);
+  await scene.chain.start(node);
+  return { detail: node.node.name };
+}
+
+async function pause(scene: Scene): Promise<ActionFacts> {
+  const node = scene.random.pick(scene.chain.nodes);
+  node.signal("SIGSTOP");
+  await waitAWhile(scene);
+  node.signal("SIGCONT");
+  return { detail: node.node.name };
+}
+
+async function disconnect(scene: Scene): Promise<ActionFacts> {
+  const relays = [...scene.chain.relays.values()];
+  const fault = scene.random.pick(RELAY_FAULTS);
+  for (const relay of relays) relay.fault = fault;
+  await waitAWhile(scene);
+  for (const relay of relays) relay.mend();
+  return { detail: fault };
+}
+
+async function troubleSigner(scene: Scene): Promise<ActionFacts> {
+  const [signer, delayMs] = [scene.random.pick(SIGNERS), scene.random.pick([4_000, Infinity, Infinity])];
+  const troublesUntil = await scene.callers.delaySignatures(signer, delayMs, waitAWhile(scene));
+  return { signer, troublesUntil, detail: `${delayMs} ms` };
+}
+
+/** Lets all producers approve a change, and waits until every node has it. A node may be down, so the command is repeated. */
+async function decide({ chain }: Scene, words: string[], isInForce: (node: NodeProcess) => Promise<boolean>) {
+  const dirs = chain.producers.map(({ node }) => node.name);
+  const hasTakenEffect = () => isInForce(chain.producers[0]).catch(() => false);
+  for (let attempt = 1; !(await hasTakenEffect()); attempt++) {
+    await chain.awaitReady();
+    await chain.run("producers", ...words, ...dirs, "--yes", "--force").catch((error: unknown) => {
+      if (attempt === 4) throw error;
+    });
+  }
+  for (const node of chain.nodes)
+    await poll("the change", STEP_MS, async () => (await isInForce(node).catch(() => false)) || undefined, 500);
+}
+
+async function changeCode(scene: Scene, code: Code): Promise<ActionFacts> {
+  const { chain } = scene;
+  const file = await packOrders(chain.checkout, code);
+  const before = await chain.awaitReady().then(() => fetchCodeHash(chain.producers[0]).catch(() => undefined));
+  if (before === undefined) return changeCode(scene, code);
+  chain.codes = [chain.codes[0], code];
+  await decide(scene, ["propose", "--application", file], async (node) => (await fetchCodeHash(node)) !== before);
+  chain.codes = [code];
+  return { detail: `${code.variant}, version ${code.version}` };
+}
+
+async function fetchCodeHash({ url }: NodeProcess): Promise<string> {
+  const { terms } = (await (await fetch(`${url}/v1/producers`)).json()) as { terms: { code: string } };
+  return terms.code;
+}
+
+function upgradeInput(scene: Scene): Promise<ActionFacts> {
+  const [{ variant, version }] = scene.chain.codes;
+  return changeCode(scene, { variant: variant === "demanding" ? "defaulted" : "demanding", version });
+}
+
+function goBack(scene: Scene): Promise<ActionFacts> {
+  const [{ variant, version }] = scene.chain.codes;
+  return changeCode(scene, { variant: variant === "keyless" ? "plain" : "keyless", version });
+}
+
+/** Migrates in one go, or, with more than 500 entries, in the background. */
+async function migrate(scene: Scene): Promise<ActionFacts> {
+  const { chain, random } = scene;
+  const [{ variant, version }] = chain.codes;
+  if (version > 1) return upgradeInput(scene);
+  const app = new chain.library.CairnClient(chain.nodes.map(({ url }) => url)).for("orders");
+  const count = random.pick([10, 600]);
+  await poll("the stock", STEP_MS, () => app.submit.fill({ count }, { timeoutMs: STEP_MS }).catch(() => undefined));
+  return changeCode(scene, { variant, version: 2 });
+}
+
+async function rotateKey(scene: Scene): Promise<ActionFacts> {
+  const { chain, random } = scene;
+  const { node } = random.pick(chain.producers);
+  const countFormerKeys = () => readdirSync(node.dir).filter((name) => name.startsWith("former-")).length;
+  const before = countFormerKeys();
+  const file = `${chain.nameFile("proposal")}.json`;
+  const [, id] = /producers approve (\w+) DIR/.exec(await chain.run("keys", "rotate", node.name, "--out", file)) ?? [];
+  for (const other of chain.producers.filter((each) => each.node !== node)) {
+    if (id === undefined || countFormerKeys() > before) break;
+    if (/active from/.test(await chain.run("producers", "approve", id, other.node.name, "--yes"))) break;
+  }
+  await poll("the new key", STEP_MS, async () => countFormerKeys() > before || undefined, 500);
+  await sleep(1_000);
+  return { detail: node.name };
+}
+
+/** Sets all clocks ahead until a block has that time, and then corrects them. */
+async function jumpAhead({ chain, random }: Scene): Promise<ActionFacts> {
+  const [first] = chain.producers;
+  const days = random.pick([2, 6, 9, 20]);
+  const jumpedTo = Date.now() + days * DAY_MS;
+  chain.setClocks(days * DAY_MS);
+  const hasJumped = async () => (await first.fetchStatus()).irreversible.time >= jumpedTo || undefined;
+  await poll("a block with the false time", STEP_MS, hasJumped, 500);
+  await sleep(1_000);
+  chain.setClocks(0);
+  chain.isAhead = true;
+  return { jumpedTo: Date.now() + days * DAY_MS, detail: `${days} days` };
+}
+
+/** Lets all nodes delete the blocks so far. They keep 512 in any case, so each block gets one transaction. */
+async function prune({ chain }: Scene): Promise<ActionFacts> {
+  // Blocks leave the duplicate window only as the chain's time passes.
+  if (chain.isAhead) return { detail: "nothing can be pruned" };
+  await chain.stopAll();
+  chain.settings = ["storage.keepBlocks=2", "storage.snapshotSeconds=10", "production.blockTransactions=1"];
+  await Promise.all(chain.nodes.map((node) => chain.start(node)));
+  await chain.awaitReady();
+  const [first] = chain.producers;
+  const { height } = (await first.fetchStatus()).irreversible;
+  const client = new chain.library.CairnClient(first.url);
+  const write = () =>
+    chain.plan.application === "kv"
+      ? client.submit({ put: { key: "fill", value: "" } })
+      : client.for("orders").submit.fill({ count: 0 });
+  const isGone = async ({ url }: NodeProcess) =>
+    (await fetch(`${url}/v1/blocks/${height}`, { method: "HEAD" })).status === 410;
+  const isPruned = async () => {
+    const count = (await first.fetchStatus()).irreversible.height < height + 540 ? 30 : 1;
+    await Promise.allSettled(Array.from({ length: count }, write));
+    return (await Promise.all(chain.nodes.map(isGone))).every(Boolean) || undefined;
+  };
+  await poll("the pruning", 3 * STEP_MS, isPruned, 500);
+  return { hasPruned: true, detail: `block ${height}` };
+}
+
+/** Replaces the follower's data by a snapshot or a backup that is some seconds old. */
+async function restoreFollower(scene: Scene, kind: "snapshot" | "backup"): Promise<void> {
+  const { chain } = scene;
+  const [follower, file] = [chain.follower!, chain.nameFile(kind)];
+  await chain.run(kind, "create", chain.producers[0].url, ...(kind === "snapshot" ? ["--out"] : []), file);
+  await follower.stop("SIGKILL");
+  const restore = () => chain.run(kind, "restore", file, follower.node.name, "--genesis", chain.genesis);
+  await chain.replaceDirectory(follower, restore);
+  await chain.start(follower);
+}
+
+async function loseDisk({ chain, random }: Scene): Promise<ActionFacts> {
+  const { engine, producers } = chain.plan;
+  const lost = producers === 1 ? chain.follower! : random.pick(chain.nodes);
+  const { name, role } = lost.node;
+  await lost.stop("SIGKILL");
+  await chain.replaceDirectory(lost);
+  await chain.join(lost, "--vote-record", "lost");
+  await chain.start(lost);
+  if (role === "follower") return { detail: name };
+  if (engine !== "vsr" || producers === 2) {
+    await lost.awaitHeight(1, STEP_MS);
+    await sleep(1_000);
+    await lost.stop("SIGTERM");
+    await chain.run("producers", "confirm-lost-record", name, "--confirm");
+    await chain.start(lost);
+  }
+  await chain.run("wait", "--until", "votes", "--url", lost.url, "--timeout", `${STEP_MS / 1000}s`);
+  await chain.admitFollower(lost);
+  return { detail: name };
+}
+
+function loseMajority(scene: Scene): Promise<ActionFacts> {
+  const { chain, random } = scene;
+  const isQuorumAlone = chain.plan.producers === 1;
+  return recover(scene, isQuorumAlone ? chain.follower! : random.pick(chain.nodes), false);
+}
+
+async function resetTime(scene: Scene): Promise<ActionFacts> {
+  const { chain } = scene;
+  const jump = chain.isAhead ? {} : await jumpAhead(scene);
+  await sleep(4_000);
+  chain.isAhead = false;
+  return { ...jump, ...(await recover(scene, chain.producers[0], true)) };
+}
+
+/** Continues the chain from one node. All other producers count as lost, and return with their keys. */
+async function recover({ chain, now }: Scene, survivor: NodeProcess, resetsTime: boolean): Promise<ActionFacts> {
+  const lost = chain.producers.filter((node) => node !== survivor);
+  await Promise.all(lost.map((node) => node.stop("SIGKILL")));
+  await sleep(500);
+  await chain.stopAll();
+  const [stoppedAt, out] = [now(), chain.nameFile("recovered")];
+  const report = await chain.run(
+    ...`recover ${survivor.node.name} --out ${out} --confirm --json${resetsTime ? " --reset-time" : ""}`.split(" "),
+    ...lost.flatMap(({ node }) => ["--lost", node.name]),
+    ...chain.producers.flatMap(({ node }) => ["--producer", node.name]),
+  );
+  for (const node of chain.nodes) await chain.replaceDirectory(node);
+  chain.genesis = `${out}/genesis.json`;
+  await chain.joinAndStart("--vote-record", "first");
+  const { continues, time } = JSON.parse(report);
+  // The new chain's time stands still until the unsigned transactions of the old one have expired.
+  const lead = time > Date.now() && !chain.isAhead && { jumpedTo: time };
+  chain.isAhead ||= time > Date.now();
+  return {
+    ...lead,
+    recovery: { stoppedAt, lastBlock: continues.height, ...(resetsTime && { resetTo: time }) },
+    detail: survivor.node.name,
+  };
+}

@@ -1,0 +1,150 @@
+/**
+ * The checker of answers. Callers use a real chain while a seed draws what happens to it, and `checkHistory` judges what
+ * they were told. Runs mostly wait, so several go on at once.
+ */
+import { writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { PACKAGE } from "../../../tools/bench/project.ts";
+import { withCustomNetwork } from "../../../tools/network/processes.ts";
+import { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
+import { reservePorts } from "../../fixtures/resources.ts";
+import type { SoakOptions, SoakReport } from "../underLoad.ts";
+import { type ActionName, ACTIONS, getAction, type Scene } from "./actions.ts";
+import { Callers, READS } from "./callers.ts";
+import { Chain, STEP_MS } from "./chain.ts";
+import { checkHistory } from "./checkHistory.ts";
+import { ENTRIES } from "./entries.ts";
+import type { Execution, History } from "./history.ts";
+import { describePlan, drawPlan, type Plan } from "./plan.ts";
+
+/** Pauses between two calls, soon after an action has begun or ended and otherwise, ms. */
+const CALL_EVERY_MS = { busy: 250, quiet: 1_500 };
+const BUSY_MS = 2_500;
+/** A timer that is this late shows that the machine did not run this process, ms. */
+const STALL_MS = 1_000;
+
+export async function checkAnswers({ seed, times, parallel, checkout, dir, note }: SoakOptions): Promise<SoakReport> {
+  const seeds = Array.from({ length: times }, (_, index) => seed + index);
+  const figures = { runs: 0, calls: 0, done: 0, reads: 0 };
+  const [faults, pairs] = [[] as string[], new Set<string>()];
+  const work = async (): Promise<void> => {
+    const port = await reservePorts();
+    for (let next = seeds.shift(); next !== undefined; next = seeds.shift()) {
+      const plan = drawPlan(next);
+      const history: History = { calls: [], reads: [], actions: [], stalls: [], executions: [] };
+      const create = (dir: string) => new Chain(plan, dir, resolve(checkout || PACKAGE), port);
+      const found = await withCustomNetwork(create, async (chain) => {
+        const wrong = await play(chain, plan, next, history).then(
+          () => describeViolations(history),
+          (error: Error) => [`the run has not ended: ${error.stack}`],
+        );
+        return wrong.length === 0 ? wrong : [...wrong, ...(await chain.describeHealth())];
+      });
+      note(`  seed ${next} ${found.length === 0 ? "passed" : "FAILED"}: ${describePlan(plan)}`);
+      const repeat = `npm run soak answers -- --seed ${next} --times 1${checkout && ` --checkout ${checkout}`}`;
+      if (found.length > 0) faults.push([repeat, ...found].join("\n    "));
+      if (dir !== "") writeFileSync(join(dir, `${next}.json`), JSON.stringify({ plan, found, ...history }));
+      for (const pair of listPairs(history)) pairs.add(pair);
+      figures.runs++;
+      figures.calls += history.calls.length;
+      figures.done += history.calls.filter(({ told }) => told === "done").length;
+      figures.reads += history.reads.length;
+    }
+  };
+  await Promise.all(Array.from({ length: Math.min(parallel, times) }, work));
+  const undrawn = listPossiblePairs().filter((pair) => !pairs.has(pair));
+  return { figures: { ...figures, ...(times > 1 && { "pairs never drawn": undrawn.join(", ") || "none" }) }, faults };
+}
+
+async function play(chain: Chain, { steps }: Plan, seed: number, history: History): Promise<void> {
+  const began = performance.now();
+  const now = (): number => Math.round(performance.now() - began);
+  const callers = new Callers(chain, SeededRandom.createNamedStream(seed, "callers"), history, now);
+  const traffic = { busyUntil: 0, isOver: false };
+  const makeCalls = async (): Promise<void> => {
+    while (!traffic.isOver) {
+      callers.begin();
+      await sleep(now() < traffic.busyUntil ? CALL_EVERY_MS.busy : CALL_EVERY_MS.quiet);
+    }
+  };
+  const act = async (name: ActionName, random: SeededRandom): Promise<void> => {
+    const start = now();
+    traffic.busyUntil = start + BUSY_MS;
+    const running = getAction(name).run({ chain, callers, random, now } satisfies Scene);
+    for (const entry of callers.entries) if (entry !== "command" || random.chance(0.6)) callers.begin(entry);
+    const facts = await running;
+    if (getAction(name).uses.includes("processes")) await chain.awaitReady();
+    history.actions.push({ name, start, end: now(), ...facts });
+    traffic.busyUntil = now() + BUSY_MS;
+  };
+  let tickedAt = now();
+  const watch = setInterval(() => {
+    if (now() - tickedAt > STALL_MS) history.stalls.push({ start: tickedAt, end: now() });
+    tickedAt = now();
+  }, STALL_MS / 4);
+  try {
+    await chain.found();
+    traffic.busyUntil = now() + BUSY_MS;
+    void makeCalls();
+    await Promise.all([callers.makeRareCall(), callers.makeBurst(), sleep(BUSY_MS)]);
+    const random = SeededRandom.createNamedStream(seed, "operators");
+    for (let index = 0; index < steps.length; index++) {
+      const first = act(steps[index].action, random.split());
+      const other = steps[index + 1]?.overlaps ? ([steps[++index].action, random.split()] as const) : undefined;
+      const second = other && sleep(random.between(0, 1_500)).then(() => act(...other));
+      for (const result of await Promise.allSettled([first, second]))
+        if (result.status === "rejected") throw result.reason;
+      await sleep(index === steps.length - 1 ? 8_000 : random.pick([1_000, 6_000, 14_000]));
+      await callers.makeRareCall();
+    }
+    traffic.isOver = true;
+    await callers.awaitAnswers();
+    history.executions.push(...(await readExecutions(chain)));
+  } finally {
+    traffic.isOver = true;
+    clearInterval(watch);
+    await callers.awaitAnswers();
+    for (const relay of chain.relays.values()) relay.close();
+  }
+}
+
+async function readExecutions({ library, producers, plan }: Chain): Promise<Execution[]> {
+  const client = new library.CairnClient(producers[0].url, { onStale: () => undefined });
+  const how = { linearizable: true, timeoutMs: STEP_MS };
+  if (plan.application === "kv") {
+    // A key has the height of its last write as its version, so a second execution changes the result.
+    await client.kvGet("none", how);
+    const { entries } = await client.kvRange("order ", { limit: 1_000 });
+    return entries.map(({ key, version }) => ({ order: Buffer.from(key).toString(), size: 0, result: version }));
+  }
+  const log = (await client.for("orders").query.log({}, how)) as (Execution & { readonly serial: number })[];
+  return log.map(({ serial, ...execution }) => ({ ...execution, result: { serial, size: execution.size } }));
+}
+
+/** Describes each kind of violation by its first example. */
+function describeViolations(history: History): string[] {
+  const kinds = Map.groupBy(checkHistory(history), ({ rule, by }) => `${rule} (${("why" in by && by.why) || by.told})`);
+  return [...kinds].map(([kind, all]) => {
+    const entries = [...new Set(all.map(({ by }) => by.entry))].join(", ");
+    return `A call ${kind}, ${all.length} times, by ${entries}: ${JSON.stringify(all[0].by).slice(0, 900)}`;
+  });
+}
+
+/** Lists the pairs of an entry and an action that were under way at the same time. */
+function listPairs({ calls, reads, actions }: History): string[] {
+  return actions.flatMap(({ name, start, end }) =>
+    [...calls, ...reads]
+      .filter((call) => call.start <= end && start <= call.end)
+      .map(({ entry }) => `${entry}/${name}`),
+  );
+}
+
+/** Lists all pairs that a seed can draw. Only the key-value application has linearizable reads with a proof. */
+function listPossiblePairs(): string[] {
+  return (Object.keys(ACTIONS) as ActionName[]).flatMap((name) =>
+    [...Object.keys(ENTRIES), ...READS]
+      .filter((entry) => entry !== "proven read" || getAction(name).needs?.application === undefined)
+      .map((entry) => `${entry}/${name}`),
+  );
+}

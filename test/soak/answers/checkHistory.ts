@@ -1,0 +1,196 @@
+/** Judges the answers that callers got against the final chain. The rules come from the manual, and know no schedule. */
+import { isDeepStrictEqual } from "node:util";
+import type { Action, Call, Execution, History, Period, Read } from "./history.ts";
+
+export interface Violation {
+  /** Completes "A call ...". */
+  readonly rule: string;
+  readonly by: Call | Read;
+}
+
+/** Time by which a call may outlast its limit on a busy machine, ms. A command also has to start and to end. */
+const MARGIN_MS = { library: 2_000, command: 12_000 };
+/** Time in which a healthy chain answers a call, and for which the effects of an action may outlast it, ms. */
+export const PATIENCE_MS = 8_000;
+const SETTLING_MS = 3_000;
+const WEEK_MS = 7 * 86_400_000;
+
+export function computeLongestMs({ entry, limitMs }: Pick<Call, "entry" | "limitMs">): number {
+  return limitMs + (entry === "command" ? MARGIN_MS.command : MARGIN_MS.library);
+}
+
+export function checkHistory(history: History): Violation[] {
+  const violations: Violation[] = [];
+  const report = (rule: string | undefined, by: Call | Read) => rule !== undefined && violations.push({ rule, by });
+  const executions = Map.groupBy(history.executions, ({ order }) => order);
+  const orders = new Map<string, Order>();
+  for (const [name, calls] of Map.groupBy(history.calls, ({ order }) => order)) {
+    const runs = executions.get(name) ?? [];
+    const kept = calls.filter((call) => /^(?:done|waiting)$/.test(call.told) && !isLost(call, runs, history));
+    const order = { calls, runs, kept };
+    orders.set(name, order);
+    report(judgeExecutions(order, history), calls.at(-1)!);
+    for (const call of calls) {
+      report(judgeTruth(call, order, history), call);
+      report(judgeDeadline(call, history) ?? judgeProgress(call, order, history), call);
+    }
+  }
+  for (const read of history.reads)
+    report(judgeDeadline(read, history) ?? judgeRead(read, orders.get(read.order)!, history), read);
+  return violations;
+}
+
+interface Order {
+  readonly calls: readonly Call[];
+  readonly runs: readonly Execution[];
+  /** The calls that were told of a success which no recovery has lost. */
+  readonly kept: readonly Call[];
+}
+
+function overlaps(a: Period, b: Period): boolean {
+  return a.start < b.end && b.start < a.end;
+}
+
+/** Whether a call was told of a block that a recovery has dropped, because the surviving node lacked it. */
+function isLost(call: Call, runs: readonly Execution[], { actions }: History): boolean {
+  if (call.id !== undefined && runs.some(({ id }) => id === call.id)) return false;
+  return actions.some(
+    ({ start, recovery }) =>
+      recovery !== undefined &&
+      call.start < recovery.stoppedAt &&
+      call.end > start - SETTLING_MS &&
+      (call.height ?? Infinity) > recovery.lastBlock,
+  );
+}
+
+/** Whether the chain's time has jumped a week past the use of a key, before `end`. */
+function hasKeyEnded({ time = Infinity }: Pick<Execution, "time">, end: number, { actions }: History): boolean {
+  let usedAt = time;
+  for (const { start, jumpedTo = -Infinity, recovery } of actions) {
+    if (start < end && jumpedTo - usedAt >= WEEK_MS) return true;
+    usedAt = Math.min(usedAt, recovery?.resetTo ?? Infinity);
+  }
+  return false;
+}
+
+function judgeExecutions({ calls, runs }: Order, history: History): string | undefined {
+  const isKeyed = calls[0].key === "signed";
+  if (runs.slice(0, -1).some((run) => !isKeyed || !hasKeyEnded(run, Infinity, history))) return "is executed twice";
+  const isDenied = calls.every(({ told }) => /^(?:waiting|not done|conflict|unsent)$/.test(told));
+  return runs.length > 0 && isDenied ? "is executed, although every answer has denied that" : undefined;
+}
+
+/** Whether the caller could know, when the call began, that its key was done with this input. */
+function wasDone(call: Call, { runs, kept }: Order, history: History): boolean {
+  const first = kept.find(({ end, size }) => end < call.start && size === call.size);
+  const run = runs.find(({ id }) => id === first?.id) ?? runs[0] ?? { time: -Infinity };
+  return first !== undefined && !(call.key === "signed" && hasKeyEnded(run, call.end, history));
+}
+
+function judgeTruth(call: Call, order: Order, history: History): string | undefined {
+  const { runs, kept } = order;
+  const named = runs.filter(({ id }) => id === undefined || id === call.id);
+  switch (call.told) {
+    case "done":
+      if (call.key === "header" && !/idempotency/i.test(call.warning ?? ""))
+        return "has an ignored key, and no warning";
+      if (!kept.includes(call)) return undefined;
+      if (!named.some(({ size }) => size === call.size)) return "is told done, but was never executed";
+      if (call.lacksResult || named.some(({ result }) => isDeepStrictEqual(result, call.result))) return undefined;
+      return call.result === undefined ? "is told done without its result" : "is told another result";
+    case "waiting":
+      if (history.executions.some(({ id }) => id === call.id)) return "is told waiting, but was executed";
+      return kept.includes(call) && wasDone(call, order, history) && kept[0].id !== call.id
+        ? "opens a second request"
+        : undefined;
+    case "not done":
+      // Bytes that their first node has refused can still be executed by a later call that sends them again.
+      if (named.length > 0 && (call.isResent || !order.calls.some(({ isResent, id }) => isResent && id === call.id)))
+        return "is told not done, but was executed";
+      return wasDone(call, order, history) ? "is told not done, but its key was done" : undefined;
+    case "conflict":
+      return order.calls.some(({ size }) => size !== call.size) && named.length === 0
+        ? undefined
+        : "is told of a conflict that there is not";
+    case "other":
+      return "ends with an error that the manual does not list";
+    default:
+      return undefined;
+  }
+}
+
+function judgeDeadline(call: Call | Read, { stalls }: History): string | undefined {
+  const stalledMs = stalls.reduce((sum, stall) => sum + (overlaps(stall, call) ? stall.end - stall.start : 0), 0);
+  const isLate = call.told === "nothing" || call.end - call.start > computeLongestMs(call) + stalledMs;
+  return isLate ? "outlasts its time limit" : undefined;
+}
+
+/** Whether something has gone wrong in a period, for this signer. */
+function isDisturbed(period: Period, signer: string | undefined, { actions, stalls }: History): boolean {
+  const own = actions.filter((action) => (action.signer ?? signer) === signer);
+  const faults = [...own.map(({ start, end, troublesUntil = end }) => ({ start, end: troublesUntil })), ...stalls];
+  return faults.some(({ start, end }) => overlaps({ start, end: end + SETTLING_MS }, period));
+}
+
+/** Whether the chain's time is ahead of the clocks, and so lets nothing expire. */
+function isTimeStopped(at: number, { actions }: History): boolean {
+  const last = actions.findLast((action) => action.start < at && changesTime(action));
+  return last !== undefined && last.recovery?.resetTo === undefined;
+}
+
+function changesTime({ jumpedTo, recovery }: Action): boolean {
+  return jumpedTo !== undefined || recovery?.resetTo !== undefined;
+}
+
+/** Judges whether a call had the right to end without success. */
+function judgeProgress(call: Call, order: Order, history: History): string | undefined {
+  if (!/^(?:not done|unsent|unknown)$/.test(call.told) || call.meetsKeylessCode) return undefined;
+  const hasTimedOut = call.end - call.start >= call.limitMs - MARGIN_MS.library;
+  // A fault excuses a call that has waited to its deadline only if the chain had no time to answer afterwards.
+  const start = hasTimedOut ? call.end - PATIENCE_MS : call.start;
+  if (start < call.start || isDisturbed({ start, end: call.end }, call.signer, history)) return undefined;
+  // Without a key, only its block can tell of a transaction.
+  if (call.told === "unknown" && call.isResent && call.key === "none")
+    if (listUnseenActions(call, history).some(({ hasPruned }) => hasPruned)) return undefined;
+  if (call.told === "unknown")
+    return isOpenUntilExpiry(call, order, history) ? undefined : "ends unknown without a fault";
+  return hasOwnReason(call, history) ? undefined : "fails without a reason or a fault";
+}
+
+/** Whether a node may have refused a transaction that another one holds, so that only its expiry decides. */
+function isOpenUntilExpiry(call: Call, order: Order, history: History): boolean {
+  // A new client learns the chain's limit from its first answer, which a fault can lose.
+  const isEarly = /EXPIRES_TOO_LATE/.test(call.message ?? "") && isDisturbed(call, call.signer, history);
+  const isRefusable = call.isRefusable || call.isResent || isEarly || isPreparedBeforeRecovery(call, history);
+  if (!isRefusable || wasDone(call, order, history)) return false;
+  return (call.expiresInMs ?? Infinity) + PATIENCE_MS > call.limitMs || isTimeStopped(call.end, history);
+}
+
+/** Lists the actions that the call's client may not have known of. */
+function listUnseenActions(call: Call, { actions }: History): Action[] {
+  return actions.filter(({ start, end }) => start < call.end && end + SETTLING_MS > call.informedAt);
+}
+
+/** Whether a transaction that the client cannot sign again may be for the chain before a recovery. */
+function isPreparedBeforeRecovery(call: Call, history: History): boolean {
+  const isPrepared = /^(?:prepare|submitMany|command)$/.test(call.entry);
+  return isPrepared && listUnseenActions(call, history).some(({ recovery }) => recovery !== undefined);
+}
+
+function hasOwnReason(call: Call, history: History): boolean {
+  const { isOfApplication, isResent, isRefusable, expiresInMs, why, message = "" } = call;
+  if (isOfApplication || (/recover/.test(message) && isPreparedBeforeRecovery(call, history))) return true;
+  if (!/expir/i.test(`${why} ${message}`)) return false;
+  return isResent || isRefusable || expiresInMs !== undefined || listUnseenActions(call, history).some(changesTime);
+}
+
+function judgeRead(read: Read, { runs, kept }: Order, history: History): string | undefined {
+  if (read.told === "unknown")
+    return isDisturbed(read, undefined, history) ? undefined : "fails without a reason or a fault";
+  const isMissed = read.told === "absent" && kept.some(({ told, end }) => told === "done" && end <= read.start);
+  if (isMissed) return "misses an order that was done";
+  const mayBeLost = history.actions.some(({ recovery }) => read.start < (recovery?.stoppedAt ?? 0));
+  return read.told === "found" && runs.length === 0 && !mayBeLost
+    ? "finds an order that was never executed"
+    : undefined;
+}

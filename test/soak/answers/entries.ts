@@ -1,0 +1,200 @@
+/** The ways in which a program makes a call, one row each. Each reads its answer as the manual tells a user to. */
+import { execFile } from "node:child_process";
+import { createHash, randomBytes } from "node:crypto";
+import { toHex } from "../../../base/bytes.ts";
+import type { CairnClient, ClientError, Outcome, PreparedTransaction, Signer } from "../../../src/client/index.ts";
+import type { Unknown } from "../../../src/client/submit/outcome.ts";
+import { killOnExit } from "../../../tools/network/processes.ts";
+import type { Chain } from "./chain.ts";
+import type { Answer, Call } from "./history.ts";
+
+/** A call as its program makes it. */
+export interface Request {
+  readonly chain: Chain;
+  readonly client: CairnClient;
+  readonly urls: readonly string[];
+  readonly signer: Signer;
+  /** True if the signer does not answer. */
+  readonly isSignerSilent: boolean;
+  readonly operation: string;
+  readonly input: Readonly<Record<string, unknown>>;
+  readonly call: Pick<Call, "order" | "key" | "signer" | "limitMs" | "expiresInMs">;
+  /** Returns the transaction that the program has stored for the order, or stores a new one. */
+  readonly store: (prepare: () => Promise<PreparedTransaction>) => Promise<PreparedTransaction>;
+}
+
+export const ENTRIES = {
+  submit,
+  outcome: (request) => connect(request).outcome(toOperations(request), toOptions(request)).then(readOutcome),
+  prepare: async (request) => readOutcome(await request.client.submit(await prepare(request), toLimit(request))),
+  submitMany: async (request) =>
+    readOutcome((await request.client.submitMany([await prepare(request)], toLimit(request)))[0]),
+  approval: submit,
+  command: runCommand,
+  http: post,
+} satisfies Record<string, (request: Request) => Promise<Answer>>;
+
+export type EntryName = keyof typeof ENTRIES;
+
+function connect({ chain, client, signer }: Request) {
+  return client.for(chain.plan.application as string, { signer, onWarning: () => undefined });
+}
+
+const toOperations = ({ operation, input }: Request) => ({ [operation]: input });
+const onRefusal = (): void => undefined;
+const toLimit = ({ call }: Request) => ({ timeoutMs: call.limitMs, onRefusal });
+
+function toOptions({ call: { order, key, limitMs, expiresInMs } }: Request) {
+  return { timeoutMs: limitMs, expiresInMs, onRefusal, ...(key === "signed" && { idempotencyKey: order }) };
+}
+
+async function submit(request: Request): Promise<Answer> {
+  if (request.chain.plan.application === "kv")
+    return readOutcome(await request.client.submit(toOperations(request) as never, toOptions(request)));
+  const { id, height, result, waiting } = await connect(request).submit[request.operation](
+    request.input,
+    toOptions(request),
+  );
+  return { told: waiting ? "waiting" : "done", id, height, result: readResult(result) };
+}
+
+function prepare(request: Request): Promise<PreparedTransaction> {
+  return request.store(() => connect(request).prepare(toOperations(request), toOptions(request)));
+}
+
+/** Shortens a result. That of an approval has the result of the approved operation inside. */
+function readResult(given: unknown): unknown {
+  const { status, result, serial, text } = Object(given);
+  if (status === "executed") return readResult(result);
+  return text === undefined ? given : { serial, size: text.length };
+}
+
+function readFailure(id: string | undefined, code: string, message: string, applicationCode?: string): Answer {
+  const told = applicationCode === "IDEMPOTENCY_KEY_CONFLICT" ? "conflict" : "not done";
+  const isOfApplication = applicationCode !== undefined || /^(?:INVALID_INPUT|UNKNOWN_FIELD)$/.test(code);
+  return { told, id, why: applicationCode ?? code, message, isOfApplication };
+}
+
+function readOutcome(outcome: Outcome | Unknown): Answer {
+  const { id, status, warning } = outcome as Outcome;
+  switch (outcome.status) {
+    case "irreversible": {
+      const { height, receipt } = outcome;
+      // Without its receipt, a transaction may have failed.
+      if (typeof receipt !== "object")
+        return /already done/.test(warning ?? "")
+          ? { told: "done", id, height, lacksResult: true }
+          : { told: "unknown", id, why: "no receipt" };
+      if (!receipt.ok) return readFailure(id, receipt.code!, receipt.message!, receipt.applicationCode);
+      const result = readResult(receipt.result ?? receipt.version);
+      return { told: Object(result).status === "waiting" ? "waiting" : "done", id, height, result, warning };
+    }
+    case "invalid":
+    case "rejected":
+      return readFailure(id, outcome.code, outcome.message, outcome.applicationCode);
+    case "expired":
+      return readFailure(id, status, outcome.refusal?.message ?? "", outcome.refusal?.applicationCode);
+    case "unknown":
+      return { told: "unknown", id, why: status, message: outcome.message };
+    default:
+      return { told: "other", id, why: status };
+  }
+}
+
+export function readError({ code, details, message, stack }: ClientError): Answer {
+  const { id, height, nodeCode = code, applicationCode } = { ...details };
+  if (code === "ALREADY_DONE") return { told: "done", why: code, id, height, lacksResult: true };
+  if (code === "NOT_DONE") return readFailure(id, nodeCode, message, applicationCode);
+  if (code === "OUTCOME_UNKNOWN") return { told: "unknown", id, why: code, message };
+  const isUnsent = /^(?:UNREACHABLE|TIMEOUT|INVALID_ARGUMENT|REFUSED)$/.test(code);
+  return { told: isUnsent ? "unsent" : "other", why: nodeCode, message: isUnsent ? message : stack };
+}
+
+/** A signing program that prints nothing, and ends after the command that has started it. */
+const SILENT_SIGNER = "while kill -0 $PPID 2>/dev/null; do sleep 1; done";
+
+function runCommand({ chain, urls, signer, isSignerSilent, operation, input, call }: Request): Promise<Answer> {
+  const words = [
+    ...(operation === "put" ? ["kv", "put", call.order, ""] : ["call", operation, JSON.stringify(input)]),
+    ...urls.flatMap((url) => ["--url", url]),
+    ...(isSignerSilent ? ["--key", signer.publicKey, "--signer", SILENT_SIGNER] : ["--key", `${call.signer}.key`]),
+    ...(call.key === "signed" ? ["--idempotency-key", call.order] : []),
+    `--timeout=${call.limitMs}ms`,
+    "--json",
+  ];
+  return new Promise((resolve) => {
+    const how = { cwd: chain.dir, timeout: STEP_LIMIT_MS, killSignal: "SIGKILL" } as const;
+    const child = execFile(process.execPath, [chain.command, ...words], how, (error, out, err) =>
+      resolve(readCommandAnswer(Number(error?.code ?? 0), out, err)),
+    );
+    killOnExit(child, () => child.kill("SIGKILL"));
+  });
+}
+
+const STEP_LIMIT_MS = 90_000;
+
+function readCommandAnswer(exitStatus: number, out: string, err: string): Answer {
+  const printed = out.startsWith("{") ? JSON.parse(out) : {};
+  const { status, error } = printed;
+  if (status === undefined) {
+    const message = error?.message ?? err;
+    return { told: exitStatus === 1 || exitStatus === 3 ? "unsent" : "other", why: `exit ${exitStatus}`, message };
+  }
+  const answer = readOutcome({
+    ...printed,
+    ...error,
+    refusal: error,
+    status: status === "pending" ? "unknown" : status,
+  });
+  const isSuccess = answer.told === "done" || answer.told === "waiting";
+  return isSuccess === (exitStatus === 0) ? answer : { ...answer, told: "other", why: `${status}, exit ${exitStatus}` };
+}
+
+/** Signs and posts a call as docs/guides/other-languages.md and docs/reference/http.md say. */
+async function post({ chain, urls: [url], operation, input, call }: Request): Promise<Answer> {
+  const signal = AbortSignal.timeout(call.limitMs);
+  const key = chain.keys[call.signer as "ann"];
+  const ask = async (path: string, body?: unknown, headers = {}) => {
+    const how = {
+      method: "POST",
+      body: JSON.stringify(body),
+      headers: { "content-type": "application/json", ...headers },
+    };
+    const answer = await fetch(`${url}/v1/${path}`, { signal, ...(body !== undefined && how) });
+    return { status: answer.status, headers: answer.headers, json: JSON.parse(await answer.text()) };
+  };
+  const sign = ({ headers }: { readonly headers: Headers }) => {
+    const list = [{ [operation]: input }, { "cairn.idempotencyKey": call.order }];
+    const operations = JSON.stringify(call.key === "signed" ? list : list[0]);
+    const [author, nonce] = [key.publicKey, randomBytes(16).toString("hex")];
+    const expiresAt = Number(headers.get("cairn-time")) + Math.min(30_000, 0.9 * Number(headers.get("cairn-lifetime")));
+    const text = ["cairn/1/transactionText", headers.get("cairn-chain"), author, nonce, expiresAt, operations].join(
+      "\n",
+    );
+    return {
+      operations,
+      author,
+      nonce,
+      expiresAt,
+      signature: toHex(key.sign(createHash("sha256").update(text).digest())),
+    };
+  };
+  try {
+    const body = operation === "put" ? { put: input } : sign(await ask("operations"));
+    const header = call.key === "header" ? { "idempotency-key": call.order } : {};
+    const { status, json } = await ask("transactions?wait=irreversible", body, header);
+    if (status === 200) return readOutcome(json);
+    const { code, message, applicationCode, details } = json.error;
+    if (status !== 400) return { told: "unknown", why: code, message };
+    const failure = readFailure(details?.id, code, message, applicationCode);
+    if (call.key !== "signed" || failure.told === "conflict") return failure;
+    const use = await ask("query/cairn.idempotencyKey?linearizable=true", { author: key.publicKey, key: call.order });
+    if (use.status !== 200) return { told: "unknown", why: use.json.error.code, message: use.json.error.message };
+    if (use.json.result === null) return failure;
+    // The query does not say whether the key was used with this input.
+    const isRepetition = applicationCode === "IDEMPOTENCY_KEY_USED";
+    return isRepetition ? { told: "done", ...use.json.result, lacksResult: true } : { ...failure, told: "unsent" };
+  } catch (error) {
+    return { told: "unknown", why: "no answer", message: String(error) };
+  }
+}

@@ -1,0 +1,95 @@
+/** The record of a run: what callers asked and were told, what went wrong meanwhile, and what the chain has executed. */
+
+/** Times are in ms since the run began. */
+export interface Period {
+  readonly start: number;
+  readonly end: number;
+}
+
+export interface Answer {
+  /**
+   * `unsent` speaks only of this call, and `not done` also of its key. `conflict` says that the key was used with another
+   * input. `nothing` is a call that never ended, and `other` an error that the manual does not list.
+   */
+  readonly told: "done" | "waiting" | "not done" | "conflict" | "unsent" | "unknown" | "nothing" | "other";
+  /** The code of an error, or the status of an outcome. */
+  readonly why?: string | undefined;
+  readonly message?: string | undefined;
+  /** The transaction that the answer names. */
+  readonly id?: string | undefined;
+  readonly height?: number | undefined;
+  readonly result?: unknown;
+  /** True if the application has refused or failed the call. */
+  readonly isOfApplication?: boolean;
+  /** True if the answer says that it lacks the result. */
+  readonly lacksResult?: boolean;
+  readonly warning?: string | undefined;
+}
+
+export interface Call extends Answer, Period {
+  readonly entry: string;
+  readonly order: string;
+  /** The part of the input in which two calls for one order can differ. */
+  readonly size: number;
+  readonly signer: string;
+  /** Where the call has its idempotency key. Calls for an order without one all send the same bytes. */
+  readonly key: "none" | "signed" | "header";
+  readonly limitMs: number;
+  /** The lifetime that the caller has chosen, if any. */
+  readonly expiresInMs?: number | undefined;
+  /** True if the call sends the bytes that an earlier call has prepared. */
+  readonly isResent?: boolean;
+  /** True if the code in force may refuse the call before it is in a block. */
+  readonly isRefusable?: boolean;
+  /** True if the call has a key, and the code in force has none. */
+  readonly meetsKeylessCode?: boolean;
+  /** When the client has last learnt the chain's id and time for certain. */
+  readonly informedAt: number;
+}
+
+/** A linearizable read of whether an order has been executed. */
+export interface Read extends Period {
+  readonly entry: string;
+  readonly order: string;
+  readonly limitMs: number;
+  readonly told: "found" | "absent" | "unknown" | "nothing";
+  readonly message?: string | undefined;
+}
+
+/** The facts about an action that decide what a caller may be told. */
+export interface ActionFacts {
+  /** The only signer that the action troubles. */
+  readonly signer?: string;
+  /** When the last call ends whose signature the action withholds. */
+  readonly troublesUntil?: number;
+  /** The time to which the clocks have jumped, ms since the epoch. */
+  readonly jumpedTo?: number;
+  /** When the old chain has stopped, and its last block that the new one keeps. `resetTo` is in ms since the epoch. */
+  readonly recovery?: { readonly stoppedAt: number; readonly lastBlock: number; readonly resetTo?: number };
+  /** True if nodes have deleted their old blocks. */
+  readonly hasPruned?: boolean;
+  readonly detail?: string;
+}
+
+export interface Action extends ActionFacts, Period {
+  readonly name: string;
+}
+
+export interface Execution {
+  readonly order: string;
+  readonly size: number;
+  readonly result: unknown;
+  /** The transaction, and the time of its block in ms since the epoch. The key-value application keeps neither. */
+  readonly id?: string;
+  readonly time?: number;
+}
+
+export interface History {
+  readonly calls: Call[];
+  readonly reads: Read[];
+  readonly actions: Action[];
+  /** Periods in which this machine did not run the callers. */
+  readonly stalls: Period[];
+  /** What the final chain has executed, in order. */
+  readonly executions: Execution[];
+}

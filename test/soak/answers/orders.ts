@@ -1,0 +1,75 @@
+/** The application of the checker, in the variants between which the operators change. */
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { writeProject } from "../../../tools/bench/project.ts";
+import { runProgram } from "../../../tools/network/processes.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
+
+/** `extra` is what an order's input needs under a variant. */
+export const VARIANTS = {
+  keyless: { hasKeys: false, fields: "", extra: {} },
+  plain: { hasKeys: true, fields: "", extra: {} },
+  defaulted: { hasKeys: true, fields: 'note: z.string().default("none")', extra: {} },
+  demanding: { hasKeys: true, fields: "currency: z.string()", extra: { currency: "EUR" } },
+};
+
+export interface Code {
+  readonly variant: keyof typeof VARIANTS;
+  readonly version: number;
+}
+
+/** Each execution gets a serial number. `admit` refuses `rush` half of the time, and a large amount can fail. */
+function buildSource({ variant, version }: Code): string {
+  const { hasKeys, fields } = VARIANTS[variant];
+  return `
+import { accounts, approvedBy } from "cairn-ledger/accounts/v2";
+import { application, collection, fail } from "cairn-ledger/application";
+import { z } from "zod";
+
+const input = z.object({ order: z.string(), size: z.int(), amount: z.int(), ${fields} });
+
+function execute({ order, size, amount }: any, { log, totals }: any) {
+  const serial = (totals.get("") ?? 0) + 1;
+  if (amount > 50 && serial % 3 === 0) fail("FULL", "there is no room for a large amount");
+  totals.set("", serial);
+  totals.set(order, serial);
+  log.set(serial, { order, size, serial, time: Date.now() });
+  return { serial, text: "x".repeat(size) };
+}
+
+const define = () =>
+  application("orders", { log: collection<any, number>().versioned(), totals: collection<number>(), stock: collection<any, number>() })
+    .strict()${hasKeys ? ".idempotencyKeys()" : ""}
+    .use(accounts())
+    .admit((names, { totals }) => {
+      if (names.includes("rush") && (totals.get("") ?? 0) % 16 >= 8) fail("CLOSED", "rush orders are closed");
+    })
+    .operation("place", input, execute)
+    .operation("rush", input, execute)
+    .operation("grant", input, approvedBy({ role: "admin", count: 2 }), execute)
+    .operation("fill", z.object({ count: z.int() }), ({ count }, { stock }) => {
+      for (let i = 0; i < count; i++) stock.set(i, { i });
+    })
+    .query("has", z.object({ order: z.string() }), ({ order }, { totals }) => totals.has(order))
+    .query("log", z.object({}), (_, { log }) => [...log.values()].map((each) => ({ ...each, id: [...log.history(each.serial)][0].transaction })));
+
+export default ${version === 1 ? "define()" : "define().upgradeFrom(define(), { stock: (each: any) => ({ ...each, unit: 1 }) })"};
+`;
+}
+
+const packedFiles = new Map<string, Promise<string>>();
+
+/** Packs a variant with a checkout, once for all runs. Returns the file. */
+export function packOrders(checkout: string, code: Code): Promise<string> {
+  const name = `${checkout} ${code.variant} ${code.version}`;
+  if (!packedFiles.has(name)) packedFiles.set(name, pack(checkout, code));
+  return packedFiles.get(name)!;
+}
+
+async function pack(checkout: string, code: Code): Promise<string> {
+  const cwd = join(scratchDirectory(), "orders");
+  mkdirSync(cwd);
+  const words = ["pack", writeProject(cwd, buildSource(code), checkout), "--out", "orders.cairn"];
+  await runProgram(process.execPath, [join(checkout, "bin", "cairn.js"), ...words], { cwd, withinMs: 180_000 });
+  return join(cwd, "orders.cairn");
+}
