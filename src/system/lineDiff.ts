@@ -8,20 +8,41 @@ const CONTEXT_LINES = 3;
 /** Number of lines of both texts up to which a shortest diff is searched, whose memory grows with their square. */
 const SEARCHED_LINES_MAX = 6_000;
 
-/** Lists the lines of both texts. If their differing parts are very long, one replaces the other in whole. */
+/** Lists the lines of both texts. */
 export function diffLines(before: string, after: string): DiffLine[] {
-  const [old, next] = [toLines(before), toLines(after)];
+  return compareLines(toLines(before), toLines(after));
+}
+
+function compareLines(old: readonly string[], next: readonly string[]): DiffLine[] {
   const shortest = Math.min(old.length, next.length);
   let [head, tail] = [0, 0];
   while (head < shortest && old[head] === next[head]) head++;
   while (head + tail < shortest && old.at(-1 - tail) === next.at(-1 - tail)) tail++;
-  const [removed, added] = [old.slice(head, old.length - tail), next.slice(head, next.length - tail)];
-  const mark = (sign: DiffLine[0], lines: readonly string[]) => lines.map((text): DiffLine => [sign, text]);
-  const changed =
-    removed.length > 0 && added.length > 0 && removed.length + added.length <= SEARCHED_LINES_MAX
-      ? diff(removed, added).map(([side, text]): DiffLine => [side === 0 ? " " : side === 1 ? "-" : "+", text])
-      : [...mark("-", removed), ...mark("+", added)];
+  const changed = compareDifferingLines(old.slice(head, old.length - tail), next.slice(head, next.length - tail));
   return [...mark(" ", old.slice(0, head)), ...changed, ...mark(" ", old.slice(old.length - tail))];
+}
+
+/** Cuts long texts in two at a line that both have, so that each search stays short. */
+function compareDifferingLines(old: readonly string[], next: readonly string[]): DiffLine[] {
+  const places = Map.groupBy(next.keys(), (at) => next[at]);
+  const shared = [...old.keys()].filter((at) => places.has(old[at]));
+  if (shared.length === 0) return [...mark("-", old), ...mark("+", next)];
+  if (old.length + next.length <= SEARCHED_LINES_MAX)
+    return diff(old, next).map(([side, text]): DiffLine => [side === 0 ? " " : side === 1 ? "-" : "+", text]);
+  const unique = shared.filter((at) => places.get(old[at])?.length === 1);
+  const candidates = unique.length > 0 ? unique : shared;
+  const cut = candidates[candidates.length >> 1] as number;
+  const distance = (at: number): number => Math.abs(at - cut);
+  const match = (places.get(old[cut]) as number[]).reduce((best, at) => (distance(at) < distance(best) ? at : best));
+  return [
+    ...compareLines(old.slice(0, cut), next.slice(0, match)),
+    [" ", old[cut] as string],
+    ...compareLines(old.slice(cut + 1), next.slice(match + 1)),
+  ];
+}
+
+function mark(sign: DiffLine[0], lines: readonly string[]): DiffLine[] {
+  return lines.map((text) => [sign, text]);
 }
 
 function toLines(text: string): string[] {

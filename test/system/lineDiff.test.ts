@@ -29,3 +29,14 @@ test("Long texts that differ throughout replace each other", () => {
   const number = (prefix: string): string => toText(Array.from({ length: 100_000 }, (_, index) => prefix + index));
   expect(diffLines(number("a"), number("b"))).toHaveLength(200_000);
 });
+
+test.each([
+  ["different", (index: number) => `code ${index}`],
+  ["repeated", (index: number) => `rate ${index % 7}`],
+])("Two changes far apart in a long text of %s lines are all that its diff marks", (_, toLine) => {
+  const old = Array.from({ length: 50_000 }, (_, index) => toLine(index));
+  const next = old.with(100, "first").with(49_000, "second");
+  const diff = diffLines(toText(old), toText(next));
+  expect(diff.filter(([mark]) => mark !== " ")).toHaveLength(4);
+  expect([keepSide(diff, "+"), keepSide(diff, "-")]).toEqual([old, next]);
+});
