@@ -267,6 +267,10 @@ const changesSchema = z.object({
     .record(z.string(), z.record(z.string(), z.string()))
     .optional()
     .describe("for each collection with a schema, its fields and their types: string, number, boolean or json"),
+  partlyDescribed: z
+    .array(z.string())
+    .optional()
+    .describe("the collections in fields whose entries may have further fields"),
 });
 
 export const changesRoute = route({

@@ -14,9 +14,11 @@ export interface Schema<Input = unknown, Output = Input> {
      */
     readonly validate: (value: unknown) => Checked<Output> | object;
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
-    readonly jsonSchema?: { readonly input: (options: JsonSchemaOptions) => unknown } | undefined;
+    readonly jsonSchema?: { readonly input: ToJsonSchema; readonly output?: ToJsonSchema } | undefined;
   };
 }
+
+type ToJsonSchema = (options: JsonSchemaOptions) => unknown;
 
 interface JsonSchemaOptions {
   readonly target: string;
@@ -62,6 +64,20 @@ export function isSchema(value: unknown): value is Schema {
   return typeof (value as Partial<Schema> | undefined)?.["~standard"]?.validate === "function";
 }
 
+interface EarlySchema {
+  safeParse(value: unknown): { readonly data?: unknown; readonly error?: { readonly issues: readonly Issue[] } };
+}
+
+/** Wraps a schema of Zod 3.23 or older, which lacks Standard Schema; undefined for any other value. */
+export function adaptEarlySchema(value: unknown): Schema | undefined {
+  if (isSchema(value) || typeof (value as Partial<EarlySchema> | undefined)?.safeParse !== "function") return undefined;
+  const check = (input: unknown): Checked<unknown> => {
+    const { data, error } = (value as EarlySchema).safeParse(input);
+    return error ? { issues: error.issues } : { value: data };
+  };
+  return { "~standard": { version: 1, vendor: "zod", validate: check } };
+}
+
 /** Checks for a promise and swallows its rejection, because an unhandled rejection would crash the node. */
 export function isPromise(value: unknown): boolean {
   if (typeof value !== "object" || value === null || !("then" in value) || typeof value.then !== "function")
@@ -76,12 +92,12 @@ function formatIssue({ path = [], message }: Issue): string {
 }
 
 /** Converts a schema to JSON Schema; undefined if the library cannot. */
-export function toJsonSchema(schema: Schema): unknown {
+export function toJsonSchema(schema: Schema, side: "input" | "output" = "input"): unknown {
   try {
     // This option makes Zod emit "any" for a field that JSON Schema cannot express, so that the other fields are still
     // described.
     const libraryOptions = { unrepresentable: "any" };
-    return schema["~standard"].jsonSchema?.input({ target: "draft-2020-12", libraryOptions });
+    return schema["~standard"].jsonSchema?.[side]?.({ target: "draft-2020-12", libraryOptions });
   } catch {
     return undefined; // for instance, for a schema that transforms
   }

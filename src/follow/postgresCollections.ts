@@ -3,19 +3,19 @@
  * So field columns are altered only at the end of a transaction and filled from `value`, and lock waits are kept short.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import {
-  applyColumnCheck,
   type CollectionChange,
   type CollectionTable,
   type CollectionTables,
   type Column,
-  type ColumnCheck,
   type ColumnType,
   computeColumns,
   type StoredForms,
   defineTable,
-  listColumnChecks,
+  toColumnType,
 } from "./collectionTables.ts";
+import { type ColumnReview, type FoundType, listColumnReviews } from "./columnReview.ts";
 import { encodeByteaArray, encodeTextArray } from "./postgresArrays.ts";
 import { createWriteConflictError, TargetError } from "./tables.ts";
 
@@ -135,11 +135,11 @@ class PostgresCollections implements CollectionTables {
         this.#query,
         changing.map(({ table }) => table.name),
       );
-    for (const { table, statements } of changing) {
+    for (const { table, statements } of plans) {
       for (const statement of statements) await this.#query(statement);
       await this.#saveTableDefinition(table);
     }
-    for (const check of listColumnChecks(this.#tables, forms)) await this.#dropRemovedFields(check);
+    for (const review of listColumnReviews(this.#tables.values(), forms)) await this.#reviewColumns(review);
     this.#pendingDefinitions.clear();
     this.#widenedKeys.clear();
     await this.#query("UPDATE cairn_position SET state_height = $1", [height]);
@@ -147,16 +147,42 @@ class PostgresCollections implements CollectionTables {
     this.height = height;
   }
 
-  async #dropRemovedFields(check: ColumnCheck): Promise<void> {
-    const { name } = check.table;
-    const hasRowWith = async (json: string): Promise<boolean> =>
-      (await this.#query(`SELECT 1 FROM "${name}" WHERE ${json} IS NOT NULL LIMIT 1`)).length > 0;
-    if (!(await hasRowWith("value"))) return;
-    const dropped: Column[] = [];
-    for (const column of check.columns) if (!(await hasRowWith(`value -> '${column.of}'`))) dropped.push(column);
-    if (dropped.length > 0) await lockTables(this.#query, [name]);
-    for (const column of dropped) await this.#query(`ALTER TABLE "${name}" DROP COLUMN "${column.name}"`);
-    await this.#saveTableDefinition(applyColumnCheck(check, dropped));
+  async #reviewColumns(review: ColumnReview): Promise<void> {
+    const { dropped, renamed, table } = review.plan(await this.#findTypes(review.table));
+    const alter = `ALTER TABLE "${table.name}"`;
+    const statements = [
+      ...dropped.map(({ name }) => `${alter} DROP COLUMN "${name}"`),
+      ...renamed.map(([from, to]) => `${alter} RENAME "${from}" TO "${to}"`),
+    ];
+    const columns: Column[] = [];
+    for (const column of table.columns) {
+      const before = review.table.columns.find(({ of }) => of === column.of) as Column;
+      // A column that a view uses keeps its type, which holds all its values.
+      const stays = before.type === column.type || (await this.#isColumnUsedByView(table.name, before.name));
+      columns.push(stays ? { ...column, type: before.type } : column);
+      if (!stays)
+        statements.push(
+          `${alter} ALTER "${column.name}" TYPE ${column.type} USING ${castJson(toJson(column), column.type)}`,
+        );
+    }
+    if (statements.length > 0) await lockTables(this.#query, [table.name]);
+    for (const statement of statements) await this.#query(statement);
+    await this.#saveTableDefinition({ ...table, columns });
+  }
+
+  async #findTypes({ name, columns }: CollectionTable): Promise<FoundType[]> {
+    const types = columns.map((column) => {
+      const json = typeof column.of === "number" ? toJson(column) : `value -> '${column.of}'`;
+      return `jsonb_agg(DISTINCT jsonb_typeof(${json}))`;
+    });
+    const [row] = (await this.#query(`SELECT to_jsonb(ARRAY[${types.join(", ")}]) AS types FROM "${name}"`)) as {
+      readonly types: readonly (readonly (string | null)[] | null)[];
+    }[];
+    return columns.flatMap(({ of }, at) =>
+      (row?.types[at] ?? []).flatMap((type): FoundType[] =>
+        type === null ? [] : [[of, type === "null" ? undefined : toColumnType(type)]],
+      ),
+    );
   }
 
   /**
@@ -176,11 +202,12 @@ class PostgresCollections implements CollectionTables {
       return this.#saveTableDefinition({ ...table, columns });
     }
     const columns = computeColumns(this.#pendingDefinitions.get(collection) ?? known, change);
-    if (columns.every((column) => hasColumn(known, column))) return known;
+    if (isDeepStrictEqual(columns, known.columns) && !this.#pendingDefinitions.has(collection)) return known;
     this.#pendingDefinitions.set(collection, { ...known, columns });
     const table = await this.#alterKeyColumns(known, columns);
-    // Skip columns with a pending type change, except text columns, which accept any value.
-    const isWritten = (column: Column): boolean => column.type === "text" || hasColumn({ columns }, column);
+    // Skip columns with a pending type change, except those of text and JSON, which accept any value.
+    const isWritten = (column: Column): boolean =>
+      column.type === "text" || column.type === "jsonb" || hasColumn({ columns }, column);
     return { ...table, columns: table.columns.filter(isWritten) };
   }
 
@@ -209,20 +236,19 @@ class PostgresCollections implements CollectionTables {
     const columns: Column[] = [];
     const statements: string[] = [];
     for (const column of wanted.columns) {
-      const { name, of } = column;
+      const { name } = column;
       const before = table.columns.find((each) => each.name === name);
-      const json = typeof of === "number" ? `"${name}"` : `nullif(value -> '${of}', 'null')`;
+      const json = toJson(column);
       const isSame = before?.type === column.type && !this.#widenedKeys.has(`${table.name} ${name}`);
-      // Leave a text column as it is if a view uses it: PostgreSQL cannot change its type, and text holds any value.
-      if (
-        before !== undefined &&
-        (isSame || (before.type === "text" && (await this.#isColumnUsedByView(table.name, name))))
-      ) {
-        columns.push(before);
+      // Leave a column that holds any value as it is if a view uses it, because PostgreSQL cannot change its type.
+      const holdsAll =
+        before?.type === "text" || (before?.type === "jsonb" && !this.#widenedKeys.has(`${table.name} ${name}`));
+      if (before !== undefined && (isSame || (holdsAll && (await this.#isColumnUsedByView(table.name, name))))) {
+        columns.push({ ...column, type: before.type });
         continue;
       }
       const type = (await this.#queryColumnType(table.name, json)) ?? before?.type ?? column.type;
-      const value = type === "jsonb" ? json : `(${json} #>> '{}')::${type}`;
+      const value = castJson(json, type);
       columns.push({ ...column, type });
       if (before === undefined) statements.push(`${alter} ADD COLUMN "${name}" ${type}`);
       if (before === undefined || before.type === type)
@@ -247,7 +273,7 @@ class PostgresCollections implements CollectionTables {
       `SELECT DISTINCT jsonb_typeof(${json}) AS type FROM "${table}" WHERE ${json} IS NOT NULL`,
     )) as { readonly type: string }[];
     if (types.length === 0) return undefined;
-    return (types.length === 1 && COLUMN_TYPE_BY_JSON_TYPE[types[0]?.type as string]) || "jsonb";
+    return types.length === 1 ? toColumnType(types[0]?.type as string) : "jsonb";
   }
 
   async #saveTableDefinition(table: CollectionTable): Promise<CollectionTable> {
@@ -271,12 +297,14 @@ function hasColumn({ columns }: Pick<CollectionTable, "columns">, { name, type }
   return columns.some((column) => column.name === name && column.type === type);
 }
 
-/** Maps the results of `jsonb_typeof` to column types. */
-const COLUMN_TYPE_BY_JSON_TYPE: Readonly<Record<string, ColumnType>> = {
-  string: "text",
-  number: "numeric",
-  boolean: "boolean",
-};
+/** Returns the expression for a column's value as `jsonb`. That of a field comes from the column `value`. */
+function toJson({ name, of }: Column): string {
+  return typeof of === "number" ? `to_jsonb("${name}")` : `nullif(value -> '${of}', 'null')`;
+}
+
+function castJson(json: string, type: ColumnType): string {
+  return type === "jsonb" ? json : `(${json} #>> '{}')::${type}`;
+}
 
 /** The table has an alias, because one named `excluded` would be taken for the new row. */
 function buildUpsertSql(table: string, columns: readonly Column[]): string {

@@ -1,17 +1,17 @@
-/** Collection tables in SQLite. SQLite columns accept values of any type, so their types never need to change. */
+/** Collection tables in SQLite. SQLite columns accept values of any type, so only `cairn_collections` has their types. */
+import { isDeepStrictEqual } from "node:util";
 import type Database from "better-sqlite3";
 import {
-  applyColumnCheck,
   type CollectionChange,
   type CollectionTable,
   type CollectionTables,
   type Column,
-  type ColumnCheck,
+  type ColumnType,
   computeColumns,
   type StoredForms,
   defineTable,
-  listColumnChecks,
 } from "./collectionTables.ts";
+import { type ColumnReview, type FoundType, listColumnReviews } from "./columnReview.ts";
 import { createWriteConflictError, DROP_VIEW_HINT, TargetError } from "./tables.ts";
 
 const CREATE_TABLES_SQL = `
@@ -21,6 +21,15 @@ CREATE TABLE cairn_collections (
   columns TEXT NOT NULL
 ) STRICT;
 ALTER TABLE cairn_position ADD COLUMN state_height INTEGER;`;
+
+/** Maps the types that `json_each` and `typeof` name to column types. */
+const COLUMN_TYPE_BY_SQLITE_TYPE: Readonly<Record<string, ColumnType>> = {
+  text: "text",
+  integer: "numeric",
+  real: "numeric",
+  true: "boolean",
+  false: "boolean",
+};
 
 /** Turns the asynchronous methods of an interface into synchronous ones. */
 type Synchronous<T> = {
@@ -71,20 +80,32 @@ class SqliteCollections implements Synchronous<CollectionTables> {
   }
 
   commit(height: number, forms?: StoredForms): void {
-    for (const check of listColumnChecks(this.#tables, forms)) this.#dropRemovedFields(check);
+    for (const review of listColumnReviews(this.#tables.values(), forms)) this.#reviewColumns(review);
     this.#connection.prepare("UPDATE cairn_position SET state_height = ?").run(height);
     this.#connection.exec("COMMIT");
     this.height = height;
   }
 
-  #dropRemovedFields(check: ColumnCheck): void {
-    const { name } = check.table;
-    const hasRowWith = (json: string): boolean =>
-      this.#connection.prepare(`SELECT 1 FROM "${name}" WHERE ${json} IS NOT NULL LIMIT 1`).get() !== undefined;
-    if (!hasRowWith("value")) return;
-    const dropped = check.columns.filter(({ of }) => !hasRowWith(`value -> '$."${of}"'`));
-    for (const column of dropped) this.#dropColumn(name, column.name);
-    this.#saveTableDefinition(applyColumnCheck(check, dropped));
+  #reviewColumns(review: ColumnReview): void {
+    const { dropped, renamed, table } = review.plan(this.#findTypes(review.table), "jsonb");
+    for (const column of dropped) this.#dropColumn(table.name, column.name);
+    for (const [from, to] of renamed) this.#connection.exec(`ALTER TABLE "${table.name}" RENAME "${from}" TO "${to}"`);
+    this.#saveTableDefinition(table);
+  }
+
+  #findTypes({ name, columns }: CollectionTable): FoundType[] {
+    const ofKeys = columns
+      .filter(({ of }) => typeof of === "number")
+      .map(
+        (each) => ` UNION SELECT ${each.of}, typeof("${each.name}") FROM "${name}" WHERE "${each.name}" IS NOT NULL`,
+      );
+    const ofFields = `SELECT DISTINCT field.key, field.type FROM "${name}" AS entry, json_each(entry.value) AS field
+      WHERE field.key IN (SELECT value FROM json_each(?))`;
+    return this.#connection
+      .prepare<[string], [Column["of"], string]>(ofFields + ofKeys.join(""))
+      .raw()
+      .all(JSON.stringify(columns.map(({ of }) => of).filter((of) => typeof of === "string")))
+      .map(([of, type]) => [of, type === "null" ? undefined : (COLUMN_TYPE_BY_SQLITE_TYPE[type] ?? "jsonb")]);
   }
 
   /** Drops a column with its indexes, as PostgreSQL does. */
@@ -124,7 +145,7 @@ class SqliteCollections implements Synchronous<CollectionTables> {
       );
     } else {
       const added = columns.slice(table.columns.length);
-      if (added.length === 0) return table;
+      if (isDeepStrictEqual(columns, table.columns)) return table;
       for (const column of added) {
         this.#connection.exec(`ALTER TABLE "${table.name}" ADD COLUMN ${buildColumnDefinition(column)}`);
       }

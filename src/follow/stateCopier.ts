@@ -36,7 +36,7 @@ export class StateCopier {
   readonly #tables: CollectionTables;
   readonly #signal: AbortSignal;
   readonly #askKeyNames: () => Promise<KeyNames | undefined>;
-  #keyNames: KeyNames = {};
+  #keyNames: KeyNames | undefined;
   /**
    * Collections seen so far. A new collection may come from an application upgrade, so it triggers a refetch of the key
    * names.
@@ -106,16 +106,17 @@ export class StateCopier {
   }
 
   async #writePage(page: ChangesAnswer, isFirst: boolean): Promise<void> {
-    const { entries, convertedBy = {}, optionalFields = {}, fields = {} } = page;
+    const { entries, convertedBy = {}, optionalFields = {}, fields = {}, partlyDescribed = [] } = page;
     const hasNewFields = !isDeepStrictEqual(fields, this.#forms.fields);
-    this.#forms = { convertedBy, optionalFields, fields };
+    const isConverted = !isDeepStrictEqual(convertedBy, this.#forms.convertedBy ?? {});
     const { size } = this.#knownCollections;
     for (const { collection } of entries) this.#knownCollections.add(collection);
-    if (this.#knownCollections.size > size) this.#keyNames = (await this.#askKeyNames()) ?? {};
+    if (this.#knownCollections.size > size || isConverted) this.#keyNames = await this.#askKeyNames();
+    this.#forms = { convertedBy, optionalFields, fields, partlyDescribed, keyNames: this.#keyNames };
     if (!this.#isOpen) await this.#tables.begin();
     this.#isOpen = true;
     if (isFirst) await this.#tables.clear();
-    await this.#tables.put(addDeclaredFields(groupByCollection(entries, this.#keyNames), fields, hasNewFields));
+    await this.#tables.put(addDeclaredFields(groupByCollection(entries, this.#keyNames ?? {}), fields, hasNewFields));
     this.#onEntries(entries.length);
   }
 

@@ -5,11 +5,13 @@ import Database from "better-sqlite3";
 import * as fc from "fast-check";
 import { Client } from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { z } from "zod";
 import { sha256Hex } from "../../base/hash.ts";
 import { fromBinaryString, utf8 } from "../../base/bytes.ts";
 import { encodeKey, type Key } from "../../src/application/key.ts";
 import {
   addDeclaredFields,
+  type Column,
   groupByCollection,
   computeColumns,
   defineTable,
@@ -18,6 +20,8 @@ import { openPostgres } from "../../src/follow/postgres.ts";
 import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
 import { RowBatch, type TargetDatabase } from "../../src/follow/tables.ts";
+import { type Schema, toJsonSchema } from "../../src/application/schema.ts";
+import { listSchemaFields } from "../../src/http/json/schemaFields.ts";
 import { POSTGRES, PostgresServer, WITHOUT_POSTGRES } from "../fixtures/postgres.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
@@ -160,6 +164,45 @@ function listStatementWords(): string[] {
   ];
 }
 
+const FIELDS = ["a", "b", "c"];
+/** The kinds of fields, each with a stored value and the type of its column. */
+const KINDS = {
+  text: { schema: z.string(), value: "x", type: "text" },
+  number: { schema: z.int(), value: 5, type: "numeric" },
+  flag: { schema: z.boolean(), value: true, type: "boolean" },
+  list: { schema: z.array(z.int()), value: [1], type: "jsonb" },
+  converted: { schema: z.coerce.date().transform((date) => date.getTime()), value: 9, type: "numeric" },
+  either: { schema: z.union([z.int(), z.string()]), value: "7", type: "text" },
+} as const;
+
+/** A version of a collection. Each of its `rows` lists the fields that the entry has, if the version has them. */
+const form = fc.record({
+  schema: fc.constantFrom("closed", "closed", "open", "undescribed", "none"),
+  kinds: fc.dictionary(fc.constantFrom(...FIELDS), fc.constantFrom(...(Object.keys(KINDS) as (keyof typeof KINDS)[])), {
+    minKeys: 1,
+  }),
+  rows: fc.array(fc.subarray(FIELDS), { minLength: 1, maxLength: 3 }),
+  keyNames: fc.constantFrom<string[]>([], ["month"], ["month", "payer"], ["payer", "month"]),
+});
+type Form = typeof form extends fc.Arbitrary<infer T> ? T : never;
+
+function toSchema({ schema, kinds }: Form): Schema {
+  const shape = Object.fromEntries(Object.entries(kinds).map(([name, kind]) => [name, KINDS[kind].schema.optional()]));
+  if (schema === "undescribed")
+    return { "~standard": { version: 1, vendor: "test", validate: (value) => ({ value }) } };
+  return schema === "open" ? z.looseObject(shape) : z.object(shape);
+}
+
+function listEntries({ kinds = {}, rows = [], keyNames = [] }: Partial<Form> = {}): Entry[] {
+  return rows.map((row, at) => ({
+    collection: "lots",
+    key: keyNames.length === 0 ? `key ${at}` : keyNames.map((name) => (name === "month" ? at : "north")),
+    value: Object.fromEntries(
+      Object.entries(kinds).flatMap(([name, kind]) => (row.includes(name) ? [[name, KINDS[kind].value]] : [])),
+    ),
+  }));
+}
+
 describe.each<readonly [string, boolean, () => Promise<Databases>]>([
   ["SQLite", true, async () => inSqlite()],
   [`PostgreSQL${POSTGRES === undefined ? ` (${WITHOUT_POSTGRES})` : ""}`, POSTGRES !== undefined, inPostgres],
@@ -241,6 +284,57 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       await target.close();
       const [row] = await databases.query("declared", "SELECT key, note, soldat + 1 AS later FROM lots");
       expect(row).toEqual({ key: "a", note: null, later: null });
+    },
+  );
+
+  /** Copies the state of a version, and returns each column of the table with its type and values. */
+  async function copyVersion(file: string, form: Form, version: number, earlier?: Form) {
+    const target = await databases.open(file);
+    const tables = await target.openCollections();
+    const keyNames = { lots: form.keyNames };
+    const entries = [...listEntries(earlier).map(({ value: _, ...entry }) => entry), ...listEntries(form)];
+    const schemas = form.schema === "none" ? undefined : { lots: toJsonSchema(toSchema(form), "output") ?? {} };
+    const { fields = {}, partlyDescribed = [] } = listSchemaFields(schemas);
+    await tables.begin();
+    await tables.put(addDeclaredFields(groupByCollection(entries, keyNames), fields, true));
+    await tables.commit(version, { convertedBy: { lots: version }, fields, partlyDescribed, keyNames });
+    await target.close();
+    const [{ columns } = {}] = await databases.query(file, "SELECT columns FROM cairn_collections");
+    const rows = await databases.query(file, "SELECT * FROM lots ORDER BY key_bytes");
+    const real =
+      "SELECT column_name AS name, data_type AS type FROM information_schema.columns WHERE table_name = 'lots'";
+    const types = (where === "SQLite" ? JSON.parse(columns as string) : await databases.query(file, real)) as Column[];
+    return new Map(types.map(({ name, type }) => [name, { type, values: rows.map((row) => row[name]) }]));
+  }
+
+  test.skipIf(!isThere)(
+    "A copy that has followed upgrades equals a new one, but for fields of unknown fate",
+    { tags: ["slow"] },
+    async () => {
+      const [followed, fresh] = ["followed", "fresh"];
+      const empty = async (file: string) => {
+        const target = await databases.open(file);
+        await target.openCollections();
+        await target.close();
+        for (const sql of ["DROP TABLE IF EXISTS lots", "DELETE FROM cairn_collections"])
+          await databases.query(file, sql);
+      };
+      const property = fc.asyncProperty(fc.array(form, { minLength: 2, maxLength: 3 }), async (forms) => {
+        for (const file of [followed, fresh]) await empty(file);
+        let [before, after] = [new Map(), new Map()] as Awaited<ReturnType<typeof copyVersion>>[];
+        for (const [at, each] of forms.entries())
+          [before, after] = [after, await copyVersion(followed, each, at + 1, forms[at - 1])];
+        const last = forms.at(-1) as Form;
+        const expected = await copyVersion(fresh, last, forms.length);
+        const unknown =
+          last.schema === "closed" ? [] : FIELDS.filter((name) => before?.has(name) && !expected.has(name));
+        const values = last.rows.map(() => null);
+        for (const name of unknown) expected.set(name, { type: expect.any(String), values });
+        expect(after).toEqual(expected);
+        for (const [name, kind] of Object.entries(last.kinds))
+          if (last.rows.some((row) => row.includes(name))) expect(after?.get(name)?.type).toBe(KINDS[kind].type);
+      });
+      await fc.assert(property, { numRuns: 25, seed: 7 });
     },
   );
 

@@ -79,7 +79,7 @@ export function describeApplication(definition: VersionDefinition, version: numb
 function listValueSchemas(parts: Parts, removed: readonly string[]): ApplicationDescription["valueSchemas"] {
   const all = Object.keys(parts).flatMap((name) => {
     const schemas = removed.includes(name) ? undefined : getEntrySchemas(parts, name);
-    return schemas ? [[name, toJsonSchema(schemas.value) ?? {}] as const] : [];
+    return schemas ? [[name, toJsonSchema(schemas.value, "output") ?? {}] as const] : [];
   });
   return all.length > 0 ? Object.fromEntries(all) : undefined;
 }

@@ -8,17 +8,29 @@ type JsonSchema = Readonly<Record<string, unknown>>;
 const VISITS_MAX = 10_000;
 const DEPTH_MAX = 16;
 
-const listed = new WeakMap<object, ChangesAnswer["fields"]>();
+type Described = Pick<ChangesAnswer, "fields" | "partlyDescribed">;
 
-export function listSchemaFields(schemas: Readonly<Record<string, unknown>> | undefined): ChangesAnswer["fields"] {
-  if (schemas === undefined) return undefined;
-  const fields =
-    listed.get(schemas) ?? Object.fromEntries(Object.entries(schemas).map(([name, each]) => [name, listFields(each)]));
-  listed.set(schemas, fields);
-  return fields;
+const listed = new WeakMap<object, Described>();
+
+export function listSchemaFields(schemas: Readonly<Record<string, unknown>> | undefined): Described {
+  if (schemas === undefined) return {};
+  if (!listed.has(schemas)) listed.set(schemas, describeCollections(schemas));
+  return listed.get(schemas) as Described;
 }
 
-function listFields(root: unknown): Record<string, string> {
+/** Leaves out a schema that names no fields, such as one whose library gives no JSON Schema. */
+function describeCollections(schemas: Readonly<Record<string, unknown>>): Described {
+  const all = Object.entries(schemas)
+    .map(([name, each]) => ({ name, ...listFields(each) }))
+    .filter(({ fields }) => Object.keys(fields).length > 0);
+  const partlyDescribed = all.flatMap(({ name, isOpen }) => (isOpen ? name : []));
+  return {
+    fields: Object.fromEntries(all.map(({ name, fields }) => [name, fields])),
+    ...(partlyDescribed.length > 0 && { partlyDescribed }),
+  };
+}
+
+function listFields(root: unknown): { readonly fields: Record<string, string>; readonly isOpen: boolean } {
   let visits = 0;
   const listVariants = (schema: unknown, depth = 0): JsonSchema[] => {
     if (!isObject(schema) || depth > DEPTH_MAX || ++visits > VISITS_MAX) return [{}];
@@ -29,10 +41,15 @@ function listFields(root: unknown): Record<string, string> {
     return Array.isArray(inner) ? inner.flatMap((each) => listVariants(each, depth + 1)) : [schema];
   };
   const types = new Map<string, Set<unknown>>();
-  for (const { properties } of listVariants(root))
+  const variants = listVariants(root);
+  for (const { properties } of variants)
     for (const [name, field] of Object.entries(isObject(properties) ? properties : {}))
       types.set(name, new Set([...(types.get(name) ?? []), ...listVariants(field).flatMap(listTypes)]));
-  return Object.fromEntries(Array.from(types, ([name, all]) => [name, toFieldType(all)]));
+  const isOpen = variants.some(
+    ({ type = "object", properties, additionalProperties, patternProperties }) =>
+      type === "object" && (!isObject(properties) || Boolean(additionalProperties) || Boolean(patternProperties)),
+  );
+  return { fields: Object.fromEntries(Array.from(types, ([name, all]) => [name, toFieldType(all)])), isOpen };
 }
 
 /** Follows a reference such as `#/$defs/line`. */
