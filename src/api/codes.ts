@@ -11,14 +11,15 @@ type CodeMeanings<Code extends string> = Readonly<Record<Code, string>>;
 
 const TRANSACTION_CODES = {
   NOT_AN_OPERATION: "The payload is not a transaction of this application.",
-  INVALID_INPUT: "The input does not match the operation's schema in the version that executes it.",
+  INVALID_INPUT:
+    "The input does not match the operation's schema in the version that executes it, or later code would shorten or change the input of a scheduled call.",
   INVALID_SCHEDULE:
     "An operation has scheduled a call or a job with a wrong key, time, name, input or number of steps, or the chain's rules are too old for it.",
   TOO_MANY_SCHEDULED:
     "The scheduler has used its share of the deadlines in five seconds or of the waiting calls, or schedules over 1,000 calls at once.",
   JOB_EXISTS: "A job with this id is running or has failed. Wait for it, retry it or cancel it.",
   JOB_CHANGED:
-    "An upgrade has removed an unfinished job, refuses its input, or gives it other entries. Cancel the job, or restore its definition and retry it.",
+    "An upgrade has removed an unfinished job, refuses, shortens or changes its input, or gives it other entries. Cancel the job, or restore its definition and retry it.",
   MIGRATION_MISSING:
     "The code in force cannot go on with an unfinished migration. Propose a newly packed file that has this migration.",
   NOT_ISOLATED: "With several producers, trusted code can neither schedule nor run a call. Pack it as isolated code.",

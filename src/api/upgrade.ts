@@ -11,6 +11,8 @@ export type CheckedCalls = AnswerOf<typeof checkedCallsSchema>;
 export type EntryCheck = AnswerOf<typeof entryCheckSchema>;
 export type Misfits = AnswerOf<typeof misfitsSchema>;
 export type ChangedEntry = AnswerOf<typeof changedEntrySchema>;
+export type FieldChange = AnswerOf<typeof fieldChangeSchema>;
+export type VanishedField = AnswerOf<typeof vanishedFieldSchema>;
 export type TrialProgress = AnswerOf<typeof progressSchema>;
 export type TrialStep = Omit<TrialProgress, "application" | "code">;
 
@@ -58,11 +60,16 @@ const backgroundSchema = z.object({
     .describe("nodes up to release 0.6.0 try only a part of a large collection"),
 });
 
+const misfitsSchema = z.object({ count, examples: z.array(z.string()).describe("the first few") });
+
 const checkedCallsSchema = z.object({
   count,
   checked: count,
   refused: count.describe("checked calls whose operation or job the code lacks, or whose input it does not take"),
   examples: z.array(z.object({ key: z.string(), message: z.string() })),
+  changed: misfitsSchema
+    .optional()
+    .describe("accepted calls that would run with another input than under the code in force"),
 });
 
 const lateRepetitionSchema = z.object({ key: z.string(), scheduledFor: time });
@@ -74,8 +81,6 @@ const requestsSchema = z.object({
   counted: isFullCountSchema,
 });
 
-const misfitsSchema = z.object({ count, examples: z.array(z.string()).describe("the first few") });
-
 const entryCheckSchema = z.object({
   collections: z
     .array(z.object({ name: z.string(), entries: count, schema: z.boolean(), indexes: z.array(z.string()) }))
@@ -84,6 +89,23 @@ const entryCheckSchema = z.object({
   unchecked: z.array(z.string()).describe("what else was left out, and why"),
   misfits: misfitsSchema.describe("the faults that make the trial fail"),
   earlierMisfits: misfitsSchema.describe("the faults that the code in force has, too"),
+  newerFields: misfitsSchema
+    .optional()
+    .describe("when the chain goes back to earlier code: entries with fields that it lacks"),
+});
+
+const fieldChangeSchema = z.object({
+  field: z.string().describe("its path; empty for the whole value"),
+  before: z.string().optional().describe("JSON, cut after 100 characters; absent if the field is new"),
+  after: z.string().optional().describe("absent if the field vanishes"),
+});
+
+const vanishedFieldSchema = z.object({
+  collection: z.string(),
+  field: z.string(),
+  entries: count.describe("entries that lose the field"),
+  alone: count.describe("those of them that get no new field"),
+  key: z.unknown().describe("of the first one"),
 });
 
 const changedEntrySchema = z.object({
@@ -91,6 +113,7 @@ const changedEntrySchema = z.object({
   key: z.unknown(),
   before: z.string().optional().describe("JSON, cut after 1,000 characters; absent if the entry is added"),
   after: z.string().optional().describe("absent if the entry is deleted"),
+  fields: z.array(fieldChangeSchema).optional().describe("the first fields that differ"),
 });
 
 const trialSchema = z.object({
@@ -116,6 +139,17 @@ const trialSchema = z.object({
     .optional()
     .describe("the check of all entries after the migration. Absent up to release 0.6.0"),
   changedEntries: z.array(changedEntrySchema).optional().describe("the first few entries that the migration changes"),
+  vanishedFields: z.array(vanishedFieldSchema).optional().describe("the fields that the migration takes from entries"),
+  revisited: misfitsSchema.optional().describe("entries that a loop of the migration adds, and then meets"),
+  requestInputs: z
+    .object({
+      count: count.describe("waiting requests that the upgrade does not let expire"),
+      ending: misfitsSchema.describe(
+        "those that cannot run, because the code refuses, shortens or changes their input",
+      ),
+      changed: misfitsSchema.describe("those that would run with another input than under the code in force"),
+    })
+    .optional(),
   waitingCalls: checkedCallsSchema.optional().describe("scheduled calls, repeating calls and running jobs"),
   lateRepetitions: z
     .array(lateRepetitionSchema)

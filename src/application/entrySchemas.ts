@@ -47,13 +47,16 @@ function describeChange(stored: unknown, output: unknown, path: string): string 
     const shown = JSON.stringify(stored).slice(0, DISPLAY_LENGTH_MAX);
     return `the schema would change ${path || "the value"}, but reads return the stored ${shown}`;
   }
+  // A dropped field comes last, because it does no harm when a chain goes back to earlier code.
+  let dropped: string | undefined;
   for (const name of Object.keys({ ...stored, ...output })) {
     const before = Object.hasOwn(stored, name) ? stored[name] : undefined;
     const after = Object.hasOwn(output, name) ? output[name] : undefined;
     const change = before === after ? undefined : describeChange(before, after, path ? `${path}.${name}` : name);
-    if (change) return change;
+    if (change?.startsWith("the schema would drop")) dropped ??= change;
+    else if (change) return change;
   }
-  return undefined;
+  return dropped;
 }
 
 function isContainer(value: unknown): value is Readonly<Record<string, unknown>> {

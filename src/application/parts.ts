@@ -4,7 +4,7 @@ import type { History } from "./history/entryVersions.ts";
 import { type Indexed, type Kept, NO_INDEXES } from "./indexes.ts";
 import type { Job, JobPart, JobView } from "./jobs/types.ts";
 import type { Key } from "./key.ts";
-import { type InputOf, isSchema, toJsonSchema, type Schema } from "./schema.ts";
+import { adaptEarlySchema, type InputOf, isSchema, toJsonSchema, type Schema } from "./schema.ts";
 
 /** A collection of the state, ordered by key. `I` has the types of its indexes by name. */
 export interface CollectionPart<V, K extends Key, I = {}> {
@@ -28,20 +28,27 @@ export interface CollectionOptions<K extends Key> {
   readonly key?: K extends readonly unknown[] ? { readonly [I in keyof K]: string } : string;
 }
 
-/** A collection to which indexes can be added. `H` says whether it keeps its history. */
-export interface NewCollection<V, K extends Key, I = {}, H extends boolean = boolean> extends CollectionPart<V, K, I> {
+/** A collection to which indexes can be added. `H` says whether it keeps its history, and `S` whether it has a schema. */
+export interface NewCollection<
+  V,
+  K extends Key,
+  I = {},
+  H extends boolean = boolean,
+  S extends boolean = boolean,
+> extends CollectionPart<V, K, I> {
   readonly isVersioned: H;
+  readonly hasSchema: S;
   /**
    * Adds an index for lookups with `by`. `of` returns an entry's index key, a `Set` of several keys, or null for none.
    */
   index<N extends string, const T extends Key>(
     name: N,
     of: (value: V, key: K) => T | ReadonlySet<T> | null | undefined,
-  ): NewCollection<V, K, I & { readonly [M in N]: T }, H>;
+  ): NewCollection<V, K, I & { readonly [M in N]: T }, H, S>;
   /** Maintains entry counters, so that `count()` is one read. Each insertion or deletion then costs more writes. */
-  counted(): NewCollection<V, K, I, H>;
+  counted(): NewCollection<V, K, I, H, S>;
   /** Keeps every version of every entry for ever, for `history` and `asOf`. Each change then costs three more writes. */
-  versioned(): NewCollection<V, K, I, true>;
+  versioned(): NewCollection<V, K, I, true, S>;
 }
 
 /** An event that operations emit for clients that follow the chain. */
@@ -67,7 +74,7 @@ export interface EventPart<T> {
 export function collection<V>(
   schema: Schema<unknown, V>,
   options?: CollectionOptions<string>,
-): NewCollection<V, string>;
+): NewCollection<V, string, {}, boolean, true>;
 /**
  * Declares a collection with a schema for its values, and another for its keys.
  * @example
@@ -88,12 +95,15 @@ export function collection<V>(
 export function collection<V, K extends Key>(
   schema: Schema<unknown, V>,
   options: NoInfer<CollectionOptions<K>> & { readonly keySchema: Schema<unknown, K> },
-): NewCollection<V, K>;
+): NewCollection<V, K, {}, boolean, true>;
 /** Declares a collection of JSON values `V` and keys `K` without a schema. Only the compiler checks its entries. */
 export function collection<V, K extends Key = string>(options?: CollectionOptions<K>): NewCollection<V, K>;
 export function collection(first: object = {}, second?: object): unknown {
-  const schema = isSchema(first) ? first : undefined;
-  const { key, keySchema } = (schema ? (second ?? {}) : first) as CollectionOptions<Key> & { keySchema?: Schema };
+  const schema = isSchema(first) ? first : adaptEarlySchema(first);
+  const { key, keySchema: given } = (schema ? (second ?? {}) : first) as CollectionOptions<Key> & {
+    keySchema?: Schema;
+  };
+  const keySchema = adaptEarlySchema(given) ?? given;
   if (schema && keySchema !== undefined && !isSchema(keySchema))
     throw new TypeError("collection: keySchema does not implement Standard Schema, as Zod 4 does");
   const keyNames = key === undefined ? undefined : ([key].flat() as readonly string[]);
@@ -113,6 +123,7 @@ function createCollectionPart(
     keyNames,
     schemas,
     isVersioned,
+    hasSchema: schemas !== undefined,
     index: (name: string, of: (value: never, key: never) => Indexed) => {
       requireValidName("index", name);
       if (Object.hasOwn(kept.indexes, name)) throw new TypeError(`index ${name}: it is defined twice`);

@@ -4,6 +4,7 @@ import { type ExecutionContext, TransactionFailed } from "../../chain/execution/
 import { MISSED_RUN_RULES, PIECE_RULES } from "../../chain/versions.ts";
 import { findNonJsonValue } from "./json.ts";
 import { type Schema, validate } from "./schema.ts";
+import { toCallPayload } from "./storedInputs.ts";
 
 /** The `source` property by which the `repeating` guard is recognized. */
 export const REPEATING_GUARD_SOURCE = "cairn/repeating";
@@ -44,7 +45,7 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
   if (operation === undefined) failInvalidSchedule(`a scheduled call: there is no operation ${name}`);
   const repeats = operation.guard?.source === REPEATING_GUARD_SOURCE;
   if (repeats) requireValidRepeatingCall(call, rules);
-  const payload = `{"${name}":${stringifyInput(name, operation.schema, input)}}`;
+  const payload = toCallPayload(name, operation.schema, stringifyInput(name, operation.schema, input), context.version);
   if (repeats && rules >= MISSED_RUN_RULES) tryTimeFunction(operation, Math.max(Math.ceil(at), context.time), input);
   const hasKinds = rules >= PIECE_RULES;
   const kind = !hasKinds || (deadline === undefined && !repeats) ? undefined : deadline ? "deadline" : "flexible";

@@ -107,7 +107,7 @@ function internText(text: string, numbers: Map<string, number>): number {
 }
 
 /** Serializes a schema's output for comparison; undefined if the output is circular. */
-function stringifyOutput(output: unknown): string | undefined {
+export function stringifyOutput(output: unknown): string | undefined {
   try {
     return JSON.stringify([output], (_, value: unknown) => {
       if (typeof value === "bigint" || typeof value === "symbol") return value.toString();

@@ -101,6 +101,7 @@ function addUserCommands(program: Command, runs: ActionFactory): void {
     freeze: runs(() => import("./code/freeze.ts"), "freezeCommand"),
     fetch: runs(() => import("./code/code.ts"), "codeFetchCommand"),
     diff: runs(() => import("./code/code.ts"), "codeDiffCommand"),
+    tryCode: runs(() => import("./copy/tryCode.ts"), "codeTryCommand"),
     install: runs(() => import("./code/code.ts"), "codeInstallCommand"),
   });
   attach(documents.addCommands(program), {
@@ -120,6 +121,7 @@ function addUserCommands(program: Command, runs: ActionFactory): void {
     blocks: runs(() => import("./inspect/inspect.ts"), "blocksCommand"),
     block: runs(() => import("./inspect/inspect.ts"), "blockCommand"),
     tx: runs(() => import("./inspect/inspect.ts"), "txCommand"),
+    explain: runs(() => import("./inspect/inspect.ts"), "explainCommand"),
     transactions: runs(() => import("./inspect/inspect.ts"), "transactionsCommand"),
     history: runs(() => import("./inspect/inspect.ts"), "historyCommand"),
     proof: runs(() => import("./inspect/inspect.ts"), "proofCommand"),

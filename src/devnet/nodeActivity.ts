@@ -1,7 +1,7 @@
 /**
  * Reports the activity of a node that is used to develop an application: its transactions, and the errors that it logs.
  */
-import { closeSync, openSync, readFileSync } from "node:fs";
+import { closeSync, openSync, readFileSync, readSync, statSync } from "node:fs";
 import type { BlockAnswer } from "../client/responseGuards.ts";
 import { CairnClient } from "../client/index.ts";
 
@@ -19,9 +19,19 @@ export type Activity =
       readonly authorName: string | undefined;
     };
 
-/** Yields each transaction as it becomes irreversible, after the errors logged so far. Ends when the node stops. */
-export async function* watchNodeActivity(url: string, logFile: string, signal: AbortSignal, skipsLogged: boolean): AsyncGenerator<Activity> {
+/**
+ * Returns the transactions that become irreversible from then on, each after the errors logged so far. They end when the
+ * node stops. The caller announces the node afterwards, so that no write comes before the first block that is watched.
+ */
+export async function watchNodeActivity(url: string, logFile: string, signal: AbortSignal, skipsLogged: boolean): Promise<AsyncGenerator<Activity>> {
   const client = new CairnClient(url);
+  const skipped = skipsLogged ? statSync(logFile).size : 0;
+  const status = await client.status({ signal }).catch(() => undefined);
+  return listActivity(client, { from: (status?.irreversible.height ?? 0) + 1, signal }, logFile, skipped);
+}
+
+/** @param skipped the number of bytes with which the log begins, and that are of no interest */
+async function* listActivity(client: CairnClient, { from, signal }: { readonly from: number; readonly signal: AbortSignal }, logFile: string, skipped: number): AsyncGenerator<Activity> {
   const names = new Map<string, string | undefined>();
   /** Looks up an author's name, cached so that the node is asked only once per author and block. */
   const fetchAuthorName = async (author: string, id: string): Promise<string | undefined> => {
@@ -33,8 +43,8 @@ export async function* watchNodeActivity(url: string, logFile: string, signal: A
   };
   const log = openSync(logFile, "r");
   try {
-    if (skipsLogged) readFileSync(log, "utf8");
-    for await (const { transactions = [], receipts } of client.stream({ signal })) {
+    readSync(log, Buffer.alloc(skipped), 0, skipped, null);
+    for await (const { transactions = [], receipts } of client.stream({ from, signal })) {
       names.clear();
       const written = readFileSync(log, "utf8"); // Reads only the text appended since the last read.
       for (const [, text = ""] of written.matchAll(/ error \[application\] (.*)/g)) yield { kind: "error", text };

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { APPLICATION_NAMES, applicationByName } from "../runtime/loading/applicationByName.ts";
+import { noteFirstFile, noteReplacedFile } from "../runtime/isolation/earlierFiles.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { listCodeHashesByAge, findFetchableGenesisCode, findCode } from "./codeFiles.ts";
 import type { GenesisFile } from "./genesisFile.ts";
@@ -38,6 +39,10 @@ export function chooseSourceTrustMode(genesis: GenesisFile, dir?: string): Sourc
   if (code === undefined) return dir === undefined ? "trusted" : readSourceTrustMode(dir);
   const stored = dir === undefined ? undefined : findCode(dir, code);
   const first = stored ?? readPackedFileByHash(listPackedApplications(["."]), code)?.packed;
+  const codes =
+    dir === undefined ? [] : [...listCodeHashesByAge(dir, "installed"), ...listCodeHashesByAge(dir, "received")];
+  for (const each of [first, ...codes.map((hash) => findCode(dir as string, hash))]) if (each) noteReplacedFile(each);
+  noteFirstFile(code);
   return first?.isIsolated === false ? "trusted" : "isolated";
 }
 

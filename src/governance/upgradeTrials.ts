@@ -40,12 +40,17 @@ export async function* findUpgradeTrialConcerns(
     trials = (await runUpgradeTrials(nodes, { only: "rules" })).filter(({ trial }) => trial?.unfit);
   if (nodes.length === 0 && (code ?? applicationVersion) !== undefined)
     yield { code: "NOT_TRIED", node: "this command", why: "no node of the chain answers; name one with --url" };
+  yield* listTrialConcerns(trials, applicationVersion !== undefined);
+}
+
+/** Yields the problems that some trials have found, and at last the trials themselves. */
+export function* listTrialConcerns(trials: readonly NodeTrialResult[], isNewVersion: boolean): Generator<Concern> {
   for (const { node, untried } of trials) if (untried !== undefined) yield { code: "NOT_TRIED", node, why: untried };
   if (trials.some(({ trial }) => trial?.works === false)) yield { code: "TRIAL_FAILED", trials };
   for (const { node, trial } of trials) {
     const stepMs = trial?.longestStepMs ?? 0;
     // Without a migration, the only step is the first call of the code.
-    const migrates = applicationVersion !== undefined || (trial?.collections ?? []).length > 0;
+    const migrates = isNewVersion || (trial?.collections ?? []).length > 0;
     if (migrates && stepMs > SLOW_STEP_MS) yield { code: "MIGRATION_BLOCKS", node, stepMs };
   }
   const [waiting, failed] = (["waitingCalls", "failedCalls"] as const).map((kind) =>

@@ -136,6 +136,8 @@ export interface DamagedRange {
 export interface VerificationReport extends VerifiedCounts {
   readonly ok: boolean;
   readonly checks: readonly Check[];
+  /** The message and line of the newest exception that has failed a transaction. It is no fault of the chain. */
+  readonly lastException?: string;
   /** The first fault that was found; absent if `ok`. */
   readonly fault?: Fault;
   /** All heights with damaged rows. It is set only if a directory has a fault. */

@@ -411,6 +411,7 @@ function tryUpgrade(
     configuration: ledger.head.setsAfter.current,
     decided,
     tried: { application, rules },
+    hasRun: code !== undefined && parts.code.isReferenced(code),
   });
   return report === undefined
     ? { refused: "BUSY", because: "another version is being tried; try again" }

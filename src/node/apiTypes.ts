@@ -32,7 +32,7 @@ import type { PinnedState, QueryRefusal } from "./queries/readOnlyCall.ts";
 import type { ReadSet } from "./reads/readSet.ts";
 import type { ReadVerdict } from "./reads/pendingReads.ts";
 import type { TrialProgress } from "../api/upgrade.ts";
-import type { UpgradeReport } from "./trial/upgradeWorker.ts";
+import type { UpgradeReport } from "./trial/runTrial.ts";
 import type { ChainLimits } from "../../chain/genesis.ts";
 
 /** The stage that a transaction must reach before its submission returns. */

@@ -12,6 +12,9 @@ import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 export const DEV_CHAIN_NAME = "dev";
 /** The folder in the directory of `cairn dev` that holds a directory for each further chain of the project. */
 export const DEV_CHAINS_FOLDER = "chains";
+/** The folder there for the copy of a real chain, and its folder with the keys of accounts. */
+export const DEV_COPY_FOLDER = "copy";
+export const DEV_COPY_KEYS_FOLDER = "keys";
 /**
  * Maximum number of blocks that one clock change or replay produces to run scheduled calls at their due times. A limit
  * is needed because calls may repeat every second.
@@ -48,8 +51,11 @@ export function writeClockFile(dir: string, content: ClockFile): void {
 /**
  * Whether `cairn dev` created the chain. Only such a chain may use the dev clock, because chain time never goes back.
  */
-export function isDevChain({ name, engine, producers, terms }: GenesisFile): boolean {
-  return name === DEV_CHAIN_NAME && producers.length <= (engine === "bft" ? 2 : 1) && terms.code === undefined;
+export function isDevChain({ name, engine, producers, terms, continues }: GenesisFile): boolean {
+  const isCopy = continues !== undefined && producers.length === 1;
+  return (
+    name === DEV_CHAIN_NAME && producers.length <= (engine === "bft" ? 2 : 1) && (isCopy || terms.code === undefined)
+  );
 }
 
 /** The running clocks of this process. The first one moves the others, so that all producers have the same time. */

@@ -71,9 +71,14 @@ export interface Inheritance {
   readonly hasAllUnexpired: boolean;
 }
 
+interface GenesisPlan extends Pick<Recovery, "producers" | "nowMs" | "resetsTime"> {
+  readonly node: Pick<NodeDirectory, "genesis">;
+  readonly last: Pick<LastBlock, "height" | "id" | "time" | "sets" | "versions">;
+}
+
 /** The genesis of the new chain. Throws an Error for producers that a genesis cannot have. */
 export function buildRecoveryGenesis(
-  { node: { genesis }, last, producers, nowMs, resetsTime }: Omit<Recovery, "out" | "application" | "lost">,
+  { node: { genesis }, last, producers, nowMs, resetsTime }: GenesisPlan,
   { state, unsignedExpiry }: Omit<Inheritance, "hasAllUnexpired">,
 ): GenesisFile {
   const { name, chainId, continues } = genesis;
@@ -192,7 +197,7 @@ function writeInitialStateFile(
 const ENTRY_BATCH_SIZE = 64;
 
 /** Merges the entries in state.db and the changes since, in the order of their keys. */
-function* mergeStateEntries(
+export function* mergeStateEntries(
   first: SnapshotEntry,
   state: StateReader,
   changes: readonly StateChange[],

@@ -144,3 +144,10 @@ it("cairn clock takes a duration, a day or a time with its zone, and nothing els
     expect(() => read(text)).toThrow("must be a time");
   expect(() => read("2040-01-31T18:00")).toThrow("the time zone is missing");
 });
+
+it("The command dev --from keeps a folder named copy that it has not made", async () => {
+  const dir = scratchDirectory();
+  mkdirSync(join(dir, "copy"));
+  const { status, err } = await answerOf(["dev", "--from", "backup", "--dir", "."], dir);
+  expect([status, fs.existsSync(join(dir, "copy"))], err).toEqual([2, true]);
+});

@@ -152,6 +152,7 @@ test("Every command runs", limit, async () => {
   for (const what of "summary blocks transactions forks lost certificates votes evidence verify".split(" "))
     await cairn(`inspect net/node0 ${what}`);
   for (const what of ["block 1", `tx ${id}`, "history greeting"]) await cairn(`inspect net/node0 ${what}`);
+  expect(await cairn(`inspect net/node0 explain ${id} 2>&1 || test $? = 1`)).toContain("has not failed");
   await cairn("inspect net/node0 proof block 1 --out block-proof.json");
   await cairn("snapshot create net/node0 --out state.snapshot");
   await cairn(`snapshot verify state.snapshot ${genesis}`);
@@ -175,6 +176,7 @@ test("Every command runs", limit, async () => {
   const devnet = await start(`devnet ${flags}`, "ready http");
   await cairn(`code fetch ${code} --url http://127.0.0.1:${otherPort + 1}`);
   await cairn(`code diff ${code} ${file} --dir other/node0`);
+  await cairn(`code try ${file} --from other/node0`);
   await cairn(`code install other/node0 ${code}`);
   await devnet.stop();
   const dev = await start(`dev --base-port ${port}`, "ready http");

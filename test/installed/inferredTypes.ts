@@ -70,4 +70,15 @@ app.events({ name: "payed" });
 app.events({ name: "paid", where: { amount: "5" } });
 // @ts-expect-error: lists are not compared
 app.events({ name: "paid", where: { notes: [] } });
+
+const order = z.object({ id: z.string(), status: z.enum(["open", "paid", "lost"]), note: z.string().optional() });
+const orders = application("orders", { orders: collection(order).index("id", ({ id }) => id) });
+const narrower = order.extend({ id: z.string().brand("Id"), status: z.enum(["open", "paid"]) }).brand("Order");
+application("orders", { orders: collection(narrower).index("id", ({ id }) => id).counted() }).upgradeFrom(orders, {});
+// @ts-expect-error: without a schema, no trial checks the entries
+application("orders", { orders: collection<z.output<typeof narrower>>() }).upgradeFrom(orders, {});
+// @ts-expect-error: a field is lost
+application("orders", { orders: collection(order.omit({ note: true })) }).upgradeFrom(orders, {});
+// @ts-expect-error: a field has another type
+application("orders", { orders: collection(order.extend({ id: z.int() })) }).upgradeFrom(orders, {});
 `;

@@ -172,7 +172,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "accounts",
     name: "an upgrade revives requests that the one before has ended",
-    file: "src/accounts/v2/approvalRequests.ts",
+    file: "src/accounts/v2/upgradeForecast.ts",
     find: "version = kept.from;",
     replace: "version = 0;",
     tests: ["test/accounts/v2/upgrades.test.ts"],

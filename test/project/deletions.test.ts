@@ -46,7 +46,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   "an application's upgrade": ["cli/code/freeze"],
   "proposal files": ["governance/proposalFile"],
   "audit records": ["audit/auditLog"],
-  "a development chain": ["../tools/network/replayChain", "node/devClock"],
+  "a development chain": ["../tools/network/replayChain", "node/devClock", "cli/copy/devCopy"],
   "development logs": ["devnet/nodeProcess"],
   "simulator output": [],
 };

@@ -2,6 +2,7 @@
 import type { AboutRequests } from "../../application/approvalTypes.ts";
 import type { SignerAccounts } from "../../application/idempotency/usedKeys.ts";
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
+import { currentCall } from "../../application/running/operations.ts";
 import { SOURCE as VERSION_1 } from "../v1/approvals.ts";
 import { object, optional, record, someOf, text } from "../v1/shapes.ts";
 import { setAdminGuard } from "./adminGuard.ts";
@@ -14,6 +15,7 @@ import {
   type RequiredApprovals,
   createApprovalGuard,
   type Voided,
+  hasInputChanged,
 } from "./guards.ts";
 import {
   addInbox,
@@ -442,9 +444,12 @@ export function accounts<
       )
       .query("requestStatus", object({ request }), (input, state, { now, version }) => {
         const stored = state.operationRequests.get(input.request);
+        // Lists leave this check out, because a page of costly inputs could exceed the steps of a query.
+        const cannotRun = ({ operation }: { readonly operation: string }): boolean =>
+          hasInputChanged(input.request, currentCall.operations?.get(operation), state, { version });
         return stored === undefined
           ? null
-          : toRequestView(input.request, stored, state, { time: now, version }, findObstacle);
+          : toRequestView(input.request, stored, state, { time: now, version }, findObstacle, cannotRun);
       });
   };
   return extend as never;

@@ -24,7 +24,6 @@ import {
   type Ending,
   hasInbox,
   type InboxState,
-  type KeptRequests,
   type Moment,
   type NamedParty,
   type OpenRequest,
@@ -35,6 +34,7 @@ import {
   type Terms,
   type View,
 } from "./state.ts";
+import { isKeptUpTo } from "./upgradeForecast.ts";
 
 /** Maximum number of pending requests per account, without the option `inbox`. */
 const REQUESTS_MAX = 20;
@@ -90,17 +90,9 @@ export type RequestView =
 
 /** Whether a request is unexpired at a moment: before its `expiresAt`, and preserved by every upgrade up to then. */
 export function isBeforeExpiry(request: OpenRequest, moment: Moment | undefined, state: View): boolean {
-  if (moment === undefined || moment.time >= request.expiresAt) return false;
-  for (let { version } = moment; version > request.version;) {
-    const kept = state.keptRequests?.get(version);
-    if (!survivesUpgrade(request, kept)) return false;
-    version = kept.from;
-  }
-  return true;
-}
-
-export function survivesUpgrade({ operation }: OpenRequest, kept: KeptRequests | undefined): kept is KeptRequests {
-  return kept?.from !== undefined && kept.operations?.includes(operation) !== false;
+  return (
+    moment !== undefined && moment.time < request.expiresAt && isKeptUpTo(request, moment.version, state.keptRequests)
+  );
 }
 
 /**
@@ -377,10 +369,12 @@ export function toRequestView(
   state: View,
   now: Moment,
   findObstacle?: FindObstacle,
+  cannotRun?: (request: OpenRequest) => boolean,
 ): RequestView {
   if (request.status !== "waiting") return { request: id, ...request };
   const { operation, requester, height, expiresAt, parties } = request;
-  const status = computeStatus(request, state, now);
+  const computed = computeStatus(request, state, now);
+  const status = computed === "waiting" && cannotRun?.(request) ? "void" : computed;
   if (status !== "waiting")
     return { request: id, status, operation, requester, height, ...(hasInbox(state) && listSignerNames(request)) };
   const blockedBy = findObstacle?.(id, request, state, now);

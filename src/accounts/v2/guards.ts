@@ -14,6 +14,7 @@ import { CONSENT, type Consent } from "../../application/history/historyRecorder
 import { findOperation, type Operation, currentCall } from "../../application/running/operations.ts";
 import { toItemFailure } from "../../application/running/runBatchItems.ts";
 import { validate } from "../../application/schema.ts";
+import { findInputChange, library, makeFingerprint } from "../../application/storedInputs.ts";
 import { dropUnknownFields } from "../../application/unknownFields.ts";
 import type { RoleOf } from "../v1/guards.ts";
 import { getAccount, toCaller, getNextChangeNumber, requireSigner } from "./members.ts";
@@ -77,7 +78,7 @@ export type Approval<Result = unknown> = {
 export interface Voided {
   readonly status: "void";
   readonly request: string;
-  /** `PARTIES_CHANGED`, `INVALID_INPUT` if a new version refuses the input, or the code with which the policy has failed. */
+  /** `PARTIES_CHANGED`, `INVALID_INPUT` if new code refuses, shortens or changes the input, or the code with which the policy has failed. */
   readonly reason: string;
 }
 
@@ -277,7 +278,7 @@ export function createApprovalGuard<Input>(
       const names = signers.map(({ name }) => name);
       if (approving === undefined && missing > 0) {
         requireRequestCanBePending(call, request, state, context);
-        state.requestInputs.set(id, { input: call.sent });
+        storeRequestInput(id, call.name, call.sent, state, context);
         registerRequest(id, request, state);
       }
       if (missing === 0 && hasInbox(state)) {
@@ -378,6 +379,24 @@ export function findPostUpgradeRejection(
   }
 }
 
+export function storeRequestInput(id: string, name: string, input: unknown, state: State, context: CallContext): void {
+  const { schema } = findOperation(context, name) as Operation;
+  const read = library.isIsolated && makeFingerprint(schema, JSON.stringify(input), context.version);
+  state.requestInputs.set(id, { input, ...read });
+}
+
+/** Whether the present code lacks a request's operation, or would run it with another input than the approved one. */
+export function hasInputChanged(
+  id: string,
+  operation: Operation | undefined,
+  state: View,
+  { version }: Pick<Moment, "version">,
+): boolean {
+  if (!library.isIsolated) return false;
+  const stored = { kind: "request", name: id, input: null, ...state.requestInputs.get(id) } as const;
+  return findInputChange(operation?.schema, stored, version) !== undefined;
+}
+
 /** Returns a failure code if a pending request cannot currently run even with all approvals; otherwise undefined. */
 export function findRequestBlocker(
   id: string,
@@ -411,7 +430,8 @@ function findIdenticalRequest(digest: string, state: State, context: CallContext
   if (id === undefined) return undefined;
   const request = state.operationRequests.get(id) as OpenRequest;
   if (endIfExpiredOrVoid(id, request, state, context)) return undefined;
-  if (!findRequestBlocker(id, request, findOperation(context, request.operation), state, context))
+  const blocker = findRequestBlocker(id, request, findOperation(context, request.operation), state, context);
+  if (!blocker && !hasInputChanged(id, findOperation(context, request.operation), state, context))
     return { id, request };
   endRequest(id, request, "void", state, context);
   return undefined;
@@ -519,6 +539,8 @@ export function runWithApprovals(
   state: State,
   context: CallContext,
 ): Approval | Voided {
+  if (hasInputChanged(id, findOperation(context, request.operation), state, context))
+    return { status: "void", request: id, reason: "INVALID_INPUT" };
   const approving = new ApprovalInProgress(id, { ...request, version: context.version, approvals });
   const result = context.call(request.operation, state.requestInputs.get(id)?.input, approving) as Approval | Voided;
   // Fail if no approval guard received the request, as after a code change within a version. The operation would

@@ -19,6 +19,7 @@ import {
   type Caller as Caller1,
   PARTS as PARTS_1,
 } from "../v1/state.ts";
+import type { KeptRequests } from "./upgradeForecast.ts";
 
 export { ADMIN } from "../v1/state.ts";
 
@@ -166,6 +167,12 @@ export interface OpenRequest extends Requested, Terms {
   readonly digest?: string;
 }
 
+interface RequestInput {
+  readonly input: unknown;
+  /** Says how the operation's schema has read the input. Only isolated code stores it. */
+  readonly fingerprint?: string;
+}
+
 /** The permanent record of an ended request. */
 export interface EndedRequest extends Requested {
   readonly status: Ending;
@@ -174,14 +181,6 @@ export interface EndedRequest extends Requested {
   /** With the option `inbox`, the accounts that have approved, beginning with the requester, and those that have declined. */
   readonly approvedBy?: readonly string[];
   readonly declinedBy?: readonly string[];
-}
-
-/** Records which pending requests the upgrade to a version preserves. */
-export interface KeptRequests {
-  /** The application version before the upgrade. */
-  readonly from: number;
-  /** The operations whose requests are kept; absent if all are. */
-  readonly operations?: readonly string[];
 }
 
 export type AccountParts<Role extends string = string> = Pick<
@@ -210,7 +209,7 @@ export type AccountParts<Role extends string = string> = Pick<
    * The inputs of open requests. Stored separately, so that an input that is costly to parse cannot block the removal
    * of its requester's account. Each is wrapped, because an entry's fields become SQL columns.
    */
-  readonly requestInputs: CollectionPart<{ readonly input: unknown }, string>;
+  readonly requestInputs: CollectionPart<RequestInput, string>;
   readonly organisationChanged: EventPart<{
     readonly organisation: string;
     readonly what: OrganisationChange["what"] | "encryptionKey" | "loginService";
@@ -299,7 +298,7 @@ export const ACCOUNT_PARTS: AccountParts = {
           new Set(listRequestQuotas(request).map(({ name }) => [name, request.version, request.expiresAt] as const)),
       ),
     ),
-  requestInputs: collection<{ readonly input: unknown }>({ key: "id" }),
+  requestInputs: collection<RequestInput>({ key: "id" }),
   organisationChanged: event(),
   requestEnded: event(),
 };

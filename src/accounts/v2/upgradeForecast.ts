@@ -2,6 +2,35 @@
 
 export const FORECAST_QUERY = "cairn.requests";
 
+/** Records which pending requests the upgrade to a version preserves. */
+export interface KeptRequests {
+  /** The application version before the upgrade. */
+  readonly from: number;
+  /** The operations whose requests are kept; absent if all are. */
+  readonly operations?: readonly string[];
+}
+
+export function survivesUpgrade(
+  { operation }: { readonly operation: string },
+  kept: KeptRequests | undefined,
+): kept is KeptRequests {
+  return kept?.from !== undefined && kept.operations?.includes(operation) !== false;
+}
+
+/** Whether every upgrade up to a version has preserved a request. */
+export function isKeptUpTo(
+  request: { readonly operation: string; readonly version: number },
+  newest: number,
+  keptRequests: { get(version: number): KeptRequests | undefined } | undefined,
+): boolean {
+  for (let version = newest; version > request.version;) {
+    const kept = keptRequests?.get(version);
+    if (!survivesUpgrade(request, kept)) return false;
+    version = kept.from;
+  }
+  return true;
+}
+
 export interface ForecastRequest {
   /** The version that is in force before the upgrade. */
   readonly from: number;

@@ -6,26 +6,18 @@
 import { type CallContext, collection, type DefinedApplication, type Job } from "../../application/index.ts";
 import { markRetained } from "../../application/definition/changes.ts";
 import { findOperation } from "../../application/running/operations.ts";
+import { library } from "../../application/storedInputs.ts";
 import { object } from "../v1/shapes.ts";
-import { FORECAST_QUERY, type ForecastPage, type ForecastRequest } from "./upgradeForecast.ts";
-import { findPostUpgradeRejection } from "./guards.ts";
 import {
-  endRequest,
-  hashOperationCall,
-  isBeforeExpiry,
-  survivesUpgrade,
-  registerRequest,
-  computeStatus,
-} from "./approvalRequests.ts";
-import {
-  hasInbox,
+  FORECAST_QUERY,
+  type ForecastPage,
+  type ForecastRequest,
   type KeptRequests,
-  type Moment,
-  type OpenRequest,
-  type Signer,
-  type State,
-  type View,
-} from "./state.ts";
+  survivesUpgrade,
+} from "./upgradeForecast.ts";
+import { findPostUpgradeRejection, hasInputChanged, storeRequestInput } from "./guards.ts";
+import { endRequest, hashOperationCall, isBeforeExpiry, registerRequest, computeStatus } from "./approvalRequests.ts";
+import { hasInbox, type Moment, type OpenRequest, type Signer, type State, type View } from "./state.ts";
 
 type AnyDefinedApplication = DefinedApplication<{}, {}, {}>;
 
@@ -97,10 +89,12 @@ function onVersionSwitch(
 function carryOverOrEndRequest(id: string, request: OpenRequest, state: State, context: CallContext): void {
   if (request.version === context.version && !lacksDigest(request, state)) return;
   const status = computeStatus(request, state, context);
-  if (status !== "waiting") endRequest(id, request, status, state, context);
-  else if (findPostUpgradeRejection(id, request, findOperation(context, request.operation), state))
-    endRequest(id, request, "void", state, context);
-  else if (lacksDigest(request, state)) {
+  if (status !== "waiting") return endRequest(id, request, status, state, context);
+  const operation = findOperation(context, request.operation);
+  if (findPostUpgradeRejection(id, request, operation, state) || hasInputChanged(id, operation, state, context))
+    return endRequest(id, request, "void", state, context);
+  if (library.isIsolated) storeRequestInput(id, request.operation, state.requestInputs.get(id)?.input, state, context);
+  if (lacksDigest(request, state)) {
     const digest = hashOperationCall(
       request.operation,
       state.requestInputs.get(id)?.input,

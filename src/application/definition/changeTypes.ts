@@ -21,12 +21,32 @@ type LostFields<Old, New, Depth extends readonly unknown[] = []> = unknown exten
 /** Whether every stored `Old` is a complete `New`. Assignability alone would let an optional field be renamed. */
 type Fits<Old, New> = [Old] extends [New] ? ([LostFields<Old, New>] extends [never] ? true : false) : false;
 
+/** `T` without brands, and with the primitive types of its literals. `Depth` bounds the recursion. */
+type Widened<T, Depth extends readonly unknown[] = []> = T extends string
+  ? string
+  : T extends number
+    ? number
+    : T extends Primitive
+      ? T
+      : Depth["length"] extends 8
+        ? T
+        : T extends readonly unknown[]
+          ? { [I in keyof T]: Widened<T[I], [...Depth, 0]> }
+          : T extends object
+            ? { [F in keyof T as Exclude<F, symbol>]: Widened<T[F], [...Depth, 0]> }
+            : T;
+
+/** A narrower value needs no conversion in a collection with a schema, because the trial checks its entries. */
 type NeedsChange<Old, New> =
   Old extends CollectionPart<infer W, infer L, infer _J>
     ? New extends CollectionPart<infer V, infer K, infer _I>
       ? [Fits<W, V>, L] extends [true, K]
         ? false
-        : true
+        : New extends { readonly hasSchema: true }
+          ? [Fits<Widened<W>, Widened<V>>, Widened<L>] extends [true, Widened<K>]
+            ? false
+            : true
+          : true
       : true
     : [Old, New] extends [JobPart<infer _OldInput, infer W>, JobPart<infer _Input, infer V>]
       ? Fits<W, V> extends true

@@ -6,10 +6,12 @@ import { HISTORY_QUERY, VersionedCollection } from "../history/versionedCollecti
 import type { VersionRange } from "../history/entryVersions.ts";
 import { IDEMPOTENCY_KEY } from "../idempotency/keyedCalls.ts";
 import { findUse } from "../idempotency/usedKeys.ts";
+import { findJob } from "../jobs/definition.ts";
 import { findNonJsonValue } from "../json.ts";
 import type { Key } from "../key.ts";
 import { failTransaction, currentCall } from "../running/operations.ts";
 import { isPromise, validate } from "../schema.ts";
+import { answerInputQuery, INPUT_QUERY, type StoredInput } from "../storedInputs.ts";
 import { computeIndexValues, INDEX_QUERY } from "../upgrading/indexComparison.ts";
 import { isMigrationComplete, MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
 import { type VersionDefinition, replaceVersion } from "./versionDefinition.ts";
@@ -59,6 +61,14 @@ function runQuery(
   if (query === undefined) {
     if (name === INDEX_QUERY) return ok(computeIndexValues(definition.parts, view, input as never));
     if (name === SCHEMA_QUERY) return ok(findSchemaProblems(definition.parts, view, input as never));
+    if (name === INPUT_QUERY)
+      return ok(
+        (input as StoredInput[]).map((each) => {
+          const found =
+            each.kind === "job" ? findJob(definition.parts, each.name) : definition.operations.get(each.name);
+          return answerInputQuery(found?.schema, each, definition.version);
+        }),
+      );
     if (name === IDEMPOTENCY_KEY && definition.hasIdempotencyKeys)
       return ok(
         findUse(input, view, context.time, { accounts: application.signerAccounts, state: states.getView(view) }),

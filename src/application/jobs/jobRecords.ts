@@ -29,6 +29,8 @@ export interface JobName {
 
 export interface JobRecord extends JobName {
   readonly input: unknown;
+  /** Says how the schema has read the input (`../storedInputs.ts`). Only isolated code stores it. */
+  readonly fingerprint?: string;
   readonly startedAt: number;
   readonly height: number;
   /** Version of the application that has written the record. */

@@ -16,6 +16,7 @@ import {
   type TransactionScope,
 } from "../running/operations.ts";
 import { validate } from "../schema.ts";
+import { findInputChange } from "../storedInputs.ts";
 import { convertTotal, findJob } from "./definition.ts";
 import { startTrackingMovedEntries, readMovedKeys } from "./movedEntries.ts";
 import { Piece } from "./pieces.ts";
@@ -97,6 +98,9 @@ function runJobPiece({ scope, parts, access, events }: PieceEnvironment, record:
   scope.recorder.runs(name, undefined);
   piece.reserve();
   const { job, input, entries, range, source, noted, collection } = openJob(parts, scope.state, record);
+  const change = record.fingerprint && findInputChange(job.schema, { ...record, kind: "job" }, version);
+  if (change)
+    failTransaction("JOB_CHANGED", `job ${name}: ${change}; cancel it, or keep its schema until it has ended`);
   // Restart from the beginning, because a new version may order the index differently. The visited set prevents
   // repeats.
   if (noted && (record.version !== version || record.source !== source)) record.movedCursor = record.cursor = undefined;

@@ -6,6 +6,7 @@ import { writeSlabs } from "../indexes.ts";
 import { findNonJsonValue } from "../json.ts";
 import { failTransaction } from "../running/operations.ts";
 import { stringifyInput } from "../scheduling.ts";
+import { makeFingerprint } from "../storedInputs.ts";
 import { convertTotal, type DefinedJob } from "./definition.ts";
 import { stopTrackingMovedEntries } from "./movedEntries.ts";
 import { type PieceCall, schedulePiece } from "./pieces.ts";
@@ -66,7 +67,8 @@ export class StoredJob implements Job<unknown, unknown> {
         "INVALID_SCHEDULE",
         `job ${name}: start takes an id as text of at most ${ID_MAX_BYTES} bytes, and an input`,
       );
-    const input: unknown = JSON.parse(stringifyInput(name, this.#job.schema, given));
+    const json = stringifyInput(name, this.#job.schema, given);
+    const input: unknown = JSON.parse(json);
     if (this.#readRecord(id) !== undefined)
       failTransaction(
         "JOB_EXISTS",
@@ -74,7 +76,8 @@ export class StoredJob implements Job<unknown, unknown> {
       );
     const { time: startedAt, height, version } = context;
     schedulePiece(context.scheduler as Scheduler, { ...toJobScheduledCall({ name, id }), party: principal?.party });
-    writeJobRecord(this.#state, { name, id, input, startedAt, height, version, total: this.#job.total, entries: 0 });
+    const record = { name, id, input, startedAt, height, version, total: this.#job.total, entries: 0 };
+    writeJobRecord(this.#state, { ...record, ...makeFingerprint(this.#job.schema, json, version) });
   }
 
   cancel(id: string): boolean {

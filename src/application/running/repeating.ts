@@ -2,7 +2,8 @@
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { type Guard, onlyScheduled } from "../guard.ts";
 import { REPEATING_GUARD_SOURCE } from "../scheduling.ts";
-import { getExecutionContext, failTransaction } from "./operations.ts";
+import { toCallPayload } from "../storedInputs.ts";
+import { getExecutionContext, failTransaction, findOperation, type Operation } from "./operations.ts";
 
 const INTERVAL_MIN_MS = 1_000;
 /** Number of left-out times that one run computes. It bounds the work, and covers every month since 1970. */
@@ -53,7 +54,8 @@ export function repeating<Input = unknown>(
         const { key, steps, plannedAt, hasRepeated, scheduledAt = plannedAt } = running;
         const at = hasRepeated ? null : findNextTime(plannedAt, skipMissed ? context.time : scheduledAt, call.input);
         if (at !== null) {
-          const payload = JSON.stringify({ [call.name]: call.sent });
+          const { schema } = findOperation(context, call.name) as Operation;
+          const payload = toCallPayload(call.name, schema, JSON.stringify(call.sent), context.version);
           const refusal = execution.scheduler?.schedule(key, at, payload, { steps, kind: "flexible", repeats: true });
           if (refusal !== undefined) failTransaction(refusal.code, refusal.message);
         }

@@ -1,4 +1,4 @@
-/** Declares the commands for packed applications: `pack`, `freeze`, `code fetch`, `code diff` and `code install`. */
+/** Declares the commands for packed applications: `pack`, `freeze`, `code fetch`, `code diff`, `code try` and `code install`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import { DEFAULT_URL, formatExamples, type InferFlags } from "../flags.ts";
 
@@ -22,7 +22,7 @@ export function addCommands(program: Command) {
     .option("--trusted", "load the application as trusted code, as cairn pack --trusted does")
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn freeze"));
-  const code = program.command("code").description("fetch, compare and install packed applications");
+  const code = program.command("code").description("fetch, compare, try and install packed applications");
   const fetch = code
     .command("fetch")
     .description("download a packed application from a node for review, without running it")
@@ -44,6 +44,20 @@ export function addCommands(program: Command) {
     .addHelpText(
       ...formatExamples("cairn code diff tickets-1.cairn tickets-2.cairn", "cairn code diff HASH HASH --dir node1"),
     );
+  const tryCode = code
+    .command("try")
+    .description("run the trial of an upgrade without a node or a key; exit status 1 if propose would refuse the code")
+    .argument("[code]", "a packed file, or the application's source file (default: from package.json)")
+    .requiredOption("--from <source>", "a backup, a snapshot file or a node's directory, which stays unchanged")
+    .option("--all", "name every entry, call and request that does not fit, and not only the first few")
+    .option("--strict", "fail on warnings, too")
+    .option("--json", "print JSON")
+    .addHelpText(
+      ...formatExamples(
+        "cairn code try --from /backup/cairn",
+        "cairn code try tickets-2.cairn --from node1 --all --json",
+      ),
+    );
   const install = code
     .command("install")
     .description("consent to trusted code, or supply a file that no peer has; the node may be running")
@@ -53,5 +67,5 @@ export function addCommands(program: Command) {
     .option("--token <token>", TOKEN_HELP)
     .option("--json", "print JSON")
     .addHelpText(...formatExamples("cairn code install node4 tickets-2.cairn", "cairn code install node4 HASH"));
-  return { pack, freeze, fetch, diff, install };
+  return { pack, freeze, fetch, diff, tryCode, install };
 }

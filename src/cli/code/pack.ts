@@ -22,11 +22,7 @@ import { assertManifestIntact, assertTypesFit } from "./projectChecks.ts";
 import { checkCalls } from "./wrongCalls.ts";
 
 export async function packCommand(module: string | undefined, flags: Flags["pack"]): Promise<ExitStatus> {
-  const entry = findEntryFile(module);
-  const { packed, packages, outside, loaded } = await pack(entry, flags.trusted !== true);
-  // `cairn freeze` leaves these out, because the version in force has to be frozen with its mistakes.
-  await checkCalls(entry, loaded);
-  await checkNewCollections(entry, loaded.describe?.().removed);
+  const { packed, packages, outside } = await packChecked(module, flags.trusted !== true);
   for (const path of packed.isIsolated ? [] : outside) {
     const harm = "A call such as Date.now() there goes unnoticed, and halts nodes. Move the file into the project";
     printError(`warning: ${path} lies outside the project, so it runs like a package, without the sandbox. ${harm}`);
@@ -35,6 +31,15 @@ export async function packCommand(module: string | undefined, flags: Flags["pack
   return printResult(flags, { ...toPackedJson(file, packed), packages }, () =>
     formatFields([...listPackedFileSummary(file, packed), ["packages", packages.join(", ") || "none"]]),
   );
+}
+
+/** Packs an application with all checks. `cairn freeze` makes fewer, because it has to keep the mistakes of the version in force. */
+export async function packChecked(module: string | undefined, isIsolated: boolean): Promise<PackedApplication> {
+  const entry = findEntryFile(module);
+  const made = await pack(entry, isIsolated);
+  await checkCalls(entry, made.loaded);
+  await checkNewCollections(entry, made.loaded.describe?.().removed);
+  return made;
 }
 
 /** Finds the file that exports the application. Throws a usage error if there is none. */

@@ -33,7 +33,13 @@ import { loadIsolatedApplication } from "../../runtime/isolation/isolatedApplica
 import { createConsolePrinter } from "../../runtime/isolation/consolePrinter.ts";
 import { FILE_MODES } from "../../system/ownership.ts";
 import type { Flags } from "./commands.ts";
-import { type InitialState, readInitialState, mapFirstStateValue, writeStateFile } from "./initialState.ts";
+import {
+  checkInlineState,
+  type InitialState,
+  readInitialState,
+  mapFirstStateValue,
+  writeStateFile,
+} from "./initialState.ts";
 import { collectOrganisations, requireValidKeys, withOrganisations } from "./organisations.ts";
 import { getGenesisNotePath, writeSourcesNote } from "./sourcesNote.ts";
 
@@ -148,6 +154,7 @@ function writeGenesisWithInlineState(plan: ChainPlan, code: Application, out: st
     orThrow(err({ ...started.error, messages: [...started.error.messages, remedy] }));
   }
   orThrow(started);
+  checkInlineState(code, genesis.application.initialState, plan.rules ?? 1);
   writeGenesis(out, genesis);
   return genesis;
 }
@@ -168,7 +175,7 @@ function writeGenesisWithStateFile(plan: ChainPlan, state: InitialState, code: A
       ? loadIsolatedApplication(packed, { print: createConsolePrinter(packed.name), isFounding: true })
       : code;
   const mode = plan.isPrivate === true ? FILE_MODES.ownerOnly : FILE_MODES.shared;
-  const stateFile = writeStateFile(state, writer, { file, mode, rules: plan.rules ?? 1 });
+  const stateFile = writeStateFile(state, writer, { file, mode, rules: plan.rules ?? 1, checker: code });
   try {
     const genesis = orThrow(createGenesisFile({ ...plan, stateFile }), EXIT.usage);
     writeGenesis(out, genesis);

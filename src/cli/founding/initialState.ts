@@ -2,17 +2,21 @@
 import { statSync } from "node:fs";
 import { toBinaryString, utf8 } from "../../../base/bytes.ts";
 import { RepeatedName } from "../../../base/jsonText.ts";
-import type { Application } from "../../../chain/execution/application.ts";
+import type { Application, StateView } from "../../../chain/execution/application.ts";
 import type { StateFile } from "../../../chain/genesis.ts";
 import { Stopped } from "../../runtime/isolation/runtimeErrors.ts";
 import { NOT_JSON, parseJsonFile, parseStrictJson } from "../../application/parseJson.ts";
 import { IN_GENESIS_MAX_BYTES } from "../../directory/genesisStateFile.ts";
+import { checkEntries } from "../../node/trial/entryCheck.ts";
+import { listCollectionsWithSchemas } from "../../node/trial/entryQueries.ts";
+import { describeMisfits } from "../../node/trial/misfits.ts";
 import { GenesisStateBuilder } from "../../snapshot/genesisStateBuilder.ts";
 import { type JsonPiece, readJsonLines, readJsonMembers } from "../../system/streamingJsonReader.ts";
 import { getErrorMessage, getSystemErrorCode, describeReadError } from "../../system/systemError.ts";
 import { describeJsonSyntaxError, readText, TooLarge } from "../../system/textFile.ts";
 import { CliError, EXIT, isSystemError, throwWriteError } from "../error.ts";
 import { formatStateProgress, openProgressLine } from "../backup/progressLine.ts";
+import { printError } from "../terminal.ts";
 
 /** Size limit of an initial state that is passed to the application as one JSON value. */
 const SINGLE_VALUE_MAX_BYTES = 256 * 1024 * 1024;
@@ -105,11 +109,50 @@ export function mapFirstStateValue(state: InitialState, change: (value: unknown)
   return { ...state, readChunks: () => mapFirstChunk(state.readChunks()) };
 }
 
+interface StateFileOptions {
+  readonly file: string;
+  readonly mode: number;
+  readonly rules: number;
+  /** The application as nodes run it, which checks the entries. */
+  readonly checker: Application;
+}
+
+/** Number of the entries that a warning names. */
+const NAMED_MISFITS_MAX = 100;
+
+/** Warns of the entries that a small initial state gives, and that do not fit their schemas. */
+export function checkInlineState(application: Application, initialState: unknown, rules: number): void {
+  if (listCollectionsWithSchemas(application).length === 0) return;
+  const state = new GenesisStateBuilder();
+  try {
+    application.initialize(initialState, state, application.version, rules);
+    warnOfMisfits(application, state, rules);
+  } finally {
+    state.close();
+  }
+}
+
+/** Checks an initial state as the trial of an upgrade checks a stored one. */
+function warnOfMisfits(application: Application, state: StateView, rules: number): void {
+  if (listCollectionsWithSchemas(application).length === 0) return;
+  const [time, { show, erase }] = [Date.now(), openProgressLine()];
+  const context = { height: 0, time, now: time, version: application.version, rules };
+  const onChecked = (collection: string, done: number) => show(() => `checking ${collection}: ${done} entries`);
+  const { misfits } = checkEntries({ application, state, context }, () => undefined, { onChecked, listsAll: true });
+  erase();
+  if (misfits.count === 0) return;
+  const named = describeMisfits({ ...misfits, examples: misfits.examples.slice(0, NAMED_MISFITS_MAX) });
+  printError(
+    `warning: the initial state does not fit the application:${named}\nOperations would compute with these values. ` +
+      "Before anybody joins, correct them, delete the genesis files, and run cairn found again",
+  );
+}
+
 /** Runs the application's `initialize`, and writes the resulting state to a file. Throws CliError. */
 export function writeStateFile(
   given: InitialState,
   application: Application,
-  { file, mode, rules }: { readonly file: string; readonly mode: number; readonly rules: number },
+  { file, mode, rules, checker }: StateFileOptions,
 ): StateFile {
   const state = new GenesisStateBuilder();
   const { show, erase } = openProgressLine();
@@ -125,6 +168,8 @@ export function writeStateFile(
       isEmpty = false;
     }
     if (isEmpty) throw new CliError(EXIT.usage, `${given.name} has no entries; leave --initial-state out`);
+    erase();
+    warnOfMisfits(checker, state, rules);
     return state.write(file, mode, (bytes) => show(() => formatStateProgress("writing", bytes)));
   } catch (error) {
     if (error instanceof CliError || isSystemError(error)) throwWriteError(file, error);

@@ -43,6 +43,11 @@ export function addCommands(program: Command) {
     "<id>",
     "the transaction's id, or at least its first 8 digits",
   );
+  const explain = subcommand(
+    "explain",
+    "execute the chain again up to a failed transaction, and show the message and line of its error",
+    "node0 explain 4f0c81d2a7e3",
+  ).argument("<id>", "the transaction's id, or at least its first 8 digits");
   const transactions = withRangeFlags(
     subcommand(
       "transactions",
@@ -119,6 +124,7 @@ export function addCommands(program: Command) {
     blocks,
     block,
     tx,
+    explain,
     transactions,
     history,
     proof,

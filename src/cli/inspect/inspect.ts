@@ -6,6 +6,7 @@ import { StaleResponseTracker } from "../staleNodes.ts";
 import { inspectBlock, inspectBlocks } from "./inspectBlocks.ts";
 import { inspectExport } from "./inspectExport.ts";
 import { checkFlags, type InspectFlags, type KeyFlags, type RangeFlags } from "./inspectFlags.ts";
+import { inspectFailure } from "./inspectFailure.ts";
 import { inspectForks } from "./inspectForks.ts";
 import { inspectLostBlocks } from "./inspectLostBlocks.ts";
 import { inspectProof, type ProofKind } from "./inspectProof.ts";
@@ -37,6 +38,11 @@ export function blockCommand(where: string, given: string, flags: InspectFlags):
 export function txCommand(where: string, given: string, flags: InspectFlags): Promise<ExitStatus> {
   const digits = ARGUMENT_PARSERS.tx(given);
   return withChainSource(where, flags, (source) => inspectTx(source, digits, flags));
+}
+
+export function explainCommand(where: string, given: string, flags: InspectFlags): Promise<ExitStatus> {
+  const digits = ARGUMENT_PARSERS.tx(given);
+  return withChainSource(where, flags, (source) => inspectFailure(source, digits, flags), true);
 }
 
 export function historyCommand(where: string, key: string, flags: RangeFlags & KeyFlags): Promise<ExitStatus> {

@@ -4,7 +4,7 @@ import { ENGINE_RULES, ISOLATION_RULES, SANDBOX_RULES, TERMS_RULES } from "../..
 import type { Concern } from "../../governance/safetyConcern.ts";
 import { computeEngineFaultTolerance, describeFaultTolerance } from "../../governance/faultTolerance.ts";
 import { formatNameOrKey, toPrintable, shortenId } from "../../system/displayText.ts";
-import { describeRejectedCalls, describeUpgradeTrials } from "./formatUpgradeTrials.ts";
+import { describeRejectedCalls, describeUpgradeTrials, listTrialWarnings } from "./formatUpgradeTrials.ts";
 
 export interface ConcernMessages {
   /** The error message if the check rejects the proposal. */
@@ -73,7 +73,9 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
     }
     case "CODE_OUTDATED":
       return {
-        refusal: `the proposed code has version ${concern.version}, and version ${concern.inForce} is in force`,
+        refusal:
+          `the proposed code has version ${concern.version}, and version ${concern.inForce} is in force\n` +
+          'A further version can undo it (docs/guides/repair.md, "Undo a version")',
       };
     case "ISOLATION_NEEDS_RULES": {
       const why = `isolated code needs version ${ISOLATION_RULES} of the rules, and the proposal keeps version ${concern.rules}`;
@@ -128,7 +130,7 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
     }
     case "CALLS_REFUSED": {
       const fault = describeRejectedCalls(describeCodeUnderTrial(proposal), "waiting", concern.calls);
-      const remedy = "Keep their operations and jobs and accept their inputs, for instance by defaults for new fields,";
+      const remedy = "Keep their operations and jobs and read their inputs as before, with defaults for new fields,";
       return {
         ...buildUnsafeChangeMessages([fault], remedy),
         refusedJson: { status: "trial failed", trials: concern.trials },
@@ -138,7 +140,10 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
       return buildWarning(describeRejectedCalls(describeCodeUnderTrial(proposal), "failed", concern.calls));
     case "TRIED": {
       const lines = describeUpgradeTrials(describeCodeUnderTrial(proposal), concern.trials);
-      return lines.length === 0 ? {} : { report: `${lines.join("\n")}\n` };
+      const warnings = listTrialWarnings(describeCodeUnderTrial(proposal), concern.trials).map(
+        (each) => `warning: ${each}`,
+      );
+      return { ...(lines.length > 0 && { report: `${lines.join("\n")}\n` }), ...(warnings.length > 0 && { warnings }) };
     }
     case "NO_QUORUM": {
       const faults = concern.faults.map((fault) => `no quorum would be left: ${fault}`);

@@ -1,6 +1,15 @@
 /** Formats the results of an upgrade's trial runs. */
-import type { BackgroundTrial, ChangedEntry, CheckedCalls, EntryCheck, UpgradeTrial } from "../../api/upgrade.ts";
+import type {
+  BackgroundTrial,
+  ChangedEntry,
+  CheckedCalls,
+  EntryCheck,
+  Misfits,
+  UpgradeTrial,
+  VanishedField,
+} from "../../api/upgrade.ts";
 import type { NodeTrialResult } from "../../governance/safetyConcern.ts";
+import { describeFieldChange } from "../../node/trial/fieldChanges.ts";
 import { describeLateRepetition } from "../../node/trial/lateRepetitions.ts";
 import { describeMisfits } from "../../node/trial/misfits.ts";
 import { toPrintable } from "../../system/displayText.ts";
@@ -18,7 +27,7 @@ export function describeUpgradeTrials(subject: string, trials: readonly NodeTria
   const changes = trials.flatMap(listCollectionChangeRows);
   const stopMs = Math.max(0, ...working.map((trial) => trial.stopMs ?? 0));
   const [slowest] = working.flatMap(({ background }) => background ?? []).sort((a, b) => b.totalMs - a.totalMs);
-  const { waitingCalls, failedCalls, requests, lateRepetitions = [] } = working[0] ?? {};
+  const { waitingCalls, failedCalls, requests, requestInputs, lateRepetitions = [] } = working[0] ?? {};
   const changedEntries = trials.find(({ trial }) => trial?.changedEntries !== undefined)?.trial?.changedEntries;
   return [
     changes.length > 0 && `${subject} would change\n${formatTable(CHANGES_HEADER, changes)}`,
@@ -27,12 +36,64 @@ export function describeUpgradeTrials(subject: string, trials: readonly NodeTria
       `${subject} would migrate in the background\n${formatTable(BACKGROUND_HEADER, trials.flatMap(listBackgroundMigrationRows))}`,
     ...(slowest ? describeBackgroundMigration(slowest) : []),
     changedEntries && `The first entries that change:${changedEntries.map(describeChangedEntry).join("")}`,
+    ...(working[0]?.vanishedFields ?? []).map((each) => `In all, ${describeVanishedField(each)}.`),
     ...new Set(trials.flatMap(describeEntryCheck)),
     waitingCalls && describeAcceptedCalls("Scheduled calls and jobs that wait", waitingCalls),
     ...lateRepetitions.map((each) => toPrintable(describeLateRepetition(each))),
     failedCalls && describeAcceptedCalls("Failed calls and jobs", failedCalls),
-    requests && describeAffectedRequests(requests),
+    requests && describeAffectedRequests(requests, requestInputs?.ending.count ?? 0),
+    requestInputs && !requests && describeAcceptedRequests(requestInputs),
   ].filter((line) => typeof line === "string");
+}
+
+/** Warns of what a working trial has found that may be a mistake, although the chain could run the code. */
+export function listTrialWarnings(subject: string, trials: readonly NodeTrialResult[]): string[] {
+  const { trial } = trials.find((each) => each.trial?.works === true) ?? {};
+  const warn = (found: Misfits | undefined, what: string, remedy: string): string[] =>
+    found?.count ? [`${subject} ${what.replace("#", `${found.count}`)}:${describeMisfits(found)}\n${remedy}`] : [];
+  const keepInputs = "If that is not intended, let the schema read these inputs as before.";
+  return [
+    ...warn(
+      trial?.requestInputs?.ending,
+      "cannot run # of the waiting requests",
+      "Their requesters must ask again, unless the schema reads these inputs as before.",
+    ),
+    ...warn(
+      trial?.requestInputs?.changed,
+      "would run # of the waiting requests with another input than the approved one",
+      keepInputs,
+    ),
+    ...warn(
+      trial?.waitingCalls?.changed,
+      "would run # of the waiting calls and jobs with another input than the scheduled one",
+      keepInputs,
+    ),
+    ...warn(
+      trial?.failedCalls?.changed,
+      "would retry # of the failed calls and jobs with another input than the scheduled one",
+      keepInputs,
+    ),
+    ...warn(
+      trial?.revisited,
+      "has a migration that meets # of the entries that it has just written",
+      "Make sure that it does not convert them twice.",
+    ),
+    ...warn(
+      trial?.entryCheck?.newerFields,
+      "ran before, and lacks fields that # of the entries have got since",
+      "The chain can go back to it. The fields stay, unless an operation replaces their entry.",
+    ),
+    ...(trial?.vanishedFields ?? []).flatMap((each) =>
+      each.alone > 0 ? `${subject} loses data: ${describeVanishedField(each)}` : [],
+    ),
+  ];
+}
+
+function describeVanishedField({ collection, field, entries, alone, key }: VanishedField): string {
+  const lost = alone > 0 ? `, and ${alone} of them get no new field` : "";
+  return toPrintable(
+    `the field ${field} vanishes from ${entries} of the entries of ${collection}, such as ${JSON.stringify(key)}${lost}`,
+  );
 }
 
 export function describeRejectedCalls(subject: string, kind: "waiting" | "failed", calls: CheckedCalls): string {
@@ -43,8 +104,9 @@ export function describeRejectedCalls(subject: string, kind: "waiting" | "failed
   return `${subject} refuses ${share} ${kind} calls and jobs, ${harm}:${lines.join("")}`;
 }
 
-function describeChangedEntry({ collection, key, before = "none", after = "none" }: ChangedEntry): string {
-  const lines = [`${collection} ${JSON.stringify(key)}`, `  before  ${before}`, `  after   ${after}`];
+function describeChangedEntry({ collection, key, before = "none", after = "none", fields = [] }: ChangedEntry): string {
+  const marks = fields.map((each) => `  ${each.after ? (each.before ? "~" : "+") : "-"} ${describeFieldChange(each)}`);
+  const lines = [`${collection} ${JSON.stringify(key)}`, `  before  ${before}`, `  after   ${after}`, ...marks];
   return lines.map((line) => `\n  ${toPrintable(line)}`).join("");
 }
 
@@ -81,17 +143,27 @@ function describeBackgroundMigration({ switchMs, totalMs, counted, collections }
   ].filter((line) => typeof line === "string");
 }
 
-function describeAcceptedCalls(title: string, { count, checked, refused }: CheckedCalls): string {
+function describeAcceptedCalls(title: string, { count, checked, refused, changed }: CheckedCalls): string {
+  const differing = changed ? `, but changes the input of ${changed.count}` : "";
   const unchecked = checked < count ? `, and ${count - checked} were not checked` : "";
-  return `${title}: the code accepts ${checked - refused} of ${count}${unchecked}.`;
+  return `${title}: the code accepts ${checked - refused} of ${count}${differing}${unchecked}.`;
 }
 
-function describeAffectedRequests(requests: NonNullable<UpgradeTrial["requests"]>): string | undefined {
+function describeAcceptedRequests({ count, ending, changed }: NonNullable<UpgradeTrial["requestInputs"]>): string {
+  return `Waiting requests: the code reads the input of ${count - ending.count - changed.count} of ${count} as before.`;
+}
+
+/** @param refused the number of kept requests that end because of their input */
+function describeAffectedRequests(
+  requests: NonNullable<UpgradeTrial["requests"]>,
+  refused: number,
+): string | undefined {
   const { ending, outlasting, partiesChecked, counted } = requests;
   if (Object.keys({ ...ending, ...outlasting }).length === 0) return undefined;
   const title = counted ? "Waiting requests" : "Waiting requests, as far as they were counted";
   const proviso = partiesChecked ? "" : " if their parties stay the same";
-  const remedy = Object.keys(ending).length > 0 ? "\nThe application can keep requests with keepRequests." : "";
+  const endsOthers = Object.values(ending).reduce((sum, count) => sum + count, 0) > refused;
+  const remedy = endsOthers ? "\nThe application can keep requests with keepRequests." : "";
   return `${title}: ${formatCountsByOperation(ending)} would end, and ${formatCountsByOperation(outlasting)} would outlast the upgrade${proviso}.${remedy}`;
 }
 

@@ -2,7 +2,13 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { CALL_BLOCKS_MAX, DEV_CHAINS_FOLDER, readClockFile, writeClockFile } from "../../node/devClock.ts";
+import {
+  CALL_BLOCKS_MAX,
+  DEV_CHAINS_FOLDER,
+  DEV_COPY_FOLDER,
+  readClockFile,
+  writeClockFile,
+} from "../../node/devClock.ts";
 import { formatUtcTime } from "../../system/displayText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { parseTime } from "../input.ts";
@@ -12,7 +18,10 @@ import type { Flags } from "./commands.ts";
 const POLL_INTERVAL_MS = 50;
 
 export async function clockCommand(to: string | undefined, flags: Flags["clock"]): Promise<ExitStatus> {
-  const dir = join(flags.dir, "node0");
+  const copy = join(flags.dir, DEV_COPY_FOLDER, "node0");
+  const copyClock = readClockFile(copy);
+  const isCopy = copyClock !== undefined && isProcessRunning(copyClock.pid);
+  const dir = isCopy ? copy : join(flags.dir, "node0");
   let clock = await awaitClockTarget(
     dir,
     "only the chain of cairn dev has a clock that moves; start it, or name its --dir",
@@ -25,7 +34,7 @@ export async function clockCommand(to: string | undefined, flags: Flags["clock"]
       throw new CliError(EXIT.no, `the clock shows ${formatUtcTime(now)}, and cannot go back; ${remedy}`);
     }
     const aheadMs = clock.aheadMs + forwardMs;
-    for (const each of [...listFurtherNodes(flags.dir), dir]) {
+    for (const each of [...(isCopy ? [] : listFurtherNodes(flags.dir)), dir]) {
       const { pid } = readClockFile(each) ?? {};
       if (pid === undefined) continue;
       writeClockFile(each, { pid, aheadMs, status: "moving" });

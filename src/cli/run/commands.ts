@@ -21,11 +21,23 @@ export function addCommands(program: Command) {
     .option("--inspect [port]", "accept a debugger from this machine (default port: 9229)")
     .option("--run <command>", "also start this program, without a shell; it gets CAIRN_URL and CAIRN_GENESIS")
     .option("--trusted", "give the results of trusted code, and not those of isolated code")
+    .addOption(
+      new Option(
+        "--from <source>",
+        "run a copy of a backup, a snapshot file or a node's directory, and try each edit as its upgrade",
+      ).conflicts(["inspect", "trusted"]),
+    )
     // cairn dev passes these three to its child processes, which devChildProcess.ts describes.
     .addOption(new Option("--replay").hideHelp())
     .addOption(new Option("--serve").hideHelp())
     .addOption(new Option("--chain <name>").hideHelp())
-    .addHelpText(...formatExamples("cairn dev --application ./src/application.ts", "cairn dev --run vite"));
+    .addHelpText(
+      ...formatExamples(
+        "cairn dev --application ./src/application.ts",
+        "cairn dev --run vite",
+        "cairn dev --from /backup/cairn",
+      ),
+    );
   const clock = program
     .command("clock")
     .description("show the clock of cairn dev, or move it forward and run the scheduled calls that fall due")

@@ -3,7 +3,6 @@
  * its transactions with the new code. If the new code fails to load, the old code keeps running. On an empty chain, the
  * project's seed script is run. Each further chain of the project runs in the same way, on two BFT producers in one process.
  */
-import { readWaitingRequests } from "../../application/approvalRequestSteps.ts";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
@@ -14,19 +13,18 @@ import { hasDebuggerOrCoverage } from "../../runtime/loading/isolatedSource.ts";
 import { resolveSource } from "../../runtime/loading/loadApplication.ts";
 import { isPackedFile } from "../../runtime/loading/packedFile.ts";
 import { requestFromChild, Packer } from "../../runtime/packing/packer.ts";
-import { type Activity, watchNodeActivity } from "../../devnet/nodeActivity.ts";
+import { watchNodeActivity } from "../../devnet/nodeActivity.ts";
 import { FileWatcher } from "../../devnet/fileWatcher.ts";
 import { CompanionProcess } from "../../devnet/companionProcess.ts";
 import { buildCairnArguments, NodeProcess, assertNotRunning } from "../../devnet/nodeProcess.ts";
 import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { DEV_CHAINS_FOLDER, isDevChain, readClockFile } from "../../node/devClock.ts";
-import { redactSecrets, toPrintable, formatUtcTime, elideCiphertext } from "../../system/displayText.ts";
+import { redactSecrets, toPrintable, formatUtcTime } from "../../system/displayText.ts";
 import { listenToSignals } from "../../system/signals.ts";
 import { readText } from "../../system/textFile.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { parseIntegerFlag } from "../input.ts";
-import { replaceKeysWithNames } from "../setup/keyNames.ts";
 import { buildCorsEnvironment, locateApplication, readProject, readProjectChain } from "../setup/project.ts";
 import { colourize, ignoreOutputErrors, print, printError, stopWhenPipesClose } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
@@ -37,6 +35,7 @@ import {
   runReplayProcess,
   runServeProcess,
 } from "./devChildProcess.ts";
+import { printActivity } from "./devActivity.ts";
 import { printReadyMessage } from "./readyMessage.ts";
 import { findPackageJson } from "../setup/packageJson.ts";
 
@@ -48,6 +47,13 @@ const EDITS_MAX = 30;
 const GC_FLAGS = ["--no-memory-reducer", "--single-threaded-gc"];
 
 export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
+  if (flags.from !== undefined) {
+    assertValidPorts(flags);
+    const entry = findApplicationSource(flags);
+    if (entry === undefined && flags.application !== undefined)
+      throw new CliError(EXIT.usage, `--application ${flags.application}: with --from, it must be a source file`);
+    return (await import("../copy/devCopy.ts")).runDevCopy(flags.from, entry, flags);
+  }
   const dir = join(flags.dir, "node0");
   assertReplayable(dir, flags);
   if (flags.replay) return runReplayProcess(dir, flags);
@@ -216,13 +222,14 @@ class DevNode {
     }
     const { signal } = (this.#clientAbort = new AbortController());
     const url = child.url as string;
+    const activities = await watchNodeActivity(url, child.logFile, signal, kept !== undefined);
     const { aheadMs = 0 } = readClockFile(this.#dir) ?? {};
     if (aheadMs > 0) print(`the clock shows ${formatUtcTime(Date.now() + aheadMs)}`);
     const { chain } = this.#flags;
     if (chain === undefined) printReadyMessage(url);
     else print(`${chain}: listening ${url}`);
     this.#host.onReady(url);
-    void printActivity(chain, watchNodeActivity(url, child.logFile, signal, kept !== undefined));
+    void printActivity(chain, activities);
     const seed = isEmpty && runSeedScript(url, this.#flags, this.#host.variables, this.#watcher, signal);
     if (seed) seed.on("close", this.#host.onSeeded);
     else this.#host.onSeeded();
@@ -387,23 +394,4 @@ function runSeedScript(
       `cairn: the seed is incomplete: ${what}; an empty chain runs it again, so delete ${dir} if it has begun`,
     );
   });
-}
-
-async function printActivity(chain: string | undefined, activities: AsyncIterable<Activity>): Promise<void> {
-  for await (const activity of activities)
-    print(`${chain === undefined ? "" : `${chain}: `}${formatActivity(activity)}`);
-}
-
-function formatActivity(activity: Activity): string {
-  if (activity.kind === "error") return colourize("red", toPrintable(activity.text));
-  if (activity.kind === "warning") return colourize("yellow", toPrintable(activity.text));
-  const { operations, receipt, author, authorName } = activity;
-  const success = readWaitingRequests(receipt).waiting === undefined ? colourize("green", "done  ") : "waiting";
-  const verdict = typeof receipt !== "object" || receipt.ok ? success : colourize("red", "failed");
-  const texts = [operations, receipt, author].map((value) =>
-    replaceKeysWithNames(toPrintable(elideCiphertext(JSON.stringify(value) ?? ""))),
-  );
-  const [what, outcome = "", by = ""] = texts;
-  const signer = [...(authorName ? [toPrintable(authorName)] : []), ...(by.startsWith("@") ? [by] : [])];
-  return [verdict, ...signer, what, colourize("dim", outcome)].join(" ");
 }

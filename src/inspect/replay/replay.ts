@@ -164,7 +164,8 @@ export class ChainReplay {
       ...listCheckIfRangeNonEmpty("executed", this.#executedFrom, executedTo),
       ...listCheckIfRangeNonEmpty("signatures", executedTo + 1, height),
     ];
-    return { ok: true, ...this.verifier.counts, checks };
+    const { lastException } = this.reexecutor ?? {};
+    return { ok: true, ...this.verifier.counts, checks, ...(lastException !== undefined && { lastException }) };
   }
 
   /** Adds the last good height and the report so far to a fault. */

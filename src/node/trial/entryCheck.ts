@@ -1,9 +1,10 @@
 /** Checks every entry of a state against the schemas, indexes and counters of proposed code. */
 import { isDeepStrictEqual } from "node:util";
 import { fromUtf8 } from "../../../base/bytes.ts";
-import type { EntryCheck, Misfits } from "../../api/upgrade.ts";
+import type { EntryCheck } from "../../api/upgrade.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
 import { readStateNumber, toCountKey, toIndexPrefix } from "../../application/indexes.ts";
+import { MisfitList } from "./misfits.ts";
 import {
   askIndexValues,
   askSchemaProblems,
@@ -15,12 +16,22 @@ import {
   toBatches,
 } from "./entryQueries.ts";
 
-const EXAMPLES_MAX = 5;
 /** The name under which a description lists the counters of a collection among its indexes. */
 const COUNTERS = "count()";
 
 /** Is told how many entries of a collection are done. */
 type OnChecked = (collection: string, done: number) => void;
+
+interface CheckOptions {
+  readonly onChecked?: OnChecked;
+  /** Whether the result names every misfit, and not only the first few. */
+  readonly listsAll?: boolean | undefined;
+  /** Whether the chain has run the proposed code before. It then tolerates the fields that later code has added. */
+  readonly goesBack?: boolean | undefined;
+}
+
+/** Matches the problem of an entry that has a field which its schema lacks. Packed code of every release words it so. */
+const SURPLUS_FIELD_PATTERN = /^the schema would drop the stored field /;
 
 /**
  * Checks the state after the upgrade, in memory that does not grow with it.
@@ -29,9 +40,9 @@ type OnChecked = (collection: string, done: number) => void;
 export function checkEntries(
   proposed: Subject,
   loadInForce: () => Subject | undefined,
-  onChecked: OnChecked = () => undefined,
+  options: CheckOptions = {},
 ): EntryCheck {
-  return new EntryChecker(proposed, loadInForce, onChecked).run();
+  return new EntryChecker(proposed, loadInForce, options).run();
 }
 
 /** The application's answers for some encoded keys of one collection. */
@@ -48,14 +59,23 @@ class EntryChecker {
   readonly #proposed: Subject;
   readonly #loadInForce: () => Subject | undefined;
   readonly #onChecked: OnChecked;
-  readonly #misfits = { count: 0, examples: [] as string[] } satisfies Misfits;
-  readonly #earlierMisfits = { count: 0, examples: [] as string[] } satisfies Misfits;
+  readonly #misfits: MisfitList;
+  readonly #earlierMisfits: MisfitList;
+  /** Undefined unless the chain goes back to earlier code. */
+  readonly #newerFields: MisfitList | undefined;
   readonly #unchecked = new Set<string>();
 
-  constructor(proposed: Subject, loadInForce: () => Subject | undefined, onChecked: OnChecked) {
+  constructor(
+    proposed: Subject,
+    loadInForce: () => Subject | undefined,
+    { onChecked, listsAll, goesBack }: CheckOptions,
+  ) {
     this.#proposed = proposed;
     this.#loadInForce = loadInForce;
-    this.#onChecked = onChecked;
+    this.#onChecked = onChecked ?? (() => undefined);
+    this.#misfits = new MisfitList(listsAll);
+    this.#earlierMisfits = new MisfitList(listsAll);
+    this.#newerFields = goesBack ? new MisfitList(listsAll) : undefined;
   }
 
   run(): EntryCheck {
@@ -80,8 +100,9 @@ class EntryChecker {
       collections: checked,
       withoutSchema,
       unchecked: [...this.#unchecked],
-      misfits: this.#misfits,
-      earlierMisfits: this.#earlierMisfits,
+      misfits: this.#misfits.found,
+      earlierMisfits: this.#earlierMisfits.found,
+      ...(this.#newerFields?.found.count && { newerFields: this.#newerFields.found }),
     };
   }
 
@@ -136,7 +157,11 @@ class EntryChecker {
     if (problems === undefined) this.#unchecked.add(`the values of ${collection}, because the code does not answer`);
     const findings = keys.flatMap((key, at) => {
       const answer = problems?.[at] ?? null;
-      return answer === null ? [] : { key, answer, text: describeSchemaMisfit(prefix + key, answer) };
+      if (answer === null) return [];
+      const text = describeSchemaMisfit(prefix + key, answer);
+      if (!this.#newerFields || !SURPLUS_FIELD_PATTERN.test(answer)) return { key, answer, text };
+      this.#newerFields.add(text);
+      return [];
     });
     this.#note(collection, findings, ask);
     return problems !== undefined;
@@ -257,7 +282,6 @@ class EntryChecker {
   }
 
   #add(text: string, isEarlier: boolean): void {
-    const misfits = isEarlier ? this.#earlierMisfits : this.#misfits;
-    if (misfits.count++ < EXAMPLES_MAX) misfits.examples.push(text);
+    (isEarlier ? this.#earlierMisfits : this.#misfits).add(text);
   }
 }

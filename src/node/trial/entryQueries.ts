@@ -67,15 +67,15 @@ export function askIndexValues(
   return askAboutEach(keys, askSome, indexValuesSchema, () => null);
 }
 
-function ask({ application, state, context }: Subject, query: string, input: unknown): unknown {
+export function ask({ application, state, context }: Subject, query: string, input: unknown): unknown {
   const answer = application.ask?.(query, input, state, context);
   return answer?.ok === true ? answer.value : undefined;
 }
 
 /** Halves a batch that exceeds a limit of one call, until the error belongs to a single entry. */
-function askAboutEach<T>(
-  keys: readonly string[],
-  askSome: (keys: readonly string[]) => unknown,
+export function askAboutEach<T, K>(
+  keys: readonly K[],
+  askSome: (keys: readonly K[]) => unknown,
   schema: z.ZodType<T[]>,
   onError: (error: unknown) => T,
 ): T[] | undefined {

@@ -1,6 +1,21 @@
-/** Formats the faults that a trial has found in the stored data, for nodes and for commands. */
+/** Collects and formats the faults that a trial has found in the stored data, for nodes and for commands. */
 import type { Misfits } from "../../api/upgrade.ts";
 import { toPrintable } from "../../system/displayText.ts";
+
+const EXAMPLES_MAX = 5;
+
+export class MisfitList {
+  readonly found = { count: 0, examples: [] as string[] } satisfies Misfits;
+  readonly #listsAll: boolean;
+
+  constructor(listsAll = false) {
+    this.#listsAll = listsAll;
+  }
+
+  add(text: string): void {
+    if (this.found.count++ < EXAMPLES_MAX || this.#listsAll) this.found.examples.push(text);
+  }
+}
 
 /** Returns an indented line for each example, each after a line break. */
 export function describeMisfits({ count, examples }: Misfits): string {

@@ -1,4 +1,5 @@
 /** Checks the pending scheduled calls and approval requests in a state against the code of an upgrade. */
+import { utf8 } from "../../../base/bytes.ts";
 import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { countFailedCalls, findFailedCall, listFailedCalls } from "../../../chain/execution/failedCalls.ts";
 import {
@@ -9,10 +10,22 @@ import {
   QUEUE_KEYS,
   type WaitingCall,
 } from "../../../chain/execution/schedule.ts";
-import { countRequestsByUpgradeOutcome } from "../../accounts/v2/upgradeForecast.ts";
+import { countRequestsByUpgradeOutcome, isKeptUpTo, type KeptRequests } from "../../accounts/v2/upgradeForecast.ts";
 import type { CheckedCalls, TrialStep, UpgradeTrial } from "../../api/upgrade.ts";
-import { checkScheduledCallRunnable } from "../../application/jobs/jobRecords.ts";
+import { StoredCollection } from "../../application/collection.ts";
+import {
+  checkScheduledCallRunnable,
+  JOB_OPERATION,
+  type JobName,
+  readJobRecord,
+} from "../../application/jobs/jobRecords.ts";
+import { decodeJson, readSingleKeyObject } from "../../application/json.ts";
+import type { Key } from "../../application/key.ts";
+import { readCallFingerprint, type StoredInput } from "../../application/storedInputs.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
+import { type Subject, toBatches } from "./entryQueries.ts";
+import { compareInputs } from "./inputChecks.ts";
+import { MisfitList } from "./misfits.ts";
 
 const EXAMPLES_MAX = 5;
 const MESSAGE_CHARACTERS = 300;
@@ -21,45 +34,132 @@ const FAILED_CALLS_MAX = 2_000;
 
 type Call = Pick<WaitingCall, "key" | "payload">;
 
+/** The fields that the requests of both versions of accounts have. Only those of version 2 have a status. */
+interface StoredRequest {
+  readonly status?: string;
+  readonly operation: string;
+  readonly version: number;
+  readonly expiresAt: number;
+}
+
+/** The two codes that a trial compares. */
+export interface Comparison {
+  /** The proposed code, with the state after its migration. */
+  readonly proposed: Subject;
+  readonly loadInForce: () => Subject | undefined;
+  /** The state before the migration. */
+  readonly stored: StateView;
+  readonly onProgress: (step: TrialStep) => void;
+  /** Whether the result names all affected work, and not only the first few. */
+  readonly listsAll?: boolean | undefined;
+}
+
 /**
- * Checks that the new code accepts the waiting and failed scheduled calls, including repeating calls and job batches.
+ * Checks how the new code reads the waiting and failed scheduled calls, including repeating calls and job batches.
  * Skips the migration's own call.
  */
-export function checkScheduledCalls(
-  application: Application,
-  state: StateView,
-  version: number,
-  onProgress: (step: TrialStep) => void,
-): Pick<UpgradeTrial, "waitingCalls" | "failedCalls"> {
-  let done = 0;
-  const judge = (call: Call | WaitingCall): string | undefined => {
-    onProgress({ phase: "calls", done: done++, total: waiting + failed });
-    const time = Math.max(Date.now(), "nonce" in call ? toRunningCall(call).plannedAt : 0);
-    const refusal = checkScheduledCallRunnable(application, state, call.payload, version, time);
-    // Ignore UNKNOWN_FIELD: a strict application refuses unknown fields only in submitted transactions.
-    return refusal?.code === "UNKNOWN_FIELD" ? undefined : refusal?.message;
-  };
+export function checkScheduledCalls(comparison: Comparison): Pick<UpgradeTrial, "waitingCalls" | "failedCalls"> {
+  const { stored: state } = comparison;
   const waiting =
     countCalls(state).reduce((sum, each) => sum + each) - (findCallByKey(state, MIGRATION_CALL.key) ? 1 : 0);
   const failed = countFailedCalls(state) - (findFailedCall(state, MIGRATION_CALL.key) ? 1 : 0);
   return {
-    ...(waiting > 0 && { waitingCalls: validateCalls(listWaitingCalls(state), waiting, judge) }),
-    ...(failed > 0 && { failedCalls: validateCalls(listFailedCalls(state, FAILED_CALLS_MAX), failed, judge) }),
+    ...(waiting > 0 && { waitingCalls: validateCalls(listWaitingCalls(state), waiting, comparison) }),
+    ...(failed > 0 && { failedCalls: validateCalls(listFailedCalls(state, FAILED_CALLS_MAX), failed, comparison) }),
   };
 }
 
-function validateCalls(calls: Iterable<Call>, count: number, judge: (call: Call) => string | undefined): CheckedCalls {
+function validateCalls(calls: Iterable<Call>, count: number, comparison: Comparison): CheckedCalls {
+  const { proposed, loadInForce, stored, onProgress, listsAll } = comparison;
   const examples = new Map<string, { key: string; message: string }>();
+  const changed = new MisfitList(listsAll);
   let [checked, refused] = [0, 0];
-  for (const call of calls) {
-    if (call.key === MIGRATION_CALL.key) continue;
-    checked++;
-    const message = judge(call)?.slice(0, MESSAGE_CHARACTERS);
-    if (message === undefined) continue;
-    refused++;
-    if (examples.size < EXAMPLES_MAX && !examples.has(message)) examples.set(message, { key: call.key, message });
+  for (const batch of toBatches(Iterator.from(calls).filter(({ key }) => key !== MIGRATION_CALL.key))) {
+    const inputs = batch.map(({ payload }) => readCallInput(payload, stored));
+    const findings = compareInputs(
+      proposed,
+      loadInForce,
+      inputs.filter((each) => each !== undefined),
+    ).values();
+    for (const [at, call] of batch.entries()) {
+      onProgress({ phase: "calls", done: checked++, total: count });
+      const finding = inputs[at] && findings.next().value;
+      const refusal = findRefusal(call, comparison);
+      const message = (refusal ?? (finding && `${inputs[at]?.name}: ${finding.text}`))?.slice(0, MESSAGE_CHARACTERS);
+      if (message === undefined) continue;
+      if (refusal === undefined && !finding?.ends) {
+        changed.add(`${call.key}: ${message}`);
+        continue;
+      }
+      refused++;
+      if (listsAll || (examples.size < EXAMPLES_MAX && !examples.has(message)))
+        examples.set(listsAll ? call.key : message, { key: call.key, message });
+    }
   }
-  return { count, checked, refused, examples: [...examples.values()] };
+  return {
+    count,
+    checked,
+    refused,
+    examples: [...examples.values()],
+    ...(changed.found.count > 0 && { changed: changed.found }),
+  };
+}
+
+function findRefusal(call: Call | WaitingCall, { proposed, stored }: Comparison): string | undefined {
+  const { application, context } = proposed;
+  const time = Math.max(Date.now(), "nonce" in call ? toRunningCall(call).plannedAt : 0);
+  const refusal = checkScheduledCallRunnable(application, stored, call.payload, context.version, time);
+  // Ignore UNKNOWN_FIELD: a strict application refuses unknown fields only in submitted transactions.
+  return refusal?.code === "UNKNOWN_FIELD" ? undefined : refusal?.message;
+}
+
+/** Returns the input of a call or of its job; undefined for a call that the library makes for itself. */
+function readCallInput(payload: string, state: StateView): StoredInput | undefined {
+  const { name = "cairn.", value: input } = readSingleKeyObject(decodeJson(utf8(payload))) ?? {};
+  if (!name.startsWith("cairn.")) return { kind: "call", name, input, fingerprint: readCallFingerprint(payload) };
+  const job = name === JOB_OPERATION ? readJobRecord(state, Object(input) as JobName) : undefined;
+  return job && { kind: "job", name: job.name, input: job.input, fingerprint: job.fingerprint };
+}
+
+/** Checks how the new code reads the inputs of the approval requests that would still wait; undefined if there are none. */
+export function checkRequestInputs(comparison: Comparison): UpgradeTrial["requestInputs"] {
+  const { proposed, loadInForce, onProgress, listsAll } = comparison;
+  const [ending, changed] = [new MisfitList(listsAll), new MisfitList(listsAll)];
+  let count = 0;
+  for (const batch of toBatches(listWaitingRequests(comparison))) {
+    onProgress({ phase: "calls", done: (count += batch.length), total: 0 });
+    const findings = compareInputs(proposed, loadInForce, batch);
+    for (const [at, { id, name, isFrozen }] of batch.entries()) {
+      const finding = findings[at];
+      if (finding === undefined) continue;
+      const ends = isFrozen ? finding.isRefused : finding.ends;
+      (ends ? ending : changed).add(`request ${id} of ${name}: ${finding.text}`.slice(0, MESSAGE_CHARACTERS));
+    }
+  }
+  return count === 0 ? undefined : { count, ending: ending.found, changed: changed.found };
+}
+
+/** Yields the requests of both versions of accounts. `isFrozen` marks those of version 1, which checks no input. */
+function* listWaitingRequests({
+  proposed: { application, state, context },
+  stored,
+}: Comparison): Generator<StoredInput & { readonly id: string; readonly isFrozen?: true }> {
+  const { indexes = [] } = application.describe?.(context.version) ?? {};
+  const open = <V, K extends Key = string>(name: string, from = stored) => new StoredCollection<V, K>(name, from);
+  if (indexes.includes("approvalRequests.proposer"))
+    for (const [id, { operation: name, input, version, expiresAt }] of open<StoredRequest & Pick<StoredInput, "input">>(
+      "approvalRequests",
+    ).entries())
+      if (version === context.version && context.time < expiresAt)
+        yield { kind: "request", id, name, input, isFrozen: true };
+  if (!indexes.includes("operationRequests.requester")) return;
+  const kept = open<KeptRequests, number>("keptRequests", state);
+  const requests = open<StoredRequest>("operationRequests");
+  for (const [id, input] of open<Pick<StoredInput, "input" | "fingerprint">>("requestInputs").entries()) {
+    const request = requests.get(id);
+    if (request?.status === "waiting" && context.time < request.expiresAt && isKeptUpTo(request, context.version, kept))
+      yield { ...input, kind: "request", id, name: request.operation };
+  }
 }
 
 /** Yields the waiting calls in the order of their queues. */

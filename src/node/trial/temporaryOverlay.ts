@@ -2,8 +2,7 @@
  * Writes on top of a read-only state, in a temporary SQLite database. SQLite unlinks its file at once, so nothing
  * remains after a crash.
  */
-import { existsSync, statfsSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { accessSync, constants, statfsSync, statSync } from "node:fs";
 import Database from "better-sqlite3";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
@@ -22,10 +21,20 @@ type Write = [key: Buffer, value: Buffer | null];
 /** A bound above all keys, none of which begins with this byte. */
 const END_OF_KEYS = "\xff";
 
-/** Returns the free bytes in the first folder that SQLite tries for temporary files, and that exists. */
+function isWritableFolder(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK | constants.X_OK);
+    return statSync(path).isDirectory();
+  } catch {
+    return false;
+  }
+}
+
+/** Returns the free bytes in SQLite's folder for temporary files, which is the first of its list that it can write. */
 function measureFreeBytes(): number {
   const { SQLITE_TMPDIR, TMPDIR } = process.env;
-  const folder = [SQLITE_TMPDIR, TMPDIR, "/var/tmp"].find((each) => each && existsSync(each)) ?? tmpdir();
+  const folder =
+    [SQLITE_TMPDIR, TMPDIR, "/var/tmp", "/usr/tmp", "/tmp"].find((each) => each && isWritableFolder(each)) ?? ".";
   const { bavail, bsize } = statfsSync(folder);
   return bavail * bsize;
 }

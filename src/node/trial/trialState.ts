@@ -1,10 +1,13 @@
 /** The state of an upgrade trial: state.db as of one block, with the trial's writes, which are discarded afterwards. */
 import { equalBytes, fromBinaryString, fromUtf8 } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
-import { type BlockUndo, State } from "../../../chain/state/state.ts";
+import type { BlockUndo } from "../../../chain/state/state.ts";
 import type { ChangedEntry } from "../../api/upgrade.ts";
+import { decodeJson } from "../../application/json.ts";
 import { decodeKey, isEncodedKey } from "../../application/key.ts";
 import { type StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
+import { listFieldChanges } from "./fieldChanges.ts";
+import { WatchedState } from "./revisitWatcher.ts";
 import { TemporaryOverlay } from "./temporaryOverlay.ts";
 
 /** Size of the writes at which they move to a temporary file. With their undo records, they hold several times as much. */
@@ -12,6 +15,7 @@ const FLUSH_BYTES = 2 ** 19;
 /** The changed entries that a report shows: of each collection, and in all. */
 const SHOWN_ENTRIES = { each: 3, all: 12 } as const;
 const SHOWN_CHARACTERS = 1_000;
+const SHOWN_FIELDS = 20;
 /** Matches the state key of an entry. The group is its collection. */
 const ENTRY_KEY_PATTERN = /^([A-Za-z]\w*)\0/;
 
@@ -26,7 +30,7 @@ export interface CollectionChange {
 type Database = Pick<StateReader, "get" | "range" | "countKeys">;
 
 export class TrialState {
-  readonly state: State;
+  readonly state: WatchedState;
   /** The state without the trial's writes. */
   readonly stored: StateView;
   readonly #database: Database;
@@ -43,7 +47,7 @@ export class TrialState {
     this.#flushBytes = flushBytes;
     this.stored = toCoreStateReader(database);
     this.#overlay = new TemporaryOverlay(this.stored);
-    this.state = new State(this.#overlay, height);
+    this.state = new WatchedState(this.#overlay, height);
   }
 
   /** Takes note of a finished block. The writes of the blocks before it may leave the memory. */
@@ -96,10 +100,21 @@ export class TrialState {
         Array.from(keys, (place) => {
           const [before, after] = [this.stored.get(place), this.state.get(place)];
           const key = decodeKey(place.slice(collection.length + 1));
-          return { collection, key, ...(before && { before: show(before) }), ...(after && { after: show(after) }) };
+          const changes = before && after && listFieldChanges(decodeJson(before), decodeJson(after));
+          return {
+            collection,
+            key,
+            ...(before && { before: show(before) }),
+            ...(after && { after: show(after) }),
+            ...(changes && { fields: changes.take(SHOWN_FIELDS).toArray() }),
+          };
         }),
       )
       .slice(0, SHOWN_ENTRIES.all);
+  }
+
+  listChangedCollections(): string[] {
+    return [...this.#shownKeys.keys()];
   }
 
   #noteWrite(key: string): void {

@@ -7,7 +7,8 @@ import type { TrialProgress, TrialStep } from "../../api/upgrade.ts";
 import { getAvailableMemoryBytes } from "../../system/memoryLimits.ts";
 import { getErrorMessage, getSystemErrorCode } from "../../system/systemError.ts";
 import { locateWorker, Thread } from "../../system/thread.ts";
-import type { UpgradeReport, UpgradeTask } from "./upgradeWorker.ts";
+import type { UpgradeReport } from "./runTrial.ts";
+import type { UpgradeTask } from "./upgradeWorker.ts";
 
 type TrialMessage = TrialStep | UpgradeReport;
 

@@ -1,79 +1,25 @@
-/**
- * Worker thread for an upgrade trial: migrates a copy of the state as the chain would, checks all entries and the
- * pending calls and requests, and persists nothing. `UpgradeTrials` starts it.
- */
+/** Worker thread for an upgrade trial: loads the code, opens the state, and persists nothing. `UpgradeTrials` starts it. */
 import { parentPort, workerData } from "node:worker_threads";
 import type { Application } from "../../../chain/execution/application.ts";
-import { supportsScheduledCalls } from "../../../chain/execution/schedule.ts";
-import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { getVersionsInForce } from "../../../chain/producers/producerChange.ts";
-import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
-import { REHEARSAL_RULES, type Versions } from "../../../chain/versions.ts";
-import type { TrialStep, UpgradeTrial } from "../../api/upgrade.ts";
-import { toCollectionPrefix } from "../../application/collection.ts";
-import { toHistoryName } from "../../application/history/entryVersions.ts";
-import {
-  findActiveVersion,
-  MIGRATION_MISSING,
-  readMigrationProgress,
-} from "../../application/upgrading/migrationRecord.ts";
-import { formatErrorWithLocation } from "../../application/faultMessages.ts";
+import type { TrialStep } from "../../api/upgrade.ts";
 import { openInstalledCode } from "../../directory/findApplication.ts";
 import { getApplicationFileHashes } from "../../runtime/packing/sourceFiles.ts";
 import { type GenesisFile, toGenesis } from "../../directory/genesisFile.ts";
 import { markOpen } from "../../storage/fileCheck.ts";
 import { getStateDbPath, SCAN_CACHE_BYTES, StateReader } from "../../storage/derived/stateDatabase.ts";
-import { getErrorMessage } from "../../system/systemError.ts";
-import { checkEntries } from "./entryCheck.ts";
-import { describeMisfits } from "./misfits.ts";
-import { runBackgroundMigration } from "./migrationTrial.ts";
-import { type CollectionChange, TrialState } from "./trialState.ts";
-import { findMigrationMismatch, findMissingStoredVersion } from "./storageFormatChecks.ts";
-import { TrialChain } from "./trialChain.ts";
-import { checkScheduledCalls, checkApprovalRequests, listWaitingCalls } from "./pendingWorkChecks.ts";
-import { listLateRepetitions } from "./lateRepetitions.ts";
+import { runTrial, type TrialPlan, type UpgradeReport } from "./runTrial.ts";
+import { TrialState } from "./trialState.ts";
 
-export interface UpgradeTask {
+export interface UpgradeTask extends TrialPlan {
   readonly dir: string;
   readonly genesis: GenesisFile;
   /** The setting `application.module`. */
   readonly module: string | undefined;
   /** Hashes of the application's files that the node runs. */
   readonly code: ReadonlyMap<string, string>;
-  /** Hash of the installed packed file to try; absent: the application of `module` is tried. */
-  readonly packed?: string | undefined;
-  /** Irreversible height that the state must have reached. */
-  readonly height: number;
-  /** Time of the chain, ms since the epoch. */
-  readonly time: number;
-  /** The producer set and chain settings currently in force. */
-  readonly configuration: Configuration;
-  /** The versions that the producers have approved (`decided`), and the versions to try (`tried`). */
-  readonly decided: Versions;
-  readonly tried: Versions;
 }
 
-/** The result of an upgrade's trial. */
-export type UpgradeReport = Omit<UpgradeTrial, "application" | "works"> &
-  (
-    | {
-        readonly state: "works";
-        /** Height of the state that was migrated. */
-        readonly height: number;
-        readonly durationMs: number;
-        /** Longest time between two `yield`s of the migration, during which a node is blocked. */
-        readonly longestStepMs: number;
-        readonly collections: readonly CollectionChange[];
-      }
-    | { readonly state: "fails"; readonly because: string; readonly unfit?: true }
-  );
-
 const STATE_WAIT_TIMEOUT_MS = 10_000;
-/**
- * Estimated time to commit a blocking migration, as a multiple of the trial block's `endMs`. The trial only sorts and
- * hashes the writes; the leader and then the voters also apply them to the state tree.
- */
-const COMMIT_TIME_FACTOR = 10;
 
 /** Least time between two messages about the progress, ms. */
 const PROGRESS_INTERVAL_MS = 100;
@@ -118,7 +64,8 @@ function tryUpgrade(task: UpgradeTask): UpgradeReport {
       return inForce.value;
     };
     const makeCopy = (): TrialState => copies[copies.push(new TrialState(database, applied)) - 1] as TrialState;
-    return runTrialOnStateCopy({ ...task, height: applied }, application.value, loadInForce, makeCopy);
+    const setting = { genesis: toGenesis(file), application: application.value, loadInForce, makeCopy, reportProgress };
+    return runTrial({ ...task, height: applied }, setting);
   } finally {
     for (const copy of copies) copy.close();
     database.endRead();
@@ -134,100 +81,6 @@ function beginReadAtHeight(database: StateReader, height: number): number {
     database.endRead();
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
   }
-}
-
-function runTrialOnStateCopy(
-  task: UpgradeTask,
-  application: Application,
-  loadInForce: () => Application,
-  makeCopy: () => TrialState,
-): UpgradeReport {
-  const { height, time, configuration, packed, decided, tried } = task;
-  const { engine, limits, versions, terms, continues } = toGenesis(task.genesis);
-  const copy = makeCopy();
-  const { state, stored } = copy;
-  const makeSets = (each: Versions, code: string | undefined) =>
-    makeSingleSet(makeConfiguration(configuration.producers, each, configuration.engine, { ...configuration, code }));
-  const [setsBefore, sets] = [makeSets(decided, configuration.code), makeSets(tried, packed)];
-  const applicationHeight = continues?.applicationHeight ?? 0;
-  const setting = { engine, limits, versions, terms, applicationHeight };
-  const place = { height: height + 1, time, sets, setsBefore };
-  const continueWith = (code: Application) =>
-    new TrialChain({ ...setting, application: code }, makeCopy(), { ...place, sets: setsBefore });
-  const misfit =
-    findMissingStoredVersion(application, stored, decided.rules) ??
-    findMigrationMismatch(stored, () => [continueWith(loadInForce()), continueWith(application)], reportProgress);
-  if (misfit !== undefined) return { state: "fails", height, because: misfit, corrupts: true };
-
-  let because: string | undefined;
-  const unprepared = (error: unknown): void => {
-    const isMissing = (Object(error) as { readonly code?: unknown }).code === MIGRATION_MISSING;
-    because = isMissing
-      ? `every operation and query would fail, because ${getErrorMessage(error)}`
-      : `its migration threw ${formatErrorWithLocation(error)}`;
-  };
-  const chain = new TrialChain({ ...setting, application, unprepared }, copy, place);
-  const { written, durationMs, longestStepMs, endMs } = chain.runUpgrade();
-  const continuesMigration = tried.application === decided.application && readMigrationProgress(stored) !== undefined;
-  if (because !== undefined) return { state: "fails", height, because, ...(continuesMigration && { stalls: true }) };
-
-  const from = findActiveVersion(stored, getVersionsInForce(setsBefore, versions, stored).application);
-  const { application: version, rules } = tried;
-  const context = { height: applicationHeight + height + 1, time, now: time, version, rules };
-  const requests =
-    from === version ? undefined : checkApprovalRequests(application, state, context, from, reportProgress);
-  const lateRepetitions = listLateRepetitions(listWaitingCalls(stored), {
-    ...context,
-    producers: configuration,
-    from: { load: loadInForce, version: from },
-    to: { load: () => application, version },
-  });
-  const report: UpgradeReport = {
-    state: "works",
-    height,
-    durationMs: Math.ceil(durationMs),
-    longestStepMs: Math.ceil(longestStepMs),
-    collections: copy.countChanges(written.keys()),
-    stopMs: Math.ceil(durationMs + COMMIT_TIME_FACTOR * endMs),
-    ...(supportsScheduledCalls(application, decided.rules) &&
-      checkScheduledCalls(application, stored, version, reportProgress)),
-    ...(lateRepetitions.length > 0 && { lateRepetitions }),
-    ...(requests && { requests }),
-  };
-  const background = readMigrationProgress(state) && runBackgroundMigration(chain, reportProgress);
-  if (background?.ok === false) {
-    const needsRules = rules < REHEARSAL_RULES && readMigrationProgress(state)?.phase === "converting";
-    const remedy = needsRules
-      ? `. If the entry exceeds a limit, add --upgrade for version ${REHEARSAL_RULES} of the rules`
-      : "";
-    return { state: "fails", height, because: `its migration stops: ${background.error}${remedy}`, stalls: true };
-  }
-
-  const findInForce = () => {
-    try {
-      return { application: loadInForce(), state: stored, context: { ...context, version: from } };
-    } catch {
-      return undefined;
-    }
-  };
-  const entryCheck = checkEntries({ application, state, context }, findInForce, (collection, done) =>
-    reportProgress({
-      phase: "checking",
-      collection,
-      done,
-      total: copy.countStoredKeys(toCollectionPrefix(collection)),
-    }),
-  );
-  const changedEntries = copy.listChangedEntries(application.describe?.(version).versioned?.map(toHistoryName) ?? []);
-  const found = { entryCheck, ...(changedEntries.length > 0 && { changedEntries }) };
-  if (entryCheck.misfits.count === 0)
-    return { ...report, ...(background && { background: background.value }), ...found };
-  const remedy =
-    from === version
-      ? "Only a new version converts entries and builds an index again: put your edits aside, run cairn freeze, and bring them back"
-      : "Convert these entries in upgradeFrom, or let the schema accept them";
-  const misfits = `the stored data does not fit it:${describeMisfits(entryCheck.misfits)}\n${remedy}`;
-  return { state: "fails", height, because: misfits, corrupts: true, ...found };
 }
 
 if (parentPort === null) throw new Error("this module runs only as a worker thread");

@@ -11,6 +11,8 @@ import type {
   StateAccess,
   StateView,
 } from "../../../chain/execution/application.ts";
+import { library } from "../../application/storedInputs.ts";
+import { isEarlierFile } from "../isolation/earlierFiles.ts";
 import { ISOLATE } from "../isolation/isolatedApplication.ts";
 import { STOP_CODES, Stopped } from "../isolation/runtimeErrors.ts";
 import { CallRecording } from "./callRecording.ts";
@@ -31,6 +33,14 @@ function captureOutcome<T>(run: () => T): Outcome<T> {
   } catch (error) {
     return { error };
   }
+}
+
+/** Runs a call in Node.js with the behaviour that the library has in isolated code. */
+function captureAsIsolated<T>(run: () => T): Outcome<T> {
+  library.isIsolated = true;
+  const outcome = captureOutcome(run);
+  library.isIsolated = false;
+  return outcome;
 }
 
 /** Formats an outcome for comparison, without the messages of built-in errors, which differ between QuickJS and V8. */
@@ -106,6 +116,7 @@ class QuickJsAndNodeRunner {
             set: (steps) => once([{ savepoint: true }], () => context.savepoint?.set(steps) === true),
             rollBack: () => once([{ rollBack: true }], () => context.savepoint?.rollBack()),
           };
+          if (isEarlierFile(context.producers.code)) library.isIsolated = false;
           return each.execute(payload, taped, { ...context, proposeProducers, scheduler, piece, savepoint });
         }),
       ask: (name, input, state, context) =>
@@ -161,7 +172,7 @@ class QuickJsAndNodeRunner {
     const first = captureOutcome(inRuntime);
     // Repeat an aborted call only under a debugger, because it might run forever in Node.js.
     const isStopped = recording.hasThrown || wasAbortedByRuntime(first);
-    const second = isStopped && inspector.url() === undefined ? first : captureOutcome(inNode);
+    const second = isStopped && inspector.url() === undefined ? first : captureAsIsolated(inNode);
     const isSame = recording.finish() && formatOutcome(first) === formatOutcome(second);
     if (!isSame && !isStopped) this.#warnOfMismatch(formatOutcome(first), formatOutcome(second));
     if ("value" in first) return first.value;

@@ -6,6 +6,7 @@ import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { encodePayload } from "../../../src/application/json.ts";
+import { library } from "../../../src/application/storedInputs.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { loadTrustedSource } from "../../../src/runtime/trusted/loadTrusted.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -50,6 +51,8 @@ class CommonChain {
     const [isolated, trusted] = applications.map((each, index) => {
       const state = newState();
       for (const { key, value } of this.states[index]!.range("", undefined, 1_000)) state.put(key, value);
+      // Only isolated code stores the fingerprints of inputs, unless the library is told to stand in for it.
+      library.isIsolated = true;
       try {
         const receipt = each.execute(encodePayload(operation), state, {
           ...BLOCK,
@@ -62,6 +65,8 @@ class CommonChain {
         const { code, message } = error as Record<string, string>;
         if (code === undefined) throw error;
         return JSON.stringify({ result: code, message });
+      } finally {
+        library.isIsolated = false;
       }
     });
     this.steps = applications[0]!.usedSteps!() - before;

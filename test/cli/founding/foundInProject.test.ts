@@ -91,3 +91,23 @@ test("found warns, and names no code, where the application cannot run isolated"
   expect(JSON.parse(out).application).toEqual({ name: "shop", version: 1 });
   expect(err).toMatch(/cannot run as isolated code: that needs version 6[^]*is trusted code/);
 });
+
+test.each(["state.json", "state.jsonl"])(
+  "The command found names the entries of %s that do not fit their schema",
+  async (file) => {
+    const { write, found } = await openProject();
+    write(
+      "shop.js",
+      `import { application, collection } from "cairn-ledger/application";
+    const check = (value) => (value.cents === "100" ? { issues: [{ message: "text" }] } : { value });
+    const schema = { "~standard": { version: 1, vendor: "test", validate: check } };
+    const early = { safeParse: (data) => (data.cents === 7 ? { error: { issues: [{ message: "odd" }] } } : { data }) };
+    export default application("shop", { accounts: collection(schema), early: collection(early) }).genesis(schema, (rows, state) => {
+      for (const { id, cents } of rows) for (const each of [state.accounts, state.early]) each.set(id, { cents });
+    });`,
+    );
+    write(file, JSON.stringify([100, "100", 7].map((cents, at) => ({ id: `A-${at}`, cents }))));
+    const { status, err } = await found(` --initial-state ${file}`);
+    expect([status, err.match(/entry \S+ of \w+/g)]).toEqual([0, ['entry "A-1" of accounts', 'entry "A-2" of early']]);
+  },
+);

@@ -101,6 +101,8 @@ step(
     await cairn("backup restore backup restored");
     await cairn("snapshot restore state resumed");
     await cairn("import blocks imported --genesis genesis.json");
+    await cairn("code try two --from backup");
+    await cairn("code try next.ts --from a");
     await cairn("inspect a verify --against ./application.ts");
     const questions = ["verify", "history a --collection rows"];
     const readers = ["a", url].flatMap((where) => questions.map((question) => `inspect ${where} ${question}`));

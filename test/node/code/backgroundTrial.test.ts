@@ -56,6 +56,10 @@ test.each([7, RULES_VERSION])("Under rules %i, the trial converts every entry in
       key,
       before: `{"kilos":${key}}`,
       after: `{"grams":${1_000 * key}}`,
+      fields: [
+        { field: "kilos", before: `${key}` },
+        { field: "grams", after: `${1_000 * key}` },
+      ],
     })),
   );
 });

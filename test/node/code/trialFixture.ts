@@ -1,5 +1,5 @@
 /** Runs the parts of an upgrade's trial in the test's thread, on a state in memory. */
-import { onTestFinished } from "vitest";
+import { onTestFinished, vi } from "vitest";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
 import type { Application, StateView } from "../../../chain/execution/application.ts";
@@ -7,6 +7,9 @@ import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { State } from "../../../chain/state/state.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
+import type { UpgradeTrial } from "../../../src/api/upgrade.ts";
+import type { Collection, DefinedApplication } from "../../../src/application/index.ts";
+import { runTrial, type TrialPlan } from "../../../src/node/trial/runTrial.ts";
 import { TrialChain } from "../../../src/node/trial/trialChain.ts";
 import { TrialState } from "../../../src/node/trial/trialState.ts";
 
@@ -29,8 +32,7 @@ export function foundState(first: Application, initialState: unknown = null): St
 
 let codes = 0;
 
-/** Runs the upgrade's block on a copy of a state, with code of a new hash. */
-export function beginTrial(tried: Application, stored: StateView, rules = RULES_VERSION): TrialChain {
+function copyState(stored: StateView): TrialState {
   const range = (start: Uint8Array, end: Uint8Array | undefined, limit: number, reverse?: boolean) =>
     stored
       .range(toBinaryString(start), end && toBinaryString(end), limit, reverse)
@@ -38,6 +40,41 @@ export function beginTrial(tried: Application, stored: StateView, rules = RULES_
   const countKeys = (start: Uint8Array, end: Uint8Array) => range(start, end, 1e9).length;
   const copy = new TrialState({ get: (key) => stored.get(toBinaryString(key)), range, countKeys }, 1, FLUSH_BYTES);
   onTestFinished(() => copy.close());
+  return copy;
+}
+
+/** Runs a whole trial on a state, or on that of a test chain of the code in force. */
+export function tryCode(
+  inForce: Application & Pick<DefinedApplication<{}, {}, {}>, "openState">,
+  application: Application,
+  source: StateView | { readonly time: number; readonly state: object },
+  options: Pick<TrialPlan, "hasRun" | "listsAll"> = {},
+): UpgradeTrial {
+  const opened = vi.spyOn(inForce, "openState");
+  if ("time" in source) (Object.values(source.state)[0] as Collection<unknown>).has("");
+  const stored = "time" in source ? (opened.mock.lastCall?.[0] as StateView) : source;
+  const [decided, tried] = [inForce, application].map(({ version }) => ({
+    rules: RULES_VERSION,
+    application: version,
+  }));
+  const configuration = makeConfiguration(["ab".repeat(32)], decided, undefined, { code: "1".repeat(64) });
+  const time = "time" in source ? source.time : 1_000;
+  const { state, ...report } = runTrial(
+    { packed: "2".repeat(64), height: 1, time, configuration, decided: decided!, tried: tried!, ...options },
+    {
+      genesis: { engine: "raft", limits: LIMITS, versions: decided! },
+      application,
+      loadInForce: () => inForce,
+      makeCopy: () => copyState(stored),
+      reportProgress: () => undefined,
+    },
+  );
+  return { application: application.version, works: state === "works", ...report };
+}
+
+/** Runs the upgrade's block on a copy of a state, with code of a new hash. */
+export function beginTrial(tried: Application, stored: StateView, rules = RULES_VERSION): TrialChain {
+  const copy = copyState(stored);
   const versions = { rules, application: 1 };
   const makeSets = (version: number) =>
     makeSingleSet(

@@ -1,0 +1,133 @@
+/**
+ * Keeps the input of waiting work (approval requests, scheduled calls and jobs) as it was approved or scheduled. The work
+ * stores a fingerprint of how the schema has read its input, and code that reads the input differently ends the work.
+ */
+import { sha256 } from "./saltedHash.ts";
+import { type Schema, validate } from "./schema.ts";
+import { isSurelyKept } from "./shortcuts.ts";
+import { dropUnknownFields, formatFieldNames, stringifyOutput } from "./unknownFields.ts";
+
+/**
+ * Only isolated code makes and checks fingerprints, because its file contains this library. Trusted code runs with the
+ * library of each node, so it must compute the same results as earlier releases.
+ */
+export const library = { isIsolated: false };
+
+/** The query by which the trial of an upgrade calls {@link answerInputQuery} for a list of {@link StoredInput}. */
+export const INPUT_QUERY = "cairn.inputs";
+
+export interface StoredInput {
+  readonly kind: "request" | "call" | "job";
+  /** The name of the operation or job. */
+  readonly name: string;
+  readonly input: unknown;
+  readonly fingerprint?: string | undefined;
+}
+
+/** Says how a schema reads a stored input. */
+interface InputReview {
+  /** The reason why the schema refuses the input. */
+  readonly problem?: string;
+  /** The paths of the fields that the schema ignores. */
+  readonly ignored?: readonly string[];
+  /** The JSON of the input with the schema's changes to its fields; absent if there are none. */
+  readonly changed?: string;
+  /** The reason why the work would end without running. */
+  readonly ends?: string | undefined;
+}
+
+/** The characters that JSON allows after a value. Each stands for one digit of a fingerprint, which is in base 4. */
+const WHITESPACE = " \t\n\r";
+const BYTE_DIGITS = 4;
+const HASH_DIGITS = 16;
+
+const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
+const toDigits = (number: number, length: number): string => number.toString(4).padStart(length, "0").slice(-length);
+
+/** Returns an input with the values that the schema gives its fields. Defaults are left out, because nobody has sent them. */
+function applyChanges(sent: unknown, output: unknown): unknown {
+  if (sent === output || !isObject(sent) || !isObject(output)) return output;
+  if (Array.isArray(output)) return output.map((each, at) => applyChanges(sent[at], each));
+  const entries = Object.entries(sent).map(([name, value]) => {
+    const read = Object.hasOwn(output, name) ? output[name] : undefined;
+    return [name, read === undefined ? value : applyChanges(value, read)] as const;
+  });
+  return Array.isArray(sent) ? output : Object.fromEntries(entries);
+}
+
+/** @param json the input as text, because both a schema and the search for ignored fields may change their argument */
+function readInput(schema: Schema, json: string): InputReview {
+  const read = validate(schema, JSON.parse(json));
+  if ("problem" in read) return read;
+  if (stringifyOutput(read.value) === `[${json}]`) return {};
+  const sent: unknown = JSON.parse(json);
+  const changed = stringifyOutput(applyChanges(sent, read.value))?.slice(1, -1) ?? json;
+  const ignored = isSurelyKept(sent, read.value) ? [] : dropUnknownFields(schema, sent, read.value);
+  return { ...(ignored.length > 0 && { ignored }), ...(changed !== json && { changed }) };
+}
+
+/** A fingerprint has the version's lowest byte. It goes on with the number of ignored fields, and a hash of any changes. */
+function toFingerprint({ ignored = [], changed }: InputReview, version: number): string {
+  const hash = changed === undefined ? "" : toDigits(Number.parseInt(sha256(changed).slice(0, 8), 16), HASH_DIGITS);
+  return toDigits(version, BYTE_DIGITS) + toDigits(Math.min(ignored.length, 255), BYTE_DIGITS) + hash;
+}
+
+/** Returns the member to store beside an input that the schema accepts; none in trusted code. */
+export function makeFingerprint(schema: Schema, json: string, version: number): { readonly fingerprint?: string } {
+  return library.isIsolated ? { fingerprint: toFingerprint(readInput(schema, json), version) } : {};
+}
+
+/**
+ * Reads a stored input, and decides whether its work may run. No code may ignore a further field. Only a new version may
+ * give a field another value, because its author converts the stored data on purpose.
+ * @param schema undefined if the code lacks the operation or job
+ */
+function reviewInput(schema: Schema | undefined, stored: StoredInput, version: number): InputReview {
+  const review = schema
+    ? readInput(schema, JSON.stringify(stored.input))
+    : { problem: `the code has no ${stored.kind === "job" ? "job" : "operation"} ${stored.name}` };
+  if (review.problem !== undefined) return { ...review, ends: "the present code refuses its input" };
+  // Without a fingerprint, an ignored field may be one that no code has ever read. Only a request ends then, because
+  // its approvers have seen the field, and can ask again.
+  const { fingerprint = stored.kind === "request" ? "" : undefined } = stored;
+  if (fingerprint === undefined || !library.isIsolated) return review;
+  const { ignored = [] } = review;
+  const ignoredBefore = Number.parseInt(fingerprint.slice(BYTE_DIGITS, 2 * BYTE_DIGITS) || "0", 4);
+  if (Math.min(ignored.length, 255) > ignoredBefore)
+    return { ...review, ends: `the present code would ignore ${formatFieldNames(ignored)} of its input` };
+  const now = toFingerprint(review, version);
+  const isChanged =
+    fingerprint.startsWith(now.slice(0, BYTE_DIGITS)) &&
+    fingerprint.slice(2 * BYTE_DIGITS) !== now.slice(2 * BYTE_DIGITS);
+  return isChanged ? { ...review, ends: "the present code would change its input" } : review;
+}
+
+/** Answers {@link INPUT_QUERY} for one input. The answer also has the schema's whole output, with its defaults. */
+export function answerInputQuery(schema: Schema | undefined, stored: StoredInput, version: number): object {
+  const { changed: _, ...review } = reviewInput(schema, stored, version);
+  const read = schema && validate(schema, stored.input);
+  const json = read && "value" in read ? stringifyOutput(read.value) : undefined;
+  return { ...review, output: (JSON.parse(json ?? "[]") as unknown[])[0] };
+}
+
+/** Returns why waiting work must end instead of running; undefined if it may run, and always in trusted code. */
+export function findInputChange(schema: Schema | undefined, stored: StoredInput, version: number): string | undefined {
+  return library.isIsolated ? reviewInput(schema, stored, version).ends : undefined;
+}
+
+/**
+ * Returns the payload of a scheduled call. The chain keeps nothing else for an application, so the fingerprint follows
+ * the JSON as whitespace, which all readers and the code of earlier releases skip.
+ */
+export function toCallPayload(name: string, schema: Schema, json: string, version: number): string {
+  const { fingerprint = "" } = makeFingerprint(schema, json, version);
+  let payload = `{"${name}":${json}}`;
+  for (const digit of fingerprint) payload += WHITESPACE[Number(digit)];
+  return payload;
+}
+
+export function readCallFingerprint(payload: string): string | undefined {
+  let fingerprint = "";
+  for (const each of payload.slice(payload.lastIndexOf("}") + 1)) fingerprint += WHITESPACE.indexOf(each);
+  return fingerprint || undefined;
+}

@@ -1,0 +1,93 @@
+/** `cairn code try`: runs the trial of an upgrade on a backup, a snapshot file or a node's directory, without any key. */
+import { ISOLATION_RULES } from "../../../chain/versions.ts";
+import { getTermsInForce } from "../../../chain/producers/chainTerms.ts";
+import type { TrialStep, UpgradeTrial } from "../../api/upgrade.ts";
+import { findCode } from "../../directory/codeFiles.ts";
+import { openInstalledCode } from "../../directory/findApplication.ts";
+import { toGenesis } from "../../directory/genesisFile.ts";
+import { listTrialConcerns } from "../../governance/upgradeTrials.ts";
+import { forbidsSigning } from "../../governance/safetyConcern.ts";
+import { runTrial, type UpgradeReport } from "../../node/trial/runTrial.ts";
+import { TrialState } from "../../node/trial/trialState.ts";
+import type { StoredChain } from "../../recovery/chainCopy.ts";
+import { loadPackedApplication } from "../../runtime/loading/loadApplication.ts";
+import { isPackedFile, type Packed, readPacked } from "../../runtime/loading/packedFile.ts";
+import { toPrintable } from "../../system/displayText.ts";
+import { openProgressLine } from "../backup/progressLine.ts";
+import type { Flags } from "../code/commands.ts";
+import { packChecked } from "../code/pack.ts";
+import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { describeConcern } from "../producers/concernMessages.ts";
+import { colourize, print, printError, printJson } from "../terminal.ts";
+import { withCopySource } from "./copySource.ts";
+
+export async function codeTryCommand(given: string | undefined, flags: Flags["tryCode"]): Promise<ExitStatus> {
+  const isPacked = given !== undefined && isPackedFile(given);
+  const packed = isPacked ? orThrow(readPacked(given), EXIT.usage) : (await packChecked(given, true)).packed;
+  if (!packed.isIsolated)
+    throw new CliError(EXIT.usage, `${given} is trusted code, which this command does not run; name its source file`);
+  const { state, ...report } = await withCopySource(flags.from, (chain) => tryOnChain(packed, chain, flags.all));
+  const trial: UpgradeTrial = { application: packed.version, works: state === "works", ...report };
+  const proposal = { producers: [], code: packed.code };
+  const [refusals, warnings, lines]: [string[], string[], string[]] = [[], [], []];
+  for (const concern of listTrialConcerns([{ node: flags.from, trial }], false)) {
+    const words = describeConcern(concern, proposal);
+    // The warnings of a refusal are its faults, without the advice to force a proposal.
+    (forbidsSigning(concern, false) ? refusals : warnings).push(...(words.warnings ?? []));
+    if (words.report !== undefined) lines.push(words.report.trimEnd());
+  }
+  const ok = refusals.length === 0 && !(flags.strict && warnings.length > 0);
+  if (flags.json) printJson({ ok, code: packed.code, refusals, warnings, trial });
+  else
+    print(
+      [...lines, `${ok ? "ok: the code passes" : "the code fails"} its trial at height ${trial.height}`].join("\n"),
+    );
+  for (const warning of warnings) printError(colourize("yellow", warning));
+  for (const refusal of refusals) printError(refusal);
+  return ok ? EXIT.ok : EXIT.no;
+}
+
+function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | undefined): UpgradeReport {
+  const { dir, genesis, height, versions: decided } = chain;
+  const fail = (because: string) => ({ state: "fails", height, because }) as const;
+  const { name } = genesis.application;
+  if (packed.name !== name)
+    return fail(toPrintable(`it is the application ${packed.name}, and the chain runs ${name}`));
+  if (packed.version < decided.application)
+    return fail(`it has version ${packed.version}, and version ${decided.application} is in force`);
+  const application = orThrow(loadPackedApplication(packed), EXIT.usage);
+  if (application.unfit !== undefined) return fail(application.unfit);
+  const { code } = getTermsInForce(chain.sets.current, genesis.terms);
+  const stored = code === undefined ? undefined : findCode(dir, code);
+  const inForce = stored?.isIsolated
+    ? loadPackedApplication(stored)
+    : openInstalledCode(name, chain.module, dir).loadByHash(code, decided.application);
+  if (!inForce.ok)
+    printError(`warning: the code in force is missing, so nothing is compared with it: ${inForce.error}`);
+  const { show, erase } = openProgressLine();
+  const reportProgress = ({ phase, collection = "", done, total }: TrialStep): void =>
+    show(() => toPrintable(`trying the code: ${phase} ${collection} ${done}${total > 0 ? ` of ${total}` : ""}`));
+  const copies: TrialState[] = [];
+  const plan = {
+    packed: packed.code,
+    height,
+    time: Math.max(Date.now(), chain.time),
+    configuration: { ...chain.sets.current, ...(code !== undefined && { code }) },
+    decided,
+    tried: { application: packed.version, rules: Math.max(decided.rules, ISOLATION_RULES) },
+    hasRun: chain.codes.includes(packed.code),
+    listsAll,
+  };
+  try {
+    return runTrial(plan, {
+      genesis: toGenesis(genesis),
+      application,
+      loadInForce: () => orThrow(inForce),
+      makeCopy: () => copies[copies.push(new TrialState(chain.state, height)) - 1] as TrialState,
+      reportProgress,
+    });
+  } finally {
+    erase();
+    for (const copy of copies) copy.close();
+  }
+}

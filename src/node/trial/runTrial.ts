@@ -1,0 +1,197 @@
+/** The trial of an upgrade: migrates a copy of the state as the chain would, and checks all that is stored. */
+import type { Application } from "../../../chain/execution/application.ts";
+import { supportsScheduledCalls } from "../../../chain/execution/schedule.ts";
+import type { Genesis } from "../../../chain/genesis.ts";
+import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { getVersionsInForce } from "../../../chain/producers/producerChange.ts";
+import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
+import { REHEARSAL_RULES, type Versions } from "../../../chain/versions.ts";
+import type { TrialStep, UpgradeTrial } from "../../api/upgrade.ts";
+import { toCollectionPrefix } from "../../application/collection.ts";
+import { formatErrorWithLocation } from "../../application/faultMessages.ts";
+import { toHistoryName } from "../../application/history/entryVersions.ts";
+import {
+  findActiveVersion,
+  MIGRATION_MISSING,
+  readMigrationProgress,
+} from "../../application/upgrading/migrationRecord.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
+import { checkEntries } from "./entryCheck.ts";
+import { describeMisfit } from "./entryQueries.ts";
+import { countVanishedFields } from "./fieldChanges.ts";
+import { listLateRepetitions } from "./lateRepetitions.ts";
+import { runBackgroundMigration } from "./migrationTrial.ts";
+import { describeMisfits, MisfitList } from "./misfits.ts";
+import {
+  checkApprovalRequests,
+  checkRequestInputs,
+  checkScheduledCalls,
+  listWaitingCalls,
+} from "./pendingWorkChecks.ts";
+import { findMigrationMismatch, findMissingStoredVersion } from "./storageFormatChecks.ts";
+import { TrialChain } from "./trialChain.ts";
+import type { CollectionChange, TrialState } from "./trialState.ts";
+
+export interface TrialPlan {
+  /** Hash of the installed packed file to try; absent: the application of `module` is tried. */
+  readonly packed?: string | undefined;
+  /** Irreversible height that the state must have reached. */
+  readonly height: number;
+  /** Time of the chain, ms since the epoch. */
+  readonly time: number;
+  /** The producer set and chain settings currently in force. */
+  readonly configuration: Configuration;
+  /** The versions that the producers have approved (`decided`), and the versions to try (`tried`). */
+  readonly decided: Versions;
+  readonly tried: Versions;
+  /** Whether the chain has run the tried code before. */
+  readonly hasRun?: boolean;
+  /** Whether the report names every fault, and not only the first few. */
+  readonly listsAll?: boolean | undefined;
+}
+
+/** The two codes of a trial, and the state on which it runs. */
+interface TrialSetting {
+  readonly genesis: Pick<Genesis, "engine" | "limits" | "versions" | "terms" | "continues">;
+  readonly application: Application;
+  /** Throws if the code is missing. */
+  readonly loadInForce: () => Application;
+  readonly makeCopy: () => TrialState;
+  readonly reportProgress: (step: TrialStep) => void;
+}
+
+/** The result of an upgrade's trial. */
+export type UpgradeReport = Omit<UpgradeTrial, "application" | "works"> &
+  (
+    | {
+        readonly state: "works";
+        /** Height of the state that was migrated. */
+        readonly height: number;
+        readonly durationMs: number;
+        /** Longest time between two `yield`s of the migration, during which a node is blocked. */
+        readonly longestStepMs: number;
+        readonly collections: readonly CollectionChange[];
+      }
+    | { readonly state: "fails"; readonly because: string; readonly unfit?: true }
+  );
+
+/**
+ * Estimated time to commit a blocking migration, as a multiple of the trial block's `endMs`. The trial only sorts and
+ * hashes the writes; the leader and then the voters also apply them to the state tree.
+ */
+const COMMIT_TIME_FACTOR = 10;
+
+export function runTrial(
+  task: TrialPlan,
+  { genesis, application, loadInForce, makeCopy, reportProgress }: TrialSetting,
+): UpgradeReport {
+  const { height, time, configuration, packed, decided, tried, listsAll } = task;
+  const { engine, limits, versions, terms, continues } = genesis;
+  const copy = makeCopy();
+  const { state, stored } = copy;
+  const makeSets = (each: Versions, code: string | undefined) =>
+    makeSingleSet(makeConfiguration(configuration.producers, each, configuration.engine, { ...configuration, code }));
+  const [setsBefore, sets] = [makeSets(decided, configuration.code), makeSets(tried, packed)];
+  const applicationHeight = continues?.applicationHeight ?? 0;
+  const setting = { engine, limits, versions, terms, applicationHeight };
+  const place = { height: height + 1, time, sets, setsBefore };
+  const continueWith = (code: Application) =>
+    new TrialChain({ ...setting, application: code }, makeCopy(), { ...place, sets: setsBefore });
+  const misfit =
+    findMissingStoredVersion(application, stored, decided.rules) ??
+    findMigrationMismatch(stored, () => [continueWith(loadInForce()), continueWith(application)], reportProgress);
+  if (misfit !== undefined) return { state: "fails", height, because: misfit, corrupts: true };
+
+  let because: string | undefined;
+  const unprepared = (error: unknown): void => {
+    const isMissing = (Object(error) as { readonly code?: unknown }).code === MIGRATION_MISSING;
+    because = isMissing
+      ? `every operation and query would fail, because ${getErrorMessage(error)}`
+      : `its migration threw ${formatErrorWithLocation(error)}`;
+  };
+  const chain = new TrialChain({ ...setting, application, unprepared }, copy, place);
+  const { written, durationMs, longestStepMs, endMs, revisits } = state.watch(stored, () => chain.runUpgrade());
+  const continuesMigration = tried.application === decided.application && readMigrationProgress(stored) !== undefined;
+  const revisited = new MisfitList(listsAll);
+  for (const key of revisits.keys()) revisited.add(describeMisfit(key, "is added by a loop, which then meets it"));
+  if (revisits.values().some(({ isUndone }) => isUndone)) {
+    const remedy = "Read the old entries before you write, as in: for (const [key, value] of [...totals.entries()])";
+    const why = `its migration meets entries that it has just written, and deletes them:${describeMisfits(revisited.found)}`;
+    return { state: "fails", height, because: `${why}\n${remedy}`, corrupts: true };
+  }
+  if (because !== undefined) return { state: "fails", height, because, ...(continuesMigration && { stalls: true }) };
+
+  const from = findActiveVersion(stored, getVersionsInForce(setsBefore, versions, stored).application);
+  const { application: version, rules } = tried;
+  const context = { height: applicationHeight + height + 1, time, now: time, version, rules };
+  const requests =
+    from === version ? undefined : checkApprovalRequests(application, state, context, from, reportProgress);
+  const lateRepetitions = listLateRepetitions(listWaitingCalls(stored), {
+    ...context,
+    producers: configuration,
+    from: { load: loadInForce, version: from },
+    to: { load: () => application, version },
+  });
+  const report: UpgradeReport = {
+    state: "works",
+    height,
+    durationMs: Math.ceil(durationMs),
+    longestStepMs: Math.ceil(longestStepMs),
+    collections: copy.countChanges(written.keys()),
+    stopMs: Math.ceil(durationMs + COMMIT_TIME_FACTOR * endMs),
+    ...(revisits.size > 0 && { revisited: revisited.found }),
+    ...(lateRepetitions.length > 0 && { lateRepetitions }),
+    ...(requests && { requests }),
+  };
+  const background = readMigrationProgress(state) && runBackgroundMigration(chain, reportProgress);
+  if (background?.ok === false) {
+    const needsRules = rules < REHEARSAL_RULES && readMigrationProgress(state)?.phase === "converting";
+    const remedy = needsRules
+      ? `. If the entry exceeds a limit, add --upgrade for version ${REHEARSAL_RULES} of the rules`
+      : "";
+    return { state: "fails", height, because: `its migration stops: ${background.error}${remedy}`, stalls: true };
+  }
+
+  const findInForce = () => {
+    try {
+      return { application: loadInForce(), state: stored, context: { ...context, version: from } };
+    } catch {
+      return undefined;
+    }
+  };
+  const proposed = { application, state, context };
+  const onChecked = (collection: string, done: number): void =>
+    reportProgress({
+      phase: "checking",
+      collection,
+      done,
+      total: copy.countStoredKeys(toCollectionPrefix(collection)),
+    });
+  const goesBack = task.hasRun === true && from === version && packed !== configuration.code;
+  const entryCheck = checkEntries(proposed, findInForce, { onChecked, listsAll, goesBack });
+  const histories = application.describe?.(version).versioned?.map(toHistoryName) ?? [];
+  const changedEntries = copy.listChangedEntries(histories);
+  const vanishedFields = copy
+    .listChangedCollections()
+    .filter((name) => !histories.includes(name))
+    .flatMap((name) => countVanishedFields(name, [stored, state], (done) => onChecked(name, done)));
+  const comparison = { proposed, loadInForce: findInForce, stored, onProgress: reportProgress, listsAll };
+  const requestInputs = checkRequestInputs(comparison);
+  const found = {
+    entryCheck,
+    ...(changedEntries.length > 0 && { changedEntries }),
+    ...(vanishedFields.length > 0 && { vanishedFields }),
+    ...(supportsScheduledCalls(application, decided.rules) && checkScheduledCalls(comparison)),
+    ...(requestInputs && { requestInputs }),
+  };
+  const { count, examples } = entryCheck.misfits;
+  if (count === 0) return { ...report, ...(background && { background: background.value }), ...found };
+  const remedy = goesBack
+    ? "The chain cannot go back to this code, because later code has stored these entries. Propose a fix that accepts them"
+    : from === version
+      ? "Only a new version converts entries and builds an index again: put your edits aside, run cairn freeze, and bring them back"
+      : "Convert these entries in upgradeFrom, or let the schema accept them";
+  const rest = count > examples.length ? "; cairn code try --all lists them" : "";
+  const misfits = `the stored data does not fit it:${describeMisfits(entryCheck.misfits)}${rest}\n${remedy}`;
+  return { state: "fails", height, because: misfits, corrupts: true, ...found };
+}
