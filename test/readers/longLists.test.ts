@@ -16,7 +16,7 @@ test("A list of very large transactions ends after a whole block, and says where
   const source = { searchTransactions: search, getFirstHeight: async () => 0 } as unknown as ChainSource;
   const { transactions, ...coverage } = await searchBlockRange(source, {}, { from: undefined, to: 100, limit: 100 });
   expect(transactions.length).toBe(21);
-  expect(coverage).toEqual({ complete: false, more: true, searched: { from: 94, to: 100 } });
+  expect(coverage).toEqual({ complete: false, more: true, next: { to: "93" }, searched: { from: 94, to: 100 } });
 });
 
 test("Commands leave very long JSON on one line, because indentation would multiply its length", () => {
