@@ -14,7 +14,8 @@ export const READS = ["read", "proven read"] as const;
 const [SHORT_LIMIT_MS, LONG_LIMIT_MS] = [3_000, 2.5 * PATIENCE_MS];
 /** Number of calls that a back end makes while their signer hangs. They are more than a client has in flight at first. */
 const BACKLOG = 70;
-const BURST = { callers: 4, rounds: 40 };
+const RETRY_MS = 1_000;
+const BURST = { callers: 3, rounds: 40 };
 
 interface Order {
   readonly name: string;
@@ -69,14 +70,18 @@ export class Callers {
     return this.#call("submit", this.#createOrder({}, "place"), this.#idleConnection, LONG_LIMIT_MS);
   }
 
-  /** Lets some callers write and read without a pause, so that reads meet the newest blocks. Only `put` is cheap enough. */
+  /** Lets callers write and read at each node in turn, without a pause. Only `put` is cheap enough. */
   async makeBurst(): Promise<void> {
     if (this.#chain.plan.application !== "kv") return;
-    const work = async (): Promise<void> => {
-      for (let round = 0; round < BURST.rounds; round++)
-        await this.#callAndRead("submit", this.#createOrder({}, "put"));
+    const work = async (connection: Connection): Promise<void> => {
+      for (let round = 0; round < BURST.rounds; round++) {
+        const order = this.#createOrder({}, "put");
+        await this.#call("submit", order, connection, LONG_LIMIT_MS);
+        await this.#read("proven read", order.name, connection);
+      }
     };
-    await Promise.all(Array.from({ length: BURST.callers }, work));
+    for (const { url } of this.#chain.producers)
+      await Promise.all(Array.from({ length: BURST.callers }, () => work(this.#connect([url]))));
   }
 
   async awaitAnswers(): Promise<void> {
@@ -234,12 +239,19 @@ export class Callers {
 
   async #read(entry: (typeof READS)[number], order: string, { client } = this.#drawConnection()): Promise<void> {
     const read = { entry, order, limitMs: LONG_LIMIT_MS, start: this.#now() };
-    const how = { linearizable: true, timeoutMs: read.limitMs };
-    const ask = async (): Promise<unknown> => {
+    const findLeftMs = (): number => read.start + read.limitMs - this.#now();
+    const askOnce = async (): Promise<unknown> => {
+      const how = { linearizable: true, timeoutMs: findLeftMs() };
       if (this.#chain.plan.application !== "kv") return client.for("orders").query.has({ order }, how);
       if (entry === "read") return client.kvGet(order, how);
       return client.get(`/v1/kv/${encodeURIComponent(order)}?linearizable=true&proof=true`, how);
     };
+    // A program asks again if the node tells it to.
+    const ask = (): Promise<unknown> =>
+      askOnce().catch((error: ClientError) => {
+        if (!/(?:try|ask) again/.test(error.message) || findLeftMs() < 2 * RETRY_MS) throw error;
+        return sleep(RETRY_MS).then(ask);
+      });
     const asking = ask().then(
       (found): Pick<Read, "told"> => ({ told: found ? "found" : "absent" }),
       ({ details, message }: ClientError): Pick<Read, "told" | "message"> =>
