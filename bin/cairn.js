@@ -23,7 +23,7 @@ const STARTED_BY_OLD_NODE = "CAIRN_STARTED_BY_OLD_NODE";
 const LIMITS_GROWTH = "CAIRN_LIMITS_GROWTH";
 const LONG_RUNNING = ["start", "bench", "collections"];
 /** Commands that service managers start, stop and signal. */
-const SERVICES = ["start", "follow"];
+const SERVICES = ["start", "follow", "gateway"];
 // Bytes from which on glibc gives memory back to the system when it is freed. By default this grows with what was freed, and
 // a node that took large values keeps what it needed for them.
 const GIVEN_BACK_BYTES = "131072";

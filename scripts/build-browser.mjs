@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
+import { recordPackages } from "./bundled-packages.mjs";
 import { forBrowsers, withTheme } from "./for-browsers.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -56,7 +57,7 @@ for (const [name, input] of Object.entries(ENTRIES)) {
   const bundle = await rolldown({
     input: join(root, input),
     platform: "browser",
-    plugins: [lightApart, forBrowsers],
+    plugins: [lightApart, forBrowsers, recordPackages],
     treeshake: { moduleSideEffects: false, manualPureFunctions: DECLARATIONS },
     tsconfig: false,
   });
@@ -76,7 +77,7 @@ async function buildProofPage() {
   const bundle = await rolldown({
     input: source("proofPage.ts"),
     platform: "browser",
-    plugins: [forBrowsers],
+    plugins: [forBrowsers, recordPackages],
     treeshake: { moduleSideEffects: false },
     tsconfig: false,
   });

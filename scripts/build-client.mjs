@@ -7,6 +7,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, posix, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { rolldown } from "rolldown";
+import { findPackageFolder, readNotice, recordPackages } from "./bundled-packages.mjs";
 import { forBrowsers } from "./for-browsers.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -35,16 +36,11 @@ writeEntryDeclarations();
 writeManifest();
 write("README.md", read("packaging/client.md"));
 write("LICENSE", read("LICENSE"));
-write("THIRD-PARTY-LICENSES", [...new Set([...copiedPackages].map(readLicence))].sort().join("\n"));
+write("THIRD-PARTY-LICENSES", [...new Set([...copiedPackages].map(readNotice))].sort().join("\n"));
 
 function write(file, text) {
   mkdirSync(dirname(join(dir, file)), { recursive: true });
   writeFileSync(join(dir, file), text);
-}
-
-function readLicence(folder) {
-  const { name, version } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
-  return `${name} ${version}\n\n${readFileSync(join(folder, "LICENSE"), "utf8")}`;
 }
 
 /** Writes the code for a platform in both module formats, and returns the chunks. The entries share their modules. */
@@ -55,7 +51,7 @@ async function bundle(platform, plugins) {
     input: Object.fromEntries(wanted.map(({ name, source }) => [name, `${source}.ts`])),
     platform,
     external: Object.keys(manifest.peerDependencies),
-    plugins,
+    plugins: [...plugins, recordPackages],
     treeshake: { moduleSideEffects: false },
     checks: { pluginTimings: false },
     tsconfig: false,
@@ -73,7 +69,7 @@ async function bundle(platform, plugins) {
   const { output } = await writeAs("esm", "js");
   await build.close();
   for (const id of output.flatMap(({ moduleIds }) => moduleIds)) {
-    const [folder] = /^.*node_modules[\\/](?:@[\w-]+[\\/])?[\w-]+/.exec(relative(root, id)) ?? [];
+    const folder = findPackageFolder(relative(root, id));
     if (folder !== undefined) copiedPackages.add(resolve(root, folder));
   }
   return output;

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
+import { recordPackages } from "./bundled-packages.mjs";
 import { forBrowsers, withTheme } from "./for-browsers.mjs";
 import { switchedRules } from "./switched-rules.mjs";
 
@@ -19,7 +20,7 @@ const dir = args.find((arg) => arg !== "--quiet") ?? join(root, "dist", "playgro
 const bundle = await rolldown({
   input: join(page, "main.ts"),
   platform: "browser",
-  plugins: [forBrowsers, switchedRules],
+  plugins: [forBrowsers, switchedRules, recordPackages],
   treeshake: { moduleSideEffects: false },
   tsconfig: false,
 });

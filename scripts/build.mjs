@@ -40,11 +40,14 @@ function build() {
   rmSync(stamp, { force: true });
   run("node_modules/typescript/bin/tsc", "-p", "tsconfig.build.json");
   writeRelease();
+  const bundled = (process.env["CAIRN_BUNDLED_PACKAGES"] = join(dist, ".bundled"));
+  writeFileSync(bundled, "");
   run("scripts/build-runtime.mjs");
   run("scripts/build-browser.mjs", "--quiet");
   run("scripts/build-client.mjs");
   run("scripts/build-playground.mjs", "--quiet");
   run("scripts/build-command.mjs");
+  run("scripts/build-notices.mjs", bundled);
   writeFileSync(stamp, sources);
 }
 

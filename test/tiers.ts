@@ -37,6 +37,7 @@ export const TIERS = {
     "diagnosis",
     "directory",
     "follow",
+    "gateway",
     "governance",
     "http",
     "inspect",

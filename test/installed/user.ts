@@ -190,7 +190,7 @@ function claims(dir: string): boolean {
 }
 
 /** Packs the built checkout. Returns the path of the tarball. */
-async function makeTarball(): Promise<string> {
+export async function makeTarball(): Promise<string> {
   const dir = scratchDirectory();
   const said = await new Shell(REPOSITORY).run(
     `npm pack --ignore-scripts --loglevel=error --pack-destination '${dir}'`,

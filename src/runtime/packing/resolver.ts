@@ -5,6 +5,7 @@ import { dirname, join, resolve } from "node:path";
 import { unescape } from "node:querystring";
 import { pathToFileURL } from "node:url";
 import type * as Bundler from "rolldown/experimental";
+import { getSystemErrorCode } from "../../system/systemError.ts";
 import { leadsToUnfrozenFile } from "./frozenVersions.ts";
 import { findProjectFolder, getPackageRelease, isInstalledFile, recordLoadedFile } from "./sourceFiles.ts";
 import { findTsconfig, listConfigValues, listTsconfigs } from "./tsconfig.ts";
@@ -19,9 +20,20 @@ const EXTENSION_ALIASES = { ".js": [".js", ".ts", ".tsx"], ".mjs": [".mjs", ".mt
 
 type Kind = "import" | "require";
 
+/** The tarball runs a node without its dependencies, but whatever reads sources begins here. */
+function loadBundler(): typeof Bundler {
+  try {
+    return createRequire(import.meta.url)("rolldown/experimental") as typeof Bundler;
+  } catch (error) {
+    if (getSystemErrorCode(error) !== "MODULE_NOT_FOUND") throw error;
+    const remedy = "install Cairn with npm install, or use a packed file";
+    throw new Error(`source files need the package rolldown, which is missing; ${remedy}`, { cause: error });
+  }
+}
+
 /** A resolver caches what it has seen of the disk, so it serves for one reading of the sources. */
 export class Resolver {
-  readonly #bundler = createRequire(import.meta.url)("rolldown/experimental") as typeof Bundler;
+  readonly #bundler = loadBundler();
   readonly #factories = new Map<string, Bundler.ResolverFactory>();
   readonly #build: Build;
 
