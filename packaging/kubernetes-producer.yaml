@@ -30,6 +30,8 @@ spec:
   serviceName: cairn-producer-peers
   # A producer is one node with one key. For another producer, copy this file with other names.
   replicas: 1
+  # Under the default policy, Kubernetes updates no pod that is not ready, and a producer is not while its chain stands.
+  podManagementPolicy: Parallel
   selector:
     matchLabels: { app: cairn-producer }
   template:

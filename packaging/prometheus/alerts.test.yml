@@ -2,6 +2,19 @@
 rule_files: [alerts.yml]
 evaluation_interval: 30s
 tests:
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="monitoring/ledger",instance="a"}', values: "1x10 0x600" }
+      - { series: 'cairn_consensus_height{job="monitoring/ledger",instance="a"}', values: "7x10 stale" }
+      - { series: 'up{job="database",instance="b"}', values: "1x10 0x600" }
+    alert_rule_test:
+      - eval_time: 10h
+        alertname: CairnNodeDown
+        exp_alerts:
+          - exp_labels: { job: monitoring/ledger, instance: a, severity: critical }
+            exp_annotations:
+              summary: a does not answer
+              action: Start it again. The chain goes on while enough producers are up.
   - interval: 30s
     input_series:
       - { series: 'cairn_mempool_size{instance="a"}', values: "5x20" }

@@ -3,7 +3,8 @@ groups:
   - name: cairn
     rules:
       - alert: CairnNodeDown
-        expr: up{job="cairn"} == 0
+        # A target is a node if it has had a node's metrics in the last week, whatever its job is called.
+        expr: up{job="cairn"} == 0 or (up == 0 and on (job, instance) last_over_time(cairn_consensus_height[1w]))
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -255,3 +256,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is close to its limit of open files"
           action: Raise LimitNOFILE, or find the clients that keep connections open.
+
+      - alert: CairnWebhookHeldUp
+        expr: cairn_gateway_webhook_held_up == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The webhook {{ $labels.webhook }} of the gateway {{ $labels.instance }} delivers no events"
+          action: The gateway's log says why. No event is skipped meanwhile.

@@ -76,6 +76,11 @@ export function findPublicKey(key: string): FoundKey | undefined {
   const publicKey = isHex
     ? text.toLowerCase()
     : (parseSshPublicKey(text) ?? parseSpkiPublicKey(text.includes("-----") ? text : content));
+  if (publicKey === undefined && /^[\w+/-]{43}=?$/.test(text))
+    throw new Failure(
+      "invalid",
+      `${key} has 32 bytes in base64; if that is a public key, write it in hex: base64 -d ${key} | xxd -p -c 32`,
+    );
   if (publicKey === undefined) return undefined;
   if (publicKey === OTHER_KEY_TYPE)
     throw new Failure("invalid", `${key} is not a plain Ed25519 key; ssh-keygen -t ed25519 makes one`);
