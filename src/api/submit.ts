@@ -48,6 +48,10 @@ const resultSchema = z.object({
   height: height.optional(),
   index: count.optional(),
   receipt: receipt.optional(),
+  waiting: z
+    .array(z.object({ status: z.literal("waiting"), request: hex, operation: z.string(), missing: count }))
+    .optional()
+    .describe("present if an operation has NOT run, because its request waits for approvals"),
   warning: z
     .string()
     .optional()

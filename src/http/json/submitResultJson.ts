@@ -2,6 +2,7 @@
 import { unreachable } from "../../../base/result.ts";
 import type { JsonForm } from "../../../chain/execution/application.ts";
 import { type Failure, createFailure } from "../../api/errorCodes.ts";
+import { readWaitingRequests } from "../../application/approvalRequestSteps.ts";
 import type { SubmitResult } from "../../node/apiTypes.ts";
 import { RESULT_BYTES } from "../../directory/httpLimits.ts";
 import { toErrorBody, createMempoolFullFailure, HttpError } from "../errors.ts";
@@ -45,7 +46,7 @@ function formatResultStatus(result: SubmitResult, form: JsonForm): string {
     case "included":
     case "irreversible": {
       const { id, status, place, receipt } = result;
-      const tail = receipt === undefined ? "" : `,"receipt":${serializeReceipt(receipt, form)}`;
+      const tail = receipt === undefined ? "" : formatReceiptFields(serializeReceipt(receipt, form));
       return `{"id":"${id}","status":"${status}","height":${place.height},"index":${place.index}${tail}}`;
     }
     default: {
@@ -54,6 +55,12 @@ function formatResultStatus(result: SubmitResult, form: JsonForm): string {
       return JSON.stringify({ ...line, ...toErrorBody({ code, message }) });
     }
   }
+}
+
+/** Formats a receipt, and the approval requests that it leaves waiting. Only a receipt that may have one is parsed. */
+function formatReceiptFields(receipt: string): string {
+  const { waiting } = receipt.includes('"approvalGiven"') ? readWaitingRequests(JSON.parse(receipt)) : {};
+  return `,"receipt":${receipt}${waiting ? `,"waiting":${JSON.stringify(waiting)}` : ""}`;
 }
 
 /**
@@ -101,7 +108,8 @@ function toSubmitFailure(result: FailedResult, form: JsonForm): Failure {
       const { place, receipt, chainId } = result;
       const chain = chainId === undefined ? "the chain" : `chain ${chainId}, which this one continues,`;
       const message = `this transaction is in ${chain} already, at height ${place.height}, index ${place.index}`;
-      const details = { ...toPositionJson(result), ...(receipt && { receipt: toReceiptJson(receipt, form) }) };
+      const json = receipt && toReceiptJson(receipt, form);
+      const details = { ...toPositionJson(result), ...(receipt && { receipt: json }), ...readWaitingRequests(json) };
       return createFailure("ALREADY_IN_CHAIN", message, details);
     }
     case "full":
