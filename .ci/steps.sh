@@ -11,9 +11,9 @@ trap 'rm -rf "$work"' EXIT
 # Installs the programs that tests use, from Debian's packages. Tests start a PostgreSQL of their own, so its package must not.
 packages() {
   local names="chromium prometheus nginx-light openssh-client softhsm2 opensc restic age python3-cryptography tinyproxy-bin"
-  names+=" sqlite3 systemd bubblewrap postgresql-common"
+  names+=" sqlite3 systemd bubblewrap postgresql-common default-jdk-headless"
   [ -x "${CHROMIUM:-/usr/bin/chromium}" ] &&
-    type promtool nginx ssh-agent softhsm2-util pkcs11-tool restic age tinyproxy sqlite3 systemd-analyze bwrap &&
+    type promtool nginx ssh-agent softhsm2-util pkcs11-tool restic age tinyproxy sqlite3 systemd-analyze bwrap javac &&
     /usr/bin/python3 -c "import cryptography" && compgen -G "/usr/lib/postgresql/*/bin/initdb" && return
   [ "$(id -u)" -eq 0 ] || { echo "tests need more programs. As root, run: apt-get install $names postgresql"; return 1; }
   export DEBIAN_FRONTEND=noninteractive

@@ -141,6 +141,7 @@ function addUserCommands(program: Command, runs: ActionFactory): void {
   });
   attach(transactions.addCommands(program), {
     follow: runs(() => import("./transactions/follow.ts"), "followCommand"),
+    gateway: runs(() => import("./transactions/gateway.ts"), "gatewayCommand"),
     txSubmit: runs(() => import("./transactions/tx.ts"), "txSubmitCommand"),
     txShow: runs(() => import("./transactions/tx.ts"), "txShowCommand"),
     txVerify: runs(() => import("./proofs/verifyProof.ts"), "verifyCommand"),

@@ -45,7 +45,7 @@ const HELP_GROUPS: Readonly<Record<string, string>> = {
   "Experiment:": "devnet kv console clock",
   "Set up nodes, keys and code:": "init testnet keys followers code",
   "Operate a node:": "wait doctor config peers routes blocks",
-  "Read, prove and copy:": "tx collections documents inspect audit follow",
+  "Read, prove, copy and connect:": "tx collections documents inspect audit follow gateway",
   "Back up and recover:": "backup snapshot import recover",
   "Other commands:": "sim bench completion help",
 };

@@ -185,7 +185,7 @@ export function resolveConfig(text: string, file: string, sources: ConfigSources
 }
 
 /** Formats a TOML error without the source lines that the parser quotes, because they may contain secret tokens. */
-function describeTomlError(error: unknown): string {
+export function describeTomlError(error: unknown): string {
   const [reason = ""] = getErrorMessage(error).split("\n");
   return error instanceof TomlError ? `line ${error.line}, column ${error.column}: ${reason}` : reason;
 }

@@ -27,7 +27,7 @@ const JSON_TYPE = "application/json";
 const SIGNING_DESCRIPTION =
   `To sign, with version ${TEXT_SIGNATURE_RULES} of the rules or later, join six lines with \\n and none at the end: ` +
   `${SIGNED_TEXT_HEADER}, the chain id, author, nonce, expiresAt in decimal digits, and operations. Hash their UTF-8 with ` +
-  "SHA-256, and sign these 32 bytes with Ed25519. docs/guides/other-languages.md has a program.";
+  "SHA-256, and sign these 32 bytes with Ed25519. docs/guides/other-languages.md has the details.";
 
 /** Schemas of `nonce` and `expiresAt`, which make a resubmission idempotent. */
 const IDEMPOTENCY_SCHEMAS = {

@@ -32,13 +32,13 @@ export class Checkout {
     this.#root = root;
   }
 
-  /** Packs the application as `shop.cairn`, and makes the callers' key `ann.key`. */
-  async prepare(): Promise<void> {
+  /** Packs an application as `shop.cairn`, and makes the callers' key `ann.key`. */
+  async prepare(source = APPLICATION): Promise<void> {
     mkdirSync(join(this.dir, "node_modules"));
     symlinkSync(this.#root, join(this.dir, "node_modules/cairn-ledger"));
     symlinkSync(join(this.#root, "node_modules/zod"), join(this.dir, "node_modules/zod"));
     writeFileSync(join(this.dir, "package.json"), '{"type": "module"}');
-    writeFileSync(join(this.dir, "shop.js"), APPLICATION);
+    writeFileSync(join(this.dir, "shop.js"), source);
     await this.must("pack ./shop.js --out shop.cairn");
     await this.must("keys generate ann.key");
   }

@@ -182,6 +182,7 @@ test("Every command runs", limit, async () => {
   const dev = await start(`dev --base-port ${port}`, "ready http");
   await cairn(`call open '{"id": "a", "title": "It leaks"}' --key writer`);
   expect(await cairn("query list")).toContain("It leaks");
+  await (await start("gateway", "listening")).stop();
   writeFileSync(join(shell.dir, "list.ts"), "export default async ({ query }) => console.log(await query.list());");
   expect(await cairn("console list.ts")).toContain("It leaks");
   // Node.js before 22.18 removes no types by itself.

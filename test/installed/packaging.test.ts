@@ -15,7 +15,7 @@ const isThere = (program: string, ...args: string[]): boolean => spawnSync(progr
 const NAMESPACES = ["-rpf", "--mount-proc", "--kill-child"];
 
 test.skipIf(!isThere("systemd-analyze", "--version"))("systemd accepts the unit files", () => {
-  const units = ["cairn.service", "cairn@.service"].map(packaging);
+  const units = ["cairn.service", "cairn@.service", "cairn-gateway.service"].map(packaging);
   const { status, stderr } = spawnSync("systemd-analyze", ["verify", ...units], { encoding: "utf8" });
   expect([status, stderr]).toEqual([0, ""]);
 });

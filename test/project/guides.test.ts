@@ -29,6 +29,7 @@ const LANGUAGES = new Set([
   "html",
   "sql",
   "python",
+  "java",
 ]);
 
 function faultsOf(name: string, page: string, sources: readonly string[]): string[] {

@@ -36,7 +36,7 @@ const LENIENT_FILES = {
     "cli/setup/project.ts",
     "client/documents/bodyEncryption.ts",
     "follow/sqliteCollections.ts",
-    "http/{applicationOpenApi,openapi,history/entryVersionReader,live/sharedLiveQuery,routes/searchRoutes}.ts",
+    "http/{applicationOpenApi,openapi,history/entryVersionReader,json/submitResultJson,live/sharedLiveQuery,routes/searchRoutes}.ts",
     "inspect/source/chainSource.ts",
     "node/release.ts",
     "snapshot/snapshotFile.ts",

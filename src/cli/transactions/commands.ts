@@ -1,4 +1,4 @@
-/** Declares the commands that write and read data: `tx`, `call`, `query`, `console`, `kv` and `follow`. */
+/** Declares the commands that write and read data: `tx`, `call`, `query`, `console`, `kv`, `follow` and `gateway`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import {
   ALIAS_PREFIX,
@@ -24,8 +24,24 @@ export function addCommands(program: Command) {
       "exit with status 3 when the copy has failed or stalled for this long; a bare number is seconds (default: keep trying)",
     )
     .addHelpText("after", FOLLOW_HELP);
-  return { follow, ...transactions, ...kv };
+  const gateway = program
+    .command("gateway")
+    .description("sign calls for programs in any language, and post events to them")
+    .argument("[file]", "the settings; without them, serve the project's cairn dev, with each key's name as its token")
+    .option("--json", "print and log JSON")
+    .addHelpText("after", GATEWAY_HELP);
+  return { follow, gateway, ...transactions, ...kv };
 }
+
+const GATEWAY_HELP = `
+A program posts an operation's input to /calls/NAME, with its token and the header Idempotency-Key. The status 200 means done,
+and 202 that the call waits for approvals. After 409, a status from 500 on, or no answer, repeat the request.
+docs/guides/gateway.md has the settings and all routes.
+
+Examples:
+  cairn gateway                 in a project, while cairn dev runs
+  cairn gateway gateway.toml
+  curl -H 'authorization: Bearer me' -H 'idempotency-key: 7' -d '{"id": "a", "title": "It leaks"}' 127.0.0.1:26605/calls/open`;
 
 /** Options of a command that submits transactions. */
 function withSubmitFlags(command: Command) {

@@ -16,7 +16,7 @@ export const INSTALLED = await linkedInstallation();
 const DEFAULT_PORT = 26600;
 const TAKES_BASE_PORT = /\bcairn (?:devnet|testnet|dev)\b/;
 /** These commands run until they are stopped. A reader continues in another terminal when they are ready. */
-const SERVES = /^(?:\w+=\S* )*(?:npx )?cairn (?:devnet|dev|start)\b/;
+const SERVES = /^(?:\w+=\S* )*(?:npx )?cairn (?:devnet|dev|start|gateway)\b/;
 const READY = /^(?:ready|listening) http/m;
 const READY_WITHIN_MS = 100_000;
 

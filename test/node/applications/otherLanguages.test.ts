@@ -7,7 +7,6 @@ import { promisify } from "node:util";
 import { afterAll, expect, it, onTestFinished } from "vitest";
 import { z } from "zod";
 import { application, collection, event, fail } from "../../../src/application/index.ts";
-import { blocksOf, hasLine, readGuide } from "../../e2e/guides/page.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 
@@ -47,21 +46,14 @@ it("The Python program of the manual submits, checks a proof, and resumes from i
   // The program prints all events of its chain, so no other test may write to that.
   const node = await startSoleNode(join(root, "python"), tickets());
   onTestFinished(node.stop);
-  const program = blocksOf(readGuide("other-languages")).find(({ language }) => language === "python")!.text;
-  expect(program.trimEnd().split("\n").length).toBeLessThanOrEqual(50);
-  writeFileSync(join(root, "tickets.py"), program);
+  copyFileSync(new URL("../../../tools/proofs/sign_and_prove.py", import.meta.url), join(root, "tickets.py"));
   writeFileSync(join(root, "ann.key"), privateKey.export({ type: "pkcs8", format: "pem" }));
   copyFileSync(node.genesisFile, join(root, "genesis.json"));
   copyFileSync(new URL("../../../tools/proofs/check_proof.py", import.meta.url), join(root, "check_proof.py"));
   const run = async (...words: string[]) =>
     (await promisify(execFile)("/usr/bin/python3", ["tickets.py", node.url, ...words], { cwd: root })).stdout;
-  const [, shown = ""] = /```text\n(.*?)\n```/s.exec(readGuide("other-languages")) ?? [];
   const printed = (await run("a", "Müller")).trimEnd().split("\n");
-  expect(
-    shown.split("\n").map((line, at) => hasLine(printed[at] ?? "", line)),
-    printed.join(),
-  ).toEqual([true, true]);
-  expect(printed).toHaveLength(2);
+  expect(printed).toEqual([expect.stringMatching(/^proven in block \d+$/), '{"opened": {"id": "a"}}']);
   await post(node, await signedFor(node, '{"open":{"id":"b","title":"between"}}'));
   expect((await run("c", "last")).match(/"id": "\w"/g)).toEqual(['"id": "b"', '"id": "c"']);
   await expect(run("b", "again")).rejects.toThrow("ticket b exists");

@@ -15,6 +15,7 @@ import { Callers, READS } from "./callers.ts";
 import { Chain, STEP_MS } from "./chain.ts";
 import { checkHistory } from "./checkHistory.ts";
 import { ENTRIES } from "./entries.ts";
+import { stopGateway } from "./gateway.ts";
 import type { Execution, History } from "./history.ts";
 import { describePlan, drawPlan, type Plan } from "./plan.ts";
 
@@ -105,6 +106,7 @@ async function play(chain: Chain, { steps }: Plan, seed: number, history: Histor
     traffic.isOver = true;
     clearInterval(watch);
     await callers.awaitAnswers();
+    await stopGateway(chain);
     for (const relay of chain.relays.values()) relay.close();
   }
 }

@@ -55,7 +55,7 @@ export class Callers {
 
   get entries(): EntryName[] {
     const all = Object.keys(ENTRIES) as EntryName[];
-    return all.filter((entry) => entry !== "approval" || this.#chain.plan.application !== "kv");
+    return all.filter((entry) => !/^(?:approval|gateway)$/.test(entry) || this.#chain.plan.application !== "kv");
   }
 
   /** Begins a call. A command is made only on request, because it costs as much as a hundred other calls. */
@@ -144,13 +144,17 @@ export class Callers {
   #drawOrder(entry: EntryName): Order {
     const random = this.#random;
     const canResend = entry === "prepare" || entry === "submitMany";
+    // A gateway has other routes and answers for approvals.
+    const isForeign = (operation: string): boolean =>
+      entry === "gateway" ? /^(?:grant|approve)$/.test(operation) : entry === "http" && operation === "grant";
     const repeatable = this.#orders.filter(
       ({ key, stored, operation }) =>
-        (key === "signed" && (entry !== "http" || operation !== "grant")) || (canResend && stored !== undefined),
+        (key === "signed" && !isForeign(operation)) || (canResend && stored !== undefined),
     );
     if (repeatable.length === 0 || random.chance(0.5)) {
       const misplaced = entry === "http" && random.chance(0.2) && ({ key: "header" } as const);
-      return this.#createOrder({ ...misplaced }, random.pick(["place", "place", "place", "rush"]));
+      const required = entry === "gateway" && ({ key: "signed" } as const);
+      return this.#createOrder({ ...misplaced, ...required }, random.pick(["place", "place", "place", "rush"]));
     }
     const order = random.pick(random.chance(0.4) ? repeatable.slice(-8) : repeatable);
     if (canResend || order.operation !== "place" || !random.chance(0.05)) return order;
@@ -198,7 +202,8 @@ export class Callers {
     const chain = this.#chain;
     const canResend = (entry === "prepare" || entry === "submitMany") && order.stored !== undefined;
     const resent = canResend && (key !== "signed" || this.#random.chance(0.3)) ? order.stored : undefined;
-    const choosesExpiry = !/^(?:command|http)$/.test(entry) && resent === undefined && this.#random.chance(0.25);
+    const choosesExpiry =
+      !/^(?:command|http|gateway)$/.test(entry) && resent === undefined && this.#random.chance(0.25);
     const call = { entry, order: name, size, signer, key, limitMs, ...(choosesExpiry && { expiresInMs: 5_000 }) };
     const { informedAt } = resent ?? connection;
     const codes = [...chain.codes];
@@ -232,7 +237,7 @@ export class Callers {
       isRefusable: isOwnCode && (operation === "rush" || codes.some((code) => code.variant !== variant)),
       meetsKeylessCode: key === "signed" && codes.some((code) => code.variant === "keyless"),
     });
-    if (answer.told === "done" && !/^(?:command|http)$/.test(entry) && resent === undefined)
+    if (answer.told === "done" && !/^(?:command|http|gateway)$/.test(entry) && resent === undefined)
       connection.informedAt = Math.max(connection.informedAt, calledAt);
     return answer;
   }

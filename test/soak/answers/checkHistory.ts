@@ -87,6 +87,14 @@ function wasDone(call: Call, { runs, kept }: Order, history: History): boolean {
   return first !== undefined && !(call.key === "signed" && hasKeyEnded(run, call.end, history));
 }
 
+/** Whether a refusal speaks for all copies of a call: the gateway has made them all, and none has come later. */
+function isFinalRefusal(call: Call, { calls }: Order): boolean {
+  return (
+    calls.every((other) => other === call || (other.entry === "gateway" && other.end < call.start)) &&
+    call.entry === "gateway"
+  );
+}
+
 function judgeTruth(call: Call, order: Order, history: History): string | undefined {
   const { runs, kept } = order;
   const named = runs.filter(({ id }) => id === undefined || id === call.id);
@@ -104,6 +112,8 @@ function judgeTruth(call: Call, order: Order, history: History): string | undefi
         ? "opens a second request"
         : undefined;
     case "not done":
+      if (runs.some(({ size }) => size === call.size) && isFinalRefusal(call, order))
+        return "is executed after a gateway has refused it for good";
       // Bytes that their first node has refused can still be executed by a later call that sends them again.
       if (named.length > 0 && (call.isResent || !order.calls.some(({ isResent, id }) => isResent && id === call.id)))
         return "is told not done, but was executed";

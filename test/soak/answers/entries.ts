@@ -6,6 +6,7 @@ import type { CairnClient, ClientError, Outcome, PreparedTransaction, Signer } f
 import type { Unknown } from "../../../src/client/submit/outcome.ts";
 import { killOnExit } from "../../../tools/network/processes.ts";
 import type { Chain } from "./chain.ts";
+import { postToGateway } from "./gateway.ts";
 import type { Answer, Call } from "./history.ts";
 
 /** A call as its program makes it. */
@@ -32,6 +33,10 @@ export const ENTRIES = {
   approval: submit,
   command: runCommand,
   http: post,
+  gateway: async ({ chain, operation, input, call }) => {
+    const answer = await postToGateway(chain, operation, input, call);
+    return { ...answer, result: readResult(answer.result) };
+  },
 } satisfies Record<string, (request: Request) => Promise<Answer>>;
 
 export type EntryName = keyof typeof ENTRIES;

@@ -1,0 +1,149 @@
+/**
+ * Signs and submits a caller's operation. A refusal is final only if no earlier copy of the call can still run, and a
+ * gateway remembers no copies. So time is cut into periods, and within one period all gateways make the same transaction of
+ * a call. It expires when its period ends, which leaves at most one copy alive.
+ */
+import { createHash } from "node:crypto";
+import { NONCE_BYTES } from "../../chain/constants.ts";
+import { NOT_ADMITTED } from "../application/failureCode.ts";
+import { CONFLICTING_CALL } from "../application/idempotency/keyedCalls.ts";
+import { stringifySorted } from "../application/json.ts";
+import {
+  type ApplicationClient,
+  type CairnClient,
+  ClientError,
+  type Outcome,
+  type Placed,
+  type TypedApplication,
+  type PreparedTransaction,
+  type Refusal,
+} from "../client/index.ts";
+import { markUnsent } from "../client/submit/transactionEncoding.ts";
+import { type Answer, INPUT_FAULTS, Problem, STATUS } from "./answers.ts";
+import type { Caller } from "./callers.ts";
+import { type GatewayChain, TIME_LIMIT_MS } from "./chain.ts";
+import { describeRequestNow } from "./requests.ts";
+
+/** Length of a period, ms, unless the chain allows only shorter lifetimes. */
+const PERIOD_MS = 60_000;
+
+export interface Call {
+  readonly caller: Caller;
+  readonly operation: string;
+  readonly input: unknown;
+  readonly key: string;
+  /** Time at which the request is answered at the latest, ms since the epoch. */
+  readonly deadline: number;
+}
+
+/** The period of a call, by the nodes' clocks. */
+interface Period {
+  readonly begunAt: number;
+  readonly endsAt: number;
+}
+
+export class CallSubmitter {
+  readonly #chain: GatewayChain;
+  readonly #application: string;
+  readonly #clients = new Map<Caller, ApplicationClient<TypedApplication>>();
+
+  constructor(chain: GatewayChain, application: string) {
+    this.#chain = chain;
+    this.#application = application;
+  }
+
+  /** Throws a Problem or ClientError unless the call is done, or waits for approvals. */
+  async submit(call: Call): Promise<Answer> {
+    const { caller, operation, input, key, deadline } = call;
+    const text = stringifySorted([caller.signer.publicKey, key, operation, input]);
+    const digest = createHash("sha256").update(text).digest();
+    const period = this.#findPeriod(digest.readUInt32BE(NONCE_BYTES), deadline - TIME_LIMIT_MS);
+    const nonce = digest.toString("hex", 0, NONCE_BYTES);
+    const transaction = { operations: [{ [operation]: input }], nonce, expiresAt: period.endsAt };
+    const withLimit = () => ({ timeoutMs: Math.max(1, deadline - Date.now()) });
+    const prepared = await this.#getClient(caller).prepare(transaction as never, {
+      idempotencyKey: key,
+      ...withLimit(),
+    });
+    // The client then passes a node's refusal on at once, and `#requireFinalRefusal` judges it.
+    markUnsent(prepared);
+    const outcome = await this.#chain.client
+      .submit(prepared, { ...withLimit(), onRefusal: () => undefined })
+      .catch((error: unknown) =>
+        error instanceof ClientError && error.code === "ALREADY_DONE" ? error : Promise.reject(error as Error),
+      );
+    this.#chain.requireOwnChain();
+    if (outcome instanceof ClientError) {
+      const { id, height } = outcome.details;
+      return { status: STATUS.resultPruned, body: { status: "pruned", id, height } };
+    }
+    if (outcome.status === "irreversible") return this.#toAnswer(outcome, deadline);
+    if (outcome.status === "invalid") await this.#requireFinalRefusal(outcome, prepared, period, deadline);
+    throw toRefusalProblem(outcome);
+  }
+
+  #getClient(caller: Caller): ApplicationClient<TypedApplication> {
+    const { publicKey } = caller.signer;
+    const sign = (digest: Uint8Array): Promise<Uint8Array> => {
+      this.#chain.requireOwnChain();
+      return caller.signer.sign(digest);
+    };
+    if (!this.#clients.has(caller))
+      this.#clients.set(caller, this.#chain.client.for(this.#application, { signer: { publicKey, sign } }));
+    return this.#clients.get(caller) as ApplicationClient<TypedApplication>;
+  }
+
+  /** @param phase shifts the periods of each call, so that calls do not all expire together */
+  #findPeriod(phase: number, arrivedAt: number): Period {
+    const { aheadMs, lifetimeMaxMs = PERIOD_MS } = this.#chain.client.caller;
+    const lengthMs = Math.min(PERIOD_MS, Math.ceil(lifetimeMaxMs / 2));
+    const now = Math.floor(arrivedAt + aheadMs);
+    const begunAt = now - ((now + phase) % lengthMs);
+    return { begunAt, endsAt: begunAt + lengthMs - 1 };
+  }
+
+  async #toAnswer(outcome: Placed, deadline: number): Promise<Answer> {
+    const { id, height, receipt, waiting: [waiting] = [], warning } = outcome;
+    if (typeof receipt !== "object")
+      throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", `no node has the receipt of transaction ${id}`);
+    const placed = { id, height, ...(warning !== undefined && { warning }) };
+    if (waiting === undefined)
+      return { status: STATUS.done, body: { status: "done", ...placed, result: receipt.result } };
+    // A repetition gets the first receipt, which says "waiting" for ever.
+    const { status, body } = await describeRequestNow(this.#chain, waiting, deadline);
+    return { status, body: { ...body, ...placed } };
+  }
+
+  /**
+   * Throws "repeat it" unless a node's refusal holds for every copy. What `admit` refuses depends on the state, so a copy
+   * that a node has accepted earlier in this period could still run.
+   */
+  async #requireFinalRefusal(
+    refusal: Refusal,
+    { id }: PreparedTransaction,
+    period: Period,
+    deadline: number,
+  ): Promise<void> {
+    if (INPUT_FAULTS.has(refusal.code)) return;
+    const how = { timeoutMs: Math.max(1, deadline - Date.now()) };
+    const hasNeverSeenIt = async (node: CairnClient): Promise<boolean> => {
+      const [{ node: own }, { status }] = await Promise.all([node.status(how), node.transaction(id, how)]);
+      return status === "unknown" && (own.startedAt ?? 0) < period.begunAt;
+    };
+    const askAll = () => Promise.all(this.#chain.nodes.map((node) => hasNeverSeenIt(node).catch(() => false)));
+    if (refusal.code !== NOT_ADMITTED || (await askAll()).includes(false))
+      throw new Problem(STATUS.repeat, refusal.code, `${refusal.message}. An earlier copy of the call may still run`);
+  }
+}
+
+/** Converts the outcome of a transaction that has failed, was refused or has expired. */
+function toRefusalProblem(outcome: Outcome): Problem {
+  const refusal = outcome.status === "expired" ? outcome.refusal : (outcome as Refusal);
+  const { code, message = "the call has expired before it was in a block", applicationCode } = refusal ?? {};
+  if (outcome.status === "expired" && applicationCode === undefined)
+    return new Problem(STATUS.repeat, "TRANSACTION_EXPIRED", message);
+  const detail = message.startsWith(`${applicationCode}: `) ? message.slice(`${applicationCode}: `.length) : message;
+  if (applicationCode !== CONFLICTING_CALL)
+    return new Problem(STATUS.refused, applicationCode ?? (code as string), detail);
+  return new Problem(STATUS.keyReused, CONFLICTING_CALL, detail, "usedBy" in outcome ? { usedBy: outcome.usedBy } : {});
+}

@@ -1,0 +1,76 @@
+/** Reads the approval requests of the accounts library, for the callers of a gateway. */
+import { isHexId, isObject, isText } from "../../base/jsonGuards.ts";
+import type { Waiting } from "../application/approvalRequestSteps.ts";
+import { stringifySorted } from "../application/json.ts";
+import { ClientError } from "../client/index.ts";
+import { type Answer, Problem, STATUS } from "./answers.ts";
+import { type Caller, requirePermission } from "./callers.ts";
+import type { GatewayChain } from "./chain.ts";
+
+interface RequestView extends Readonly<Record<string, unknown>> {
+  readonly status: string;
+  readonly operation: string;
+  /** The input is gone once the request has ended. */
+  readonly input?: unknown;
+}
+
+/** Throws a Problem if the chain has no such request. */
+export async function readRequest(chain: GatewayChain, request: string, deadline: number): Promise<RequestView> {
+  const found = isHexId(request) ? await chain.query("requestStatus", { request }, deadline) : null;
+  if (found === null) throw new Problem(STATUS.notFound, "NO_REQUEST", "the chain has no request with this id");
+  return found as RequestView;
+}
+
+/** Answers for a call that has opened or approved a request. Throws a Problem if the request has ended without running. */
+export async function describeRequestNow(chain: GatewayChain, waiting: Waiting, deadline: number): Promise<Answer> {
+  const { request } = waiting;
+  const now: Readonly<Record<string, unknown>> = await readRequest(chain, request, deadline).catch((error: unknown) => {
+    // The call has taken effect, so no failure of this read is a refusal. Version 1 of accounts lacks the query.
+    if (error instanceof ClientError && error.details.nodeCode === "UNKNOWN_QUERY") return { ...waiting };
+    throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", `the status of request ${request} is unknown`);
+  });
+  const { status, missing } = now;
+  if (status === "waiting") return { status: STATUS.waiting, body: { status, request, missing } };
+  if (status === "executed") return { status: STATUS.done, body: { status: "done", request } };
+  throw createEndedProblem(request, String(status));
+}
+
+export function createEndedProblem(request: string, status: string): Problem {
+  return new Problem(STATUS.refused, `REQUEST_${status.toUpperCase()}`, "the request has ended without running", {
+    request,
+  });
+}
+
+/** Throws a Problem unless a request is for the operation and the input that its approver expects. */
+export async function requireExpectedRequest(
+  chain: GatewayChain,
+  { caller, request, expected }: { readonly caller: Caller; readonly request: string; readonly expected: unknown },
+  deadline: number,
+): Promise<void> {
+  if (!isObject(expected) || !isText(expected["operation"]) || !("input" in expected))
+    throw new Problem(STATUS.refused, "INVALID_INPUT", 'name what you approve, as {"operation": NAME, "input": INPUT}');
+  requirePermission(caller, expected["operation"]);
+  const { status, operation, input } = await readRequest(chain, request, deadline);
+  // A request that has ended never waits again, so its approval can only be a repetition, or fail.
+  const isSameInput = status !== "waiting" || stringifySorted(input) === stringifySorted(expected["input"]);
+  if (operation !== expected["operation"] || !isSameInput)
+    throw new Problem(
+      STATUS.refused,
+      "OTHER_REQUEST",
+      "the request is for another operation or input; nothing was signed",
+    );
+}
+
+/** Lists one page of the requests that wait for a caller's account, and that the caller may approve. */
+export async function listWaitingRequests(
+  chain: GatewayChain,
+  caller: Caller,
+  after: unknown,
+  deadline: number,
+): Promise<Answer["body"]> {
+  const account = await chain.query("accountOfKey", { key: caller.signer.publicKey }, deadline);
+  if (!isObject(account)) throw new Problem(STATUS.forbidden, "NO_ACCOUNT", `the key of ${caller.name} has no account`);
+  const page = await chain.query("pendingApprovals", { account: account["name"], after }, deadline);
+  const { requests, next } = page as { readonly requests: readonly RequestView[]; readonly next?: string };
+  return { requests: requests.filter(({ operation }) => caller.mayCall(operation)), next };
+}
