@@ -31,7 +31,7 @@ import { toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
 import { redactSecrets, toPrintable } from "../../system/displayText.ts";
 import { makeDirectory } from "../../system/ownership.ts";
-import { removeNow, removeOnExit } from "../../system/removeOnExit.ts";
+import { cancelRemoveOnExit, removeNow, removeOnExit } from "../../system/removeOnExit.ts";
 import { listenToSignals } from "../../system/signals.ts";
 import { withProgress } from "../backup/progressLine.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
@@ -68,6 +68,8 @@ export async function runDevCopy(source: string, entry: string | undefined, flag
   let stopListening = (): void => undefined;
   try {
     const inForce = await withCopySource(source, (chain) => createCopy(chain, folder, flags));
+    // From here on, a signal must stop the node before its folder is deleted.
+    cancelRemoveOnExit(folder);
     stopListening = listenToSignals(
       () => ending.abort(),
       () => undefined,
