@@ -26,6 +26,7 @@ import { describeRequestNow } from "./requests.ts";
 
 /** Length of a period, ms, unless the chain allows only shorter lifetimes. */
 const PERIOD_MS = 60_000;
+const EXPIRED = "TRANSACTION_EXPIRED";
 
 export interface Call {
   readonly caller: Caller;
@@ -54,11 +55,18 @@ export class CallSubmitter {
 
   /** Throws a Problem or ClientError unless the call is done, or waits for approvals. */
   async submit(call: Call): Promise<Answer> {
-    const { caller, operation, input, key, deadline } = call;
-    const text = stringifySorted([caller.signer.publicKey, key, operation, input]);
+    const text = stringifySorted([call.caller.signer.publicKey, call.key, call.operation, call.input]);
     const digest = createHash("sha256").update(text).digest();
-    const period = this.#findPeriod(digest.readUInt32BE(NONCE_BYTES), deadline - TIME_LIMIT_MS);
+    const { begunAt, endsAt } = this.#findPeriod(digest.readUInt32BE(NONCE_BYTES), call.deadline - TIME_LIMIT_MS);
     const nonce = digest.toString("hex", 0, NONCE_BYTES);
+    return this.#submitCopy(call, nonce, { begunAt, endsAt }).catch((error: unknown) => {
+      if (!(error instanceof Problem && error.answer.body["code"] === EXPIRED)) throw error;
+      // A call that arrives near the end of its period expires on a healthy chain too.
+      return this.#submitCopy(call, nonce, { begunAt: endsAt + 1, endsAt: 2 * endsAt + 1 - begunAt });
+    });
+  }
+
+  async #submitCopy({ caller, operation, input, key, deadline }: Call, nonce: string, period: Period): Promise<Answer> {
     const transaction = { operations: [{ [operation]: input }], nonce, expiresAt: period.endsAt };
     const withLimit = () => ({ timeoutMs: Math.max(1, deadline - Date.now()) });
     const prepared = await this.#getClient(caller).prepare(transaction as never, {
@@ -141,7 +149,7 @@ function toRefusalProblem(outcome: Outcome): Problem {
   const refusal = outcome.status === "expired" ? outcome.refusal : (outcome as Refusal);
   const { code, message = "the call has expired before it was in a block", applicationCode } = refusal ?? {};
   if (outcome.status === "expired" && applicationCode === undefined)
-    return new Problem(STATUS.repeat, "TRANSACTION_EXPIRED", message);
+    return new Problem(STATUS.repeat, EXPIRED, message);
   const detail = message.startsWith(`${applicationCode}: `) ? message.slice(`${applicationCode}: `.length) : message;
   if (applicationCode !== CONFLICTING_CALL)
     return new Problem(STATUS.refused, applicationCode ?? (code as string), detail);

@@ -2,24 +2,15 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { CairnClient } from "../../src/client/index.ts";
+import { CairnClient, ClientError } from "../../src/client/index.ts";
 import { reserveAddress } from "../fixtures/resources.ts";
 import { openBank, toToken } from "./fixture.ts";
 
 const { dir, node, keys, app, head, callers, start } = await openBank();
 const balanceOf = (of: string) => app.query.balance({ of }, { linearizable: true });
 
-/** Repeats a request as a caller does. A call that arrives at the very end of its period expires. */
-const settle = (ask: () => Promise<{ code?: string }>) =>
-  vi.waitUntil(async () => ask().then((answer) => answer.code !== "TRANSACTION_EXPIRED" && answer), 60_000);
-
-async function open(settings?: string) {
-  const gateway = await start(settings);
-  return { ...gateway, ask: (...given) => settle(() => gateway.ask(...given)) };
-}
-
 test("A call is done once, at whichever gateway and in whichever spelling it is repeated", async () => {
-  const [one, other] = [await open(), await open()];
+  const [one, other] = [await start(), await start()];
   const first = await one.ask("ann", "/calls/pay", { to: "a", cents: 5 }, "order 1");
   expect(first).toMatchObject({ http: 200, status: "done", result: 5 });
   expect(await other.ask("ann", "/calls/pay", '{ "cents": 5.0, "to": "\\u0061" }', '"order 1"')).toEqual(first);
@@ -45,15 +36,27 @@ test("After a final refusal, the copy that an earlier request has left behind ca
   const copies: Uint8Array[] = [];
   const cut = vi.spyOn(CairnClient.prototype, "submit").mockImplementationOnce(async ({ bytes }) => {
     copies.push(bytes);
-    return { status: "expired", id: "" };
+    throw new ClientError("OUTCOME_UNKNOWN", "the node does not answer");
   });
   onTestFinished(() => cut.mockRestore());
   expect(await pay(gateway)).toMatchObject({ http: 503 });
   await app.submit.freeze({ to: "c", on: true });
-  expect(await settle(() => pay(gateway))).toMatchObject({ http: 400, code: "FROZEN", detail: "c takes no payments" });
+  expect(await pay(gateway)).toMatchObject({ http: 400, code: "FROZEN", detail: "c takes no payments" });
   await app.submit.freeze({ to: "c", on: false });
   await node.client.submit(copies[0]);
   expect(await balanceOf("c")).toBe(0);
+});
+
+test.each([
+  { status: "expired", id: "" },
+  { status: "invalid", code: "TRANSACTION_EXPIRED", message: "it is too late" },
+])("A call that its period's end makes $status is done in the next period", async (outcome) => {
+  const { ask } = await start();
+  const submit = vi.spyOn(CairnClient.prototype, "submit").mockResolvedValueOnce(outcome);
+  onTestFinished(() => submit.mockRestore());
+  const input = { to: outcome.status, cents: 3 };
+  expect(await ask("ann", "/calls/pay", input, outcome.status)).toMatchObject({ http: 200, result: 3 });
+  expect(submit.mock.calls[1][0].expiresAt).toBeGreaterThan(submit.mock.calls[0][0].expiresAt);
 });
 
 test("A refusal by admit is final only if every node has run for the whole period, and lacks the call", async () => {
@@ -63,7 +66,7 @@ test("A refusal by admit is final only if every node has run for the whole perio
   onTestFinished(() => started.mockRestore());
   const audit = async (startedAt: number, more = "") => {
     started.mockResolvedValue({ ...status, node: { ...status.node, startedAt } });
-    return (await open(head + more + callers)).ask("ann", "/calls/audit", {}, "audit");
+    return (await start(head + more + callers)).ask("ann", "/calls/audit", {}, "audit");
   };
   expect(await audit(0)).toMatchObject({ http: 400, code: "NO_RIGHT" });
   expect(await audit(Date.now() + 60_000)).toMatchObject({ http: 503, code: "NOT_ADMITTED" });
@@ -71,7 +74,7 @@ test("A refusal by admit is final only if every node has run for the whole perio
 });
 
 test("A call that needs approvals waits, and its repetition tells what has become of it", async () => {
-  const { ask } = await open();
+  const { ask } = await start();
   const input = { to: "d", cents: 9 };
   const grant = (key: string, to = "d") => ask("ann", "/calls/grant", { ...input, to }, key);
   const { request, ...waiting } = await grant("grant 1");
@@ -130,14 +133,14 @@ test("Nothing is signed for a request that is wrong, or that its caller may not 
 });
 
 test("An input that the application refuses is refused for good", async () => {
-  const { ask } = await open();
+  const { ask } = await start();
   expect(await ask("ann", "/calls/pay", { to: "h" }, "order 4")).toMatchObject({ http: 400, code: "INVALID_INPUT" });
   expect(await ask("ann", "/queries/balance", { of: 1 })).toMatchObject({ http: 400, code: "INVALID_INPUT" });
 });
 
 test("A signer that fails makes its caller repeat the request, and holds up no other caller", async () => {
   writeFileSync(join(dir, "bob.pub"), keys.bob.publicKey);
-  const { ask } = await open(head + callers.replace('key = "bob.key"', 'key = "bob.pub"\nsigner = "exit 1"'));
+  const { ask } = await start(head + callers.replace('key = "bob.key"', 'key = "bob.pub"\nsigner = "exit 1"'));
   expect(await ask("bob", "/calls/grant", { to: "i", cents: 1 }, "k")).toMatchObject({
     http: 503,
     code: "SIGNER_FAILED",
