@@ -43,6 +43,11 @@ test("Every real key counts as public, and far fewer than half of all seeds do",
   expect(seeds.filter(isPublicKey).length).toBeLessThan(20);
 });
 
+test("A file with a key in base64, as key services give it, gets the command that converts it", async () => {
+  const file = write("vault.pub", `${Buffer.from(key.publicKey, "hex").toString("base64")}\n`);
+  await expect(async () => openSigner(file)).rejects.toThrow(`base64 -d ${file} | xxd`);
+});
+
 test("A seed in a file is neither published nor shown, even if it is also a valid public key", async () => {
   for (const seed of [seedLikeKey, otherSeed]) {
     const file = write("republic.hex", `${seed}\n`);
