@@ -180,6 +180,18 @@ test("A signer that hangs holds up no other author, and is not asked for its who
   expect(new Set(seen.executed).size).toBe(200);
 });
 
+test("The progress of other authors does not prolong the wait for a signer, or shut out its later calls", async () => {
+  const { nodes, submit, signAs } = makeBusyNode(1_000);
+  const codes: string[] = [];
+  for (const n of countTo(32)) submit(n, withSign(signAs("a"), NEVER)).catch(({ code }) => codes.push(code));
+  const keepBusy = async () => {
+    for (const n of countTo(14)) await nodes.time.sleep(5_000).then(() => submit(100 + n, {}, "b"));
+  };
+  await nodes.run(keepBusy());
+  expect(codes).toEqual(countTo(32).map(() => "TIMEOUT"));
+  expect(await nodes.run(submit(200, { timeoutMs: 1_000 }))).toMatchObject({ status: "irreversible" });
+});
+
 test("One signature that never comes holds up no other call of its signer", async () => {
   const { nodes, submit, signAs } = makeBusyNode(1_000);
   const lost = submit(0, withSign(signAs("a"), NEVER)).catch(() => undefined);

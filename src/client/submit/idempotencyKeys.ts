@@ -30,6 +30,7 @@ import type { Draft } from "./unsentTransaction.ts";
 
 /** Pause between two looks at a first transaction that is not irreversible yet, ms. */
 const POLL_MS = 200;
+const DONE_TEXT = "already done by transaction";
 const KEYLESS_TEXT = "The code in force has no idempotency keys, so no node can tell until they return";
 
 /** An idempotency key with the public key of its signer. */
@@ -98,7 +99,7 @@ export class IdempotencyKeys {
       if (isUnknownQuery(error)) this.#isSupported = false;
       throw error.code === "ABORTED" ? error : unknown(isUnknownQuery(error) ? KEYLESS_TEXT : error.message);
     });
-    if (use?.hash === keyed.hash) return this.#fetchOutcome(use, patience);
+    if (use?.hash === keyed.hash) return this.#fetchOutcome(use, outcome, patience);
     if (outcome.status === "irreversible" || applicationCode === REPEATED_CALL) throw unknown(message);
     return isConflict && use ? ({ ...outcome, usedBy: { id: use.id, height: use.height } } as Outcome) : outcome;
   }
@@ -132,7 +133,8 @@ export class IdempotencyKeys {
     return { use: isKeyUse(result) ? result : undefined, height };
   }
 
-  async #fetchOutcome({ id, height }: KeyUse, { deadline, signal }: Patience): Promise<Outcome> {
+  /** @param own the outcome of the caller's transaction, which stands if that has used the key itself */
+  async #fetchOutcome({ id, height }: KeyUse, own: Outcome, { deadline, signal }: Patience): Promise<Outcome> {
     const { platform } = this.#caller;
     const lookUp = () => findTransactionOnAnyNode(id, { timeoutMs: deadline - platform.now(), signal }, this.#caller);
     for (; ; await platform.sleep(POLL_MS, signal)) {
@@ -141,10 +143,16 @@ export class IdempotencyKeys {
       if (state?.status === "pending" || state?.status === "included") continue;
       const hasReceipt = state?.status === "irreversible" && state.receipt !== undefined;
       if (hasReceipt) return toOutcomeIfStatusReached(state, "irreversible") as Outcome;
-      const message = `already done by transaction ${id} at height ${height}, whose result no node has returned. An operation that needs approvals may still wait for them`;
+      const message = `${DONE_TEXT} ${id} at height ${height}, whose result no node has returned. An operation that needs approvals may still wait for them`;
+      if (own.id === id && own.status === "irreversible") return { ...own, warning: message };
       throw new ClientError("ALREADY_DONE", message, { id, height });
     }
   }
+}
+
+/** Whether a transaction without a receipt has succeeded, as its idempotency key shows. */
+export function isDoneByKey({ warning }: Outcome): boolean {
+  return warning?.startsWith(DONE_TEXT) === true;
 }
 
 function isUnknownQuery(error: unknown): boolean {

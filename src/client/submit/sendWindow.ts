@@ -50,9 +50,10 @@ export interface SendWindowCallbacks<T> {
   send(items: readonly T[]): void;
   /**
    * Ends a transaction that is queued or waits for its signer, if its call was aborted or has timed out.
+   * @param signingSince the time since which it waits for its signer, if it does
    * @returns whether the transaction was ended
    */
-  endIfCancelled(item: T, now: number, isSigning: boolean): boolean;
+  endIfCancelled(item: T, now: number, signingSince?: number): boolean;
 }
 
 export class SendWindow<T extends QueuedItem> {
@@ -115,7 +116,7 @@ export class SendWindow<T extends QueuedItem> {
   #checkSigners(now: number): void {
     for (const [items, since] of this.#signing) {
       // The transactions belong to one call, so all or none of them end.
-      if (items.filter((item) => this.#host.endIfCancelled(item, now, true)).length > 0) {
+      if (items.filter((item) => this.#host.endIfCancelled(item, now, since)).length > 0) {
         this.#endSigning(items);
         for (const item of items) this.finish(item, false);
       } else if (now > since + SLOW_SIGNER_MS) for (const item of items) this.#setAside(item);
@@ -204,7 +205,7 @@ export class SendWindow<T extends QueuedItem> {
   }
 
   #retainUnlessCancelled(item: T, now: number): boolean {
-    const isOver = this.#host.endIfCancelled(item, now, false);
+    const isOver = this.#host.endIfCancelled(item, now);
     if (isOver) addCount(this.#activeByAuthor, item.flow, -1);
     return !isOver;
   }

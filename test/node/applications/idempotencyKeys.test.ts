@@ -140,6 +140,42 @@ test("A call whose receipt no node has counts as done only if its key says so", 
   await expect(pay("never")).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
+test("A transaction that has used its key keeps its outcome when no node has its receipt", async () => {
+  const prepared = await connect().prepare({ pay: { to: "own" } }, { idempotencyKey: "own" });
+  const { id, height, index } = await node.client.submit(prepared);
+  const dropReceipt = changeReplies(({ receipt: _, ...reply }) => ({ ...reply, status: "inChain" }));
+  const bare: Fetch = async (url, init) =>
+    /transactions\/\w{64}$/.test(url) ? answerError(404, "TRANSACTION_NOT_FOUND") : dropReceipt(url, init);
+  const client = new CairnClient(node.url, { platform: { fetch: bare } });
+  const outcomes = [await client.submit(prepared), ...(await client.submitMany([prepared]))];
+  for (const outcome of outcomes) expect(outcome).toMatchObject({ status: "irreversible", id, height, index });
+  const app = client.for(payments, { signer: ann, onWarning: () => undefined });
+  await expect(app.submit.pay({ to: "own" }, { idempotencyKey: "new" })).rejects.toMatchObject({
+    code: "ALREADY_DONE",
+  });
+});
+
+test("The keyed calls of a batch keep their outcomes when another one waits until the caller gives up", async () => {
+  const prepare = (to: string) => connect().prepare({ pay: { to } }, { idempotencyKey: "early" });
+  const { id } = await node.client.submit(await prepare("early"));
+  const giveUp = new AbortController();
+  const batch = [await prepare("early"), await prepare("other"), await connect().prepare({ pay: { to: "slow" } })];
+  let rounds = 0;
+  const holdLast: Fetch = async (url, init) => {
+    const answer = await fetch(url, init);
+    if (!url.includes("/transactions/batch")) return answer;
+    if (++rounds === 6) giveUp.abort();
+    const lines = (await answer.text()).trim().split("\n");
+    return new Response(`${lines.with(-1, JSON.stringify({ id: batch[2].id, status: "pending" })).join("\n")}\n`);
+  };
+  const client = new CairnClient(node.url, { platform: { fetch: holdLast } });
+  expect(await client.submitMany(batch, { signal: giveUp.signal })).toMatchObject([
+    { status: "irreversible", id },
+    { status: "rejected", usedBy: { id } },
+    { status: "unknown" },
+  ]);
+});
+
 test("A call without a key whose receipt no node has is not reported as done", async () => {
   const withoutReceipt = changeReplies(({ id, height, index }) => ({ id, status: "inChain", height, index }));
   await expect(connect(ann, withoutReceipt).submit.pay({ to: "bare" })).rejects.toMatchObject({
