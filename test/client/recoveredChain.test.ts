@@ -11,13 +11,16 @@ const [OLD, NEW] = ["a".repeat(64), "b".repeat(64)];
 /** A node whose answers to submissions do not name its chain, as on a stream. `reply` gets the number of the submission. */
 function connect(reply: (count: number, chain: { id: string; continues?: object }) => "lost" | "done" | "refused") {
   const chain = { id: OLD, continues: undefined };
-  const seen = { ids: [] as string[], digests: [] as string[] };
+  const seen = { ids: [] as string[], digests: [] as string[], executed: new Set<string>() };
   const nodes = new VirtualNodes({
     a: ({ path, body }) => {
       const headers = { "cairn-chain": chain.id };
       const application = { name: "notes", version: 1 };
       if (path === "/v1/genesis")
-        return json({ ...genesisRoute.example, application, continues: chain.continues }, 200, headers);
+        return json({ ...genesisRoute.example, application, continues: chain.continues, time: START }, 200, headers);
+      const asked = path.split("/").at(-1);
+      if (seen.executed.has(asked))
+        return json({ id: asked, status: "irreversible", height: 1, index: 0, chainId: OLD }, 200, headers);
       if (!path.endsWith("/batch"))
         return failure(404, "TRANSACTION_NOT_FOUND", { absentIfExpired: { from: 0, to: 1 } }, headers);
       const id = toHex(computeTransactionId([...parseBinaryBatch(Buffer.from(body))][0] as Uint8Array));
@@ -25,12 +28,14 @@ function connect(reply: (count: number, chain: { id: string; continues?: object 
       if (kind === "lost") return kind;
       if (kind === "refused")
         return json({ id, status: "invalid", error: { code: "SIGNATURE_INVALID", message: "no" } });
+      seen.executed.add(id);
       return json({ id, status: "irreversible", height: 1, index: 0, receipt: { ok: true } });
     },
   });
   const sign = (digest: Uint8Array) => (seen.digests.push(toHex(digest)), Uint8Array.of(...digest, ...digest));
-  const app = nodes.client().for("notes", { signer: { publicKey: "c".repeat(64), sign } });
-  return { nodes, seen, call: () => nodes.run(app.outcome({ add: {} }, { timeoutMs: 20_000 })) };
+  const open = () => nodes.client().for("notes", { signer: { publicKey: "c".repeat(64), sign } });
+  const app = open();
+  return { nodes, seen, chain, open, call: () => nodes.run(app.outcome({ add: {} }, { timeoutMs: 20_000 })) };
 }
 
 const recover = (chain: object, from = OLD) => Object.assign(chain, { id: NEW, continues: { chainId: from } });
@@ -56,4 +61,20 @@ test("A call that the old chain may have had fails at once if the new one lacks 
 test("A node of an unrelated chain cannot end a call that another node may have", async () => {
   const { call } = connect((count, chain) => (count === 1 ? (recover(chain, "d".repeat(64)), "lost") : "refused"));
   await expect(call()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});
+
+test("A call with its caller's nonce keeps its id after a recovery, if the old chain has executed it", async () => {
+  const { nodes, seen, chain, open } = connect(() => "done");
+  const [done, later] = ["1", "2"].map((digit) => ({
+    operations: [{ add: {} }],
+    nonce: digit.repeat(32),
+    expiresAt: START + 20_000,
+  }));
+  const { id } = await nodes.run(open().outcome(done));
+  const oldId = (await nodes.run(open().prepare(later))).id;
+  recover(chain);
+  expect(await nodes.run(open().outcome(done))).toMatchObject({ id });
+  expect(await nodes.run(open().prepare(done))).toMatchObject({ id });
+  expect((await nodes.run(open().outcome(later))).id).not.toBe(oldId);
+  expect(seen.executed.size).toBe(2);
 });

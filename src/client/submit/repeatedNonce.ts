@@ -1,0 +1,26 @@
+/**
+ * Signs a transaction whose nonce its caller has chosen, and may have used before. A signature is bound to one chain, so
+ * after a recovery a new one would give an executed transaction a second id, under which it would run again.
+ */
+import type { ChainIdentity } from "../chainIdentity.ts";
+import type { ReadOptions } from "../request/failoverReads.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
+import { signEncodedTransaction, type Signer } from "./signer.ts";
+import { attachTransactionId, type EncodedTransaction } from "./transactionEncoding.ts";
+import { findTransactionOnAnyNode } from "./transactionState.ts";
+
+/** Returns the transaction as the earlier chain has executed it, or else signed for the present one. Throws ClientError. */
+export async function signOnce(
+  { bytes, isNew }: EncodedTransaction,
+  signer: Signer,
+  { chainId, continues, time }: ChainIdentity,
+  caller: HttpCaller,
+  options: ReadOptions,
+): Promise<Uint8Array> {
+  const lastOldExpiry = time + (caller.lifetimeMaxMs ?? Number.POSITIVE_INFINITY);
+  if (isNew !== true && continues !== undefined && attachTransactionId(bytes).expiresAt <= lastOldExpiry) {
+    const earlier = attachTransactionId(await signEncodedTransaction(bytes, signer, continues));
+    if ((await findTransactionOnAnyNode(earlier.id, options, caller)).status === "irreversible") return earlier.bytes;
+  }
+  return signEncodedTransaction(bytes, signer, chainId);
+}
