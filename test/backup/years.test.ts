@@ -1,6 +1,7 @@
 /** Backups with snapshots, gaps and many parts. The chain's blocks are minutes apart, so a snapshot holds few of them. */
 import fs, { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import Database from "better-sqlite3";
 import { beforeAll, describe, expect, test, vi } from "vitest";
 import { hashSnapshotRoot, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { readManifest } from "../../src/backup/backupFolder.ts";
@@ -58,8 +59,11 @@ function flipByte(folder: string, name: string): void {
 
 /** Makes a node with a signed snapshot of its last block. */
 async function makeSignedNode(name: string, height: number, valueBytes = 20): Promise<void> {
-  const dir = at(name);
-  await makeChain(dir, { ...SHAPE, blocks: height, valueBytes });
+  await makeChain(at(name), { ...SHAPE, blocks: height, valueBytes });
+  await signSnapshot(at(name), height);
+}
+
+async function signSnapshot(dir: string, height: number): Promise<void> {
   const [chain, snapshots] = [chainOf(dir), SnapshotFolder.open(dir, Number.POSITIVE_INFINITY, SILENT)];
   makeSnapshot({ ...chain, height, file: snapshots.getTemporaryPath(height) });
   const signed = await snapshots.add(snapshots.getTemporaryPath(height), height);
@@ -158,6 +162,16 @@ describe("The snapshot of a backup", () => {
     await expect(
       create("node28", folder, () => ({ readSnapshot: () => readSignedOrCurrentSnapshot(at("fork")) })),
     ).rejects.toThrow("different forks");
+    expect(await listChecks(`backup verify ${folder}`)).toBe("executed 1-28, snapshot 12-12");
+  });
+
+  test("A signed one whose state differs from its header does not replace it", async () => {
+    await makeChain(at("flipped"), { ...SHAPE, blocks: 28, valueBytes: 20 });
+    const state = new Database(at("flipped", "state.db"));
+    state.exec("UPDATE state SET value = zeroblob(20) WHERE key = (SELECT max(key) FROM state)").close();
+    await signSnapshot(at("flipped"), 28);
+    const folder = copy("first");
+    expect(await cairn(`backup create flipped ${folder}`)).toMatchObject(failure(/was not saved: its state is not/));
     expect(await listChecks(`backup verify ${folder}`)).toBe("executed 1-28, snapshot 12-12");
   });
 
