@@ -5,7 +5,7 @@
 import { copyFileSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { toGenesis } from "../directory/genesisFile.ts";
-import { AuditError, getAuditStateDir, readAuditedHeight } from "../inspect/replay/resumableAudit.ts";
+import { AuditDiskError, AuditError, getAuditStateDir, readAuditedHeight } from "../inspect/replay/resumableAudit.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { getChainDbPath } from "../storage/chain/chainSchema.ts";
 import { syncDirectory, syncFile } from "../system/diskSync.ts";
@@ -13,8 +13,28 @@ import { BackupError } from "./backupFolder.ts";
 import { type OpenLog, replayUntilDamage } from "./replayBackup.ts";
 import type { ReplayResult } from "./replayLog.ts";
 
-/** @param node a new node's directory, whose chain.db has no blocks */
-export async function importResumably(log: OpenLog, node: string, progress: string): Promise<ReplayResult> {
+export interface ExportLog extends OpenLog {
+  /** Returns false once a stream, such as standard input, has been read. */
+  readonly canReadFromStart: () => boolean;
+}
+
+/**
+ * Blocks that do not continue an interrupted import are imported from the start. Its progress stays unless that succeeds.
+ * @param node a new node's directory, whose chain.db has no blocks
+ */
+export async function importResumably(log: ExportLog, node: string, progress: string): Promise<ReplayResult> {
+  try {
+    return await continueImport(log, node, progress);
+  } catch (error) {
+    if (!(error instanceof AuditError) || error instanceof AuditDiskError) throw error;
+    const what = `${dirname(progress)} has an interrupted import that these blocks do not continue`;
+    if (!log.canReadFromStart()) throw new BackupError(`${what}; delete that folder to begin again\n${error.message}`);
+    log.warn(`${what}, so this one begins with the first block`);
+    return replayUntilDamage(log, node);
+  }
+}
+
+async function continueImport(log: OpenLog, node: string, progress: string): Promise<ReplayResult> {
   const audit = join(progress, "audit");
   const sayHowToGoOn = (): void => log.warn("the import is interrupted; run the same command again to go on");
   process.once("exit", sayHowToGoOn);
@@ -28,10 +48,6 @@ export async function importResumably(log: OpenLog, node: string, progress: stri
     moveFiles(progress, node, (name) => name.startsWith("chain.db"));
     moveFiles(getAuditStateDir(audit), node, () => true);
     return replayed;
-  } catch (error) {
-    if (!(error instanceof AuditError)) throw error;
-    const what = `${dirname(progress)} has an interrupted import that these blocks do not continue`;
-    throw new BackupError(`${what}; delete that folder to begin again\n${error.message}`);
   } finally {
     process.off("exit", sayHowToGoOn);
   }

@@ -148,7 +148,7 @@ describe("cairn import", () => {
   });
 
   test.each(["SIGINT", "SIGKILL"])(
-    "An import goes on after %s, and a failing run keeps its progress",
+    "An import goes on after %s, a failing run keeps its progress, and other blocks begin anew",
     { tags: ["slow"] },
     async (signal) => {
       const lines = await linesOf();
@@ -171,6 +171,11 @@ describe("cairn import", () => {
       const trust = `--trust 1:${"0".repeat(64)}`;
       expect(await cairn(`import absent ${signal} ${GENESIS}`)).toMatchObject({ status: 3 });
       expect(await cairn(`import all ${signal} ${GENESIS} ${trust}`)).toMatchObject(refusal(1, /trusted/));
+      cpSync(join(root, signal), join(root, `${signal}-shorter`), { recursive: true });
+      expect(await json(`import all ${signal}-shorter ${GENESIS} --to 1`)).toMatchObject({ ok: true, blocks: 1 });
+      cpSync(join(root, signal), join(root, `${signal}-other`), { recursive: true });
+      writeFileSync(join(root, "start"), lines.slice(0, 2).join("\n"));
+      expect(await json(`import start ${signal}-other ${GENESIS}`)).toMatchObject({ ok: true, blocks: 1 });
       const resumed = await cairn(`import all ${signal} ${GENESIS} --json`);
       expect(resumed).toMatchObject({ status: 0, err: expect.stringContaining("going on after block") });
       expect(JSON.parse(resumed.out)).toMatchObject({

@@ -7,7 +7,7 @@ import { listBackupOrganisations } from "../../backup/checkDocuments.ts";
 import { disableImageCache } from "../../runtime/isolation/loadMachine.ts";
 import { AuditError } from "../../inspect/replay/resumableAudit.ts";
 import { formatRanges } from "../../../chain/history/heightRanges.ts";
-import { importResumably } from "../../backup/resumableImport.ts";
+import { type ExportLog, importResumably } from "../../backup/resumableImport.ts";
 import type { ReplayableLog } from "../../backup/replayLog.ts";
 import { writeCode } from "../../directory/codeFiles.ts";
 import { isNodeDirectory } from "../../directory/findApplication.ts";
@@ -122,7 +122,7 @@ export function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog
   };
 }
 
-function openExportLog(files: readonly string[], flags: Flags["importBlocks"]): OpenLog & ReplayCode {
+function openExportLog(files: readonly string[], flags: Flags["importBlocks"]): ExportLog & ReplayCode {
   const genesis = orThrow(readGenesisFile(flags.genesis));
   const paths = files.filter((file) => file !== "-");
   let [done, total] = [0, 0];
@@ -141,7 +141,11 @@ function openExportLog(files: readonly string[], flags: Flags["importBlocks"]): 
     genesis,
     ...resolveReplayCode(genesis, flags.application, { beside: [flags.genesis, ...paths] }),
     firstState: getGenesisStatePath(flags.genesis),
-    blocks: () => readExports(files.map((file) => ({ name: getInputName(file), open: () => chunks(file) }))),
+    blocks() {
+      done = 0;
+      return readExports(files.map((file) => ({ name: getInputName(file), open: () => chunks(file) })));
+    },
+    canReadFromStart: () => done === 0 || files.every((file) => file !== "-" && statSync(file).isFile()),
     to: flags.to === undefined ? undefined : parseIntegerFlag("--to", flags.to, 1),
     evidence: [],
     trusted: parseTrustedBlock(flags),

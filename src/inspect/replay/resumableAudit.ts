@@ -55,6 +55,9 @@ export class AuditError extends Error {
   override readonly name = "AuditError";
 }
 
+/** Thrown when an audit cannot use its folder, whatever the folder holds. */
+export class AuditDiskError extends AuditError {}
+
 export function getAuditStateDir(folder: string): string {
   return join(folder, "state");
 }
@@ -281,14 +284,14 @@ export class ResumableAudit {
   #toAuditError(error: unknown): AuditError {
     const { folder } = this;
     if (error instanceof AuditError) return error;
-    if (error instanceof Error && "syscall" in error) return new AuditError(describeWriteError(folder, error));
+    if (error instanceof Error && "syscall" in error) return new AuditDiskError(describeWriteError(folder, error));
     const { code, file, message } = toStorageError(error, join(folder, DATABASE_FILE), "derived");
-    if (code === "LOCKED") return new AuditError(`another command is using ${folder}; wait until it has ended`);
+    if (code === "LOCKED") return new AuditDiskError(`another command is using ${folder}; wait until it has ended`);
     if (code === "DISK_FULL")
-      return new AuditError(`the disk of ${folder} is full; an audit needs about as much space as state.db`);
+      return new AuditDiskError(`the disk of ${folder} is full; an audit needs about as much space as state.db`);
     if (code === "CANNOT_OPEN")
-      return new AuditError(`${file} is missing or not writable; correct that, or begin again in a new folder`);
-    if (code === "IO") return new AuditError(`${message}; check the disk, and run the command again`);
+      return new AuditDiskError(`${file} is missing or not writable; correct that, or begin again in a new folder`);
+    if (code === "IO") return new AuditDiskError(`${message}; check the disk, and run the command again`);
     return this.#createDamageError(`${file} cannot be read`);
   }
 
