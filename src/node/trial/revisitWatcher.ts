@@ -9,8 +9,11 @@ import { isEntryKey } from "../../application/indexes.ts";
 /** Number of the latest rows from which a loop may go on. It leaves room for the pages of nested loops. */
 const POSITIONS_MAX = 10_000;
 
-/** The state keys of the added entries that a loop has met. `isUndone` says that the migration has deleted one again. */
-type Revisits = Map<string, { isUndone: boolean }>;
+/**
+ * The state keys of the added entries that a loop has met. `isUndone` says that the loop has deleted one again.
+ * `isPassedOn` says that a later loop has read it, which may delete it on purpose, as it would a temporary entry.
+ */
+type Revisits = Map<string, { isUndone: boolean; isPassedOn: boolean }>;
 
 export class WatchedState extends State {
   #watch: { readonly stored: StateView; readonly revisits: Revisits } | undefined;
@@ -39,7 +42,9 @@ export class WatchedState extends State {
     const began = latest.get(bound) ?? older.get(bound) ?? this.#added.size;
     for (const { key } of rows) {
       latest.set(reverse ? `<${key}` : `>${key}\0`, began);
-      if ((this.#added.get(key) ?? -1) >= began) this.#watch.revisits.set(key, { isUndone: false });
+      const revisit = this.#watch.revisits.get(key);
+      if ((this.#added.get(key) ?? -1) >= began) this.#watch.revisits.set(key, { isUndone: false, isPassedOn: false });
+      else if (revisit) revisit.isPassedOn = true;
     }
     return rows;
   }
@@ -52,7 +57,7 @@ export class WatchedState extends State {
 
   override delete(key: string): void {
     const revisit = this.#watch?.revisits.get(key);
-    if (revisit) revisit.isUndone = true;
+    if (revisit?.isPassedOn === false) revisit.isUndone = true;
     super.delete(key);
   }
 }

@@ -175,6 +175,28 @@ describe("The trial of a migration", () => {
     expect(tryCode(first, swapKeys(true), foundState(first))).toMatchObject({ works: true });
   });
 
+  test("A loop that skips its temporary entries passes with a warning if a later loop deletes them", () => {
+    const next = application("books", { totals }).upgradeFrom(
+      first,
+      { totals: "migrated" },
+      {
+        *migrate(state) {
+          for (const [[month, name], cents] of state.totals.entries()) {
+            if (month.startsWith("temporary ")) continue;
+            state.totals.set([`temporary ${month}`, name], cents);
+            state.totals.delete([month, name]);
+            yield;
+          }
+          for (const [[month, name], cents] of [...state.totals.entries()]) {
+            state.totals.set([month.replace("temporary 2026", "2027"), name], cents);
+            state.totals.delete([month, name]);
+          }
+        },
+      },
+    );
+    expect(tryCode(first, next, foundState(first))).toMatchObject({ works: true, revisited: { count: 4 } });
+  });
+
   test("A field that a conversion loses is named, although the first entries lack it", () => {
     const [old, next] = [z.object({ remark: z.string().optional() }), z.object({ note: z.string().optional() })];
     const before = application("books", { notes: collection(old) }).genesis(z.null(), (_, { notes }) => {
