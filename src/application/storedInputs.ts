@@ -44,26 +44,56 @@ const HASH_DIGITS = 16;
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
 const toDigits = (number: number, length: number): string => number.toString(4).padStart(length, "0").slice(-length);
 
+/** Serializes a value in far fewer steps than `stringifyOutput` does; undefined if it contains a bigint or a cycle. */
+function stringifyQuickly(value: unknown): string | undefined {
+  try {
+    return JSON.stringify(value);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Whether the output has every field of the input with the same value, and differs at most by defaults. */
+function isUnchanged(sent: unknown, output: unknown): boolean {
+  if (typeof sent !== "object" || typeof output !== "object" || !sent || !output) return false;
+  if (Array.isArray(sent) ? (output as unknown[]).length !== sent.length : Array.isArray(output)) return false;
+  for (const name in sent)
+    if (sent[name as never] !== output[name as never] && !isUnchanged(sent[name as never], output[name as never]))
+      return false;
+  return true;
+}
+
 /** Returns an input with the values that the schema gives its fields. Defaults are left out, because nobody has sent them. */
 function applyChanges(sent: unknown, output: unknown): unknown {
   if (sent === output || !isObject(sent) || !isObject(output)) return output;
   if (Array.isArray(output)) return output.map((each, at) => applyChanges(sent[at], each));
-  const entries = Object.entries(sent).map(([name, value]) => {
-    const read = Object.hasOwn(output, name) ? output[name] : undefined;
-    return [name, read === undefined ? value : applyChanges(value, read)] as const;
-  });
-  return Array.isArray(sent) ? output : Object.fromEntries(entries);
+  if (Array.isArray(sent)) return output;
+  const changed = { ...sent };
+  for (const name in sent)
+    if (output[name] !== sent[name] && Object.hasOwn(output, name) && output[name] !== undefined)
+      changed[name] = applyChanges(sent[name], output[name]);
+  return changed;
 }
 
 /** @param json the input as text, because both a schema and the search for ignored fields may change their argument */
-function readInput(schema: Schema, json: string): InputReview {
+function compareWithOutput(schema: Schema, json: string): InputReview {
   const read = validate(schema, JSON.parse(json));
   if ("problem" in read) return read;
-  if (stringifyOutput(read.value) === `[${json}]`) return {};
+  if (stringifyQuickly(read.value) === json) return {};
   const sent: unknown = JSON.parse(json);
+  if (isUnchanged(sent, read.value)) return {};
   const changed = stringifyOutput(applyChanges(sent, read.value))?.slice(1, -1) ?? json;
   const ignored = isSurelyKept(sent, read.value) ? [] : dropUnknownFields(schema, sent, read.value);
   return { ...(ignored.length > 0 && { ignored }), ...(changed !== json && { changed }) };
+}
+
+/** A repeating call reads its input to check it, and again to schedule its next run. Both count towards its steps. */
+let latest: { readonly schema: Schema; readonly json: string; readonly review: InputReview } | undefined;
+
+function readInput(schema: Schema, json: string): InputReview {
+  if (latest?.schema !== schema || latest.json !== json)
+    latest = { schema, json, review: compareWithOutput(schema, json) };
+  return latest.review;
 }
 
 /** A fingerprint has the version's lowest byte. It goes on with the number of ignored fields, and a hash of any changes. */
