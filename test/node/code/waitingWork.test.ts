@@ -187,7 +187,7 @@ describe("The trial of a migration", () => {
             state.totals.delete([month, name]);
             yield;
           }
-          for (const [[month, name], cents] of [...state.totals.entries()]) {
+          for (const [[month, name], cents] of state.totals.entries()) {
             state.totals.set([month.replace("temporary 2026", "2027"), name], cents);
             state.totals.delete([month, name]);
           }
