@@ -146,6 +146,7 @@ const ANSWER_SCHEMAS = {
       result: {},
       request: TEXT,
       missing: INTEGER,
+      blockedBy: TEXT,
       warning: TEXT,
     },
     "status",

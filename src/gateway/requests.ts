@@ -29,10 +29,15 @@ export async function describeRequestNow(chain: GatewayChain, waiting: Waiting, 
     if (error instanceof ClientError && error.details.nodeCode === "UNKNOWN_QUERY") return { ...waiting };
     throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", `the status of request ${request} is unknown`);
   });
-  const { status, missing } = now;
-  if (status === "waiting") return { status: STATUS.waiting, body: { status, request, missing } };
+  const { status, missing, blockedBy } = now;
+  if (mayStillRun(now)) return { status: STATUS.waiting, body: { status: "waiting", request, missing, blockedBy } };
   if (status === "executed") return { status: STATUS.done, body: { status: "done", request } };
   throw createEndedProblem(request, String(status));
+}
+
+/** A request that only the present code blocks shows as void, but waits again if the chain goes back to earlier code. */
+function mayStillRun({ status, blockedBy }: Readonly<Record<string, unknown>>): boolean {
+  return status === "waiting" || blockedBy !== undefined;
 }
 
 export function createEndedProblem(request: string, status: string): Problem {
@@ -50,10 +55,10 @@ export async function requireExpectedRequest(
   if (!isObject(expected) || !isText(expected["operation"]) || !("input" in expected))
     throw new Problem(STATUS.refused, "INVALID_INPUT", 'name what you approve, as {"operation": NAME, "input": INPUT}');
   requirePermission(caller, expected["operation"]);
-  const { status, operation, input } = await readRequest(chain, request, deadline);
+  const found = await readRequest(chain, request, deadline);
   // A request that has ended never waits again, so its approval can only be a repetition, or fail.
-  const isSameInput = status !== "waiting" || stringifySorted(input) === stringifySorted(expected["input"]);
-  if (operation !== expected["operation"] || !isSameInput)
+  const isSameInput = !mayStillRun(found) || stringifySorted(found.input) === stringifySorted(expected["input"]);
+  if (found.operation !== expected["operation"] || !isSameInput)
     throw new Problem(
       STATUS.refused,
       "OTHER_REQUEST",

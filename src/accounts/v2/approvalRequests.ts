@@ -86,7 +86,14 @@ export interface WaitingRequest extends Pick<
 
 /** A request as queries show it. `endHeight` is absent if no transaction has recorded the end. */
 export type RequestView =
-  WaitingRequest | (Omit<EndedRequest, "endHeight"> & { readonly request: string; readonly endHeight?: number });
+  | WaitingRequest
+  | (Omit<EndedRequest, "endHeight"> & {
+      readonly request: string;
+      readonly endHeight?: number;
+      /** Present, with `input`, if the request is void only under the present code. Earlier code would revive it. */
+      readonly blockedBy?: string;
+      readonly input?: unknown;
+    });
 
 /** Whether a request is unexpired at a moment: before its `expiresAt`, and preserved by every upgrade up to then. */
 export function isBeforeExpiry(request: OpenRequest, moment: Moment | undefined, state: View): boolean {
@@ -373,10 +380,17 @@ export function toRequestView(
 ): RequestView {
   if (request.status !== "waiting") return { request: id, ...request };
   const { operation, requester, height, expiresAt, parties } = request;
-  const computed = computeStatus(request, state, now);
-  const status = computed === "waiting" && cannotRun?.(request) ? "void" : computed;
-  if (status !== "waiting")
-    return { request: id, status, operation, requester, height, ...(hasInbox(state) && listSignerNames(request)) };
+  const status = computeStatus(request, state, now);
+  const ended = () => ({ operation, requester, height, ...(hasInbox(state) && listSignerNames(request)) });
+  if (status !== "waiting") return { request: id, status, ...ended() };
+  if (cannotRun?.(request))
+    return {
+      request: id,
+      status: "void",
+      ...ended(),
+      input: state.requestInputs.get(id)?.input,
+      blockedBy: "INVALID_INPUT",
+    };
   const blockedBy = findObstacle?.(id, request, state, now);
   const left = listRemainingParties(request, state);
   const approvals = listValidApprovals(request, left, state);

@@ -5,6 +5,7 @@ import { accounts, approvedBy, keepRequests } from "../../../src/accounts/v2/ind
 import { application, collection, onlyScheduled, repeating } from "../../../src/application/index.ts";
 import { library } from "../../../src/application/storedInputs.ts";
 import { describeUpgradeTrials, listTrialWarnings } from "../../../src/cli/producers/formatUpgradeTrials.ts";
+import { describeRequestNow, requireExpectedRequest } from "../../../src/gateway/requests.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 import { foundState, tryCode } from "./trialFixture.ts";
 
@@ -83,6 +84,22 @@ describe("In isolated code", () => {
     expect(after.as("bob").approve({ request }).result).toEqual({ status: "void", request, reason: "INVALID_INPUT" });
     expect(after.state.operationRequests.get(request)?.status).toBe("void");
     expect(after.state.paid.get("request")).toBeUndefined();
+  });
+
+  test("A gateway calls a void request final only once earlier code cannot revive it", async () => {
+    const { chain, request } = begin();
+    const after = chain.upgrade(defineDesk(RENAMED), { finish: false });
+    const gateway = { query: async (name: string, input: unknown) => after.query[name](input) } as never;
+    const repeatCall = () => describeRequestNow(gateway, { request } as never, 0);
+    expect(await repeatCall()).toMatchObject({ status: 202, body: { request, blockedBy: "INVALID_INPUT" } });
+
+    const caller = { mayCall: () => true } as never;
+    const check = (input: object) =>
+      requireExpectedRequest(gateway, { caller, request, expected: { operation: "settle", input } }, 0);
+    await expect(check({ ...INPUT, amount: 1 })).rejects.toThrow("another operation or input");
+    await check(INPUT);
+    after.as("bob").approve({ request });
+    await expect(repeatCall()).rejects.toMatchObject({ answer: { status: 400, body: { code: "REQUEST_VOID" } } });
   });
 
   const CONVERTING = FIRST.extend({ id: z.string().toUpperCase(), amount: z.coerce.number() });
