@@ -74,7 +74,11 @@ async function checkAgainstChain(
   const { complain } = settings;
   const { client } = chain;
   const { chainId, irreversible } = await client.status().catch((error: unknown) => {
-    if (!(error instanceof ClientError) || error.code !== "REFUSED") throw error;
+    if (!(error instanceof ClientError)) throw error;
+    // The usual hint names the flag --url, which a gateway lacks.
+    if (error.details.systemCode === "ECONNREFUSED")
+      throw new Failure("unavailable", `${error.message}; a gateway starts only while one of its nodes runs`);
+    if (error.code !== "REFUSED") throw error;
     const index = settings.nodes.findIndex(({ url }) => url.startsWith(error.details.url ?? ""));
     throw complain(`nodes[${Math.max(0, index)}].token`, error.message);
   });

@@ -43,6 +43,7 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
     requestTimeout: TIME_LIMIT_MS,
   } as object);
   app.server.maxConnections = CONNECTIONS_MAX;
+  closeConnectionsOnStop(app);
   // Many programs send JSON under their library's default type. A web page cannot use that, since it has no token.
   app.removeAllContentTypeParsers();
   app.addContentTypeParser("*", { parseAs: "buffer" }, (_, body, done) => done(null, body));
@@ -149,6 +150,25 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
   );
   monitor.addRoutes(app);
   return app;
+}
+
+/** Callers keep their connections open, so a server that stops closes them as soon as it has answered all requests. */
+function closeConnectionsOnStop(app: FastifyInstance): void {
+  let unanswered = 0;
+  let isStopping = false;
+  const closeAll = (): void => app.server.closeAllConnections();
+  app.server.on("request", (_, response) => {
+    unanswered++;
+    response.once("close", () => {
+      if (--unanswered === 0 && isStopping) closeAll();
+    });
+  });
+  app.addHook("preClose", (done) => {
+    isStopping = true;
+    // A request whose body never comes gets no more time than any other.
+    setTimeout(closeAll, unanswered === 0 ? 0 : TIME_LIMIT_MS).unref();
+    done();
+  });
 }
 
 /** Turns fastify's refusal of a request into a Problem, and returns any other error as it is. */

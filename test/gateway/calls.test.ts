@@ -1,5 +1,8 @@
 /** What a gateway tells its callers, and what it refuses to sign. */
+import { once } from "node:events";
 import { writeFileSync } from "node:fs";
+import { Agent, request as post } from "node:http";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { CairnClient, ClientError } from "../../src/client/index.ts";
@@ -146,6 +149,26 @@ test("A signer that fails makes its caller repeat the request, and holds up no o
     code: "SIGNER_FAILED",
   });
   expect(await ask("ann", "/calls/pay", { to: "i", cents: 1 }, "order 5")).toMatchObject({ http: 200 });
+});
+
+test("A gateway that stops answers what is under way, and waits for no connection that a caller keeps", async () => {
+  const { url, stop } = await start();
+  const unused = connect(Number(new URL(url).port), "127.0.0.1");
+  const headers = { authorization: `Bearer ${toToken("ann")}`, expect: "100-continue" };
+  const asking = post(`${url}/queries/balance`, { method: "POST", headers, agent: new Agent({ keepAlive: true }) });
+  await once(asking, "continue");
+  const ends = [stop(), once(unused, "close")];
+  const [answer] = await once(asking.end('{"of": "nobody"}'), "response");
+  expect(answer.resume().statusCode).toBe(200);
+  await Promise.all(ends);
+}, 15_000);
+
+test("A start without a running node says that it needs one", async () => {
+  const settings = head.replace(node.url, `http://${await reserveAddress()}`);
+  await expect(start(settings)).rejects.toMatchObject({
+    kind: "unavailable",
+    message: expect.stringContaining("one of its nodes"),
+  });
 });
 
 test.each([
