@@ -1,6 +1,7 @@
 /** Lost disks and older disk images on chains of one to three producers (docs/design/protocol.md, section 4). */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
+import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
 import { encodeCertificatePayload } from "../../../../consensus/sync/messages.ts";
@@ -174,6 +175,49 @@ it.each([["vsr", 2], ["vsr", 3], ...ENGINE_NAMES.map((engine) => [engine, 1] as 
     expect(run(engine, { producers, kind: "lostDisk", confirmsAtOnce: false }).halted).toBe(0);
   },
 );
+
+describe("A pair goes on after a disk is lost while the block that begins a change is uncommitted [S18]", () => {
+  it.each([
+    ["bft", "an upgrade", "a restart just after the rejoin"],
+    ["bft", "a new producer", "a restart just after the rejoin"],
+    ["bft", "an upgrade", "lost prepares"],
+    ["bft", "a new producer", "lost prepares"],
+    ["raft", "an upgrade", "a restart just after the rejoin"],
+  ] as const)("Under %s, it survives %s with %s", (engine, change, mishap) => {
+    const options = { seed: 1, engine, followers: 1, rules: RULES_VERSION - 1, faults: DISTANT };
+    const cluster = Cluster.open(2, { ...options, changes: "proposed" });
+    const [lost, other] = mishap === "lost prepares" ? [0, 1] : [1, 0];
+    cluster.commit(0, 3);
+    cluster.awaitConvergence();
+    if (mishap === "lost prepares")
+      cluster.interceptFrames(lost, (lane, parts) => {
+        const frame = lane === "urgent" ? decodeWireFrame(lane, parts) : undefined;
+        return frame?.kind === "votes" && frame.votes.some(({ commit }) => !commit) ? [] : [parts];
+      });
+    if (change === "an upgrade") cluster.simulation.proposeVersions(other, { rules: RULES_VERSION });
+    else cluster.propose(other, [0, 1, 2]);
+    cluster.runUntil("the change begins", () => cluster.head(other).setsAfter.next !== undefined, 10_000);
+    if (mishap === "lost prepares") {
+      cluster.write(other, "early");
+      cluster.advance(400);
+    }
+    cluster.crash(lost);
+    cluster.node(lost).hostile = undefined;
+    cluster.loseDisk(lost);
+    cluster.advance(3_000);
+    cluster.start(lost);
+    cluster.advance(8_000);
+    cluster.crash(lost);
+    cluster.damageDisk(lost, "confirmed");
+    cluster.start(lost);
+    cluster.runUntil("its record is whole", () => cluster.status(lost).knowsPromises, 30_000);
+    cluster.advance(10);
+    if (mishap !== "lost prepares") cluster.simulation.restart(lost);
+    const id = cluster.write(other, "order");
+    cluster.runUntil("the chain goes on", () => cluster.findTransactionPosition(id) !== undefined, 30_000);
+    expect(cluster.node(other).replica.evidence).toEqual([]);
+  });
+});
 
 it("A BFT producer that has forgotten a commit vote leaves no evidence, although its prepare was lost [S18]", () => {
   const cluster = Cluster.open(2, { engine: "bft", faults: DISTANT });
