@@ -4,7 +4,7 @@ import { type ExecutionContext, TransactionFailed } from "../../chain/execution/
 import { MISSED_RUN_RULES, PIECE_RULES } from "../../chain/versions.ts";
 import { findNonJsonValue } from "./json.ts";
 import { type Schema, validate } from "./schema.ts";
-import { toCallPayload } from "./storedInputs.ts";
+import { acceptsInput, toCallPayload } from "./storedInputs.ts";
 
 /** The `source` property by which the `repeating` guard is recognized. */
 export const REPEATING_GUARD_SOURCE = "cairn/repeating";
@@ -71,7 +71,7 @@ export function stringifyInput(name: string, schema: Schema, input: unknown): st
   if (lost !== undefined) failInvalidSchedule(`a scheduled call: the input of ${lost.slice(1)}`);
   const json = JSON.stringify(input) as string | undefined;
   // The message omits the validation issue, because its wording can differ between releases of the schema library.
-  if (json === undefined || "problem" in validate(schema, JSON.parse(json)))
+  if (json === undefined || !acceptsInput(schema, json))
     failInvalidSchedule(`a scheduled call: its input is not what ${name} takes`);
   return json;
 }

@@ -2,8 +2,9 @@
  * Keeps the input of waiting work (approval requests, scheduled calls and jobs) as it was approved or scheduled. The work
  * stores a fingerprint of how the schema has read its input, and code that reads the input differently ends the work.
  */
+import type { NamedValue } from "./json.ts";
 import { sha256 } from "./saltedHash.ts";
-import { type Schema, validate } from "./schema.ts";
+import { type Schema, validate, type ValidationResult } from "./schema.ts";
 import { isSurelyKept } from "./shortcuts.ts";
 import { dropUnknownFields, formatFieldNames, stringifyOutput } from "./unknownFields.ts";
 
@@ -40,6 +41,11 @@ interface InputReview {
 const WHITESPACE = " \t\n\r";
 const BYTE_DIGITS = 4;
 const HASH_DIGITS = 16;
+/**
+ * Longest JSON of a scheduled call's input that gets a fingerprint. Checking a longer one could use up the steps in which
+ * the files of earlier releases run that call.
+ */
+const CALL_INPUT_MAX = 1_024;
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
 const toDigits = (number: number, length: number): string => number.toString(4).padStart(length, "0").slice(-length);
@@ -76,8 +82,7 @@ function applyChanges(sent: unknown, output: unknown): unknown {
 }
 
 /** @param json the input as text, because both a schema and the search for ignored fields may change their argument */
-function compareWithOutput(schema: Schema, json: string): InputReview {
-  const read = validate(schema, JSON.parse(json));
+function compareWithOutput(schema: Schema, json: string, read: ValidationResult): InputReview {
   if ("problem" in read) return read;
   if (stringifyQuickly(read.value) === json) return {};
   const sent: unknown = JSON.parse(json);
@@ -87,13 +92,32 @@ function compareWithOutput(schema: Schema, json: string): InputReview {
   return { ...(ignored.length > 0 && { ignored }), ...(changed !== json && { changed }) };
 }
 
-/** A repeating call reads its input to check it, and again to schedule its next run. Both count towards its steps. */
-let latest: { readonly schema: Schema; readonly json: string; readonly review: InputReview } | undefined;
+/**
+ * A call needs its input for the check, for its operation, and to schedule its next run. One validation serves all three,
+ * because each would count towards the call's steps.
+ */
+let latest: { schema: Schema; json: string; review: InputReview; read: ValidationResult | undefined } | undefined;
 
-function readInput(schema: Schema, json: string): InputReview {
-  if (latest?.schema !== schema || latest.json !== json)
-    latest = { schema, json, review: compareWithOutput(schema, json) };
+/** The input that has just passed its check. Its operation takes `read` once, instead of validating it again. */
+export const checked: { input: unknown; schema: Schema | undefined; read: ValidationResult | undefined } = {
+  input: undefined,
+  schema: undefined,
+  read: undefined,
+};
+
+/** @param parsed the value of `json`, if the schema may change it */
+function readInput(schema: Schema, json: string, parsed?: unknown): InputReview {
+  if (latest?.schema !== schema || latest.json !== json) {
+    const read = validate(schema, parsed ?? JSON.parse(json));
+    latest = { schema, json, read, review: compareWithOutput(schema, json, read) };
+  }
   return latest.review;
+}
+
+/** Whether a schema accepts the input of new work. */
+export function acceptsInput(schema: Schema, json: string): boolean {
+  const isShared = library.isIsolated && json.length <= CALL_INPUT_MAX;
+  return !("problem" in (isShared ? readInput(schema, json) : validate(schema, JSON.parse(json))));
 }
 
 /** A fingerprint has the version's lowest byte. It goes on with the number of ignored fields, and a hash of any changes. */
@@ -111,18 +135,18 @@ export function makeFingerprint(schema: Schema, json: string, version: number): 
  * Reads a stored input, and decides whether its work may run. No code may ignore a further field. Only a new version may
  * give a field another value, because its author converts the stored data on purpose.
  * @param schema undefined if the code lacks the operation or job
+ * @param json the input as text, if the schema may change `stored.input`
  */
-function reviewInput(schema: Schema | undefined, stored: StoredInput, version: number): InputReview {
+function reviewInput(schema: Schema | undefined, stored: StoredInput, version: number, json?: string): InputReview {
   const review = schema
-    ? readInput(schema, JSON.stringify(stored.input))
+    ? readInput(schema, json ?? JSON.stringify(stored.input), json && stored.input)
     : { problem: `the code has no ${stored.kind === "job" ? "job" : "operation"} ${stored.name}` };
   if (review.problem !== undefined) return { ...review, ends: "the present code refuses its input" };
-  // Without a fingerprint, an ignored field may be one that no code has ever read. Only a request ends then, because
-  // its approvers have seen the field, and can ask again.
-  const { fingerprint = stored.kind === "request" ? "" : undefined } = stored;
+  // Without a fingerprint, an ignored field may be one that no code has ever read.
+  const { fingerprint } = stored;
   if (fingerprint === undefined || !library.isIsolated) return review;
   const { ignored = [] } = review;
-  const ignoredBefore = Number.parseInt(fingerprint.slice(BYTE_DIGITS, 2 * BYTE_DIGITS) || "0", 4);
+  const ignoredBefore = Number.parseInt(fingerprint.slice(BYTE_DIGITS, 2 * BYTE_DIGITS), 4);
   if (Math.min(ignored.length, 255) > ignoredBefore)
     return { ...review, ends: `the present code would ignore ${formatFieldNames(ignored)} of its input` };
   const now = toFingerprint(review, version);
@@ -145,12 +169,29 @@ export function findInputChange(schema: Schema | undefined, stored: StoredInput,
   return library.isIsolated ? reviewInput(schema, stored, version).ends : undefined;
 }
 
+/** Like {@link findInputChange}, for a scheduled call whose operation runs next. */
+export function checkCallInput(
+  schema: Schema | undefined,
+  { name, value: input }: NamedValue,
+  payload: string,
+  version: number,
+): string | undefined {
+  const fingerprint = readCallFingerprint(payload);
+  if (fingerprint === undefined) return undefined;
+  const json = payload.slice(`{"${name}":`.length, payload.lastIndexOf("}"));
+  const { ends } = reviewInput(schema, { kind: "call", name, input, fingerprint }, version, json);
+  if (ends !== undefined || latest === undefined) return ends;
+  Object.assign(checked, { input, schema, read: latest.read });
+  latest.read = undefined;
+  return undefined;
+}
+
 /**
  * Returns the payload of a scheduled call. The chain keeps nothing else for an application, so the fingerprint follows
  * the JSON as whitespace, which all readers and the code of earlier releases skip.
  */
 export function toCallPayload(name: string, schema: Schema, json: string, version: number): string {
-  const { fingerprint = "" } = makeFingerprint(schema, json, version);
+  const { fingerprint = "" } = json.length > CALL_INPUT_MAX ? {} : makeFingerprint(schema, json, version);
   let payload = `{"${name}":${json}}`;
   for (const digit of fingerprint) payload += WHITESPACE[Number(digit)];
   return payload;

@@ -7,6 +7,7 @@ import type { NamedValue } from "../json.ts";
 import type { Parts } from "../parts.ts";
 import { isUnreservedScheduleKey, scheduleCall } from "../scheduling.ts";
 import { isPromise, type Schema, validate } from "../schema.ts";
+import { checked } from "../storedInputs.ts";
 
 export interface Operation {
   readonly schema: Schema;
@@ -82,7 +83,9 @@ export function preallocateOperationCall(
     principal: outer,
   };
   return (sent) => {
-    const read = validate(operation.schema, sent);
+    const isChecked = checked.schema === operation.schema && checked.input === sent;
+    if (isChecked) checked.schema = undefined;
+    const read = (isChecked && checked.read) || validate(operation.schema, sent);
     input = "value" in read ? read.value : failInvalidInput(scope, name);
     if (!call) return next();
     call.input = input;

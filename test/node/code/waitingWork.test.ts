@@ -148,13 +148,25 @@ describe("In isolated code", () => {
     expect(describe(strict().use(keepRequests()))).toMatch(/^(?![^]*keepRequests)[^]*is refused: reason/);
   });
 
-  test("Of the work that earlier code has stored, a request with a lost field ends, and the trial names the calls", () => {
+  test("The trial names the lost fields of the work that earlier code has stored", () => {
     library.isIsolated = false;
     const begun = begin();
     library.isIsolated = true;
     const report = tryCode(begun.first, defineDesk(RENAMED), begun.chain);
-    expect(report).toMatchObject({ requestInputs: { ending: { count: 1 } }, waitingCalls: { changed: { count: 3 } } });
-    expect(finish(begun, defineDesk(RENAMED)).status).toBe("void");
+    expect(report).toMatchObject({ requestInputs: { changed: { count: 1 } }, waitingCalls: { changed: { count: 3 } } });
+  });
+
+  test("A call with a long input is not checked, and the trial names its lost field", () => {
+    const begun = begin(FIRST, { ...INPUT, id: "m".repeat(2_000) });
+    expect(tryCode(begun.first, defineDesk(RENAMED), begun.chain).waitingCalls?.changed?.count).toBe(2);
+    expect(finish(begun, defineDesk(RENAMED))).toEqual({ status: "void", paid: { call: 1_000, repeated: 1_000 } });
+  });
+
+  test("A surplus field does not end the work that earlier code has stored", () => {
+    library.isIsolated = false;
+    const begun = begin(FIRST, { ...INPUT, memo: "never read" });
+    library.isIsolated = true;
+    expect(finish(begun, defineDesk(FIRST))).toEqual(payAll(600));
   });
 });
 

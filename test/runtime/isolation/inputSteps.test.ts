@@ -23,3 +23,13 @@ export default application("odd", {}).operation("pay", schema, () => {});`;
   };
   expect((countSteps(call + FINGERPRINT) - countSteps(call)) / LINES).toBeLessThan(stepsMax);
 });
+
+test("The check and the operation share one validation", async () => {
+  const source = `let count = 0;
+const schema = { "~standard": { version: 1, vendor: "none", validate: (value) => (count++, { value }) } };
+export default application("odd", {}).operation("pay", schema, () => count);`;
+  const application = loadIsolatedApplication(await packSource(source));
+  const run = (payload: string) =>
+    application.execute(utf8(payload), newState(), { ...BLOCK, version: 1, isScheduled: true });
+  expect(run(`{"pay":[1]}${FINGERPRINT}`)).toEqual(run('{"pay":[1]}'));
+});
