@@ -51,3 +51,10 @@ export function toProblem(error: unknown): Problem {
   if (INPUT_FAULTS.has(details.nodeCode)) return new Problem(STATUS.refused, details.nodeCode as string, message);
   return new Problem(STATUS.repeat, details.nodeCode ?? code, message);
 }
+
+/** Rethrows the error of a caller's query. One that the application fails to answer would fail again, so it is refused. */
+export function throwQueryError(error: unknown): never {
+  const code = error instanceof ClientError ? error.details.nodeCode : undefined;
+  if (code !== "QUERY_FAILED" && code !== "QUERY_TOO_LARGE") throw error;
+  throw new Problem(STATUS.refused, code, (error as ClientError).message);
+}

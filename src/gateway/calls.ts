@@ -4,6 +4,7 @@
  * a call. It expires when its period ends, which leaves at most one copy alive.
  */
 import { createHash } from "node:crypto";
+import { isObject } from "../../base/jsonGuards.ts";
 import { NONCE_BYTES } from "../../chain/constants.ts";
 import { NOT_ADMITTED } from "../application/failureCode.ts";
 import { CONFLICTING_CALL } from "../application/idempotency/keyedCalls.ts";
@@ -117,6 +118,10 @@ export class CallSubmitter {
     const placed = { id, height, ...(warning !== undefined && { warning }) };
     if (waiting === undefined)
       return { status: STATUS.done, body: { status: "done", ...placed, result: receipt.result } };
+    if (receipt.events?.some(isEmptyApproval)) {
+      const detail = "the same input waits already, so this call adds nothing; put your order's number into the input";
+      throw new Problem(STATUS.refused, "REQUEST_EXISTS", detail, { request: waiting.request });
+    }
     // A repetition gets the first receipt, which says "waiting" for ever.
     const { status, body } = await describeRequestNow(this.#chain, waiting, deadline);
     return { status, body: { ...body, ...placed } };
@@ -142,6 +147,11 @@ export class CallSubmitter {
     if (refusal.code !== NOT_ADMITTED || (await askAll()).includes(false))
       throw new Problem(STATUS.repeat, refusal.code, `${refusal.message}. An earlier copy of the call may still run`);
   }
+}
+
+/** Whether an event says that a call has met an identical waiting request, which runs only once for both. */
+function isEmptyApproval(event: unknown): boolean {
+  return isObject(event) && isObject(event["approvalGiven"]) && event["approvalGiven"]["account"] === "";
 }
 
 /** Converts the outcome of a transaction that has failed, was refused or has expired. */

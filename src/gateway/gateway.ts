@@ -48,7 +48,10 @@ export async function startGateway(settings: GatewaySettings, log: Logger): Prom
   const address = parseHostPort(settings.listen) as { readonly host: string; readonly port: number };
   await resolveHostAddress(address.host)
     .then((resolved) => app.listen({ host: resolved, port: address.port }))
-    .catch((error: unknown) => Promise.reject(complain("listen", getErrorMessage(error))));
+    // An address can become free, so a supervisor may try again, which it does not for a wrong setting.
+    .catch((error: unknown) => {
+      throw new Failure("unavailable", complain("listen", getErrorMessage(error)).message);
+    });
   const renewal = { server: app.server as unknown as Server, log, now: Date.now, onState: () => undefined };
   const reloader =
     files && certificate && new TlsCertificateReloader(files, certificate, renewal, CERTIFICATE_RELOAD_MS);

@@ -5,7 +5,7 @@ import { NODE_TRANSACTION_BYTES } from "../application/transactionSize.ts";
 import { ClientError } from "../client/index.ts";
 import type { Certificate } from "../http/tlsCertificate.ts";
 import type { Logger } from "../system/logging.ts";
-import { type Answer, Problem, STATUS, toProblem } from "./answers.ts";
+import { type Answer, Problem, STATUS, throwQueryError, toProblem } from "./answers.ts";
 import { type Caller, type Callers, requirePermission } from "./callers.ts";
 import { type Call, CallSubmitter } from "./calls.ts";
 import { type GatewayChain, TIME_LIMIT_MS } from "./chain.ts";
@@ -143,7 +143,7 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
   serve("GET", "/requests/:name", async ({ name, deadline }) => ok(await readRequest(chain, name, deadline)));
   serve("POST", "/queries/:name", async ({ request, name, deadline }) => {
     if (!/^\w+$/.test(name)) throw new Problem(STATUS.refused, "UNKNOWN_QUERY", "the application has no such query");
-    return ok({ result: await chain.query(name, readInput(request.body), deadline) });
+    return ok({ result: await chain.query(name, readInput(request.body), deadline).catch(throwQueryError) });
   });
   serve("GET", "/openapi.json", async ({ caller }) =>
     ok(buildDocument(application, await fetchNodeSchemas(chain), (name) => caller.mayCall(name))),

@@ -96,6 +96,20 @@ test("A call that needs approvals waits, and its repetition tells what has becom
   expect(await grant("grant 2", "e")).toMatchObject({ http: 400, code: "REQUEST_DECLINED" });
 });
 
+test("A second key for an input that waits already is refused, since only one payment follows", async () => {
+  const { ask } = await start();
+  const grant = (key: string) => ask("ann", "/calls/grant", { to: "twin", cents: 2 }, key);
+  const { request } = await grant("twin 1");
+  const refusal = { http: 400, code: "REQUEST_EXISTS", request };
+  expect(await grant("twin 2")).toMatchObject(refusal);
+  await node.client.for("bank", { signer: keys.bob }).submit.approve({ request });
+  expect([await grant("twin 1"), await grant("twin 2")]).toMatchObject([{ http: 200 }, refusal]);
+});
+
+test("A query that throws is refused, so that its caller does not repeat it for ever", async () => {
+  expect(await (await start()).ask("ann", "/queries/broken", {})).toMatchObject({ http: 400, code: "QUERY_FAILED" });
+});
+
 test("The node's own answer says that a request waits, also to a repetition", async () => {
   const { bytes } = await app.prepare({ bonus: { to: "f", cents: 1 } });
   const request = { method: "POST", headers: { "content-type": "application/octet-stream" }, body: bytes };

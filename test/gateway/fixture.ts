@@ -35,6 +35,7 @@ export const defineBank = () =>
       else balances.delete(`${to} is frozen`);
       frozen({});
     })
+    .query("broken", z.object({}), () => JSON.parse("{"))
     .query("balance", z.object({ of: z.string() }), ({ of }, { balances }) => balances.get(of) ?? 0);
 
 export const toToken = (name: string): string => `the-token-of-${name}`;
