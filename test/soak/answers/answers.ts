@@ -13,21 +13,20 @@ import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import { type ActionName, ACTIONS, getAction, type Scene } from "./actions.ts";
 import { Callers, READS } from "./callers.ts";
 import { Chain, STEP_MS } from "./chain.ts";
-import { checkHistory } from "./checkHistory.ts";
+import { checkHistory, overlaps } from "./checkHistory.ts";
 import { ENTRIES } from "./entries.ts";
 import { stopGateway } from "./gateway.ts";
 import type { Execution, History } from "./history.ts";
+import { watchMachine } from "./machine.ts";
 import { describePlan, drawPlan, type Plan } from "./plan.ts";
 
 /** Pauses between two calls, soon after an action has begun or ended and otherwise, ms. */
 const CALL_EVERY_MS = { busy: 250, quiet: 1_500 };
 const BUSY_MS = 2_500;
-/** A timer that is this late shows that the machine did not run this process, ms. */
-const STALL_MS = 1_000;
 
 export async function checkAnswers({ seed, times, parallel, checkout, dir, note }: SoakOptions): Promise<SoakReport> {
   const seeds = Array.from({ length: times }, (_, index) => seed + index);
-  const figures = { runs: 0, calls: 0, done: 0, reads: 0 };
+  const figures = { runs: 0, calls: 0, done: 0, reads: 0, "calls on a starved machine": 0 };
   const [faults, pairs] = [[] as string[], new Set<string>()];
   const work = async (): Promise<void> => {
     const port = await reservePorts();
@@ -51,6 +50,8 @@ export async function checkAnswers({ seed, times, parallel, checkout, dir, note 
       figures.calls += history.calls.length;
       figures.done += history.calls.filter(({ told }) => told === "done").length;
       figures.reads += history.reads.length;
+      for (const call of history.calls)
+        if (history.stalls.some((stall) => overlaps(stall, call))) figures["calls on a starved machine"]++;
     }
   };
   await Promise.all(Array.from({ length: Math.min(parallel, times) }, work));
@@ -79,11 +80,7 @@ async function play(chain: Chain, { steps }: Plan, seed: number, history: Histor
     history.actions.push({ name, start, end: now(), ...facts });
     traffic.busyUntil = now() + BUSY_MS;
   };
-  let tickedAt = now();
-  const watch = setInterval(() => {
-    if (now() - tickedAt > STALL_MS) history.stalls.push({ start: tickedAt, end: now() });
-    tickedAt = now();
-  }, STALL_MS / 4);
+  const stopWatching = watchMachine(history.stalls, now);
   try {
     await chain.found();
     traffic.busyUntil = now() + BUSY_MS;
@@ -104,7 +101,7 @@ async function play(chain: Chain, { steps }: Plan, seed: number, history: Histor
     history.executions.push(...(await readExecutions(chain)));
   } finally {
     traffic.isOver = true;
-    clearInterval(watch);
+    stopWatching();
     await callers.awaitAnswers();
     await stopGateway(chain);
     for (const relay of chain.relays.values()) relay.close();

@@ -47,7 +47,7 @@ interface Order {
   readonly kept: readonly Call[];
 }
 
-function overlaps(a: Period, b: Period): boolean {
+export function overlaps(a: Period, b: Period): boolean {
   return a.start < b.end && b.start < a.end;
 }
 

@@ -88,7 +88,7 @@ export interface History {
   readonly calls: Call[];
   readonly reads: Read[];
   readonly actions: Action[];
-  /** Periods in which this machine did not run the callers. */
+  /** Periods in which this machine had too little CPU time for the callers or the nodes. */
   readonly stalls: Period[];
   /** What the final chain has executed, in order. */
   readonly executions: Execution[];
