@@ -285,6 +285,7 @@ export const CURRENT_COLUMNS: readonly Column[] = [
 export const APPLICATION_COLUMNS: readonly Column[] = [
   inspect("history ann --collection debts --application {application}", []),
   inspect("proof key ann --collection debts", [], proven),
+  inspect("explain {failedTx} --application {application}", [], pick("height", "index", "receipt", "error")),
   command("inspect DIR verify --json", [], verified),
   command("inspect WHERE export", [], lines),
   follow("debts", []),

@@ -6,6 +6,7 @@ import { cpSync } from "node:fs";
 import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { makeProgram } from "../../src/cli/program.ts";
+import { CairnClient } from "../../src/client/index.ts";
 import { type ChainShape, makeChain } from "../fixtures/makeChain.ts";
 import { reserveAddress, reservePorts } from "../fixtures/resources.ts";
 import { type Access, type Column, type Facts, judge, type Lack, outcomeOf } from "./cells.ts";
@@ -248,6 +249,8 @@ test(
       ["debts", 3],
     ] as const)
       await cairn(`call set ${JSON.stringify({ to, entries: [["ann", value]] })} --url ${url}`);
+    const withBadKey = { set: { to: "debts", entries: [[{}, 4]] } };
+    const { id: failedTx } = await new CairnClient(url).for("shop").outcome(withBadKey);
     await reached("author", api.status().head.height);
     await stop("author");
     await cairn("backup create author shop-backup");
@@ -257,7 +260,7 @@ test(
     await cairn(`import shop.jsonl imported --genesis ${genesis} --application ${application} ${ANY_PORT}`);
     // The producer stays stopped, because it would make a block after its start.
     for (const name of ["restored", "imported"]) await start(name);
-    const reference = { facts: { application, genesis }, full: "imported", answers: new Map() };
+    const reference = { facts: { application, genesis, failedTx }, full: "imported", answers: new Map() };
     await checkCells(reference, "author", "directory", [], APPLICATION_COLUMNS);
     await checkAndStop(reference, "restored", [], APPLICATION_COLUMNS);
   },
