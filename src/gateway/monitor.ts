@@ -9,9 +9,9 @@ import type { Webhook } from "./webhook.ts";
 const CHECK_TIMEOUT_MS = 3_000;
 
 export class GatewayMonitor {
+  readonly registry = new Registry();
   readonly #chain: GatewayChain;
   readonly #webhooks: readonly Webhook[];
-  readonly #registry = new Registry();
   readonly #answers: Counter<"caller" | "status">;
   /** The check that is under way. Requests share it, so that strangers cannot load the nodes. */
   #check: Promise<boolean> | undefined;
@@ -19,7 +19,7 @@ export class GatewayMonitor {
   constructor(chain: GatewayChain, webhooks: readonly Webhook[]) {
     this.#chain = chain;
     this.#webhooks = webhooks;
-    const registers = [this.#registry];
+    const registers = [this.registry];
     this.#answers = new Counter({
       name: "cairn_gateway_answers_total",
       help: "Answers, by caller and HTTP status.",
@@ -54,9 +54,7 @@ export class GatewayMonitor {
   }
 
   addRoutes(app: FastifyInstance): void {
-    app.get("/metrics", async (_, reply) =>
-      reply.type(this.#registry.contentType).send(await this.#registry.metrics()),
-    );
+    app.get("/metrics", async (_, reply) => reply.type(this.registry.contentType).send(await this.registry.metrics()));
     // A receiver that is down is no reason to send calls elsewhere, so only `/health` counts the webhooks.
     for (const [path, webhooks] of [
       ["/health/ready", []],

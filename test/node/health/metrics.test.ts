@@ -6,6 +6,7 @@ import { LANES } from "../../../net/types.ts";
 import { type LaneInfo } from "../../../net/link/types.ts";
 import { type ProblemCode, PROBLEMS } from "../../../src/api/codes.ts";
 import { EXAMPLE_STATUS } from "../../../src/api/node.ts";
+import { GatewayMonitor } from "../../../src/gateway/monitor.ts";
 import { Metrics, type MetricSources } from "../../../src/node/health/metrics.ts";
 import { alertQueries, dashboardQueries } from "../../fixtures/monitoring.ts";
 
@@ -182,7 +183,8 @@ test("a blocked event loop shows in the metrics of its delay, and an idle one ha
 });
 
 test("all metrics of the alarm rules, the dashboard and the manual exist", async () => {
-  const there = (await make().metrics.registry.getMetricsAsJSON()).map(({ name }) => name);
+  const registries = [make().metrics.registry, new GatewayMonitor(undefined, []).registry];
+  const there = registries.flatMap((registry) => registry.getMetricsAsArray()).map(({ name }) => name);
   const queries = [...alertQueries(), ...dashboardQueries()];
   expect(queries.length).toBeGreaterThan(20);
   const manual = globSync("docs/{.,guides,design}/*.md").flatMap(
