@@ -100,10 +100,10 @@ test("Readers go by the version that serves, and take no old form for the new on
   void node.runUntil(() => false);
   await eventually(() => node.api.status().migration).toBeUndefined();
   await eventually(listFactors).toEqual([0, 100]);
-  // Code without schemas that is not packed has no known types, so the copy checks none of its columns.
+  // Code without schemas that is not packed has no known types, so the review of the columns keeps them all.
   expect(JSON.parse(copy.prepare("SELECT columns FROM cairn_collections").pluck().get())).toEqual([
-    { name: "key", of: 0, type: "numeric" },
-    { name: "amount", of: "amount", type: "numeric" },
+    { name: "key", of: 0, type: "numeric", keptBy: 2, schema: "" },
+    { name: "amount", of: "amount", type: "numeric", keptBy: 2, schema: "" },
   ]);
   expect((await light.entry("bills", BILLS)).value).toEqual({ amount: 100 * BILLS });
 });
