@@ -1,12 +1,10 @@
 /** Draws the calls and reads of a run, and records their answers. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { toHex } from "../../../base/bytes.ts";
-import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { CairnClient, ClientError, PreparedTransaction, Signer } from "../../../src/client/index.ts";
 import type { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
 import { type Chain, type SignerName, SIGNERS } from "./chain.ts";
 import { computeLongestMs, PATIENCE_MS } from "./checkHistory.ts";
-import { ENTRIES, type EntryName, type OwnFields, readError } from "./entries.ts";
+import { ENTRIES, type EntryName, readError } from "./entries.ts";
 import type { Answer, Call, History, Read } from "./history.ts";
 import { type Code, VARIANTS } from "./orders.ts";
 
@@ -27,7 +25,7 @@ interface Order {
   readonly signer: SignerName;
   readonly key: Call["key"];
   readonly variant: Code["variant"];
-  stored?: { readonly prepared: PreparedTransaction; readonly own: OwnFields; readonly informedAt: number };
+  stored?: { readonly prepared: PreparedTransaction; readonly informedAt: number };
 }
 
 interface Connection {
@@ -211,13 +209,10 @@ export class Callers {
     const codes = [...chain.codes];
     const calledAt = this.#now();
     let start = calledAt;
-    const signsAgain = resent !== undefined && this.#random.chance(0.5);
-    const store = async (prepare: (own?: OwnFields) => Promise<PreparedTransaction>): Promise<PreparedTransaction> => {
-      if (resent !== undefined && !signsAgain) return resent.prepared;
-      const prepared = await prepare(resent?.own);
-      const { nonce, expiresAt } = Object(decodeTransaction(prepared.bytes)).value;
-      const own = { nonce: toHex(nonce), expiresAt };
-      order.stored = { prepared: JSON.parse(JSON.stringify(prepared)), own, informedAt };
+    const store = async (prepare: () => Promise<PreparedTransaction>): Promise<PreparedTransaction> => {
+      if (resent !== undefined) return resent.prepared;
+      const prepared = await prepare();
+      order.stored = { prepared: JSON.parse(JSON.stringify(prepared)), informedAt };
       // Preparing and submitting are two calls, each with its own time limit.
       start = this.#now();
       return prepared;

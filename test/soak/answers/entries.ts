@@ -9,12 +9,6 @@ import type { Chain } from "./chain.ts";
 import { postToGateway } from "./gateway.ts";
 import type { Answer, Call } from "./history.ts";
 
-/** What a program can keep of a transaction instead of its bytes. */
-export interface OwnFields {
-  readonly nonce: string;
-  readonly expiresAt: number;
-}
-
 /** A call as its program makes it. */
 export interface Request {
   readonly chain: Chain;
@@ -26,8 +20,8 @@ export interface Request {
   readonly operation: string;
   readonly input: Readonly<Record<string, unknown>>;
   readonly call: Pick<Call, "order" | "key" | "signer" | "limitMs" | "expiresInMs">;
-  /** Returns the transaction that the program has stored for the order, or makes it again from its nonce, or stores a new one. */
-  readonly store: (prepare: (own?: OwnFields) => Promise<PreparedTransaction>) => Promise<PreparedTransaction>;
+  /** Returns the transaction that the program has stored for the order, or stores a new one. */
+  readonly store: (prepare: () => Promise<PreparedTransaction>) => Promise<PreparedTransaction>;
 }
 
 export const ENTRIES = {
@@ -70,10 +64,7 @@ async function submit(request: Request): Promise<Answer> {
 }
 
 function prepare(request: Request): Promise<PreparedTransaction> {
-  const operation = toOperations(request);
-  return request.store((own) =>
-    connect(request).prepare(own ? { operations: [operation], ...own } : operation, toOptions(request)),
-  );
+  return request.store(() => connect(request).prepare(toOperations(request), toOptions(request)));
 }
 
 /** Shortens a result. That of an approval has the result of the approved operation inside. */
