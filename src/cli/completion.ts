@@ -1,10 +1,10 @@
 /** `cairn completion bash`: a script that completes commands and flags. */
 import type { Command, CommandUnknownOpts } from "@commander-js/extra-typings";
-import { CliError, EXIT } from "./error.ts";
+import { Failure } from "../system/failure.ts";
 import { print } from "./terminal.ts";
 
 export function printCompletion(shell: string, program: Command): void {
-  if (shell !== "bash") throw new CliError(EXIT.usage, `completion ${shell}: only bash is supported`);
+  if (shell !== "bash") throw new Failure("invalid", `completion ${shell}: only bash is supported`);
   const cases = listCompletions(program).map(([path, words]) => `    "${path}") words="${words.join(" ")}" ;;`);
   print(`_cairn() {
   local path="" word words="" current="\${COMP_WORDS[COMP_CWORD]}"

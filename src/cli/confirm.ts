@@ -3,7 +3,7 @@ import { fstatSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { hasTerminal, writeToTerminal } from "../system/controllingTerminal.ts";
 import { escapeKeepingColours } from "../system/displayText.ts";
-import { CliError, EXIT } from "./error.ts";
+import { Failure } from "../system/failure.ts";
 import { print } from "./terminal.ts";
 
 export interface ConfirmFlags {
@@ -23,7 +23,7 @@ export function printBeforeConfirm(text: string, { yes, json }: ConfirmFlags): v
 }
 
 /**
- * Asks for confirmation, and throws a CliError (exit status 1) if declined. `--yes` confirms, as does empty input from
+ * Asks for confirmation, and throws a Failure (exit status 1) if declined. `--yes` confirms, as does empty input from
  * a script.
  * @param refusal the error message if declined, such as "nothing was signed"
  * @param isExplicit if true, empty input does not confirm
@@ -39,7 +39,7 @@ export async function confirm(
   const answer = await (process.stdin.isTTY ? readTerminalAnswer(prompt) : readPipedAnswer(prompt, isExplicit));
   if (answer === undefined ? !isExplicit : /^y(?:es)?$/i.test(answer.trim())) return;
   const why = answer === undefined ? "this step needs an answer" : "standard input does not say yes";
-  throw new CliError(EXIT.no, process.stdin.isTTY ? refusal : `${refusal}: ${why}; in a script, add --yes`);
+  throw new Failure("refused", process.stdin.isTTY ? refusal : `${refusal}: ${why}; in a script, add --yes`);
 }
 
 /** Reads an answer from the terminal. Ctrl-D is an empty answer. */

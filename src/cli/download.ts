@@ -6,13 +6,13 @@ import { readBoundedText } from "../client/request/httpRequest.ts";
 import { backoffMs, type Platform, WEB_PLATFORM } from "../client/request/platform.ts";
 import { ERROR_BYTES } from "../client/request/responseLimits.ts";
 import { parseRefusal } from "../client/submit/outcome.ts";
-import { CliError, EXIT } from "./error.ts";
+import { Failure } from "../system/failure.ts";
 import { printError } from "./terminal.ts";
 
 const ATTEMPTS = 3;
 const ACCEPT = "application/octet-stream; format=4, application/octet-stream; format=3";
 
-/** Returns the body of a node's response, and repeats the request after a transient refusal. Throws CliError. */
+/** Returns the body of a node's response, and repeats the request after a transient refusal. Throws a Failure. */
 export async function download(
   url: string,
   path: string,
@@ -21,13 +21,13 @@ export async function download(
 ): Promise<ReadableStream<Uint8Array>> {
   for (let attempt = 1; ; attempt++) {
     const response = await fetchFollowingRedirect(url + path, token, platform).catch((error: unknown) => {
-      throw new CliError(EXIT.unreachable, `cannot reach ${url}: ${formatShortMessage(error)}`);
+      throw new Failure("unavailable", `cannot reach ${url}: ${formatShortMessage(error)}`);
     });
     if (response.status === 200 && response.body !== null) return response.body;
     const pauseMs = parseRetryAfterMs(response.headers, platform.now());
     const why = await describeRefusal(url, response);
     if (attempt === ATTEMPTS || (pauseMs === undefined && !isTransientStatus(response.status)))
-      throw new CliError(EXIT.no, why);
+      throw new Failure("refused", why);
     if (pauseMs !== undefined) printError(`waiting ${Math.ceil(pauseMs / 1_000)} s: ${why}`);
     await platform.sleep(Math.max(pauseMs ?? 0, backoffMs(attempt, platform)));
   }

@@ -3,73 +3,58 @@ import type { Result } from "../../base/result.ts";
 import { LinkError } from "../../net/link/error.ts";
 import { ClientError } from "../client/errors.ts";
 import type { DirectoryError } from "../directory/nodeDirectory.ts";
-import { Failure } from "../system/failure.ts";
+import { Failure, type FailureKind } from "../system/failure.ts";
 import { describeWriteError } from "../system/systemError.ts";
 
 /** Exit statuses: 0 success, 1 negative result or refusal, 2 usage error, 3 node unreachable or file unreadable. */
 export const EXIT = { ok: 0, no: 1, usage: 2, unreachable: 3 } as const;
 export type ExitStatus = (typeof EXIT)[keyof typeof EXIT];
 
-/** Ends the command with an exit status and a message that says what is wrong, where, and what to do. */
-export class CliError extends Error {
-  override readonly name = "CliError";
-  readonly status: ExitStatus;
-  constructor(status: ExitStatus, message: string) {
-    super(message);
-    this.status = status;
-  }
-}
+export const EXIT_BY_KIND = { refused: EXIT.no, invalid: EXIT.usage, unavailable: EXIT.unreachable } as const;
 
-const STATUS_BY_KIND = { refused: EXIT.no, invalid: EXIT.usage, unavailable: EXIT.unreachable } as const;
-
-/** Exit statuses by error class name. Importing the classes would load their modules for every command. */
-const STATUS_BY_NAME = new Map<string, ExitStatus>([
-  ["AuditError", EXIT.no],
-  ["BackupError", EXIT.no],
-  ["SnapshotError", EXIT.no],
-  ["RestoreError", EXIT.unreachable],
-  ["StorageError", EXIT.unreachable],
+/** Errors are recognized by the names of their classes, because importing those would load them for every command. */
+const KIND_BY_ERROR_NAME = new Map<string, FailureKind>([
+  ["AuditError", "refused"],
+  ["BackupError", "refused"],
+  ["SnapshotError", "refused"],
+  ["RestoreError", "unavailable"],
+  ["StorageError", "unavailable"],
 ]);
 
 /**
- * Converts an expected error to a CliError; returns undefined for a bug. `main` applies this to everything that a
+ * Converts an expected error to a Failure; returns undefined for a bug. `main` applies this to everything that a
  * command throws, so commands catch errors only to add detail.
  */
-export function toCliError(error: unknown): CliError | undefined {
-  if (error instanceof CliError) return error;
+export function toFailure(error: unknown): Failure | undefined {
+  if (error instanceof Failure) return error;
   if (error instanceof ClientError) return explainClientError(error);
   if (!(error instanceof Error)) return undefined;
-  const status = findExitStatus(error);
-  return status === undefined ? undefined : new CliError(status, error.message);
+  const kind = error instanceof LinkError ? "unavailable" : KIND_BY_ERROR_NAME.get(error.name);
+  return kind === undefined ? undefined : new Failure(kind, error.message);
 }
 
-function findExitStatus(error: Error): ExitStatus | undefined {
-  if (error instanceof Failure) return STATUS_BY_KIND[error.kind];
-  return error instanceof LinkError ? EXIT.unreachable : STATUS_BY_NAME.get(error.name);
-}
-
-export function explainClientError({ code, message, details }: ClientError): CliError {
+export function explainClientError({ code, message, details }: ClientError): Failure {
   switch (code) {
     case "REFUSED": {
       const hint = details.nodeCode === "UNAUTHORIZED" ? "; give it with --token or in CAIRN_TOKEN" : "";
-      return new CliError(
-        EXIT.no,
+      return new Failure(
+        "refused",
         `the node refused the request (${details.httpStatus} ${details.nodeCode}): ${message}${hint}`,
       );
     }
     case "UNREACHABLE":
-      return new CliError(
-        EXIT.unreachable,
+      return new Failure(
+        "unavailable",
         `${message}${getConnectionHint(details.systemCode)}${getProxyHint(details.systemCode)}`,
       );
     case "INVALID_ARGUMENT":
     case "STREAM_PRUNED":
     case "UNSUPPORTED":
-      return new CliError(EXIT.no, message);
+      return new Failure("refused", message);
     case "OUTCOME_UNKNOWN":
-      return new CliError(details.pending ? EXIT.no : EXIT.unreachable, message);
+      return new Failure(details.pending ? "refused" : "unavailable", message);
     default:
-      return new CliError(EXIT.unreachable, message);
+      return new Failure("unavailable", message);
   }
 }
 
@@ -101,7 +86,7 @@ export function isSystemError(error: unknown): error is NodeJS.ErrnoException {
 
 /** Reports a system error as a failed write to `path` (exit status 3). Rethrows any other error. */
 export function throwWriteError(path: string, error: unknown): never {
-  throw isSystemError(error) ? new CliError(EXIT.unreachable, describeWriteError(path, error)) : error;
+  throw isSystemError(error) ? new Failure("unavailable", describeWriteError(path, error)) : error;
 }
 
 /** The DirectoryError codes that are reported as usage errors (exit status 2). */
@@ -112,17 +97,9 @@ const USAGE_ERROR_CODES: ReadonlySet<DirectoryError["code"]> = new Set([
   "CONFIG",
 ]);
 
-/**
- * Returns the value of a result, or throws its error as a CliError.
- * @param status the exit status, unless the error is a DirectoryError
- */
-export function orThrow<T>(
-  result: Result<T, string | { readonly message: string } | DirectoryError>,
-  status: ExitStatus = EXIT.unreachable,
-): T {
+/** Returns the value of a result, or throws its DirectoryError as a Failure of the kind that its code implies. */
+export function unwrapDirectoryResult<T>(result: Result<T, DirectoryError>): T {
   if (result.ok) return result.value;
-  const { error } = result;
-  if (typeof error === "string") throw new CliError(status, error);
-  if ("message" in error) throw new CliError(status, error.message);
-  throw new CliError(USAGE_ERROR_CODES.has(error.code) ? EXIT.usage : EXIT.unreachable, error.messages.join("\n"));
+  const { code, messages } = result.error;
+  throw new Failure(USAGE_ERROR_CODES.has(code) ? "invalid" : "unavailable", messages.join("\n"));
 }

@@ -3,7 +3,7 @@ import { parseDuration, type Unit, UNIT_MS } from "../system/duration.ts";
 import { normalizeHex } from "../system/displayText.ts";
 import { parseIsoTime, type TimeSpan } from "../system/isoTime.ts";
 import { describeReadError } from "../system/systemError.ts";
-import { CliError, EXIT } from "./error.ts";
+import { Failure } from "../system/failure.ts";
 // oxlint-disable-next-line no-restricted-imports -- A transaction may be binary, and callers pass text to `decodeText`.
 import { readBytes, readStream } from "../system/textFile.ts";
 
@@ -11,7 +11,7 @@ import { readBytes, readStream } from "../system/textFile.ts";
 export function parseIntegerFlag(flag: string, text: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
-  throw new CliError(EXIT.usage, `${flag} ${text}: must be a whole number from ${min} to ${max}`);
+  throw new Failure("invalid", `${flag} ${text}: must be a whole number from ${min} to ${max}`);
 }
 
 interface DurationRule {
@@ -26,7 +26,7 @@ export function parseDurationFlag(flag: string, text: string, { bare, minMs = 0,
   const ms = parseDuration(text, bare);
   if (ms >= minMs && ms <= (maxMs ?? ms)) return ms;
   const bounds = maxMs === undefined ? "" : `, from ${formatDurationFlag(minMs)} to ${formatDurationFlag(maxMs)}`;
-  throw new CliError(EXIT.usage, `${flag} ${text}: must be a duration such as 500ms, 30s, 5m, 12h or 7d${bounds}`);
+  throw new Failure("invalid", `${flag} ${text}: must be a duration such as 500ms, 30s, 5m, 12h or 7d${bounds}`);
 }
 
 /** Upper bound of a time argument, well below the maximum block time. */
@@ -56,11 +56,11 @@ export function parseTimeSpan(flag: string, text: string, expected: string): Tim
     parseIsoTime(`${text}Z`) === undefined
       ? `must be ${expected} 2040-01-31 or 2040-01-31T18:00:00Z`
       : `the time zone is missing; write ${text}Z for UTC, or ${text}+01:00`;
-  throw new CliError(EXIT.usage, `${flag} ${text}: ${why}`);
+  throw new Failure("invalid", `${flag} ${text}: ${why}`);
 }
 
-function createLateTimeError(flag: string, text: string): CliError {
-  return new CliError(EXIT.usage, `${flag} ${text}: must be a time before the year 9000`);
+function createLateTimeError(flag: string, text: string): Failure {
+  return new Failure("invalid", `${flag} ${text}: must be a time before the year 9000`);
 }
 
 /** Writes a duration in the largest unit that gives a whole number. */
@@ -80,16 +80,16 @@ export function parseFullId(text: string, of: "block" | "transaction"): string {
   if (/^[0-9a-f]{64}$/.test(id)) return id;
   const command = `cairn inspect URL ${of === "block" ? "block" : "tx"} ${id}`;
   const remedy = /^[0-9a-f]{8,63}$/.test(id) ? `; ${command} shows the whole id` : "";
-  throw new CliError(EXIT.usage, `${id}: a ${of}'s id is 64 hex digits${remedy}`);
+  throw new Failure("invalid", `${id}: a ${of}'s id is 64 hex digits${remedy}`);
 }
 
-/** Reads a file, or standard input for `-`. Throws a CliError with exit status 3 on failure. */
+/** Reads a file, or standard input for `-`. Throws a Failure with exit status 3 on failure. */
 export async function readInput(file: string, maxBytes: number): Promise<Uint8Array> {
   try {
     // Read standard input asynchronously, because a synchronous read fails while a pipe is empty.
     return file === "-" ? await readStream(process.stdin, maxBytes) : readBytes(file, maxBytes);
   } catch (error) {
-    throw new CliError(EXIT.unreachable, describeReadError(getInputName(file), error));
+    throw new Failure("unavailable", describeReadError(getInputName(file), error));
   }
 }
 

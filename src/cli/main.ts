@@ -2,7 +2,8 @@
 import { type Command, CommanderError, InvalidArgumentError } from "@commander-js/extra-typings";
 import { redactSecrets, toPrintable } from "../system/displayText.ts";
 import { getErrorMessage } from "../system/systemError.ts";
-import { CliError, EXIT, type ExitStatus, toCliError } from "./error.ts";
+import { Failure } from "../system/failure.ts";
+import { EXIT, EXIT_BY_KIND, type ExitStatus, toFailure } from "./error.ts";
 import { moveSubcommandFirst } from "./inspect/argumentOrder.ts";
 import { makeProgram } from "./program.ts";
 import { exitOnOutputError, printError } from "./terminal.ts";
@@ -48,7 +49,7 @@ function assertUtf8Arguments(argv: readonly string[]): void {
   const unreadable = argv.find((text) => text.includes("\ufffd"));
   if (unreadable === undefined) return;
   const what = `${JSON.stringify(unreadable)} has bytes that are not UTF-8`;
-  throw new CliError(EXIT.usage, `${what}; use a UTF-8 locale (LANG=C.UTF-8), or tx submit with {"base64url": ...}`);
+  throw new Failure("invalid", `${what}; use a UTF-8 locale (LANG=C.UTF-8), or tx submit with {"base64url": ...}`);
 }
 
 /**
@@ -65,7 +66,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
 
 function rejectCommandSynonym(group: string, word = ""): void {
   if (group !== "kv" || !Object.hasOwn(SYNONYMS, word)) return;
-  throw new CliError(EXIT.usage, `there is no cairn kv ${word}; did you mean cairn kv ${SYNONYMS[word]}?`);
+  throw new Failure("invalid", `there is no cairn kv ${word}; did you mean cairn kv ${SYNONYMS[word]}?`);
 }
 
 /** Errors repeat their input, and have no colours of their own. */
@@ -75,10 +76,10 @@ function escapeColours(line: string): string {
 
 function reportCommandError(error: unknown): number {
   // commander prints this error only if a flag's parser throws it, and then throws another one.
-  const expected = error instanceof InvalidArgumentError ? new CliError(EXIT.usage, error.message) : toCliError(error);
+  const expected = error instanceof InvalidArgumentError ? new Failure("invalid", error.message) : toFailure(error);
   if (expected !== undefined) {
     for (const line of redactSecrets(expected.message).split("\n")) printError(`cairn: ${escapeColours(line)}`);
-    return expected.status;
+    return EXIT_BY_KIND[expected.kind];
   }
   // commander has already printed the message. It also throws for --help and --version, with exit code 0.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;

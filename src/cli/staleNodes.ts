@@ -1,7 +1,7 @@
 /** Handles responses from stale nodes, which may lack the newest blocks: commands print a warning or fail. */
 import type { ClientError } from "../client/errors.ts";
 import { type OnStale, throttleStaleWarnings } from "../client/request/staleResponses.ts";
-import { CliError, EXIT } from "./error.ts";
+import { Failure } from "../system/failure.ts";
 import { printError } from "./terminal.ts";
 
 /** Problem codes that can mean that the whole chain has stopped, so the node may still have the newest block. */
@@ -27,10 +27,10 @@ export class StaleResponseTracker {
   };
 
   /**
-   * Throws CliError (exit status 1) if a response came from a node that is cut off from the chain.
+   * Throws a Failure (exit status 1) if a response came from a node that is cut off from the chain.
    * @param result subject of the error message, such as "the backup"
    */
   requireNoCutOffResponses(result: string): void {
-    if (this.#cutOff !== undefined) throw new CliError(EXIT.no, `${result} is not current: ${this.#cutOff.message}`);
+    if (this.#cutOff !== undefined) throw new Failure("refused", `${result} is not current: ${this.#cutOff.message}`);
   }
 }

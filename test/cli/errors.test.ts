@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 import { RestoreError } from "../../consensus/replica/restoreState.ts";
 import { LinkError } from "../../net/link/error.ts";
 import { FileDamaged } from "../../src/backup/backupFolder.ts";
-import { toCliError } from "../../src/cli/error.ts";
+import { EXIT_BY_KIND, toFailure } from "../../src/cli/error.ts";
 import { CairnClient, ClientError } from "../../src/client/index.ts";
 import { AuditError } from "../../src/inspect/replay/resumableAudit.ts";
 import { SnapshotError } from "../../src/snapshot/snapshotFile.ts";
@@ -21,11 +21,12 @@ test.each([
   [new RestoreError("REPLAY_DIFFERS", 1, "why"), 3],
   [new StorageError("LOCKED", "lock", "why"), 3],
 ])("A command that throws %s ends with that message and the status %i", (error, status) => {
-  expect(toCliError(error)).toMatchObject({ status, message: "why" });
+  const { kind, message } = toFailure(error);
+  expect([EXIT_BY_KIND[kind], message]).toEqual([status, "why"]);
 });
 
 test("An unexpected error counts as a bug", () => {
-  expect(toCliError(new TypeError("why"))).toBeUndefined();
+  expect(toFailure(new TypeError("why"))).toBeUndefined();
 });
 
 /** A client whose connections all fail with this code of Node.js, in words that give no hint. */
@@ -46,21 +47,21 @@ test.each([
   ["CERT_HAS_EXPIRED", "renew the node's certificate"],
 ])("A command that cannot reach its node advises by the system's code %s", async (code, advice) => {
   const time = new VirtualTime();
-  const error = await time.run(clientFailingWith(code, time).status().catch(toCliError));
+  const error = await time.run(clientFailingWith(code, time).status().catch(toFailure));
   expect(error.message).toContain(advice);
 });
 
 test("A transaction that was not sent because no node is reachable gets the advice on how to reach one", async () => {
   const time = new VirtualTime();
   const submitted = clientFailingWith("ECONNREFUSED", time).submit({ put: { key: "a", value: "b" } });
-  const error = await time.run(submitted.catch(toCliError));
+  const error = await time.run(submitted.catch(toFailure));
   expect(error.message).toContain("is the node running?");
 });
 
 test("A command that cannot connect says how to use the proxy of the environment", () => {
   const error = new ClientError("UNREACHABLE", "cannot reach it", { systemCode: "ENOTFOUND" });
   vi.stubEnv("HTTPS_PROXY", "http://127.0.0.1:1").stubEnv("NODE_USE_ENV_PROXY", undefined);
-  const message = toCliError(error)?.message;
+  const message = toFailure(error)?.message;
   vi.unstubAllEnvs();
   expect(message).toContain("set NODE_USE_ENV_PROXY=1");
 });

@@ -5,7 +5,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { CliError, EXIT, toCliError } from "../../src/cli/error.ts";
+import { Failure } from "../../src/system/failure.ts";
+import { EXIT, toFailure } from "../../src/cli/error.ts";
 import { producersApproveCommand } from "../../src/cli/producers/approve.ts";
 import { createNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { readGenesisFile } from "../../src/directory/genesisFile.ts";
@@ -63,12 +64,12 @@ const approversIn = (path: string): string[] => {
   return parsed.value.approvals.map(({ producer }) => producer);
 };
 
-async function failure(run: () => Promise<unknown>): Promise<CliError> {
+async function failure(run: () => Promise<unknown>): Promise<Failure> {
   try {
     await run();
   } catch (error) {
-    const told = toCliError(error);
-    if (told instanceof CliError) return told;
+    const told = toFailure(error);
+    if (told instanceof Failure) return told;
     throw error;
   }
   throw new Error("it did not fail");
@@ -86,14 +87,14 @@ test("approve adds a signature to the file or to a copy, and signing twice count
 
 test("approve refuses keys of another chain, damaged proposals and missing files, and writes nothing", async () => {
   const other = await failure(() => producersApproveCommand(file, join(root, "other/node0"), {}));
-  expect([other.status, other.message]).toEqual([EXIT.usage, expect.stringContaining("the proposal is for chain")]);
+  expect([other.kind, other.message]).toEqual(["invalid", expect.stringContaining("the proposal is for chain")]);
   writeFileSync(file, unsigned.replace('"changesBefore"', '"changes"'));
   expect((await failure(() => producersApproveCommand(file, join(root, "one/node0"), {}))).message).toContain(
     "changesBefore",
   );
   const missing = await failure(() => producersApproveCommand(join(root, "none.json"), join(root, "one/node0"), {}));
-  expect([missing.status, missing.message]).toEqual([EXIT.unreachable, expect.stringContaining("does not exist")]);
-  expect((await failure(() => producersApproveCommand(file, root, {}))).status).toBe(EXIT.unreachable);
+  expect([missing.kind, missing.message]).toEqual(["unavailable", expect.stringContaining("does not exist")]);
+  expect((await failure(() => producersApproveCommand(file, root, {}))).kind).toBe("unavailable");
 });
 
 test.each([false, true])(

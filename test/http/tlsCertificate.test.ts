@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { connect, type TLSSocket } from "node:tls";
 import { afterEach, expect, test } from "vitest";
 import { createCliClient } from "../../src/cli/client.ts";
-import { toCliError } from "../../src/cli/error.ts";
+import { toFailure } from "../../src/cli/error.ts";
 import type { CertificateState } from "../../src/node/health/health.ts";
 import { type HttpServer, startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
@@ -147,7 +147,7 @@ test("The command line says what to do if it cannot reach a node with HTTPS", { 
   const refusal = (at: string) =>
     createCliClient({ url: at })
       .status({ timeoutMs: 2_000 })
-      .catch((error) => Promise.reject(toCliError(error)));
+      .catch((error) => Promise.reject(toFailure(error)));
   await expect(refusal(url)).rejects.toThrow("set NODE_EXTRA_CA_CERTS");
   await expect(refusal(url.replace("https", "http"))).rejects.toThrow("https://...");
 });

@@ -1,6 +1,6 @@
 /** Verifies the directory of a node with the built-in application, by its own genesis. */
 import { join } from "node:path";
-import { orThrow } from "../../src/cli/error.ts";
+import { unwrapOrFail } from "../../src/system/failure.ts";
 import { readGenesisFile } from "../../src/directory/genesisFile.ts";
 import type { OnProgress, VerificationReport } from "../../src/inspect/verificationReport.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
@@ -11,6 +11,6 @@ export function verifyNode(
   audit?: string,
   onProgress: OnProgress = () => undefined,
 ): Promise<VerificationReport> {
-  const genesis = orThrow(readGenesisFile(join(dir, "genesis.json")));
+  const genesis = unwrapOrFail(readGenesisFile(join(dir, "genesis.json")));
   return verifyDirectory(dir, genesis, createKvApplication(), onProgress, audit);
 }

@@ -14,7 +14,7 @@ import { type VsrRecord, vsrRecordMessage } from "../../consensus/vsr/vsrVoteRec
 import { buildRecordAfterLoss } from "../../consensus/engines/lostVoteRecord.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
-import { toCliError } from "../../src/cli/error.ts";
+import { toFailure } from "../../src/cli/error.ts";
 import { confirmLostRecordCommand } from "../../src/cli/producers/lostVoteRecord.ts";
 import { initCommand } from "../../src/cli/setup/init.ts";
 import { DECISION_LOGS } from "../../src/directory/nodeDirectory.ts";
@@ -79,7 +79,7 @@ describe.each([
     const dir = directory(engine, producers);
     edit(dir, sql);
     await expect(confirmLostRecordCommand(dir, {})).rejects.toMatchObject({
-      status: 2,
+      kind: "invalid",
       message: expect.stringMatching(new RegExp(`${verdict}.*Nothing was done.*--confirm`)) as string,
     });
     expect(recordOf(dir)).toEqual({ verdict });
@@ -91,7 +91,7 @@ describe.each([
     expect(JSON.parse(line as string)).toMatchObject({ verdict, engine, unknownUpTo: 0 });
     expect(rest).toEqual([""]);
     // The new record counts as a whole one, so a second confirmation is refused.
-    await expect(confirmLostRecordCommand(dir, { confirm: true })).rejects.toMatchObject({ status: 1 });
+    await expect(confirmLostRecordCommand(dir, { confirm: true })).rejects.toMatchObject({ kind: "refused" });
   });
 
   test("An outdated vote record is replaced by one with a higher view", async () => {
@@ -200,8 +200,8 @@ describe("confirm-lost-record refuses", () => {
     const dir = directory("raft", 3);
     edit(dir, LOSE);
     const lock = acquireLock(dir);
-    expect(await confirmLostRecordCommand(dir, { confirm: true }).catch(toCliError)).toMatchObject({
-      status: 3,
+    expect(await confirmLostRecordCommand(dir, { confirm: true }).catch(toFailure)).toMatchObject({
+      kind: "unavailable",
       message: expect.stringContaining("in use") as string,
     });
     lock.release();

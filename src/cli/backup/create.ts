@@ -15,7 +15,8 @@ import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { StorageError } from "../../storage/types.ts";
 import { formatUtcTime } from "../../system/displayText.ts";
 import { describeWriteError } from "../../system/systemError.ts";
-import { CliError, EXIT, type ExitStatus, orThrow, isSystemError } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { type ExitStatus, isSystemError } from "../error.ts";
 import { isUrlArgument, explainDatabaseDamage } from "../inspect/openChainSource.ts";
 import { StaleResponseTracker } from "../staleNodes.ts";
 import { printError, printResult } from "../terminal.ts";
@@ -150,9 +151,9 @@ function reportMissingCode({ manifest, missingCode }: BackupResult, where: strin
 
 function toBackupFailure(error: unknown, where: string, folder: string): unknown {
   if (error instanceof StorageError && error.code === "LOCKED" && error.file === join(folder, "lock"))
-    return new CliError(EXIT.unreachable, `another backup is writing to ${folder}; wait until it has ended`);
+    return new Failure("unavailable", `another backup is writing to ${folder}; wait until it has ended`);
   if (!isSystemError(error)) return explainDatabaseDamage(error, where);
-  return new CliError(EXIT.unreachable, `${describeWriteError(folder, error)}; nothing was added`);
+  return new Failure("unavailable", `${describeWriteError(folder, error)}; nothing was added`);
 }
 
 /**
@@ -161,7 +162,7 @@ function toBackupFailure(error: unknown, where: string, folder: string): unknown
  */
 function withTrustedGenesis(source: BackupSource, file: string | undefined): BackupSource {
   if (file === undefined) return source;
-  requireSameChain(source.genesis, orThrow(readGenesisFile(file)), file, source.name);
+  requireSameChain(source.genesis, unwrapOrFail(readGenesisFile(file)), file, source.name);
   return { ...source, firstState: source.firstState ?? getGenesisStatePath(file) };
 }
 

@@ -4,7 +4,8 @@ import { backfillNodeFromBackup, readStoredHeights } from "../../backup/backfill
 import { findBlockFile } from "../../backup/readBlockFiles.ts";
 import { requestFullScrub } from "../../backup/scrubFiles.ts";
 import { formatCheckLines, listCheckIfRangeNonEmpty } from "../../inspect/verificationReport.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import { formatStateProgress, withProgress } from "./progressLine.ts";
 import { openTrustedBackup } from "../../backup/replayBackup.ts";
@@ -47,12 +48,12 @@ export function backupFillCommand(folder: string, dir: string, flags: Flags["fil
     if (ok) return EXIT.ok;
     if (firstHeight <= 1) {
       const remedy = `Back up the directory of a node that has them into ${folder}, and run this command again. cairn backup restore --execute makes such a node`;
-      throw new CliError(EXIT.no, `${dir} lacks the receipts below block ${firstReceiptHeight}\n${remedy}`);
+      throw new Failure("refused", `${dir} lacks the receipts below block ${firstReceiptHeight}\n${remedy}`);
     }
     const remedy =
       findBlockFile(backup, firstHeight - 1) === undefined || faults.length > 0
         ? `Back up a node that has it into ${folder}, and run this command again`
         : "A running node takes only the blocks that storage.keepBlocks and storage.keepDays keep, and logs damaged files";
-    throw new CliError(EXIT.no, `${dir} still lacks block ${firstHeight - 1}\n${remedy}`);
+    throw new Failure("refused", `${dir} still lacks block ${firstHeight - 1}\n${remedy}`);
   });
 }

@@ -5,7 +5,8 @@ import type { OnStale } from "../../client/request/staleResponses.ts";
 import { createHttpSource, loadGenesis } from "../../inspect/source/chainSource.ts";
 import { SnapshotError } from "../../snapshot/snapshotFile.ts";
 import { createCliClient } from "../client.ts";
-import { CliError, EXIT, toCliError } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { toFailure } from "../error.ts";
 import { openHttpDocumentSource } from "./documents.ts";
 import { openSnapshotRecords } from "./snapshot.ts";
 import { fetchBlocks, fetchFrontier } from "../../inspect/source/historyPages.ts";
@@ -19,7 +20,7 @@ export async function openHttpBackupSource(
   const node = createHttpSource(client);
   const genesis = await loadGenesis(node);
   const evidence = evidenceSchema.safeParse(await node.listEvidence());
-  if (!evidence.success) throw new CliError(EXIT.no, "the node's evidence against producers has a wrong form");
+  if (!evidence.success) throw new Failure("refused", "the node's evidence against producers has a wrong form");
   const { irreversible, snapshot, backfill, documents } = await client.status({ current: true });
   return {
     ...node,
@@ -37,7 +38,7 @@ export async function openHttpBackupSource(
       try {
         yield* await openSnapshotRecords(url, { token });
       } catch (error) {
-        const expected = toCliError(error);
+        const expected = toFailure(error);
         throw expected ? new SnapshotError(expected.message) : error;
       }
     },

@@ -18,7 +18,8 @@ import {
 } from "../../directory/codeSources.ts";
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { copyIsolatedCodeFiles } from "../../inspect/source/chainCode.ts";
-import { EXIT, orThrow, throwWriteError } from "../error.ts";
+import { unwrapOrFail } from "../../system/failure.ts";
+import { throwWriteError } from "../error.ts";
 import { printError } from "../terminal.ts";
 import { loadChainApplication, resolveApplicationChoice } from "../setup/project.ts";
 
@@ -46,7 +47,7 @@ interface CodeOrigin {
  * Resolves the code for a replay: each block runs with the application bundle that the chain references for it.
  * Sandboxed (isolated) code may come from any source. Unsandboxed (trusted) code must come from the folder of
  * `--application`, or from a backup whose genesis the user has supplied, because anyone can craft a backup with
- * malicious code. Throws CliError.
+ * malicious code. Throws a Failure.
  * @param given the value of `--application`
  */
 export function resolveReplayCode(
@@ -57,7 +58,7 @@ export function resolveReplayCode(
   const { name, version } = genesis.application;
   if (given !== undefined && isNodeDirectory(given))
     return {
-      application: orThrow(findNodeApplication(name, given), EXIT.usage),
+      application: unwrapOrFail(findNodeApplication(name, given), "invalid"),
       module: given,
       listPackedFilesToInstall: () => [],
     };
@@ -94,7 +95,7 @@ export function resolveReplayCode(
     createFileCodeSource({ files: found, given: chosen?.packed, advice }),
     unpacked,
   );
-  const first = orThrow(installed.loadByHash(code, version), EXIT.usage);
+  const first = unwrapOrFail(installed.loadByHash(code, version), "invalid");
   installed.current = () => ok(first);
   const module = readPackedFileByHash(found, first.code)?.path ?? given;
   return {
@@ -132,7 +133,7 @@ function readNamedFiles(files: readonly ListedFile[], named: ReadonlySet<string>
   return files.flatMap((file) => (named.has(file.code) ? (readPackedFileByHash([file], file.code)?.packed ?? []) : []));
 }
 
-/** Writes the isolated code of the genesis, and of later upgrades, beside an export or a snapshot. Throws CliError. */
+/** Writes the isolated code of the genesis, and of later upgrades, beside an export or a snapshot. Throws a Failure. */
 export async function exportIsolatedCode(
   source: Pick<ChainSource, "findPackedCode" | "getGenesisJson">,
   later: Iterable<string>,

@@ -20,7 +20,8 @@ import { formatCheckLines, type VerifiedCounts } from "../../inspect/verificatio
 import { listMissingCode, listReferencedCodeHashes } from "../../snapshot/snapshotCode.ts";
 import { StorageError } from "../../storage/types.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { EXIT, type ExitStatus, throwWriteError, unwrapDirectoryResult } from "../error.ts";
 import { getInputName, parseIntegerFlag } from "../input.ts";
 import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
 import { resolveApplicationChoice } from "../setup/project.ts";
@@ -28,7 +29,8 @@ import { colourize, formatFields, printError, printJson, printResult } from "../
 import { describeDocumentNodeSetup } from "./documents.ts";
 import { resolveReplayCode, type ReplayCode } from "./replayCode.ts";
 import { formatPercentDone, formatRebuildProgress, formatStateProgress, withProgress } from "./progressLine.ts";
-// oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExports` decodes one that is text.
+// oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExports` decodes one that is
+// text.
 import { readChunks } from "../../system/textFile.ts";
 import type { Flags } from "./commands.ts";
 import {
@@ -123,7 +125,7 @@ export function openBackupLog(backup: Backup, flags: Flags["verify"]): BackupLog
 }
 
 function openExportLog(files: readonly string[], flags: Flags["importBlocks"]): ExportLog & ReplayCode {
-  const genesis = orThrow(readGenesisFile(flags.genesis));
+  const genesis = unwrapOrFail(readGenesisFile(flags.genesis));
   const paths = files.filter((file) => file !== "-");
   let [done, total] = [0, 0];
   const chunks = async function* (file: string): AsyncGenerator<Uint8Array, void, undefined> {
@@ -157,7 +159,7 @@ function parseTrustedBlock({ trust }: Flags["verify"]): ReplayableLog["trusted"]
   if (trust === undefined) return undefined;
   const [, height, id] = /^(\d{1,15}):([0-9a-f]{64})$/i.exec(trust) ?? [];
   if (id !== undefined) return { height: Number(height), id: id.toLowerCase() };
-  throw new CliError(EXIT.usage, `--trust ${trust}: must be HEIGHT:ID, with an id of 64 hex digits`);
+  throw new Failure("invalid", `--trust ${trust}: must be HEIGHT:ID, with an id of 64 hex digits`);
 }
 
 /** Shows warnings and progress on the terminal. `getShare` returns a total of 0 if that is unknown. */
@@ -186,7 +188,7 @@ async function restore(
   isResumable = false,
 ): Promise<ExitStatus> {
   if (log.module !== undefined && isNodeDirectory(log.module))
-    throw new CliError(EXIT.usage, `--application ${log.module}: a new node needs the application's file or package`);
+    throw new Failure("invalid", `--application ${log.module}: a new node needs the application's file or package`);
   const { organisations = [] } = log;
   const settings = {
     ...toNodeSettings(dir, flags.name ?? deriveNodeName(dir), flags, resolveApplicationChoice(log.module)),
@@ -200,7 +202,7 @@ async function restore(
       writeCode(unfinished, "installed", packed);
     return result;
   };
-  const replayed = orThrow(
+  const replayed = unwrapDirectoryResult(
     await log.withProgress((show) =>
       createRestoredNodeDirectory(
         dir,
@@ -238,7 +240,7 @@ async function restore(
     );
   if (replayed.faults === undefined) return replayed.documents?.damaged.length ? EXIT.no : status;
   const lack = `${dir} has the state, but lacks old blocks. It fetches them from peers, or cairn backup fill adds them after a repair`;
-  throw new CliError(EXIT.no, [...replayed.faults, lack].join("\n"));
+  throw new Failure("refused", [...replayed.faults, lack].join("\n"));
 }
 
 function printReplayReport(
@@ -313,7 +315,7 @@ function printReplayReport(
 }
 
 /**
- * Runs a backup command and converts its errors to CliErrors. With `--json`, also prints damage as JSON.
+ * Runs a backup command and converts its errors to Failures. With `--json`, also prints damage as JSON.
  * @param written the path to which the command writes
  */
 export async function withBackupErrors(
@@ -328,10 +330,10 @@ export async function withBackupErrors(
     if (error instanceof BackupError || error instanceof AuditError || isDamage) {
       const { message } = error;
       if (json) printJson({ ok: false, message, ...(error instanceof Damaged && error.facts) });
-      throw new CliError(EXIT.no, message);
+      throw new Failure("refused", message);
     }
     if (error instanceof StorageError && error.code === "LOCKED")
-      throw new CliError(EXIT.unreachable, `another command is creating a node in ${written}`);
+      throw new Failure("unavailable", `another command is creating a node in ${written}`);
     return throwWriteError(written, error);
   }
 }

@@ -1,4 +1,6 @@
-/** `cairn snapshot`: writes the state of a chain to a file, checks such a file, and makes a node that begins with it. */
+/**
+ * `cairn snapshot`: writes the state of a chain to a file, checks such a file, and makes a node that begins with it.
+ */
 import { once } from "node:events";
 import { Readable } from "node:stream";
 import { decodeBlock } from "../../../chain/block/block.ts";
@@ -32,7 +34,8 @@ import { isUrlArgument, openChainSource } from "../inspect/openChainSource.ts";
 import { formatStateProgress, withProgress } from "./progressLine.ts";
 import { type ClientFlags, createCliClient, resolveTokens } from "../client.ts";
 import { download } from "../download.ts";
-import { CliError, EXIT, type ExitStatus, orThrow, isSystemError, throwWriteError } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { EXIT, type ExitStatus, isSystemError, throwWriteError, unwrapDirectoryResult } from "../error.ts";
 import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
 import { loadChainApplication, resolveApplicationChoice } from "../setup/project.ts";
 import { formatSeconds, formatFields, print, printError, printJson, printResult } from "../terminal.ts";
@@ -85,7 +88,7 @@ async function fetchSnapshot(url: string, flags: SnapshotFlags) {
   return { bytes: await fetchByteStream(url, "/v1/snapshot", flags), newest: irreversible.height };
 }
 
-/** Streams the response of a node's HTTP path. Throws CliError on failure. */
+/** Streams the response of a node's HTTP path. Throws a Failure on failure. */
 export async function fetchByteStream(
   url: string,
   path: string,
@@ -97,7 +100,7 @@ export async function fetchByteStream(
   return withStreamErrors(Readable.fromWeb(body as never), whyBroken);
 }
 
-/** Passes a byte stream through, and turns its errors into a CliError with exit status 3. */
+/** Passes a byte stream through, and turns its errors into a Failure with exit status 3. */
 async function* withStreamErrors(
   source: AsyncIterable<Uint8Array>,
   textOf: (error: unknown) => string,
@@ -105,7 +108,7 @@ async function* withStreamErrors(
   try {
     yield* source;
   } catch (error) {
-    throw new CliError(EXIT.unreachable, textOf(error));
+    throw new Failure("unavailable", textOf(error));
   }
 }
 
@@ -229,7 +232,7 @@ export async function snapshotRestoreCommand(
       // At this point, a system or SQLite error can only come from writing the new directory.
       throw getSystemErrorCode(error) === undefined ? error : toStorageError(error, dir, "derived");
     });
-    const check = orThrow(installed);
+    const check = unwrapDirectoryResult(installed);
     for (const packed of await laterCode()) writeCode(dir, "received", packed);
     if (!(check instanceof SignedSnapshotVerifier)) {
       printError(
@@ -262,7 +265,7 @@ function describeAvailableProofs(check: SnapshotVerifier): string {
 
 /** Throws SnapshotError if the snapshot belongs to a different chain than `--genesis`. */
 function assertSameChain({ chainId }: GenesisFile, { genesis: file }: Flags["snapshotVerify"]): void {
-  const trusted = file === undefined ? chainId : orThrow(readGenesisFile(file)).chainId;
+  const trusted = file === undefined ? chainId : unwrapOrFail(readGenesisFile(file)).chainId;
   if (trusted !== chainId)
     throw new SnapshotError(`it belongs to chain ${chainId}, but ${file} is the genesis of ${trusted}`);
 }
@@ -303,7 +306,7 @@ async function openSnapshot(from: string, flags: Flags["snapshotVerify"]) {
   })();
   const resolveApplication = (chain: GenesisFile): Application =>
     firstCode
-      ? orThrow(store.loadByHash(firstCode.code, firstCode.version))
+      ? unwrapOrFail(store.loadByHash(firstCode.code, firstCode.version))
       : loadChainApplication(chain, flags.application);
   return { records, firstCode, laterCode, applicationOf: resolveApplication };
 }
@@ -362,7 +365,7 @@ async function withSnapshotErrors(what: string, work: () => Promise<ExitStatus>)
   try {
     return await work();
   } catch (error) {
-    if (error instanceof SnapshotError) throw new CliError(EXIT.no, `${what}: ${error.message}`);
-    throw isSystemError(error) ? new CliError(EXIT.unreachable, describeReadError(what, error)) : error;
+    if (error instanceof SnapshotError) throw new Failure("refused", `${what}: ${error.message}`);
+    throw isSystemError(error) ? new Failure("unavailable", describeReadError(what, error)) : error;
   }
 }

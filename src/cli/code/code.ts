@@ -11,7 +11,8 @@ import { fetchProposals } from "../../governance/publishedProposals.ts";
 import { normalizeHex } from "../../system/displayText.ts";
 import { formatHunks } from "../../system/lineDiff.ts";
 import { type ClientFlags, createCliClient } from "../client.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { formatFields, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import { formatDifferenceSummary, formatFileDifference } from "./formatDifference.ts";
@@ -22,7 +23,7 @@ const HASH_PREFIX_PATTERN = /^[0-9a-f]{12,64}$/;
 
 export async function codeFetchCommand(hash: string, flags: Flags["fetch"]): Promise<ExitStatus> {
   if (!HASH_PREFIX_PATTERN.test(normalizeHex(hash)))
-    throw new CliError(EXIT.usage, `${hash}: the hash of a packed application has 64 hex digits; give at least 12`);
+    throw new Failure("invalid", `${hash}: the hash of a packed application has 64 hex digits; give at least 12`);
   const code = await expandHashPrefix(normalizeHex(hash), flags);
   const packed = await fetchCode(code, flags);
   const file = writePackedFile(flags.out ?? `${packed.name}-${packed.version}-${code.slice(0, 12)}.cairn`, packed);
@@ -54,10 +55,10 @@ export async function codeDiffCommand(old: string, next: string, flags: Flags["d
   });
 }
 
-/** Reads a packed file by its path, or by its hash from `--dir` or a node. Throws CliError. */
+/** Reads a packed file by its path, or by its hash from `--dir` or a node. Throws a Failure. */
 async function readFileOrHash(given: string, flags: Flags["diff"]): Promise<Packed> {
   const [start, { dir }] = [normalizeHex(given), flags];
-  if (existsSync(given) || !HASH_PREFIX_PATTERN.test(start)) return orThrow(readPacked(given), EXIT.usage);
+  if (existsSync(given) || !HASH_PREFIX_PATTERN.test(start)) return unwrapOrFail(readPacked(given), "invalid");
   if (dir === undefined) return fetchCode(await expandHashPrefix(start, flags), flags);
   const stored = [...listCodeHashes(dir, "installed"), ...listCodeHashes(dir, "received")];
   const [code, other] = new Set(stored.filter((each) => each.startsWith(start)));
@@ -65,7 +66,7 @@ async function readFileOrHash(given: string, flags: Flags["diff"]): Promise<Pack
   if (packed !== undefined) return packed;
   const remedy = other === undefined ? "leave --dir out to ask a node" : "give all 64 digits";
   const what = other === undefined ? "no intact file" : "more than one file";
-  throw new CliError(EXIT.no, `${dir} has ${what} whose hash begins with ${start}; ${remedy}`);
+  throw new Failure("refused", `${dir} has ${what} whose hash begins with ${start}; ${remedy}`);
 }
 
 export async function codeInstallCommand(dir: string, given: string, flags: ClientFlags): Promise<ExitStatus> {
@@ -75,10 +76,10 @@ export async function codeInstallCommand(dir: string, given: string, flags: Clie
       ? flags.url === undefined
         ? await pollForCode(() => findCode(dir, code))
         : (findCode(dir, code) ?? (await fetchCode(code, flags)))
-      : orThrow(readPacked(given), EXIT.usage);
+      : unwrapOrFail(readPacked(given), "invalid");
   if (packed === undefined) {
     const remedy = "wait until the node has fetched it, name the packed file instead, or name another node with --url";
-    throw new CliError(EXIT.no, `${dir} has not received the code ${code}; ${remedy}`);
+    throw new Failure("refused", `${dir} has not received the code ${code}; ${remedy}`);
   }
   installCode(dir, packed);
   const file = getCodePath(dir, "installed", packed.code);
@@ -86,7 +87,7 @@ export async function codeInstallCommand(dir: string, given: string, flags: Clie
   return printResult(flags, toPackedJson(file, packed), () => text);
 }
 
-/** Expands a hash prefix to the full hash of code that is in force or proposed. Throws CliError. */
+/** Expands a hash prefix to the full hash of code that is in force or proposed. Throws a Failure. */
 async function expandHashPrefix(start: string, flags: ClientFlags): Promise<string> {
   if (HASH_PATTERN.test(start)) return start;
   const client = createCliClient(flags);
@@ -99,14 +100,14 @@ async function expandHashPrefix(start: string, flags: ClientFlags): Promise<stri
   const [code, other] = new Set(named.filter((each) => each?.startsWith(start)));
   if (typeof code === "string" && other === undefined) return code;
   const what = other === undefined ? "no code that is in force or proposed" : "more than one file";
-  throw new CliError(EXIT.no, `${what} has a hash that begins with ${start}; give all 64 digits`);
+  throw new Failure("refused", `${what} has a hash that begins with ${start}; give all 64 digits`);
 }
 
-/** Fetches a packed application from a node, and verifies its hash. Throws CliError. */
+/** Fetches a packed application from a node, and verifies its hash. Throws a Failure. */
 async function fetchCode(code: string, flags: ClientFlags): Promise<Packed> {
   const client = createCliClient(flags);
   const packed = await pollForCode(() => downloadCode(client, code));
   if (packed !== undefined) return packed;
   const remedy = "Compare the hash with the proposal in cairn producers, or ask another node with --url";
-  throw new CliError(EXIT.no, `the node has no packed application with the hash ${code}\n${remedy}`);
+  throw new Failure("refused", `the node has no packed application with the hash ${code}\n${remedy}`);
 }

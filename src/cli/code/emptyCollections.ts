@@ -7,7 +7,7 @@ import { readStoredTypes } from "../../runtime/packing/storedTypes.ts";
 import { readTypedSources, type TypedSource } from "../../runtime/packing/typedSources.ts";
 import { childrenOf } from "../../runtime/trusted/scopes.ts";
 import { toPrintable } from "../../system/displayText.ts";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 import { findFieldName } from "./contextCalls.ts";
 
 /**
@@ -47,7 +47,7 @@ export async function checkNewCollections(entry: string, removed: readonly strin
       `Write its entries with setUp after upgradeFrom, ${otherwise}`,
     ];
   });
-  if (lines.length > 0) throw new CliError(EXIT.usage, lines.map((line) => toPrintable(line)).join("\n"));
+  if (lines.length > 0) throw new Failure("invalid", lines.map((line) => toPrintable(line)).join("\n"));
 }
 
 function listReachedSources(sources: readonly TypedSource[], start: string): TypedSource[] {

@@ -18,7 +18,8 @@ import { toPrintable } from "../../system/displayText.ts";
 import { isSamePath, toRealPath } from "../../system/realPath.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { readLossyText, readPackageJson } from "../../system/textFile.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { readProject } from "../setup/project.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
@@ -28,8 +29,8 @@ export async function freezeCommand(flags: Flags["freeze"]): Promise<ExitStatus>
   const project = readProject();
   const entry = project && findEntryFile(undefined);
   if (project === undefined || entry === undefined || !isSamePath(project.folder, findProjectFolder(entry)))
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       `run this in the application's project, whose package.json has "cairn": {"application": "./src/application.ts"}`,
     );
   const folder = toRealPath(project.folder);
@@ -38,18 +39,18 @@ export async function freezeCommand(flags: Flags["freeze"]): Promise<ExitStatus>
   const last = frozen.at(-1);
   const dir = join(folder, FROZEN_FOLDER, `${version}`);
   if (last !== undefined && version <= last.version)
-    throw new CliError(EXIT.usage, `this is version ${version}, but version ${last.version} is frozen already`);
-  if (existsSync(dir)) throw new CliError(EXIT.usage, `${relative("", dir)} exists already; move it away`);
+    throw new Failure("invalid", `this is version ${version}, but version ${last.version} is frozen already`);
+  if (existsSync(dir)) throw new Failure("invalid", `${relative("", dir)} exists already; move it away`);
   const application = last?.manifest ? join(folder, last.manifest.application) : entry;
   const upgrade = last ? entry : join(dirname(entry), UPGRADE_NAME + extname(entry));
   if (last === undefined && existsSync(upgrade))
-    throw new CliError(EXIT.usage, `${relative("", upgrade)} would be overwritten; give that file another name`);
+    throw new Failure("invalid", `${relative("", upgrade)} would be overwritten; give that file another name`);
 
   const reached = await readTypedSources(entry, flags.trusted === true ? "node" : "default");
   const sources = reached.filter(({ file }) => !frozen.some((each) => isWithin(file, each)));
   if (last && !sources.some(({ file }) => file === application))
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       `${relative("", entry)} does not import ${relative("", application)}. If that file has moved, ` +
         `correct "application" in ${relative("", join(last.dir, MANIFEST_FILE))}`,
     );
@@ -69,7 +70,7 @@ export async function freezeCommand(flags: Flags["freeze"]): Promise<ExitStatus>
   } catch (error) {
     for (const made of upgrade === entry ? [dir] : [dir, upgrade])
       if (existsSync(made)) rmSync(made, { recursive: true });
-    throw new CliError(EXIT.unreachable, describeWriteError(folder, error));
+    throw new Failure("unavailable", describeWriteError(folder, error));
   }
 
   for (const file of new Set(sources.flatMap(({ imports }) => imports.map((each) => each.file))))

@@ -12,7 +12,8 @@ import { explainPackFailure, type PackFailure, packIsolated } from "../../runtim
 import { packTrusted } from "../../runtime/trusted/packTrusted.ts";
 import { isPackedFile } from "../../runtime/loading/packedFile.ts";
 import { toPrintable } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { locateApplication } from "../setup/project.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
@@ -33,7 +34,10 @@ export async function packCommand(module: string | undefined, flags: Flags["pack
   );
 }
 
-/** Packs an application with all checks. `cairn freeze` makes fewer, because it has to keep the mistakes of the version in force. */
+/**
+ * Packs an application with all checks. `cairn freeze` makes fewer, because it has to keep the mistakes of the version
+ * in force.
+ */
 export async function packChecked(module: string | undefined, isIsolated: boolean): Promise<PackedApplication> {
   const entry = findEntryFile(module);
   const made = await pack(entry, isIsolated);
@@ -45,22 +49,19 @@ export async function packChecked(module: string | undefined, isIsolated: boolea
 /** Finds the file that exports the application. Throws a usage error if there is none. */
 export function findEntryFile(module: string | undefined): string {
   if (/(?:^|\s)(?:-C|--conditions|--preserve-symlinks)\b/.test(process.env["NODE_OPTIONS"] ?? ""))
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       "NODE_OPTIONS changes how imports are resolved, and thus the hash; unset it for cairn pack",
     );
   // Make an existing file's path absolute; otherwise `src/application.ts` would be parsed as a package name.
   const isFile = module !== undefined && /\.m?[jt]s$/.test(module) && existsSync(module);
   const named = locateApplication(isFile ? resolve(module) : module);
   if (named === undefined)
-    throw new CliError(
-      EXIT.usage,
-      "no package.json names an application here; name it: cairn pack ./src/application.ts",
-    );
+    throw new Failure("invalid", "no package.json names an application here; name it: cairn pack ./src/application.ts");
   const { name, folder } = named;
   if (APPLICATION_NAMES.includes(name) || isPackedFile(resolve(folder, name)))
-    throw new CliError(EXIT.usage, `${name} is built in or packed already; name its source file`);
-  return orThrow(resolveSource(name, folder), EXIT.usage);
+    throw new Failure("invalid", `${name} is built in or packed already; name its source file`);
+  return unwrapOrFail(resolveSource(name, folder), "invalid");
 }
 
 /** Packs and checks an application. Throws a usage error. */
@@ -70,8 +71,8 @@ export async function pack(
 ): Promise<PackedApplication & { readonly loaded: Application }> {
   const explain = (failure: PackFailure): string =>
     failure.code === "notBundled" ? failure.message : explainPackFailure(failure, "--trusted");
-  const refusal = (why: string | PackFailure): CliError =>
-    new CliError(EXIT.usage, `application ${file}: ${typeof why === "string" ? why : explain(why)}`);
+  const refusal = (why: string | PackFailure): Failure =>
+    new Failure("invalid", `application ${file}: ${typeof why === "string" ? why : explain(why)}`);
   const frozen = listFrozenVersions(file);
   assertManifestIntact(frozen);
   if (frozen.length > 0 && !frozen.some((each) => isWithin(file, each))) assertTypesFit(file);
@@ -80,7 +81,7 @@ export async function pack(
   const made = result.value;
   tuneV8ForShortRuns();
   // Test-load the bundle, because a package may need a file that was not bundled, or a Node.js module.
-  const loaded = orThrow(loadPackedApplication(made.packed), EXIT.usage);
+  const loaded = unwrapOrFail(loadPackedApplication(made.packed), "invalid");
   if (isIsolated && loaded.unfit !== undefined)
     throw refusal({ code: "notIsolated", message: toPrintable(loaded.unfit) });
   warnOfInheritedCode(made.oldForm);
@@ -92,7 +93,9 @@ export async function pack(
   return { ...made, loaded };
 }
 
-/** Warns of code that `nextVersion` inherits across a migration. That code may well be right, so it is never refused. */
+/**
+ * Warns of code that `nextVersion` inherits across a migration. That code may well be right, so it is never refused.
+ */
 function warnOfInheritedCode(report: InheritanceReport | undefined): void {
   const warn = (text: string): void => printError(`warning: ${toPrintable(text)}`);
   if (report === undefined) return warn("inherited code was not tried, because the runtime has stopped it too often");

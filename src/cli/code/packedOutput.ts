@@ -3,16 +3,16 @@ import { existsSync } from "node:fs";
 import { isPackedFile, type Packed } from "../../runtime/loading/packedFile.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 
 export function writePackedFile(file: string, { bytes }: Packed): string {
   if (existsSync(file) && !isPackedFile(file))
-    throw new CliError(EXIT.usage, `${file} exists and is not a packed application; name another file with --out`);
+    throw new Failure("invalid", `${file} exists and is not a packed application; name another file with --out`);
   try {
     writeAtomically(file, bytes);
     return file;
   } catch (error) {
-    throw new CliError(EXIT.unreachable, describeWriteError(file, error));
+    throw new Failure("unavailable", describeWriteError(file, error));
   }
 }
 

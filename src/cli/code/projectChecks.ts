@@ -9,7 +9,7 @@ import { findProjectFolder, isInProject } from "../../runtime/packing/sourceFile
 import { writeAtomically } from "../../system/atomicFile.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { isSamePath } from "../../system/realPath.ts";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 import { printError } from "../terminal.ts";
 
 const OUTPUT_MAX_BYTES = 64 << 20;
@@ -19,7 +19,7 @@ export function assertManifestIntact(frozen: readonly FrozenVersion[]): void {
   const last = frozen.at(-1);
   if (last === undefined || last.manifest !== undefined) return;
   const file = toPrintable(relative("", join(last.dir, MANIFEST_FILE)));
-  throw new CliError(EXIT.usage, `${file} is missing or damaged; restore it, as with git restore ${file}`);
+  throw new Failure("invalid", `${file} is missing or damaged; restore it, as with git restore ${file}`);
 }
 
 /** Runs `tsc` on the project of a module. Throws a usage error if the module or one of its imports has an error. */
@@ -32,7 +32,8 @@ export function assertTypesFit(file: string): void {
       "warning: types are not checked, so a missing conversion shows only in the trial, and only in a collection with a schema. " +
         "The check takes TypeScript files, a tsconfig.json, and the packages cairn-ledger and typescript in the project",
     );
-  // Only the compiler beside this command runs, because packing somebody's project must not run that project's packages.
+  // Only the compiler beside this command runs, because packing somebody's project must not run that project's
+  // packages.
   const compiler = findPackage("typescript", import.meta.url);
   if (compiler === undefined)
     return printError(
@@ -45,10 +46,10 @@ export function assertTypesFit(file: string): void {
   if (!project.isClean && !compilesAlone(compiler, folder, [file, ...declarations])) {
     const remedy =
       "Fix these errors of tsc. A property that upgradeFrom misses is a collection or job that needs a conversion";
-    throw new CliError(EXIT.usage, [...project.messages, remedy].join("\n"));
+    throw new Failure("invalid", [...project.messages, remedy].join("\n"));
   }
   if (!project.files.some((each) => isSamePath(each, file)))
-    throw new CliError(EXIT.usage, `tsc does not check ${relative("", file)}; add it to "include" in tsconfig.json`);
+    throw new Failure("invalid", `tsc does not check ${relative("", file)}; add it to "include" in tsconfig.json`);
 }
 
 /** Whether some files and their imports pass `tsc` with the options of their project; false if that cannot be tried. */
@@ -73,7 +74,7 @@ function runCompiler(compiler: string, config: string): { isClean: boolean; file
     encoding: "utf8",
     maxBuffer: OUTPUT_MAX_BYTES,
   });
-  if (error !== undefined) throw new CliError(EXIT.unreachable, `tsc cannot be run: ${error.message}`);
+  if (error !== undefined) throw new Failure("unavailable", `tsc cannot be run: ${error.message}`);
   const lines = `${stdout}${stderr}`.trim().split(/\r?\n/);
   const messages = lines.filter((line) => !existsSync(line)).map((line) => toPrintable(line));
   return { isClean: status === 0, files: lines.filter((line) => existsSync(line)), messages };

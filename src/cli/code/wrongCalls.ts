@@ -9,7 +9,7 @@ import type { Application, ApplicationDescription } from "../../../chain/executi
 import { isWithin, listFrozenVersions } from "../../runtime/packing/frozenVersions.ts";
 import { readTypedSources, type TypedSource } from "../../runtime/packing/typedSources.ts";
 import { toPrintable } from "../../system/displayText.ts";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 import { printError } from "../terminal.ts";
 import { type ContextCall, findFieldName, listContextCalls } from "./contextCalls.ts";
 
@@ -46,8 +46,7 @@ export async function checkCalls(entry: string, application: Application): Promi
   const editable = sources.filter(({ file }) => !frozen.some((each) => isWithin(file, each)));
   const oldest = frozen.length > 0 ? application.version : Math.max(1, application.version - VERSIONS_MAX);
   const lines = listWrongCalls(editable, application, oldest).map((line) => toPrintable(line));
-  if (frozen.length > 0 && lines.length > 0)
-    throw new CliError(EXIT.usage, [...lines, "Correct these calls"].join("\n"));
+  if (frozen.length > 0 && lines.length > 0) throw new Failure("invalid", [...lines, "Correct these calls"].join("\n"));
   for (const line of lines) printError(`warning: ${line}`);
 }
 

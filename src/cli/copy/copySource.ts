@@ -7,7 +7,7 @@ import { buildCairnArguments } from "../../devnet/nodeProcess.ts";
 import { isNodeDirectory } from "../../directory/findApplication.ts";
 import { makeLockedScratchDir, removeScratchDir } from "../../inspect/scratchDirs.ts";
 import { openStoredChain, type StoredChain } from "../../recovery/chainCopy.ts";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 
 /** Runs a command of this program, whose messages go to the terminal. @returns whether it has succeeded */
 export async function runCairn(
@@ -34,17 +34,14 @@ export async function withCopySource<T>(
   signal?: AbortSignal,
 ): Promise<T> {
   if (!existsSync(source))
-    throw new CliError(
-      EXIT.unreachable,
-      `--from ${source}: there is no such backup, snapshot file or node's directory`,
-    );
+    throw new Failure("unavailable", `--from ${source}: there is no such backup, snapshot file or node's directory`);
   const scratch = isNodeDirectory(source) ? undefined : makeLockedScratchDir("cairn-copy-");
   let chain: StoredChain | undefined;
   try {
     const dir = scratch === undefined ? source : join(scratch, "node");
     const kind = statSync(source).isDirectory() ? "backup" : "snapshot";
     if (scratch !== undefined && !(await runCairn([kind, "restore", "--", source, dir], { signal })))
-      throw new CliError(EXIT.unreachable, `--from ${source}: it cannot be restored as a ${kind}`);
+      throw new Failure("unavailable", `--from ${source}: it cannot be restored as a ${kind}`);
     return await use((chain = openStoredChain(dir)));
   } finally {
     chain?.state.endRead();

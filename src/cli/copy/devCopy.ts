@@ -1,6 +1,6 @@
 /**
- * `cairn dev --from SOURCE`: runs a copy of a real chain's state with the code that is in force there. The project's code
- * is then proposed as an upgrade. After each edit, the chain begins again with the copied state.
+ * `cairn dev --from SOURCE`: runs a copy of a real chain's state with the code that is in force there. The project's
+ * code is then proposed as an upgrade. After each edit, the chain begins again with the copied state.
  */
 import { once } from "node:events";
 import { constants, existsSync, linkSync, realpathSync, rmSync } from "node:fs";
@@ -34,7 +34,8 @@ import { makeDirectory } from "../../system/ownership.ts";
 import { cancelRemoveOnExit, removeNow, removeOnExit } from "../../system/removeOnExit.ts";
 import { listenToSignals } from "../../system/signals.ts";
 import { withProgress } from "../backup/progressLine.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { EXIT, type ExitStatus, unwrapDirectoryResult } from "../error.ts";
 import type { Flags } from "../run/commands.ts";
 import { printActivity } from "../run/devActivity.ts";
 import { printReadyMessage } from "../run/readyMessage.ts";
@@ -53,7 +54,7 @@ export async function runDevCopy(source: string, entry: string | undefined, flag
   const dir = join(folder, "node0");
   for (const each of [dir, join(flags.dir, "node0")]) if (existsSync(each)) assertNotRunning(each);
   if (existsSync(folder) && !isLeftoverCopy(folder, source))
-    throw new CliError(EXIT.usage, `cairn dev --from would delete ${folder}; move it away, or choose another --dir`);
+    throw new Failure("invalid", `cairn dev --from would delete ${folder}; move it away, or choose another --dir`);
   rmSync(folder, { recursive: true, force: true });
   makeDirectory(folder, true);
   writeAtomically(join(folder, MARKER_FILE), "The next run of cairn dev --from deletes this folder.\n");
@@ -104,9 +105,9 @@ async function createCopy(chain: StoredChain, folder: string, flags: Flags["dev"
   const { code } = getTermsInForce(chain.sets.current, chain.genesis.terms);
   const firstCode = code === undefined ? undefined : findCode(chain.dir, code);
   if (code !== undefined && firstCode === undefined)
-    throw new CliError(EXIT.no, `the source lacks the code in force; put it beside it with cairn code fetch ${code}`);
+    throw new Failure("refused", `the source lacks the code in force; put it beside it with cairn code fetch ${code}`);
   if (firstCode?.isIsolated !== true && applicationByName(name) === undefined)
-    throw new CliError(EXIT.no, "the chain runs trusted code, and cairn dev copies only a chain with isolated code");
+    throw new Failure("refused", "the chain runs trusted code, and cairn dev copies only a chain with isolated code");
   const basePort = await findFreeBasePort(1, Number(flags.basePort ?? DEFAULT_BASE_PORT), flags.basePort !== undefined);
   const { peers, http } = computeNodePorts(basePort, 0);
   const [base, file, keys] = [join(folder, "base"), join(folder, FIRST_STATE_FILE), join(folder, DEV_COPY_KEYS_FOLDER)];
@@ -117,8 +118,8 @@ async function createCopy(chain: StoredChain, folder: string, flags: Flags["dev"
     const changes = addAccountKeys(toCoreStateReader(chain.state), keys, onProgress);
     const genesis = writeCopyState(chain, { file, producer, changes }, onProgress);
     const settings = { "node.name": producer.name, "p2p.listen": producer.address, "http.listen": `127.0.0.1:${http}` };
-    orThrow(createNodeDirectory(base, { genesis, key, settings, firstCode }));
-    const application = orThrow(findNodeApplication(name, base));
+    unwrapDirectoryResult(createNodeDirectory(base, { genesis, key, settings, firstCode }));
+    const application = unwrapOrFail(findNodeApplication(name, base));
     await importGenesisState(base, toGenesis(genesis), application, file, (bytes) =>
       onProgress(describeRebuild(bytes)),
     );
@@ -164,7 +165,7 @@ async function runUntilEdit(round: Round, onReady: (url: string) => void): Promi
       Promise.race([packProject(round), outdated]),
     ]);
     if (signal.aborted) return;
-    if (!serves) throw new CliError(EXIT.unreachable, `${node.readLogTail()}\nthe node of the copy does not start`);
+    if (!serves) throw new Failure("unavailable", `${node.readLogTail()}\nthe node of the copy does not start`);
     const url = node.url as string;
     const isUpgraded = file !== undefined && (await upgradeCopy(dir, url, file, signal));
     if (signal.aborted) return;
@@ -174,7 +175,7 @@ async function runUntilEdit(round: Round, onReady: (url: string) => void): Promi
     onReady(url);
     void printActivity(undefined, activities);
     const how = await Promise.race([outdated, node.exited]);
-    if (how !== undefined) throw new CliError(EXIT.unreachable, `${node.readLogTail()}\nthe node has ended: ${how}`);
+    if (how !== undefined) throw new Failure("unavailable", `${node.readLogTail()}\nthe node has ended: ${how}`);
   } finally {
     await node.stop();
   }

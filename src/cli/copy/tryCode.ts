@@ -1,4 +1,6 @@
-/** `cairn code try`: runs the trial of an upgrade on a backup, a snapshot file or a node's directory, without any key. */
+/**
+ * `cairn code try`: runs the trial of an upgrade on a backup, a snapshot file or a node's directory, without any key.
+ */
 import { ISOLATION_RULES } from "../../../chain/versions.ts";
 import { getTermsInForce } from "../../../chain/producers/chainTerms.ts";
 import type { TrialStep, UpgradeTrial } from "../../api/upgrade.ts";
@@ -16,16 +18,17 @@ import { toPrintable } from "../../system/displayText.ts";
 import { openProgressLine } from "../backup/progressLine.ts";
 import type { Flags } from "../code/commands.ts";
 import { packChecked } from "../code/pack.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { describeConcern } from "../producers/concernMessages.ts";
 import { colourize, print, printError, printJson } from "../terminal.ts";
 import { withCopySource } from "./copySource.ts";
 
 export async function codeTryCommand(given: string | undefined, flags: Flags["tryCode"]): Promise<ExitStatus> {
   const isPacked = given !== undefined && isPackedFile(given);
-  const packed = isPacked ? orThrow(readPacked(given), EXIT.usage) : (await packChecked(given, true)).packed;
+  const packed = isPacked ? unwrapOrFail(readPacked(given), "invalid") : (await packChecked(given, true)).packed;
   if (!packed.isIsolated)
-    throw new CliError(EXIT.usage, `${given} is trusted code, which this command does not run; name its source file`);
+    throw new Failure("invalid", `${given} is trusted code, which this command does not run; name its source file`);
   const { state, ...report } = await withCopySource(flags.from, (chain) => tryOnChain(packed, chain, flags.all));
   const trial: UpgradeTrial = { application: packed.version, works: state === "works", ...report };
   const proposal = { producers: [], code: packed.code };
@@ -55,7 +58,7 @@ function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | unde
     return fail(toPrintable(`it is the application ${packed.name}, and the chain runs ${name}`));
   if (packed.version < decided.application)
     return fail(`it has version ${packed.version}, and version ${decided.application} is in force`);
-  const application = orThrow(loadPackedApplication(packed), EXIT.usage);
+  const application = unwrapOrFail(loadPackedApplication(packed), "invalid");
   if (application.unfit !== undefined) return fail(application.unfit);
   const { code } = getTermsInForce(chain.sets.current, genesis.terms);
   const stored = code === undefined ? undefined : findCode(dir, code);
@@ -82,7 +85,7 @@ function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | unde
     return runTrial(plan, {
       genesis: toGenesis(genesis),
       application,
-      loadInForce: () => orThrow(inForce),
+      loadInForce: () => unwrapOrFail(inForce),
       makeCopy: () => copies[copies.push(new TrialState(chain.state, height)) - 1] as TrialState,
       reportProgress,
     });

@@ -3,30 +3,30 @@ import { DocumentClient, DocumentError, type DocumentErrorCode } from "../../cli
 import type { CairnClient, Signer } from "../../client/index.ts";
 import { FILE_MAX_BYTES } from "../../system/textFile.ts";
 import { createCliClient } from "../client.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure, type FailureKind } from "../../system/failure.ts";
 import { readInput } from "../input.ts";
 import { openSignerFromFlags } from "../setup/keyNames.ts";
 import type { Flags } from "./commands.ts";
 
-const EXIT_STATUS_BY_CODE: Partial<Record<DocumentErrorCode, ExitStatus>> = {
-  INVALID_ARGUMENT: EXIT.usage,
-  UNREACHABLE: EXIT.unreachable,
-  DOCUMENTS_BEHIND: EXIT.unreachable,
+const FAILURE_KIND_BY_CODE: Partial<Record<DocumentErrorCode, FailureKind>> = {
+  INVALID_ARGUMENT: "invalid",
+  UNREACHABLE: "unavailable",
+  DOCUMENTS_BEHIND: "unavailable",
 };
 
-/** Runs `work` with a DocumentClient built from the flags, and converts a DocumentError to a CliError. */
+/** Runs `work` with a DocumentClient built from the flags, and converts a DocumentError to a Failure. */
 export async function withDocumentClient<T>(
   flags: Partial<Flags["open"]>,
   work: (documents: DocumentClient, client: CairnClient, signer: Signer) => Promise<T>,
 ): Promise<T> {
   const client = createCliClient(flags);
   if (client.caller.nodes.all.length > 1)
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       "give one --url, of your organisation's node; another member's node could read your documents",
     );
   const signer = openSignerFromFlags(flags, process.env["CAIRN_KEY"]);
-  if (signer === undefined) throw new CliError(EXIT.usage, "give the key of your account with --key, or in CAIRN_KEY");
+  if (signer === undefined) throw new Failure("invalid", "give the key of your account with --key, or in CAIRN_KEY");
   const files = await Promise.all((flags.identity ?? []).map((file) => readInput(file, FILE_MAX_BYTES)));
   try {
     const documents = new DocumentClient(client, {
@@ -38,6 +38,6 @@ export async function withDocumentClient<T>(
     return await work(documents, client, signer);
   } catch (error) {
     if (!(error instanceof DocumentError)) throw error;
-    throw new CliError(EXIT_STATUS_BY_CODE[error.code] ?? EXIT.no, `${error.code}: ${error.message}`);
+    throw new Failure(FAILURE_KIND_BY_CODE[error.code] ?? "refused", `${error.code}: ${error.message}`);
   }
 }

@@ -7,7 +7,8 @@ import type { DocumentRecord, DocumentStatus, OpenOptions } from "../../client/d
 import { parseStrictJson } from "../../application/parseJson.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { formatPercentDone, type ShowProgress, withProgress } from "../backup/progressLine.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { parseDurationFlag } from "../input.ts";
 import { formatFields, print, printError, printJson, printResult } from "../terminal.ts";
 import { withDocumentClient } from "./documentClient.ts";
@@ -46,7 +47,7 @@ async function withInterruption<T>(work: (signal: AbortSignal) => Promise<T>): P
 
 export function openCommand(named: string, flags: Flags["open"]): Promise<ExitStatus> {
   const reference = parseStrictJson(named);
-  if (!reference.ok && named.startsWith("{")) throw new CliError(EXIT.usage, `the reference ${reference.error}`);
+  if (!reference.ok && named.startsWith("{")) throw new Failure("invalid", `the reference ${reference.error}`);
   const document = reference.ok && isDocument(reference.value) ? reference.value : { id: named };
   const timeoutMs = flags.timeout === undefined ? undefined : parseDurationFlag("--timeout", flags.timeout, {});
   return withDocumentClient(flags, async (documents) => {

@@ -4,7 +4,8 @@ import type { CairnClient, Signer } from "../../client/index.ts";
 import { chooseTransactionJsonFormat } from "../../client/submit/unsentTransaction.ts";
 import type { CallOptions } from "../../client/submit/outbox.ts";
 import { withProgress } from "../backup/progressLine.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { printJson, printResult } from "../terminal.ts";
 import { withDocumentClient } from "./documentClient.ts";
 import type { Flags } from "./commands.ts";
@@ -62,7 +63,7 @@ export function renewCommand(flags: Flags["renew"]): Promise<ExitStatus> {
 
 /**
  * Creates a function that submits document keys re-encrypted for their recipients ("grants"), and returns the error
- * message if execution fails. That function throws a CliError if the transaction is not executed at all.
+ * message if execution fails. That function throws a Failure if the transaction is not executed at all.
  */
 async function makeGrantSubmitter(
   client: CairnClient,
@@ -75,6 +76,6 @@ async function makeGrantSubmitter(
     if (outcome.status === "irreversible") return undefined;
     const message = "message" in outcome ? outcome.message : `it has ${outcome.status}`;
     if (outcome.status === "rejected") return message;
-    throw new CliError(EXIT.no, `renewDocumentKeys was not executed: ${message}`);
+    throw new Failure("refused", `renewDocumentKeys was not executed: ${message}`);
   };
 }

@@ -3,7 +3,8 @@ import { DocumentError, verifyDocument } from "../../client/documents/index.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { toPrintable, formatUtcTime } from "../../system/displayText.ts";
 import { withProgress } from "../backup/progressLine.ts";
-import { EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { unwrapOrFail } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { readProof, type VerifyFlags } from "../proofs/verifyProof.ts";
 import { colourize, formatFields, formatJson, printResult } from "../terminal.ts";
 import { withDocumentClient } from "./documentClient.ts";
@@ -22,7 +23,7 @@ export function proveCommand(id: string, flags: Flags["prove"]): Promise<ExitSta
 }
 
 export async function verifyCommand(file: string, proof: string, flags: VerifyFlags): Promise<ExitStatus> {
-  const { value: genesis, name, chainId } = orThrow(readGenesisFile(flags.genesis));
+  const { value: genesis, name, chainId } = unwrapOrFail(readGenesisFile(flags.genesis));
   const changes = flags.producers === undefined ? [] : await readProof(flags.producers);
   try {
     const record = await verifyDocument(readDocumentFile(file), await readProof(proof), genesis, changes);

@@ -5,7 +5,8 @@ import { type AccessChange, admitFollower, listFollowers, revokeFollower } from 
 import { planAdmissionHandover } from "../../governance/replacedKeyFollowers.ts";
 import { formatNameOrKey, toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import { type ConfirmFlags, confirm, printBeforeConfirm } from "../confirm.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { printResult, formatTable } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
@@ -96,14 +97,14 @@ function printAdmissionChange(
   );
 }
 
-/** Parses a node's public key, or reads the key and name from its `NAME.member.json`. Throws CliError. */
+/** Parses a node's public key, or reads the key and name from its `NAME.member.json`. Throws a Failure. */
 function readNodeIdentity(text: string): { readonly key: string; readonly name?: string } {
-  if (text.endsWith(".json")) return orThrow(readMemberProducerEntry(text));
+  if (text.endsWith(".json")) return unwrapOrFail(readMemberProducerEntry(text));
   const key = text.toLowerCase();
   if (isPublicKey(key)) return { key };
   const wanted = "give the 64 hex digits that cairn keys show prints on that node, or its NAME.member.json";
-  throw new CliError(
-    EXIT.usage,
+  throw new Failure(
+    "invalid",
     `${isLiteralKey(text) ? "the argument" : toPrintable(text)} is not a public key: ${wanted}`,
   );
 }

@@ -22,7 +22,8 @@ import { writeExclusive } from "../../system/atomicFile.ts";
 import { type Packed, PACKED_SUFFIX, readPacked } from "../../runtime/loading/packedFile.ts";
 import { shortenId } from "../../system/displayText.ts";
 import { writePackedFile } from "../code/packedOutput.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { type ExitStatus, unwrapDirectoryResult } from "../error.ts";
 import { parseRulesFlag } from "../setup/init.ts";
 import { chooseGenesisApplication, expandKeyNamesForGenesis, packProjectApplication } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
@@ -50,7 +51,7 @@ export function foundCommand(files: readonly string[], flags: Flags["found"]): E
   const { rules } = parseRulesFlag(flags);
   const isPrivate = flags.open !== true;
   if (isPrivate && (rules ?? 1) < TERMS_RULES)
-    throw new CliError(EXIT.usage, `--rules: a private chain needs version ${TERMS_RULES} or later; or add --open`);
+    throw new Failure("invalid", `--rules: a private chain needs version ${TERMS_RULES} or later; or add --open`);
   if (flags.initialState === undefined) tuneV8ForShortRuns();
   const ofProject = flags.application === undefined ? packProjectApplication(rules ?? 1) : undefined;
   const chosen = ofProject ?? chooseGenesisApplication(flags.application);
@@ -60,10 +61,10 @@ export function foundCommand(files: readonly string[], flags: Flags["found"]): E
   const state = withMemberOrganisations(given, chosen, members, isKv);
   const limits = parseLimits(flags.limit ?? []);
   const plan = { name, time: Date.now(), engine, producers, application: chosen, limits, rules, isPrivate };
-  const code = chosen?.application ?? orThrow(findApplication("kv", undefined, "."));
+  const code = chosen?.application ?? unwrapOrFail(findApplication("kv", undefined, "."));
   const isInGenesis = state.kind === "whole" && (!takesFile || fitsInlineInGenesis(state.value));
   if (!isInGenesis && !takesFile)
-    throw new CliError(EXIT.usage, `--rules: a .jsonl file needs version ${STATE_FILE_RULES} or later`);
+    throw new Failure("invalid", `--rules: a .jsonl file needs version ${STATE_FILE_RULES} or later`);
   const genesis = isInGenesis
     ? writeGenesisWithInlineState({ ...plan, initialState: state.value }, code, out)
     : writeGenesisWithStateFile(plan, state, code, out);
@@ -90,29 +91,27 @@ export function foundCommand(files: readonly string[], flags: Flags["found"]): E
  * producers does not.
  */
 export function requireValidNameAndAddress({ name, address }: GenesisProducer): void {
-  if (name.includes(","))
-    throw new CliError(EXIT.usage, `the name ${name} has a comma, which separates values in flags`);
-  if (Buffer.byteLength(name) > 64) throw new CliError(EXIT.usage, `the name ${name} is longer than 64 bytes`);
-  if (Buffer.byteLength(address) > 256)
-    throw new CliError(EXIT.usage, `the address of ${name} is longer than 256 bytes`);
+  if (name.includes(",")) throw new Failure("invalid", `the name ${name} has a comma, which separates values in flags`);
+  if (Buffer.byteLength(name) > 64) throw new Failure("invalid", `the name ${name} is longer than 64 bytes`);
+  if (Buffer.byteLength(address) > 256) throw new Failure("invalid", `the address of ${name} is longer than 256 bytes`);
 }
 
 function readMemberFiles(files: readonly string[]): Member[] {
-  const members = files.map((file) => orThrow(readMember(file), EXIT.usage));
+  const members = files.map((file) => unwrapOrFail(readMember(file), "invalid"));
   for (const [index, member] of members.entries()) {
     requireValidNameAndAddress(member);
     if (member.organisation) requireValidKeys(member.organisation, files[index]!);
     for (const field of ["key", "name"] as const) {
       const first = members.findIndex((each) => each[field] === member[field]);
       if (first < index)
-        throw new CliError(EXIT.usage, `${files[first]} and ${files[index]} have the same ${field}: ${member[field]}`);
+        throw new Failure("invalid", `${files[first]} and ${files[index]} have the same ${field}: ${member[field]}`);
     }
   }
   const fault = findAddressFault(members);
-  if (fault !== undefined) throw new CliError(EXIT.usage, fault);
+  if (fault !== undefined) throw new Failure("invalid", fault);
   if (members.length > 1 && members.every(({ address }) => address === ""))
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       "no member has an address, so their nodes could not connect; give at least two of them one",
     );
   return members;
@@ -147,13 +146,13 @@ function withMemberOrganisations(
 }
 
 function writeGenesisWithInlineState(plan: ChainPlan, code: Application, out: string): GenesisFile {
-  const genesis = orThrow(createGenesisFile(plan), EXIT.usage);
+  const genesis = unwrapOrFail(createGenesisFile(plan), "invalid");
   const started = createInitialVoteRecord(genesis, code);
   if (!started.ok && started.error.code === "INITIAL_STATE_INVALID") {
     const remedy = "--initial-state sets the initial state, and cairn member --admin names administrators";
-    orThrow(err({ ...started.error, messages: [...started.error.messages, remedy] }));
+    unwrapDirectoryResult(err({ ...started.error, messages: [...started.error.messages, remedy] }));
   }
-  orThrow(started);
+  unwrapDirectoryResult(started);
   checkInlineState(code, genesis.application.initialState, plan.rules ?? 1);
   writeGenesis(out, genesis);
   return genesis;
@@ -162,11 +161,11 @@ function writeGenesisWithInlineState(plan: ChainPlan, code: Application, out: st
 function writeGenesisWithStateFile(plan: ChainPlan, state: InitialState, code: Application, out: string): GenesisFile {
   const file = getGenesisStatePath(out);
   // Validate the genesis settings first, because writing the state file can take long.
-  orThrow(createGenesisFile({ ...plan, initialState: null }), EXIT.usage);
+  unwrapOrFail(createGenesisFile({ ...plan, initialState: null }), "invalid");
   if (existsSync(out)) throw createFileExistsError(out);
   if (existsSync(file) || resolve(file) === resolve(out))
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       `${file} is needed for the initial state; move it away, or name another folder with --out`,
     );
   const packed = plan.application?.packed;
@@ -177,7 +176,7 @@ function writeGenesisWithStateFile(plan: ChainPlan, state: InitialState, code: A
   const mode = plan.isPrivate === true ? FILE_MODES.ownerOnly : FILE_MODES.shared;
   const stateFile = writeStateFile(state, writer, { file, mode, rules: plan.rules ?? 1, checker: code });
   try {
-    const genesis = orThrow(createGenesisFile({ ...plan, stateFile }), EXIT.usage);
+    const genesis = unwrapOrFail(createGenesisFile({ ...plan, stateFile }), "invalid");
     writeGenesis(out, genesis);
     return genesis;
   } catch (error) {
@@ -191,7 +190,7 @@ function parseLimits(given: readonly string[]): Record<string, unknown> {
   const entries = given.map((text): [string, unknown] => {
     const [, name, written] = /^(\w+)=(.*)$/.exec(text) ?? [];
     if (name === undefined || written === undefined)
-      throw new CliError(EXIT.usage, `--limit ${text}: must be NAME=VALUE, such as signaturesRequired=true`);
+      throw new Failure("invalid", `--limit ${text}: must be NAME=VALUE, such as signaturesRequired=true`);
     const value = parseLimitValue(name, written);
     const json = /^(?:true|false|0|[1-9]\d*)$/.test(value) ? parseStrictJson(value) : undefined;
     return [name, json?.ok ? json.value : value];
@@ -205,7 +204,7 @@ function writeGenesis(file: string, genesis: GenesisFile): void {
   } catch (error) {
     if (getSystemErrorCode(error) === "EEXIST") throw createFileExistsError(file);
     const remedy = error instanceof TooLarge ? "; leave --rules out, so that the state gets a file of its own" : "";
-    throw new CliError(EXIT.unreachable, describeWriteError(file, error) + remedy);
+    throw new Failure("unavailable", describeWriteError(file, error) + remedy);
   }
 }
 
@@ -218,9 +217,9 @@ function writeBesideGenesis(packed: Packed, genesisFile: string): string {
   return writePackedFile(isFree ? usual : `${stem}-${shortenId(packed.code)}${PACKED_SUFFIX}`, packed);
 }
 
-function createFileExistsError(file: string): CliError {
-  return new CliError(
-    EXIT.usage,
+function createFileExistsError(file: string): Failure {
+  return new Failure(
+    "invalid",
     `${file} exists already, and each run creates a different chain; delete it, or use --out`,
   );
 }

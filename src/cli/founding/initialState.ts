@@ -14,7 +14,8 @@ import { GenesisStateBuilder } from "../../snapshot/genesisStateBuilder.ts";
 import { type JsonPiece, readJsonLines, readJsonMembers } from "../../system/streamingJsonReader.ts";
 import { getErrorMessage, getSystemErrorCode, describeReadError } from "../../system/systemError.ts";
 import { describeJsonSyntaxError, readText, TooLarge } from "../../system/textFile.ts";
-import { CliError, EXIT, isSystemError, throwWriteError } from "../error.ts";
+import { Failure, type FailureKind } from "../../system/failure.ts";
+import { isSystemError, throwWriteError } from "../error.ts";
 import { formatStateProgress, openProgressLine } from "../backup/progressLine.ts";
 import { printError } from "../terminal.ts";
 
@@ -39,7 +40,7 @@ export type InitialState =
   | { readonly kind: "pieces"; readonly name: string; readonly readChunks: () => Iterable<StateChunk> };
 
 /**
- * Reads `--initial-state`, which is inline JSON or a file. Throws CliError.
+ * Reads `--initial-state`, which is inline JSON or a file. Throws a Failure.
  * @param isSplit whether a large object is read member by member, which is valid only for `kv`
  */
 export function readInitialState(given: string, isSplit: boolean): InitialState {
@@ -56,28 +57,28 @@ export function readInitialState(given: string, isSplit: boolean): InitialState 
     if (isSplit && statSync(given).size > IN_GENESIS_MAX_BYTES) return inPieces(readJsonMembers);
     text = readText(given, SINGLE_VALUE_MAX_BYTES);
   } catch (error) {
-    throw new CliError(
-      EXIT.unreachable,
+    throw new Failure(
+      "unavailable",
       describeReadError(given, error) + (error instanceof TooLarge ? `; ${USE_JSONL_HINT}` : ""),
     );
   }
-  return { kind: "whole", name: given, value: parseStateJson(given, text, EXIT.unreachable) };
+  return { kind: "whole", name: given, value: parseStateJson(given, text, "unavailable") };
 }
 
 function* parseChunks(file: string, pieces: Iterable<JsonPiece>): Generator<StateChunk, void, undefined> {
   try {
-    for (const { text, line } of pieces) yield { value: parseStateJson(file, text, EXIT.unreachable, line), line };
+    for (const { text, line } of pieces) yield { value: parseStateJson(file, text, "unavailable", line), line };
   } catch (error) {
-    throw error instanceof CliError ? error : new CliError(EXIT.unreachable, describeReadError(file, error));
+    throw error instanceof Failure ? error : new Failure("unavailable", describeReadError(file, error));
   }
 }
 
-/** Parses JSON. Throws CliError for duplicate keys, and for numbers that would lose digits. */
-function parseStateJson(name: string, text: string, status: CliError["status"] = EXIT.usage, line?: number): unknown {
+/** Parses JSON. Throws a Failure for duplicate keys, and for numbers that would lose digits. */
+function parseStateJson(name: string, text: string, kind: FailureKind = "invalid", line?: number): unknown {
   const json = parseStrictJson(text, line);
   if (!json.ok)
-    throw new CliError(
-      status,
+    throw new Failure(
+      kind,
       `${formatLocation(name, line)} ${json.error === NOT_JSON ? describeJsonError(text) : json.error}`,
     );
   return json.value;
@@ -148,7 +149,7 @@ function warnOfMisfits(application: Application, state: StateView, rules: number
   );
 }
 
-/** Runs the application's `initialize`, and writes the resulting state to a file. Throws CliError. */
+/** Runs the application's `initialize`, and writes the resulting state to a file. Throws a Failure. */
 export function writeStateFile(
   given: InitialState,
   application: Application,
@@ -167,29 +168,29 @@ export function writeStateFile(
       application.initialize(value, state, application.version, rules);
       isEmpty = false;
     }
-    if (isEmpty) throw new CliError(EXIT.usage, `${given.name} has no entries; leave --initial-state out`);
+    if (isEmpty) throw new Failure("invalid", `${given.name} has no entries; leave --initial-state out`);
     erase();
     warnOfMisfits(checker, state, rules);
     return state.write(file, mode, (bytes) => show(() => formatStateProgress("writing", bytes)));
   } catch (error) {
-    if (error instanceof CliError || isSystemError(error)) throwWriteError(file, error);
+    if (error instanceof Failure || isSystemError(error)) throwWriteError(file, error);
     if (getSystemErrorCode(error)?.startsWith("SQLITE_")) {
       const remedy = "name a directory with room for the state in SQLITE_TMPDIR";
-      throw new CliError(
-        EXIT.unreachable,
+      throw new Failure(
+        "unavailable",
         `the temporary database cannot be written: ${getErrorMessage(error)}; ${remedy}`,
       );
     }
     const isTooLarge = error instanceof Stopped && error.code === "TOO_MUCH_MEMORY";
     const remedy = given.kind === "whole" ? USE_JSONL_HINT : "make the line shorter";
-    throw new CliError(EXIT.usage, `${place}: ${getErrorMessage(error)}${isTooLarge ? `; ${remedy}` : ""}`);
+    throw new Failure("invalid", `${place}: ${getErrorMessage(error)}${isTooLarge ? `; ${remedy}` : ""}`);
   } finally {
     erase();
     state.close();
   }
 }
 
-/** Throws CliError if a key of `kv` occurs twice in the initial state. */
+/** Throws a Failure if a key of `kv` occurs twice in the initial state. */
 function assertNoDuplicateKeys(
   { name, readChunks }: Extract<InitialState, { kind: "pieces" }>,
   state: GenesisStateBuilder,
@@ -204,5 +205,5 @@ function assertNoDuplicateKeys(
     first = piece.line ?? line;
     break;
   }
-  throw new CliError(EXIT.unreachable, `${name} ${new RepeatedName(known, line, first).message}`);
+  throw new Failure("unavailable", `${name} ${new RepeatedName(known, line, first).message}`);
 }

@@ -17,7 +17,8 @@ import { getMemberFileName, readUnusedKeyMarker, type UnusedKey } from "../../di
 import { findAddressFault } from "../../directory/publicAddress.ts";
 import { withStateProgress } from "../backup/progressLine.ts";
 import { confirm, printBeforeConfirm } from "../confirm.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { type ExitStatus, unwrapDirectoryResult } from "../error.ts";
 import {
   FETCHES_CODE_NOTE,
   findInitialStateFile,
@@ -40,10 +41,10 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
   const genesis = readGenesis(genesisFile);
   if (flags.fingerprint !== undefined) requireMatchingFingerprint(genesisFile, genesis, flags.fingerprint);
   const isPrepared = existsSync(join(dir, NODE_FILES.key));
-  orThrow(isPrepared ? checkKeyDirectoryUnused(dir, genesis) : checkDirectoryEmpty(dir));
+  unwrapDirectoryResult(isPrepared ? checkKeyDirectoryUnused(dir, genesis) : checkDirectoryEmpty(dir));
   if (!isPrepared && flags.voteRecord !== undefined)
-    throw new CliError(EXIT.usage, `--vote-record: ${dir} has no ${NODE_FILES.key}; copy the saved key there first`);
-  const key = isPrepared ? orThrow(readNodeKey(join(dir, NODE_FILES.key))) : generateNodeKey();
+    throw new Failure("invalid", `--vote-record: ${dir} has no ${NODE_FILES.key}; copy the saved key there first`);
+  const key = isPrepared ? unwrapOrFail(readNodeKey(join(dir, NODE_FILES.key))) : generateNodeKey();
   const unused = isPrepared ? readUnusedKeyMarker(dir, key) : undefined;
   const isLost =
     isPrepared && isVoteRecordLost(flags.voteRecord ?? inferVoteRecordMode(unused), describeKeyReuseRisk(dir, unused));
@@ -52,14 +53,14 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
   if (unused !== undefined) requireMemberMatchesGenesis(unused.member, genesis, flags.follower === true);
   if (unused !== undefined && own !== undefined) requireOrganisationInGenesis(unused.member, genesis);
   if (own !== undefined && flags.follower)
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       `--follower: the genesis names this key as the producer ${own.name}; leave the flag out`,
     );
   const fault = findAddressFault(genesis.producers);
   // An address problem is fatal only for a founding producer, who can still ask for a corrected genesis.
   if (fault !== undefined && own !== undefined && !isLost)
-    throw new CliError(EXIT.no, `${genesisFile}: ${fault}\nAsk for a corrected genesis`);
+    throw new Failure("refused", `${genesisFile}: ${fault}\nAsk for a corrected genesis`);
   if (fault !== undefined) printError(`warning: ${genesisFile}: ${fault}\nName a node that can be dialed with --peer`);
 
   const config = readSavedConfig(dir);
@@ -73,7 +74,7 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
     ? { firstCode: packGenesisCode(keptModule, resolve(dir), genesis) }
     : chooseApplicationForJoin(flags.application, genesis, genesisFile);
   const settings = toNodeSettings(dir, name, flags, chosen);
-  const { code } = (chosen?.packed && orThrow(readInitialCode(dir, chosen.module, genesis), EXIT.usage)) ?? {};
+  const { code } = (chosen?.packed && unwrapOrFail(readInitialCode(dir, chosen.module, genesis), "invalid")) ?? {};
   if (code !== undefined && genesis.terms.code !== undefined && code !== genesis.terms.code) {
     const what = `${chosen?.module} says that it is a later version, and it runs before the chain can confirm that`;
     printError(`warning: ${what}. Compare its hash with the code in cairn producers at a member: ${code}`);
@@ -92,8 +93,8 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
     createNodeDirectory(dir, { ...node, onStateRead }, config?.applicationModule),
   );
   if (!made.ok && made.error.code === "APPLICATION_UNKNOWN")
-    throw new CliError(EXIT.usage, [...made.error.messages, "--application FILE names the application"].join("\n"));
-  orThrow(made);
+    throw new Failure("invalid", [...made.error.messages, "--application FILE names the application"].join("\n"));
+  unwrapDirectoryResult(made);
   const sources =
     firstCode === undefined
       ? readSourcesNote(getGenesisNotePath(genesisFile), genesis.chainId)
@@ -118,10 +119,10 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
 function requireMatchingFingerprint(file: string, genesis: GenesisFile, given: string): void {
   const digits = given.replaceAll(/[\s:-]/g, "").toLowerCase();
   if (!/^[0-9a-f]{1,64}$/.test(digits) || digits.length < FINGERPRINT_DIGITS)
-    throw new CliError(EXIT.usage, `--fingerprint: give all ${FINGERPRINT_DIGITS} hex digits; fewer could be forged`);
+    throw new Failure("invalid", `--fingerprint: give all ${FINGERPRINT_DIGITS} hex digits; fewer could be forged`);
   if (genesis.chainId.startsWith(digits)) return;
   const what = `${file} has the fingerprint ${formatFingerprint(genesis)}, not ${given}`;
-  throw new CliError(EXIT.no, `${what}: it is a different genesis, or was altered. Nothing was changed`);
+  throw new Failure("refused", `${what}: it is a different genesis, or was altered. Nothing was changed`);
 }
 
 function inferVoteRecordMode(unused: UnusedKey | undefined): "first" | undefined {
@@ -133,7 +134,7 @@ function describeKeyReuseRisk(dir: string, unused: UnusedKey | undefined): strin
 }
 
 /**
- * Throws a CliError unless this node's producer entry in the genesis matches its `NAME.member.json`. A follower may
+ * Throws a Failure unless this node's producer entry in the genesis matches its `NAME.member.json`. A follower may
  * have no entry.
  */
 function requireMemberMatchesGenesis(member: GenesisProducer, { producers }: GenesisFile, isFollower: boolean): void {
@@ -148,15 +149,15 @@ function requireMemberMatchesGenesis(member: GenesisProducer, { producers }: Gen
       other === undefined
         ? `the genesis does not name ${member.name} as a producer`
         : `the genesis names ${other.name} at ${other.address} with the key ${other.key}, and your key is ${member.key}`;
-    throw new CliError(
-      EXIT.no,
+    throw new Failure(
+      "refused",
       `${what}\n${remedy}\nTo join a running chain and become a producer later, add --follower`,
     );
   }
   for (const field of ["name", "address", "governanceKey"] as const) {
     if (entry[field] === member[field]) continue;
     const what = `the genesis has your key with the ${field} ${entry[field] ?? "none"}, and your member file says ${member[field] ?? "none"}`;
-    throw new CliError(EXIT.no, `${what}\n${remedy}`);
+    throw new Failure("refused", `${what}\n${remedy}`);
   }
 }
 
@@ -164,7 +165,7 @@ function readSavedConfig(dir: string): { readonly name: string; readonly applica
   if (!existsSync(join(dir, NODE_FILES.config))) return undefined;
   const loaded = loadConfig(dir, { environment: process.env });
   if (loaded.ok) return loaded.value.config;
-  throw new CliError(EXIT.usage, loaded.error.problems.join("\n"));
+  throw new Failure("invalid", loaded.error.problems.join("\n"));
 }
 
 function listJoinInstructions({ terms }: GenesisFile, key: string, member: GenesisProducer | undefined): string[] {

@@ -8,7 +8,8 @@ import { generateNodeKey } from "../../directory/keys.ts";
 import { createMemberDirectory } from "../../directory/memberDirectory.ts";
 import { findAddressFault, parseHostAndPort, getDefaultListenAddress } from "../../directory/publicAddress.ts";
 import { toValueIssue } from "../../directory/zodIssue.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { type ExitStatus, unwrapDirectoryResult } from "../error.ts";
 import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import { requireValidNameAndAddress } from "./found.ts";
@@ -20,7 +21,7 @@ import type { Flags } from "./commands.ts";
 
 export function memberCommand(dir: string, flags: Flags["member"]): ExitStatus {
   if (flags.address === "")
-    throw new CliError(EXIT.usage, "--address: must be HOST:PORT, or none for a node that only dials out");
+    throw new Failure("invalid", "--address: must be HOST:PORT, or none for a node that only dials out");
   const key = generateNodeKey();
   const member = {
     name: flags.name ?? deriveNodeName(dir),
@@ -30,24 +31,24 @@ export function memberCommand(dir: string, flags: Flags["member"]): ExitStatus {
   const parsed = producerSchema.safeParse(member);
   if (!parsed.success) {
     const { path, message } = toValueIssue(parsed.error, member);
-    throw new CliError(EXIT.usage, `--${path}: ${message}`);
+    throw new Failure("invalid", `--${path}: ${message}`);
   }
   requireValidNameAndAddress(member);
   const fault = findAddressFault([member]);
-  if (fault !== undefined) throw new CliError(EXIT.usage, `${fault}\n--listen sets where the node itself listens`);
+  if (fault !== undefined) throw new Failure("invalid", `${fault}\n--listen sets where the node itself listens`);
   const { name, address } = member;
   const listen = flags.listen ?? getDefaultListenAddress(address || "127.0.0.1:26600");
   const given = toNodeSettings(dir, name, { ...flags, listen }, undefined);
   const { port } = parseHostAndPort(listen);
-  if (port === 0) throw new CliError(EXIT.usage, `--listen ${listen}: a producer needs a fixed port`);
+  if (port === 0) throw new Failure("invalid", `--listen ${listen}: a producer needs a fixed port`);
   const http = flags.http ?? `127.0.0.1:${port === 65_535 ? port - 1 : port + 1}`;
   const settings = { ...given, "http.listen": http, ...(address !== "" && { "p2p.announce": [address] }) };
-  orThrow(checkDirectoryEmpty(dir));
+  unwrapDirectoryResult(checkDirectoryEmpty(dir));
   const organisation = createOrganisation(name, flags);
   const governed =
     flags.governanceKey === undefined ? {} : { governanceKey: resolveGovernanceKey(flags.governanceKey) };
   const whole = { ...member, ...governed, ...(organisation && { organisation }) };
-  const file = orThrow(createMemberDirectory(dir, whole, key, settings));
+  const file = unwrapDirectoryResult(createMemberDirectory(dir, whole, key, settings));
   return printResult(flags, { dir, file, ...whole, listen, http }, () =>
     [
       `made ${dir}: its private key stays on this machine`,

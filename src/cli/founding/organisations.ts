@@ -13,7 +13,7 @@ import {
   NOT_PUBLIC_KEY_MESSAGE,
   resolvePublicKey,
 } from "../../directory/signing/publicKey.ts";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 import { resolveNamedPublicKey } from "../setup/keyNames.ts";
 import { printError } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
@@ -23,7 +23,7 @@ const NAME_PATTERN = /^[a-z0-9][a-z0-9-]{0,39}$/;
 const NAME_RULE = "has up to 40 lower-case letters, digits and hyphens, and does not begin with a hyphen";
 
 /**
- * Builds the organisation that the flags of `cairn member` describe, and generates missing key files. Throws CliError
+ * Builds the organisation that the flags of `cairn member` describe, and generates missing key files. Throws a Failure
  * or a Failure.
  */
 export function createOrganisation(
@@ -31,7 +31,7 @@ export function createOrganisation(
   { admin = [], title, encryptionKey }: Flags["member"],
 ): Organisation | undefined {
   const refuse = (why: string): never => {
-    throw new CliError(EXIT.usage, why);
+    throw new Failure("invalid", why);
   };
   if (admin.length === 0)
     return (title ?? encryptionKey) === undefined ? undefined : refuse("--title and --encryption-key need --admin");
@@ -59,7 +59,7 @@ export function createOrganisation(
 export function requireValidKeys({ admins, encryptionKey }: Organisation, file: string): void {
   for (const [name, key] of Object.entries(admins))
     if (!isPublicKey(key))
-      throw new CliError(EXIT.usage, `${file}: organisation.admins.${name} ${NOT_PUBLIC_KEY_MESSAGE}`);
+      throw new Failure("invalid", `${file}: organisation.admins.${name} ${NOT_PUBLIC_KEY_MESSAGE}`);
   if (encryptionKey !== undefined) requireValidEncryptionKey(encryptionKey, `${file}: organisation.encryptionKey`);
 }
 
@@ -69,7 +69,7 @@ function requireValidEncryptionKey(key: string, where: string): void {
     new Encrypter().addRecipient(key);
   } catch {
     const why = /AGE-SECRET-KEY-/i.test(key) ? "this is the secret key" : "its form or checksum is wrong";
-    throw new CliError(EXIT.usage, `${where}: must be an age recipient, but ${why}; age-keygen -y FILE prints it`);
+    throw new Failure("invalid", `${where}: must be an age recipient, but ${why}; age-keygen -y FILE prints it`);
   }
 }
 
@@ -92,8 +92,8 @@ export function withOrganisations(
     (name) => Object.hasOwn(given, name) && !isDeepStrictEqual(given[name], added[name]),
   );
   if (twice !== undefined)
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       `the organisation ${twice} is in its member file and in ${source}; remove it from ${source}`,
     );
   return { ...rest, organisations: { ...added, ...given } };
@@ -101,10 +101,10 @@ export function withOrganisations(
 
 function requireObject(value: unknown, what: string): Readonly<Record<string, unknown>> {
   if (isObject(value)) return value;
-  throw new CliError(EXIT.usage, `${what} must be an object, because member files add organisations to it`);
+  throw new Failure("invalid", `${what} must be an object, because member files add organisations to it`);
 }
 
-/** Throws a CliError unless a founder's organisation in the genesis matches the founder's member file. */
+/** Throws a Failure unless a founder's organisation in the genesis matches the founder's member file. */
 export function requireOrganisationInGenesis({ name, organisation }: Member, { application }: GenesisFile): void {
   if (organisation === undefined || application.name === "kv") return;
   if (application.stateFile !== undefined) {
@@ -118,5 +118,5 @@ export function requireOrganisationInGenesis({ name, organisation }: Member, { a
     found === undefined
       ? `the genesis lacks the organisation ${name} of your member file`
       : `the genesis has the organisation ${name} as ${JSON.stringify(found)}, and your member file says ${JSON.stringify(organisation)}`;
-  throw new CliError(EXIT.no, `${what}\nNothing was changed. Ask the founder for a genesis with your member file`);
+  throw new Failure("refused", `${what}\nNothing was changed. Ask the founder for a genesis with your member file`);
 }

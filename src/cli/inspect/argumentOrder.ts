@@ -1,7 +1,7 @@
 /** Reorders `cairn inspect WHERE blocks`, because commander requires a subcommand directly after its parent command. */
 import { existsSync } from "node:fs";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 
 /**
  * Moves the subcommand to the front of the arguments after `cairn inspect`. Flags may appear anywhere. Throws a usage
@@ -26,12 +26,12 @@ export function moveSubcommandFirst(words: readonly string[], { commands }: Comm
     const [first, second] = [words[where as number], words[what] as string];
     if (isCommand(second) || !isCommand(first)) return [second, ...words.toSpliced(what, 1)];
     if (wantsHelp) return [first as string, "--help"];
-    throw new CliError(EXIT.usage, `the node comes before the command: cairn inspect ${second} ${first}`);
+    throw new Failure("invalid", `the node comes before the command: cairn inspect ${second} ${first}`);
   }
   if (where === undefined || wantsHelp) return [...words];
   // A lone operand is the node, also if its directory has the name of a subcommand.
   const only = words[where] as string;
   if (isCommand(only) && !existsSync(only))
-    throw new CliError(EXIT.usage, `name a node's directory or URL before the command: cairn inspect WHERE ${only}`);
+    throw new Failure("invalid", `name a node's directory or URL before the command: cairn inspect WHERE ${only}`);
   return ["summary", ...words];
 }

@@ -1,7 +1,8 @@
 /** The subcommands of `cairn inspect`. Each validates its arguments before it opens the node's URL or directory. */
 import { type ChainSource, loadGenesis } from "../../inspect/source/chainSource.ts";
 import { normalizeHex } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { StaleResponseTracker } from "../staleNodes.ts";
 import { inspectBlock, inspectBlocks } from "./inspectBlocks.ts";
 import { inspectExport } from "./inspectExport.ts";
@@ -61,7 +62,7 @@ export function lostCommand(where: string, given: string | undefined, flags: Ins
 
 export function exportCommand(where: string, flags: Flags["exportBlocks"]): Promise<ExitStatus> {
   if (flags.json && flags.format === "protobuf")
-    throw new CliError(EXIT.usage, "--json and --format protobuf: give one of them");
+    throw new Failure("invalid", "--json and --format protobuf: give one of them");
   const mode = /^\d+$/.test(flags.to ?? "") ? "salvage" : undefined;
   // Check whether the node lags behind only if the export has no fixed end height; otherwise lagging is harmless.
   const stale = mode === undefined ? new StaleResponseTracker() : undefined;
@@ -83,8 +84,8 @@ const ARGUMENT_PARSERS: Readonly<Record<ProofKind, (given: string) => string>> =
   block(given) {
     const ref = normalizeHex(given);
     if (/^(?:head|irreversible|\d{1,15}|[0-9a-f]{8,64})$/.test(ref)) return ref;
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       `${ref} is not a REF: a height, an id or at least 8 digits of one, head or irreversible`,
     );
   },

@@ -5,7 +5,8 @@ import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { toVoteRecordJson } from "../../inspect/source/voteRecordJson.ts";
 import { toPrintable, shortenId } from "../../system/displayText.ts";
 import { readJson } from "../../system/textFile.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { parseTrustedGenesis } from "../proofs/audit.ts";
 import { colourize, formatTable } from "../terminal.ts";
 import {
@@ -52,7 +53,7 @@ export async function inspectCertificates(source: ChainSource, flags: RangeFlags
 export async function inspectVotes(source: ChainSource, flags: InspectFlags): Promise<ExitStatus> {
   const vote = source.directory?.readVoteRecord();
   if (vote === undefined)
-    throw new CliError(EXIT.usage, "inspect votes: a node does not serve its vote record; give its directory");
+    throw new Failure("invalid", "inspect votes: a node does not serve its vote record; give its directory");
   const { producers } = await source.getProducerHistory();
   const names = new Map(producers.map(({ key, name }) => [key, name]));
   outputResult(flags, toVoteRecordJson(vote), () => formatVoteRecord(vote, names));

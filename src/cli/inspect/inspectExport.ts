@@ -4,7 +4,8 @@ import { exportBlocks } from "../../inspect/exportChain.ts";
 import { withGzip } from "../../system/gzip.ts";
 import { type Sink, streamToNewFile } from "../../system/streamedFile.ts";
 import { formatPercentDone, type ShowProgress, withProgress } from "../backup/progressLine.ts";
-import { CliError, EXIT, type ExitStatus, throwWriteError } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus, throwWriteError } from "../error.ts";
 import { parseHeightFlag, parseIntegerFlag } from "../input.ts";
 import { printError, printJson } from "../terminal.ts";
 import { exportIsolatedCode } from "../backup/replayCode.ts";
@@ -59,8 +60,8 @@ async function resolveExportFlags(source: ChainSource, flags: Flags["exportBlock
   const limit = flags.limit === undefined ? Number.POSITIVE_INFINITY : parseIntegerFlag("--limit", flags.limit, 1);
   const { to: end = "irreversible" } = flags;
   if (end === "head" && isProtobuf)
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       "--to head needs --format jsonl: protobuf cannot mark blocks that are not irreversible",
     );
   const named =

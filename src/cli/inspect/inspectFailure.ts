@@ -1,4 +1,6 @@
-/** `cairn inspect WHERE explain ID`: shows the message and the line of the error with which a transaction has failed. */
+/**
+ * `cairn inspect WHERE explain ID`: shows the message and the line of the error with which a transaction has failed.
+ */
 import { formatErrorWithLocation } from "../../application/faultMessages.ts";
 import { isSuccessReceipt } from "../../client/receiptJson.ts";
 import { findThrownError } from "../../inspect/explainFailure.ts";
@@ -6,7 +8,8 @@ import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { findTransaction } from "../../inspect/source/search.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { withProgress } from "../backup/progressLine.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { formatFields } from "../terminal.ts";
 import { type InspectFlags, outputResult } from "./inspectFlags.ts";
 import { showSearchProgress } from "./inspectTransactions.ts";
@@ -14,13 +17,13 @@ import { showSearchProgress } from "./inspectTransactions.ts";
 export async function inspectFailure(source: ChainSource, digits: string, flags: InspectFlags): Promise<ExitStatus> {
   const { id, chainId, status, height, index, receipt } = await findTransaction(source, digits, showSearchProgress);
   if (chainId !== undefined)
-    throw new CliError(
-      EXIT.no,
+    throw new Failure(
+      "refused",
       `${id} belongs to chain ${chainId}, which this one continues; inspect a directory of it`,
     );
   if (status !== "irreversible" || height === undefined || index === undefined)
-    throw new CliError(EXIT.no, `${id} is in no irreversible block; try again later`);
-  if (receipt !== undefined && isSuccessReceipt(receipt)) throw new CliError(EXIT.no, `${id} has not failed`);
+    throw new Failure("refused", `${id} is in no irreversible block; try again later`);
+  if (receipt !== undefined && isSuccessReceipt(receipt)) throw new Failure("refused", `${id} has not failed`);
   const thrown = await withProgress((show) =>
     findThrownError(source, { height, index }, flags, (at) => show(() => `executing block ${at} of ${height}`)),
   );

@@ -6,7 +6,8 @@ import type { SearchRange } from "../../inspect/source/search.ts";
 import { escapeKeepingColours } from "../../system/displayText.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { writeExclusive } from "../../system/atomicFile.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { parseHeightFlag, parseIntegerFlag } from "../input.ts";
 import { formatJson, printError, printResult } from "../terminal.ts";
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
@@ -22,23 +23,23 @@ export type RangeFlags = Flags["blocks"];
 export type KeyFlags = Flags["proof"];
 
 /**
- * Throws a CliError for a flag that would have no effect, or if the `--out` file exists.
+ * Throws a Failure for a flag that would have no effect, or if the `--out` file exists.
  * @param executes whether the subcommand re-executes the chain
  */
 export function checkFlags(where: string, flags: InspectFlags, executes: boolean): void {
   if (!isUrlArgument(where) && flags.token !== undefined)
-    throw new CliError(EXIT.usage, "--token is only for a URL; a directory needs none");
+    throw new Failure("invalid", "--token is only for a URL; a directory needs none");
   if (isUrlArgument(where) && flags.application !== undefined && !executes)
-    throw new CliError(EXIT.usage, "with a URL, --application is only for verify and history --collection");
+    throw new Failure("invalid", "with a URL, --application is only for verify and history --collection");
   if (flags.out !== undefined && existsSync(flags.out))
-    throw new CliError(EXIT.unreachable, `${flags.out} exists already; delete it, or name another file with --out`);
+    throw new Failure("unavailable", `${flags.out} exists already; delete it, or name another file with --out`);
 }
 
 const LIMIT_DEFAULT = "20";
 const LIMIT_MAX = 100_000;
 
 /**
- * Parses `--from`, `--to` and `--limit`. Throws CliError.
+ * Parses `--from`, `--to` and `--limit`. Throws a Failure.
  * @param top whether the range may extend to the head block or only to the irreversible block
  * @param listsTransactions whether `--to` may be HEIGHT.INDEX, the place of a transaction in its block
  */
@@ -60,8 +61,8 @@ export async function resolveRangeFlags(
   const summary = await source.getSummary();
   const { height: newest } = summary[top];
   if (named !== undefined && named > newest)
-    throw new CliError(
-      EXIT.no,
+    throw new Failure(
+      "refused",
       `--to ${named}: the ${top === "head" ? top : "irreversible block"} is at height ${newest}`,
     );
   return { from, to: named ?? Math.min(newest, summary[given as typeof top].height), limit };
@@ -100,7 +101,7 @@ export function outputResult<T>(
   try {
     writeExclusive(out, `${escapeKeepingColours(text)}\n`);
   } catch (error) {
-    throw new CliError(EXIT.unreachable, describeWriteError(out, error));
+    throw new Failure("unavailable", describeWriteError(out, error));
   }
   printError(`wrote ${out}`);
   return EXIT.ok;

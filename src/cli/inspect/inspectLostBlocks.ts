@@ -7,7 +7,8 @@ import type { LostBlockAnswer } from "../../api/history.ts";
 import { describeLostTransaction, describeWhyBlockLost } from "../../client/lostBlockText.ts";
 import { type ChainSource, createAmbiguityError } from "../../inspect/source/chainSource.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { colourize, formatFields, formatTable } from "../terminal.ts";
 import { type InspectFlags, outputResult } from "./inspectFlags.ts";
 import { type ProducerNameLookup, createNameLookup } from "./producerNames.ts";
@@ -28,8 +29,8 @@ export async function inspectLostBlocks(
   if (digits !== undefined) {
     const status = await showLostBlock(source, digits, flags);
     if (status !== undefined) return status;
-    throw new CliError(
-      EXIT.no,
+    throw new Failure(
+      "refused",
       `this node has no record of a lost block ${digits}; a node knows only the blocks that reached it`,
     );
   }

@@ -2,7 +2,8 @@
 import type { Question } from "../../client/light/expectedSubject.ts";
 import { checkSaved } from "../../client/light/savedProof.ts";
 import { toPrintable } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { printError } from "../terminal.ts";
 import { createNoSuchBlockError } from "../../inspect/source/missingHistoryMessages.ts";
 import { type KeyFlags, outputResult } from "./inspectFlags.ts";
@@ -33,8 +34,8 @@ export async function inspectProof(
   if (verdict.kind === "state" && flags.collection !== undefined) warnOfKeyForm(proof);
   if (verdict.kind !== "nothing") return outputResult({ ...flags, json: true }, file, String);
   const remedy = "try again if the producers are changing, otherwise ask another node";
-  throw new CliError(
-    EXIT.no,
+  throw new Failure(
+    "refused",
     `this node's proof cannot be verified with the genesis alone: ${toPrintable(verdict.why)}; ${remedy}`,
   );
 }
@@ -53,7 +54,7 @@ async function resolveProofSubject(
     ];
   }
   if (flags.collection !== undefined || flags.encoding !== undefined)
-    throw new CliError(EXIT.usage, `inspect proof ${kind}: --collection and --encoding are only for proof key`);
+    throw new Failure("invalid", `inspect proof ${kind}: --collection and --encoding are only for proof key`);
   if (kind === "block") {
     const block = await source.findBlock(ref);
     if (block === undefined) throw await createNoSuchBlockError(source, ref);
@@ -61,10 +62,10 @@ async function resolveProofSubject(
   }
   const { id, chainId, height } = await findTransaction(source, ref, showSearchProgress);
   if (chainId !== undefined)
-    throw new CliError(
-      EXIT.no,
+    throw new Failure(
+      "refused",
       `the transaction is in chain ${chainId}, which this one continues: inspect a directory of that chain`,
     );
-  if (height === undefined) throw new CliError(EXIT.no, "the transaction is not in a block yet; try again later");
+  if (height === undefined) throw new Failure("refused", "the transaction is not in a block yet; try again later");
   return [{ kind, id }, { id }];
 }

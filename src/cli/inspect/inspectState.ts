@@ -12,7 +12,8 @@ import { type SearchRange, searchBlockRange } from "../../inspect/source/search.
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { toBytesJson } from "../../kv/kvJson.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { formatTable, printError } from "../terminal.ts";
 import { type KeyFlags, type RangeFlags, resolveRangeFlags } from "./inspectFlags.ts";
 import { printSearchResults, showSearchProgress, formatTransactionTable } from "./inspectTransactions.ts";
@@ -29,7 +30,7 @@ export async function resolveStateKey(
   { collection, encoding }: KeyFlags,
 ): Promise<StateKey> {
   const refuse = (why: string): never => {
-    throw new CliError(EXIT.usage, why);
+    throw new Failure("invalid", why);
   };
   const { application } = await source.getSummary();
   if (application === "kv") {
@@ -51,7 +52,7 @@ export async function resolveStateKey(
   try {
     return { collection, key, range: toEntryRange(collection, key) };
   } catch (error) {
-    throw error instanceof ClientError ? new CliError(EXIT.usage, `${text}: ${error.message}`) : error;
+    throw error instanceof ClientError ? new Failure("invalid", `${text}: ${error.message}`) : error;
   }
 }
 

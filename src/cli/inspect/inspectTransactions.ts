@@ -16,7 +16,8 @@ import {
 } from "../../inspect/source/search.ts";
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { normalizeHex, toPrintable, shortenId, formatUtcTime, elideCiphertext } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { colourize, formatFields, formatTable } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import {
@@ -40,7 +41,7 @@ const UNCOMMITTED_LISTED_MAX = 20;
 export function parseHexPrefix(text: string, what: string): string {
   const digits = normalizeHex(text);
   if (/^[0-9a-f]{8,64}$/.test(digits)) return digits;
-  throw new CliError(EXIT.usage, `${text}: ${what} is 64 hex digits; give at least the first 8`);
+  throw new Failure("invalid", `${text}: ${what} is 64 hex digits; give at least the first 8`);
 }
 
 /** Summarizes a transaction's operations in one short line. */
@@ -100,7 +101,7 @@ export function showSearchProgress(height: number | undefined): void {
 
 export async function inspectTransactions(source: ChainSource, flags: Flags["transactions"]): Promise<ExitStatus> {
   const { author, text } = flags;
-  if (text === "") throw new CliError(EXIT.usage, "--text must have at least one character");
+  if (text === "") throw new Failure("invalid", "--text must have at least one character");
   const wanted = {
     ...(author !== undefined && { author: parseHexPrefix(author, "an author's key") }),
     ...(text !== undefined && { text }),

@@ -7,7 +7,7 @@ import { describeWithSalvageHint } from "../../inspect/lastGoodBlock.ts";
 import { createCliClient, type ClientFlags } from "../client.ts";
 import { findTruncationError } from "../../storage/chain/chainReader.ts";
 import { StorageError } from "../../storage/types.ts";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 import { printError } from "../terminal.ts";
 
 export interface SourceOptions extends Pick<ClientFlags, "token"> {
@@ -16,7 +16,7 @@ export interface SourceOptions extends Pick<ClientFlags, "token"> {
   readonly onStale?: OnStale | undefined;
 }
 
-/** Opens a node's URL or directory as a chain source. Throws StorageError or CliError. */
+/** Opens a node's URL or directory as a chain source. Throws StorageError or Failure. */
 export function openChainSource(where: string, { token, application, mode, onStale }: SourceOptions = {}): ChainSource {
   if (isUrlArgument(where)) return createHttpSource(createCliClient({ url: where, token }, undefined, onStale));
   const source = createDirectorySource(ChainDirectory.open(where, application, mode));
@@ -30,8 +30,8 @@ export function isUrlArgument(where: string): boolean {
   return /^https?:\/\//i.test(where) || (/^[^/\\]+:\d+$/.test(where) && !existsSync(where));
 }
 
-/** Converts a damaged-database error to a CliError that reports the last good block. Returns other errors unchanged. */
+/** Converts a damaged-database error to a Failure that reports the last good block. Returns other errors unchanged. */
 export function explainDatabaseDamage(error: unknown, where: string): unknown {
   const isDamage = error instanceof StorageError && (error.code === "DAMAGED" || error.code === "TRUNCATED");
-  return isDamage ? new CliError(EXIT.no, describeWithSalvageHint(error, where)) : error;
+  return isDamage ? new Failure("refused", describeWithSalvageHint(error, where)) : error;
 }

@@ -4,7 +4,7 @@ import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { createNoSuchBlockError } from "../../inspect/source/missingHistoryMessages.ts";
 import { formatUtcTime } from "../../system/displayText.ts";
 import { parseIsoTime, type TimeSpan } from "../../system/isoTime.ts";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 import { parseTimeSpan } from "../input.ts";
 import { printError } from "../terminal.ts";
 
@@ -28,7 +28,7 @@ export async function resolveTimeFlags(
   for (const name of ["from", "to"] as const) await warnOfTimeAsNumber(source, `--${name}`, flags[name]);
   if (first === undefined && end === undefined) return {};
   if (since !== undefined && end !== undefined && end <= since.at)
-    throw new CliError(EXIT.usage, `--to ${flags.to} is before --from ${flags.from}`);
+    throw new Failure("invalid", `--to ${flags.to} is before --from ${flags.from}`);
   const newest = (await source.getSummary())[top];
   const blocks: TimedBlocks = {
     newestHeight: newest.height,
@@ -42,7 +42,7 @@ export async function resolveTimeFlags(
   if (end === undefined) return { from };
   const to = (await findFirstBlockSince(end, blocks)).to - 1;
   if (to < 0)
-    throw new CliError(EXIT.no, `--to ${flags.to}: the chain begins at ${formatUtcTime(await blocks.readTime(0))}`);
+    throw new Failure("refused", `--to ${flags.to}: the chain begins at ${formatUtcTime(await blocks.readTime(0))}`);
   if (newest.time + 1 < end)
     printError(`note: the blocks here end at ${formatUtcTime(newest.time)}, so more may follow before --to`);
   return { from, to };

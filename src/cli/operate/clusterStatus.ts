@@ -3,14 +3,14 @@ import { type Nodes, nodesRoute, type NodeView } from "../../api/node.ts";
 import { mergeNodeReports } from "../../diagnosis/mergeReports.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { type ClientFlags, createCliClient, narrowFlagsToNode, resolveUrls } from "../client.ts";
-import { EXIT, type ExitStatus, toCliError } from "../error.ts";
+import { EXIT, type ExitStatus, toFailure } from "../error.ts";
 import { formatSeconds, printError, printResult, formatTable } from "../terminal.ts";
 import { callRoute } from "../../client/callRoute.ts";
 
 /** Timeout per node, so that an unresponsive node does not hold back the output. */
 const REQUEST_TIMEOUT_MS = 10_000;
 
-/** Queries every node of `--url`, and prints their merged reports. Throws CliError if none responds. */
+/** Queries every node of `--url`, and prints their merged reports. Throws a Failure if none responds. */
 export async function printClusterStatus(flags: ClientFlags): Promise<ExitStatus> {
   const urls = resolveUrls(flags);
   const asked = await Promise.allSettled(urls.map((url) => fetchNodeReports(url, flags)));
@@ -18,7 +18,7 @@ export async function printClusterStatus(flags: ClientFlags): Promise<ExitStatus
   const errors = asked.flatMap((each) => (each.status === "rejected" ? [each.reason as unknown] : []));
   if (answers.length === 0) throw errors[0];
   for (const error of errors) {
-    const expected = toCliError(error);
+    const expected = toFailure(error);
     if (expected === undefined) throw error;
     printError(`cairn: ${expected.message}`);
   }

@@ -11,7 +11,8 @@ import { callRoute } from "../../client/callRoute.ts";
 import { describeRefusedLink } from "../../node/health/refusedLinkAdvice.ts";
 import { normalizeHex, toPrintable, shortenId } from "../../system/displayText.ts";
 import { type ClientFlags, createCliClient } from "../client.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { parseFullId } from "../input.ts";
 import { printResult, formatTable } from "../terminal.ts";
 
@@ -61,13 +62,13 @@ async function expandPeerKeyPrefix(text: string, flags: ClientFlags): Promise<st
   const key = normalizeHex(text);
   if (/^[0-9a-f]{64}$/.test(key)) return key;
   if (!/^[0-9a-f]{8,63}$/.test(key))
-    throw new CliError(EXIT.usage, `${key}: a peer's key is 64 hex digits, or at least its first 8`);
+    throw new Failure("invalid", `${key}: a peer's key is 64 hex digits, or at least its first 8`);
   const { peers, off } = await createCliClient(flags).peers();
   const [found, other] = [...peers, ...off].filter((peer) => peer.key.startsWith(key));
   if (found !== undefined && other === undefined) return found.key;
   const why =
     found === undefined ? "the node has no such peer; give the whole key" : "several peers match; give more digits";
-  throw new CliError(EXIT.no, `${key}: ${why}`);
+  throw new Failure("refused", `${key}: ${why}`);
 }
 
 export async function routesCommand(flags: ClientFlags): Promise<ExitStatus> {

@@ -23,7 +23,8 @@ import {
 import { shortenId } from "../../system/displayText.ts";
 import { type ClientFlags, createCliClient, type WithClientFlags } from "../client.ts";
 import { printBeforeConfirm } from "../confirm.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { type SignerFlags, openSignerFromFlags } from "../setup/keyNames.ts";
 import { print, printError, printResult } from "../terminal.ts";
 import { fetchNodeContext, checkProposal, runUpgradeTrial } from "./proposalChecks.ts";
@@ -69,15 +70,15 @@ async function fetchProposal(id: string, dir: string, flags: ClientFlags & Signe
 }
 
 /**
- * Throws CliError (exit status 1) unless the proposal is still pending and the key may approve for a current producer.
+ * Throws a Failure (exit status 1) unless the proposal is still pending and the key may approve for a current producer.
  */
 function requireEligibleApprover({ asked, key, view }: FetchedProposal, dir: string, flags: SignerFlags): void {
-  if (!isLive(view)) throw new CliError(EXIT.no, formatProposalHeadline(view));
+  if (!isLive(view)) throw new Failure("refused", formatProposalHeadline(view));
   requireGovernanceKeys([key], asked.now);
   const deciding = [...view.approvedBy, ...view.withdrawnBy, ...view.undecided];
   if (!deciding.some((each) => getGovernanceKey(each) === key.publicKey))
-    throw new CliError(
-      EXIT.no,
+    throw new Failure(
+      "refused",
       flags.key === undefined
         ? `the key of ${dir} is not a current producer, so it cannot approve`
         : `--key ${flags.key} decides for no current producer; cairn producers lists the governance keys`,
@@ -85,7 +86,7 @@ function requireEligibleApprover({ asked, key, view }: FetchedProposal, dir: str
 }
 
 async function approvePublishedProposal(id: string, dir: string, given: ApproveFlags): Promise<ExitStatus> {
-  if (given.out !== undefined) throw new CliError(EXIT.usage, "--out is for a file; cairn producers save writes one");
+  if (given.out !== undefined) throw new Failure("invalid", "--out is for a file; cairn producers save writes one");
   const flags = await resolveUrlAndTokenFlags([dir], given);
   const found = await fetchProposal(id, dir, flags);
   const { asked, key, view, proposal } = found;
@@ -102,9 +103,9 @@ async function approvePublishedProposal(id: string, dir: string, given: ApproveF
   }
   requireEligibleApprover(found, dir, flags);
   if (view.withdrawnBy.some((each) => getGovernanceKey(each) === key.publicKey))
-    throw new CliError(EXIT.no, `${dir} has permanently withdrawn from this proposal; propose the change again`);
+    throw new Failure("refused", `${dir} has permanently withdrawn from this proposal; propose the change again`);
   if (now.change !== null || now.config !== proposal.base || now.changes !== proposal.changesBefore)
-    throw new CliError(EXIT.no, "a change of the producers is in progress; see cairn producers");
+    throw new Failure("refused", "a change of the producers is in progress; see cairn producers");
   const difference = computeProposalDiff(now, proposal);
   printBeforeConfirm(formatProposalDiff(difference, proposal.expiresAt, view.expiresAt), flags);
   const shown = await printProposalImpact(proposal, difference, { client, dir }, flags);
@@ -174,12 +175,12 @@ export async function producersWithdrawCommand(
   const { asked, key, view, proposal } = found;
   if (view.state === "accepted" && asked.now.waiting !== undefined) {
     const remedy = "To cancel the waiting change: cairn producers propose DIR --cancel-waiting";
-    throw new CliError(EXIT.no, `${formatProposalHeadline(view)}\n${remedy}`);
+    throw new Failure("refused", `${formatProposalHeadline(view)}\n${remedy}`);
   }
   if (view.state !== "withdrawn") requireEligibleApprover(found, dir, flags);
   const withdrawal = await signWithAsyncSigner(key, (each) => withWithdrawal(asked.status.chainId, view.signed, each));
   const after = view.state === "withdrawn" ? view : await publishProposal(asked.client, withdrawal);
-  if (after.state === "accepted") throw new CliError(EXIT.no, `too late: ${formatProposalHeadline(after)}`);
+  if (after.state === "accepted") throw new Failure("refused", `too late: ${formatProposalHeadline(after)}`);
   if (proposal.code !== undefined) await uninstallWithdrawnCode(dir, key.publicKey, proposal.code, asked);
   const until = proposal.expiresAt === undefined ? "the producers change" : "it expires or the producers change";
   const caveat =
@@ -198,8 +199,8 @@ export async function producersSaveCommand(id: string, file: string, flags: Clie
   const client = createCliClient(flags);
   const { chainId } = await client.status();
   const { view, proposal } = await findProposal(client, chainId, id);
-  if (!isLive(view)) throw new CliError(EXIT.no, formatProposalHeadline(view));
-  if (existsSync(file)) throw new CliError(EXIT.usage, `${file} exists already; name another file`);
+  if (!isLive(view)) throw new Failure("refused", formatProposalHeadline(view));
+  if (existsSync(file)) throw new Failure("invalid", `${file} exists already; name another file`);
   writeProposal(file, { chainId, proposal, approvals: listActiveApprovals(view.signed) });
   const text = `${formatProposalHeadline(view)}\nsign it with:  cairn producers approve ${file} DIR`;
   return printResult(flags, { file, ...toApprovalTallyJson(view) }, () => text);

@@ -7,7 +7,7 @@ import { LOOPBACK } from "../../directory/settings.ts";
 import { readDirectoryGenesis } from "../../governance/signer.ts";
 import { findLockHolder } from "../../storage/lock.ts";
 import { type ClientFlags, createCliClient, resolveTokens, resolveUrls } from "../client.ts";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 
 /** Timeout of a status request to a node on this machine. */
 const REQUEST_TIMEOUT_MS = 2_500;
@@ -81,7 +81,7 @@ export function createLocalNodeClient(dir: string, flags: ClientFlags): CairnCli
 
 /**
  * Sets `url` and `token` in the flags. Without `--url`, uses the first of these directories' nodes that responds with
- * the right chain id, or else CAIRN_URL. Throws CliError if no URL is known.
+ * the right chain id, or else CAIRN_URL. Throws a Failure if no URL is known.
  */
 export async function resolveUrlAndTokenFlags<Flags extends ClientFlags>(
   dirs: readonly string[],
@@ -91,7 +91,7 @@ export async function resolveUrlAndTokenFlags<Flags extends ClientFlags>(
   const own = dirs.flatMap((dir) => findLocalNode(dir) ?? []);
   if (own.length === 0 && !hasExplicitUrl(flags)) {
     const why = `there is no valid config.toml in ${dirs.join(", ")} that says where the node listens`;
-    throw new CliError(EXIT.usage, `${why}; name the node with --url`);
+    throw new Failure("invalid", `${why}; name the node with --url`);
   }
   const token = mapUrlsToTokens(own, flags);
   if (flags.url !== undefined) return { ...flags, token };

@@ -2,17 +2,18 @@
 import type { LossRefusal } from "../../../consensus/engines/lostVoteRecord.ts";
 import { DECISION_LOGS } from "../../directory/nodeDirectory.ts";
 import { replaceLostVoteRecord } from "../../recovery/lostVoteRecord.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
 export async function confirmLostRecordCommand(dir: string, flags: Flags["confirmLostRecord"]): Promise<ExitStatus> {
   const { confirm = false, alone = false } = flags;
   const done = await replaceLostVoteRecord(dir, confirm, Date.now(), alone);
-  if (!done.ok) throw new CliError(EXIT.no, describeRefusal(done.error));
+  if (!done.ok) throw new Failure("refused", describeRefusal(done.error));
   if (!confirm) {
     const next = "Nothing was done: read --help, then add --confirm";
-    throw new CliError(EXIT.usage, `the vote record is ${done.value.verdict}. ${next}`);
+    throw new Failure("invalid", `the vote record is ${done.value.verdict}. ${next}`);
   }
   return printResult(flags, done.value, ({ verdict, engine, unknownUpTo }) => {
     const whenBack =

@@ -1,4 +1,6 @@
-/** `propose --upgrade` on a chain whose isolated code was packed from a project: packs the newer version of its sources. */
+/**
+ * `propose --upgrade` on a chain whose isolated code was packed from a project: packs the newer version of its sources.
+ */
 import { existsSync } from "node:fs";
 import { getCodePath, writeCode } from "../../directory/codeFiles.ts";
 import { loadConfig } from "../../directory/config.ts";
@@ -6,13 +8,14 @@ import type { RequestedChanges } from "../../governance/buildProposal.ts";
 import type { NodeContext } from "../../governance/proposalSafetyChecks.ts";
 import { isPackedFile, type Packed } from "../../runtime/loading/packedFile.ts";
 import { findEntryFile, pack } from "../code/pack.ts";
-import { CliError, throwWriteError } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { throwWriteError } from "../error.ts";
 import { getNodeNotePath, readSourcesNote } from "../founding/sourcesNote.ts";
 import { printError } from "../terminal.ts";
 
 /**
- * Returns the packed file that `--upgrade` proposes, or undefined if there is none. An upgrade of the rules never brings
- * code along.
+ * Returns the packed file that `--upgrade` proposes, or undefined if there is none. An upgrade of the rules never
+ * brings code along.
  * @param dir the proposer's node directory, which receives the file
  */
 export async function packNewerSources(
@@ -47,7 +50,7 @@ async function tryPacking(entry: string): Promise<Packed | undefined> {
   try {
     return (await pack(findEntryFile(entry), true)).packed;
   } catch (error) {
-    if (!(error instanceof CliError)) throw error;
+    if (!(error instanceof Failure) || error.kind !== "invalid") throw error;
     printError(`warning: the sources cannot be proposed: ${error.message}`);
     return undefined;
   }

@@ -20,7 +20,7 @@ import { verifyReportedProducerSet } from "../../governance/verifyProducerSet.ts
 import { readMatchingGenesis, findNodePublicKey } from "../../governance/signer.ts";
 import { type NamedClient, findUpgradeTrialConcerns } from "../../governance/upgradeTrials.ts";
 import { type ClientFlags, createCliClient, narrowFlagsToNode, resolveUrls } from "../client.ts";
-import { CliError, EXIT } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
 import { colourize, print, printError, printJson } from "../terminal.ts";
 import { type ConcernMessages, type ProposalSubject, describeConcern } from "./concernMessages.ts";
 import { showTrialProgress } from "./trialProgress.ts";
@@ -54,7 +54,7 @@ export async function fetchNodeContext(flags: ClientFlags, dir: string | undefin
 }
 
 /**
- * Runs the safety checks, and throws CliError (exit status 1) if the proposal would harm the chain.
+ * Runs the safety checks, and throws a Failure (exit status 1) if the proposal would harm the chain.
  * @param dirs directories whose keys sign the proposal
  */
 export function checkProposal(
@@ -75,8 +75,8 @@ export function checkProposal(
 }
 
 /**
- * Dry-runs the proposed upgrade on the node of `dir`, and on the one that `--url` names. Throws CliError (exit status 1)
- * if the dry run fails.
+ * Dry-runs the proposed upgrade on the node of `dir`, and on the one that `--url` names. Throws a Failure (exit status
+ * 1) if the dry run fails.
  * @param reached the node that has answered the command, if any
  */
 export function runUpgradeTrial(
@@ -93,7 +93,7 @@ export function runUpgradeTrial(
   return reportSafetyConcerns(findUpgradeTrialConcerns(proposal, [...named, ...own]), proposal, flags);
 }
 
-/** Throws CliError (exit status 1) if the chain's rules version is too old to support private chains. */
+/** Throws a Failure (exit status 1) if the chain's rules version is too old to support private chains. */
 export async function requirePrivateChainSupport(now: Producers, flags: CheckFlags): Promise<void> {
   await reportSafetyConcerns(findPrivateChainConcerns(now), now, flags);
 }
@@ -132,7 +132,7 @@ async function reportSafetyConcerns(
 
 function throwProposalRefused({ refusal = "", refusedJson }: ConcernMessages, json: boolean): never {
   if (json && refusedJson !== undefined) printJson(refusedJson);
-  throw new CliError(EXIT.no, refusal);
+  throw new Failure("refused", refusal);
 }
 
 function toConcernJson(concern: Concern): CheckResultJson {

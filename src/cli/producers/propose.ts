@@ -53,7 +53,7 @@ import { Failure } from "../../system/failure.ts";
 import { toPrintable, shortenId, formatUtcTime } from "../../system/displayText.ts";
 import type { WithClientFlags } from "../client.ts";
 import { printBeforeConfirm } from "../confirm.ts";
-import { CliError, EXIT, type ExitStatus, toCliError } from "../error.ts";
+import { type ExitStatus, toFailure } from "../error.ts";
 import { parseDurationFlag } from "../input.ts";
 import { openSignerFromFlags } from "../setup/keyNames.ts";
 import { colourize, print, printError, printResult } from "../terminal.ts";
@@ -72,7 +72,7 @@ const DEFAULT_FILE = "proposal.json";
 export type ProposeFlags = WithClientFlags<Flags["propose"]> & RequestedChanges;
 
 /**
- * Parses `--expires`, the time for which a proposal stays open, in ms. Throws CliError (exit status 2) if it is
+ * Parses `--expires`, the time for which a proposal stays open, in ms. Throws a Failure (exit status 2) if it is
  * invalid.
  */
 export function parseLifetimeMs({ expires = "14d" }: Pick<ProposeFlags, "expires">): number {
@@ -82,8 +82,8 @@ export function parseLifetimeMs({ expires = "14d" }: Pick<ProposeFlags, "expires
 export async function producersProposeCommand(dirs: readonly string[], given: ProposeFlags): Promise<ExitStatus> {
   parseLifetimeMs(given);
   if (given.key !== undefined && dirs.length === 0)
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       "--key: name a directory with the chain's genesis.json, which checks the node's answers",
     );
   const named = given.url ?? process.env["CAIRN_URL"];
@@ -101,7 +101,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   if (late !== undefined) return late;
   if (now.change !== null) {
     const why = `a change is in progress (${formatChangeInProgress(now.change)}); wait until cairn producers says that it is done`;
-    throw new CliError(EXIT.no, why);
+    throw new Failure("refused", why);
   }
   const keys = resolveSigners(dirs, status.chainId, openSignerFromFlags(flags));
   // Check the keys only without `--approve`: with it, a key may merely sign the transaction, and need not be entitled
@@ -159,7 +159,7 @@ async function reportIfAlreadySubmitted(
 }
 
 /**
- * Throws CliError (exit status 1) for a withdrawn proposal, unless `--force` is set. The chain itself would still
+ * Throws a Failure (exit status 1) for a withdrawn proposal, unless `--force` is set. The chain itself would still
  * accept that proposal's signatures.
  */
 function requireProposalNotWithdrawn(
@@ -169,7 +169,7 @@ function requireProposalNotWithdrawn(
 ): void {
   const view = listMatchingProposals(listed, proposal).findLast(({ state }) => state === "withdrawn");
   if (view === undefined || force === true) return;
-  throw new CliError(EXIT.no, `${formatProposalHeadline(view)}\nMake a new proposal, or override with --force`);
+  throw new Failure("refused", `${formatProposalHeadline(view)}\nMake a new proposal, or override with --force`);
 }
 
 /**
@@ -186,7 +186,7 @@ async function publishPartialApprovals(
   const { out = DEFAULT_FILE, approve = [] } = flags;
   if (flags.out === undefined && existsSync(out) && !approve.includes(out) && !canOverwriteProposalFile(out, known)) {
     const remedy = "delete it if you no longer want its change, or name another file with --out";
-    throw new CliError(EXIT.usage, `${out} exists already, and has a proposal that no node holds; ${remedy}`);
+    throw new Failure("invalid", `${out} exists already, and has a proposal that no node holds; ${remedy}`);
   }
   requireSafeToOverwrite(out);
   const view = await tryPublishApprovals(file, entry, keys, known, flags);
@@ -245,7 +245,7 @@ async function tryPublishApprovals(
     const approvals = file.approvals.filter(({ producer }) => isProducer(producer));
     return await publishProposal(client, withApprovals(signed, approvals));
   } catch (error) {
-    const expected = toCliError(error);
+    const expected = toFailure(error);
     if (expected === undefined) throw error;
     return warn(expected.message);
   }

@@ -13,7 +13,8 @@ import { encodeProposalPayload, type ProposalFile } from "../../governance/propo
 import { fetchProposals, findApprovedProposal } from "../../governance/publishedProposals.ts";
 import { toPrintable, shortenId } from "../../system/displayText.ts";
 import { newSigner } from "../../client/submit/signer.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { colourize, print, printError, printJson, printResult } from "../terminal.ts";
 import type { CheckResultJson } from "./proposalChecks.ts";
 import { formatPendingProducerChange } from "./producers.ts";
@@ -59,12 +60,12 @@ export async function submitProducerChange(
   if (faster !== undefined) return awaitSubmissionByNodes(change, faster);
   if (outcome.status !== "irreversible") {
     const why = "message" in outcome ? `: ${outcome.message} (${outcome.code})` : "";
-    throw new CliError(EXIT.no, `the change was not made: transaction ${outcome.id} is ${outcome.status}${why}`);
+    throw new Failure("refused", `the change was not made: transaction ${outcome.id} is ${outcome.status}${why}`);
   }
   const { id, height } = outcome;
   if (change.json) printJson({ status: "refused", id, height, code });
   const why = (CHANGE_REFUSALS as Readonly<Record<string, string>>)[code ?? ""] ?? code;
-  throw new CliError(EXIT.no, `the change was not made: ${why} (${code}, block ${height})`);
+  throw new Failure("refused", `the change was not made: ${why} (${code}, block ${height})`);
 }
 
 /** Waits until the nodes have submitted an approved proposal and it has taken effect. */
@@ -75,8 +76,8 @@ export async function awaitSubmissionByNodes(change: ApprovedChange, approved: P
   if (view.state === "accepted") return awaitChangeInForce({ ...change, told }, view.transaction ?? {});
   if (change.json) printJson({ status: view.state, ...told });
   const what = `proposal ${shortenId(view.id)} ${describeProposalState(view)}`;
-  if (view.state !== "approved") throw new CliError(EXIT.no, `the change was not made: ${what}`);
-  throw new CliError(EXIT.no, `the change is not made yet: ${what}\nSee cairn status, and later cairn producers`);
+  if (view.state !== "approved") throw new Failure("refused", `the change was not made: ${what}`);
+  throw new Failure("refused", `the change is not made yet: ${what}\nSee cairn status, and later cairn producers`);
 }
 
 async function awaitProposalAccepted(client: CairnClient, approved: ProposalView): Promise<ProposalView> {
@@ -118,7 +119,7 @@ async function awaitChangeInForce(
     const why = `proposed${at}; the change ${formatPendingProducerChange(waiting)}, and then begins automatically`;
     const remedy =
       "See cairn status on the new producers, or cancel the change: cairn producers propose DIR --cancel-waiting";
-    throw new CliError(EXIT.no, `${why}\n${remedy}`);
+    throw new Failure("refused", `${why}\n${remedy}`);
   }
   if (!json) print(`proposed${at}, joint; irreversible`);
   const isActive = ({ config, activeFrom }: Producers): boolean =>
@@ -144,13 +145,13 @@ async function awaitChangeInForce(
     for (const line of describeChangeEffects(difference, activeFrom, isSkipped, migration)) print(line);
   else printError(colourize("yellow", "cairn: the change is not in force yet; see cairn producers"));
   if (isSkipped)
-    throw new CliError(
-      EXIT.no,
+    throw new Failure(
+      "refused",
       `the chain skips ${describeSkippedVersion(skippedVersion)}; the log of each node says where`,
     );
   if (migration?.phase === "failed")
-    throw new CliError(
-      EXIT.no,
+    throw new Failure(
+      "refused",
       `the migration has failed: ${toPrintable(migration.failure ?? "")}\nPropose corrected code`,
     );
   return activeFrom === undefined ? EXIT.no : EXIT.ok;
@@ -194,7 +195,7 @@ function joinProducerKeys(set: readonly { readonly key: string }[]): string {
 }
 
 /**
- * Waits until an accepted producer change enters joint consensus. Throws CliError (exit status 1) if another proposal
+ * Waits until an accepted producer change enters joint consensus. Throws a Failure (exit status 1) if another proposal
  * has replaced it.
  * @returns on timeout, the change that is still waiting for its new producers to catch up
  */
@@ -208,7 +209,7 @@ async function awaitChangeStart(client: CairnClient, proposal: ProducerProposal)
     if (now.changes > proposal.changesBefore + 1) {
       if (now.config !== proposal.base && joinProducerKeys(now.producers) === joinProducerKeys(proposal.producers))
         return undefined;
-      throw new CliError(EXIT.no, "the change was not made: another proposal replaced it while it waited");
+      throw new Failure("refused", "the change was not made: another proposal replaced it while it waited");
     }
     ({ waiting } = now);
     if (waiting === undefined) break;

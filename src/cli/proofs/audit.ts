@@ -14,7 +14,8 @@ import { getErrorMessage } from "../../system/systemError.ts";
 import { STATE_PROOF_BYTES } from "../../client/request/responseLimits.ts";
 import { readJson } from "../../system/textFile.ts";
 import { resolveTokens } from "../client.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { parseDurationFlag } from "../input.ts";
 import { isNodeCutOffFromChain } from "../staleNodes.ts";
 import { colourize, print, printError, printJson } from "../terminal.ts";
@@ -64,7 +65,7 @@ export async function auditCommand(urls: readonly string[], flags: Flags["audit"
         height === undefined ? [] : [stale.get(normalizeBaseUrl(url))],
       );
       if (status === EXIT.ok && errors.every((error) => error !== undefined && isNodeCutOffFromChain(error)))
-        throw new CliError(EXIT.no, `the audit is not current: ${errors[0]?.message}`);
+        throw new Failure("refused", `the audit is not current: ${errors[0]?.message}`);
       return status === EXIT.ok && notKept !== undefined ? EXIT.unreachable : status;
     }
     await sleep(intervalMs, undefined, { signal: stop.signal }).catch(() => undefined);
@@ -92,7 +93,7 @@ function openAuditLog(dir: string): AuditLog {
   try {
     return new AuditLog(dir);
   } catch (error) {
-    throw new CliError(EXIT.unreachable, `${dir} cannot be made: ${getErrorMessage(error)}`);
+    throw new Failure("unavailable", `${dir} cannot be made: ${getErrorMessage(error)}`);
   }
 }
 
@@ -142,17 +143,17 @@ function reportFork({ message, details }: LightError, log: AuditLog, flags: Flag
   return EXIT.no;
 }
 
-/** Throws CliError (exit status 2) for an invalid URL. */
+/** Throws a Failure (exit status 2) for an invalid URL. */
 function requireValidUrl(url: string): void {
   try {
     normalizeBaseUrl(url);
   } catch (error) {
-    throw error instanceof ClientError ? new CliError(EXIT.usage, error.message) : error;
+    throw error instanceof ClientError ? new Failure("invalid", error.message) : error;
   }
 }
 
 /**
- * Loads the genesis from `--genesis`, or else from the first node. Throws CliError (exit status 3) if it is invalid.
+ * Loads the genesis from `--genesis`, or else from the first node. Throws a Failure (exit status 3) if it is invalid.
  */
 async function loadGenesis(client: CairnClient, url: string, { genesis, json }: Flags["audit"]): Promise<unknown> {
   const value = genesis === undefined ? await client.genesis() : readJson(genesis, GENESIS_MAX_BYTES);
@@ -163,14 +164,14 @@ async function loadGenesis(client: CairnClient, url: string, { genesis, json }: 
 }
 
 /**
- * Parses a genesis, and throws CliError if it is invalid.
+ * Parses a genesis, and throws a Failure if it is invalid.
  * @param source the file or URL to cite in the error message
  */
 export function parseTrustedGenesis(value: unknown, source: string): ReturnType<typeof trustedGenesis> {
   try {
     return trustedGenesis(value);
   } catch (error) {
-    throw error instanceof LightError ? new CliError(EXIT.unreachable, `${source}: ${error.message}`) : error;
+    throw error instanceof LightError ? new Failure("unavailable", `${source}: ${error.message}`) : error;
   }
 }
 
@@ -211,14 +212,14 @@ async function openLightClient(
     return await LightClient.open(genesis, urls, { ...state, token, onStale, requireDescent: true });
   } catch (error) {
     if (!(error instanceof LightError)) throw error;
-    throw new CliError(EXIT.no, error.code === "STATE_INVALID" ? `${file}: ${error.message}` : error.message);
+    throw new Failure("refused", error.code === "STATE_INVALID" ? `${file}: ${error.message}` : error.message);
   }
 }
 
 /**
  * Archives the last audit's head proof if it belongs to the earlier chain that this recovered chain continues.
  * @returns a message for the user; undefined if the last audit was of this chain
- * @throws CliError (exit status 1) if the new chain begins below the audited head, or with a different block
+ * @throws Failure (exit status 1) if the new chain begins below the audited head, or with a different block
  */
 function archivePredecessorChainHead(genesis: unknown, log: AuditLog): string | undefined {
   const earlier = compareWithPredecessorChain(genesis, readJson(log.headFile, STATE_PROOF_BYTES));
@@ -234,5 +235,5 @@ function archivePredecessorChainHead(genesis: unknown, log: AuditLog): string | 
       ? `although a different block was proven at that height: ${id}`
       : `though block ${height} was proven`;
   const why = `${log.headFile}: ${begins}, ${what}. Ask its operators why`;
-  throw new CliError(EXIT.no, `${why}. To audit it anyway, move that file away`);
+  throw new Failure("refused", `${why}. To audit it anyway, move that file away`);
 }

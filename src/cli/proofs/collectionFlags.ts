@@ -9,7 +9,8 @@ import { computeBounds, describeSelection, type Selection } from "../../audit/co
 import { formatKey, stringifyEscaped, toReadableKey } from "../../client/light/readableState.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
 import { formatUtcTime, toPrintable } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { parseHeightFlag, parseTime } from "../input.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
@@ -31,7 +32,7 @@ export function parseSelectionFlags(
     from: parseKey(from),
     before: parseKey(before),
   };
-  orThrow(computeBounds(selection), EXIT.usage);
+  unwrapOrFail(computeBounds(selection), "invalid");
   return selection;
 }
 
@@ -40,14 +41,14 @@ function parseKey(text: string | undefined): Key | undefined {
   if (json.ok) return json.value as Key;
   // A list whose quotes a shell has removed would otherwise select nothing.
   if (text?.startsWith("["))
-    throw new CliError(EXIT.usage, `${text} ${json.error}: write a list as '["alba",7]', and such a text as '"[a]"'`);
+    throw new Failure("invalid", `${text} ${json.error}: write a list as '["alba",7]', and such a text as '"[a]"'`);
   return text;
 }
 
 export function parseMomentFlags({ height, time }: SharedFlags): Moment {
   if (/^\d{4}-\d\d-\d\d$/.test(time ?? ""))
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       `--time ${time}: add the time and the zone; in UTC, that day ends at ${time}T23:59:59.999Z`,
     );
   return {
@@ -57,9 +58,9 @@ export function parseMomentFlags({ height, time }: SharedFlags): Moment {
 }
 
 export function requireNewFile(out: string): void {
-  if (out === "-") throw new CliError(EXIT.usage, "--out must name a file, which appears only when it is complete");
+  if (out === "-") throw new Failure("invalid", "--out must name a file, which appears only when it is complete");
   if (existsSync(out))
-    throw new CliError(EXIT.unreachable, `${out} exists already; delete it, or name another file with --out`);
+    throw new Failure("unavailable", `${out} exists already; delete it, or name another file with --out`);
 }
 
 export function printWarnings(warnings: readonly string[]): void {
@@ -106,7 +107,9 @@ export function printProvenCollection(
   });
 }
 
-/** Formats any key of the state. One that belongs to no entry or index is shown as text, since it can have names in it. */
+/**
+ * Formats any key of the state. One that belongs to no entry or index is shown as text, since it can have names in it.
+ */
 function formatStateKey(key: string): string {
   const bytes = fromBinaryString(key);
   const readable = toReadableKey(bytes, undefined);

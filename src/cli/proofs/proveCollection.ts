@@ -23,7 +23,8 @@ import { type Sink, streamToNewFile } from "../../system/streamedFile.ts";
 import { openHttpBackupSource } from "../backup/httpBackupSource.ts";
 import { withProgress } from "../backup/progressLine.ts";
 import { createOutput, openBackupLog } from "../backup/restore.ts";
-import { CliError, EXIT, type ExitStatus, isSystemError, throwWriteError } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { type ExitStatus, isSystemError, throwWriteError } from "../error.ts";
 import { isUrlArgument, openChainSource } from "../inspect/openChainSource.ts";
 import { createStaleNodeWarner } from "../staleNodes.ts";
 import {
@@ -53,7 +54,7 @@ export async function proveCommand(
     });
   }).catch((error: unknown) => {
     if (error instanceof InvalidProof)
-      throw new CliError(EXIT.no, `${where} gives no valid proof: ${toPrintable(`${error.field} ${error.message}`)}`);
+      throw new Failure("refused", `${where} gives no valid proof: ${toPrintable(`${error.field} ${error.message}`)}`);
     return throwWriteError(isSystemError(error) && error.syscall === "mkdtemp" ? `${tmpdir()} (TMPDIR)` : out, error);
   });
   printWarnings(proven.warnings);
@@ -80,8 +81,8 @@ async function withHistory<T>(
     const genesis = await loadGenesis(source, flags.genesis);
     const code = await loadChainCode(source, genesis, flags.application);
     if (!code.ok)
-      throw new CliError(
-        EXIT.unreachable,
+      throw new Failure(
+        "unavailable",
         "the node does not give the application as isolated code: name it with --application, or use a node's directory",
       );
     const chain = { genesis, code: code.value };

@@ -19,7 +19,8 @@ import { disableImageCache } from "../../runtime/isolation/loadMachine.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { type Sink, streamToNewFile } from "../../system/streamedFile.ts";
 import { withProgress } from "../backup/progressLine.ts";
-import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { type ExitStatus, throwWriteError } from "../error.ts";
 import { colourize, printError } from "../terminal.ts";
 import {
   parseMomentFlags,
@@ -46,9 +47,9 @@ export async function verifyCommand(file: string, flags: VerifyFlags): Promise<E
   const { out } = flags;
   const checkQuestion = parseQuestion(flags);
   const isCsv = /\.csv$/i.test(out ?? "");
-  if (flags.decimalComma && !isCsv) throw new CliError(EXIT.usage, "--decimal-comma needs --out FILE.csv");
+  if (flags.decimalComma && !isCsv) throw new Failure("invalid", "--decimal-comma needs --out FILE.csv");
   if (out !== undefined) requireNewFile(out);
-  const genesis = orThrow(readGenesisFile(flags.genesis));
+  const genesis = unwrapOrFail(readGenesisFile(flags.genesis));
   const known = flags.producers === undefined ? [] : await readProof(flags.producers);
   const readAgain: ReadPages = (onPage) =>
     withCollectionFile(file, genesis, known, (_, readPages) => addProgress(readPages)(onPage));
@@ -97,17 +98,17 @@ function checkNames(head: ProofHead, genesis: GenesisFile, module: string): Appl
   const { sets, selection, applicationVersion } = head;
   const { height } = head.verdict.proven;
   disableImageCache();
-  const given = orThrow(findApplicationFromArgument(genesis, module), EXIT.usage);
-  const application = orThrow(resolveApplication(given, sets, toGenesis(genesis)), EXIT.usage);
+  const given = unwrapOrFail(findApplicationFromArgument(genesis, module), "invalid");
+  const application = unwrapOrFail(resolveApplication(given, sets, toGenesis(genesis)), "invalid");
   const hash = getCodeHash(sets, genesis);
   if (hash !== undefined && application.code !== hash)
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       `${module} is not the code of block ${height}: get that with cairn code fetch ${hash}`,
     );
   if (application.version < applicationVersion)
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       `${module} lacks version ${applicationVersion}, which block ${height} has: give later code`,
     );
   const described = application.describe?.(applicationVersion);
@@ -129,10 +130,10 @@ function parseQuestion(flags: VerifyFlags): (head: ProofHead) => void {
   const moment = parseMomentFlags(flags);
   const asked = flags.collection === undefined ? undefined : parseSelectionFlags(flags.collection, flags);
   const filter = SELECTION_FILTERS.find((name) => flags[name] !== undefined);
-  if (asked === undefined && filter !== undefined) throw new CliError(EXIT.usage, `--${filter} needs --collection`);
+  if (asked === undefined && filter !== undefined) throw new Failure("invalid", `--${filter} needs --collection`);
   return (head) => {
     const wanted = asked ?? head.selection;
-    const { start, end } = orThrow(computeBounds(wanted));
+    const { start, end } = unwrapOrFail(computeBounds(wanted));
     if (start !== head.start || end !== head.end)
       throw new OtherQuestion(
         "selection",
@@ -153,12 +154,12 @@ async function writeCsv(
 ): Promise<Output> {
   const sample = new ColumnSample();
   const first = await read((entries) => sample.add(entries));
-  if (!statSync(file).isFile()) throw new CliError(EXIT.usage, `CSV needs ${file} twice: save it as a file first`);
+  if (!statSync(file).isFile()) throw new Failure("invalid", `CSV needs ${file} twice: save it as a file first`);
   const csv = createCsvFormat(sample.entries, keyNames, decimalComma ? "," : ".");
   await sink(Buffer.from(csv.heading));
   const proven = await readAgain((entries) => sink(Buffer.from(csv.formatRows(entries))));
   if (first.verdict.proven.id !== proven.verdict.proven.id || first.start !== proven.start || first.end !== proven.end)
-    throw new CliError(EXIT.unreachable, `${file} has changed while it was read; try again`);
+    throw new Failure("unavailable", `${file} has changed while it was read; try again`);
   const changed = csv.describeProtectedCells();
   const hasNumberedKeys = application === undefined && sample.entries.some(({ key }) => Array.isArray(key));
   const notes = [

@@ -40,14 +40,15 @@ import { CHAIN_AHEAD_MAX_MS } from "../../node/health/health.ts";
 import { getDocumentsDir } from "../../storage/documents/folder.ts";
 import { formatNameOrKey, formatUtcTime, toPrintable } from "../../system/displayText.ts";
 import { withProgress } from "../backup/progressLine.ts";
-import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { EXIT, type ExitStatus, throwWriteError, unwrapDirectoryResult } from "../error.ts";
 import { formatFields, print, printError, printJson, formatTable } from "../terminal.ts";
 import { updateProducerAddresses } from "../../recovery/addresses.ts";
 import type { Flags } from "./commands.ts";
 
 export async function recoverCommand(dir: string, flags: Flags["recover"]): Promise<ExitStatus> {
-  if (!existsSync(dir)) throw new CliError(EXIT.unreachable, `${dir} does not exist`);
-  const node = orThrow(readNodeDirectory(dir, {}));
+  if (!existsSync(dir)) throw new Failure("unavailable", `${dir} does not exist`);
+  const node = unwrapDirectoryResult(readNodeDirectory(dir, {}));
   const done = await withStoppedNode(node, () => recoverFromNode(node, flags));
   if (done.ok) return done.value;
   throw createRefusalError(dir, done.error);
@@ -60,10 +61,10 @@ function withSteps<T>(work: (onProgress: OnRecoveryProgress) => Promise<T>): Pro
 async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Promise<ExitStatus> {
   const { dir, genesis } = node;
   const { out, json, confirm, resetTime: resetsTime = false } = flags;
-  const application = orThrow(findNodeApplication(genesis.application.name, dir), EXIT.usage);
+  const application = unwrapOrFail(findNodeApplication(genesis.application.name, dir), "invalid");
   const last = await withSteps((onProgress) => readLastBlock(node, application, onProgress));
   if (last === undefined)
-    throw new CliError(EXIT.no, `${dir} has no block that a chain could continue: make a new chain`);
+    throw new Failure("refused", `${dir} has no block that a chain could continue: make a new chain`);
   const refuse = (refusal: RecoveryRefusal | undefined): void => {
     if (refusal !== undefined) throw createRefusalError(dir, refusal);
   };
@@ -86,7 +87,7 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   const recovery = { node, application, last, lost, producers: governed, nowMs, resetsTime, out };
   validateNewProducers(recovery);
   refuse(checkNoPreviousRecovery(dir));
-  orThrow(checkDirectoryEmpty(out));
+  unwrapDirectoryResult(checkDirectoryEmpty(out));
 
   const { height, id, time, uncommitted, unproven, damaged } = last;
   const { engine = genesis.engine } = last.sets.current;
@@ -136,7 +137,7 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   for (const note of notes) printError(`warning: ${note}`);
   if (!confirm) {
     const next = "read --help, compare with the other operators, then add --confirm";
-    throw new CliError(EXIT.usage, `nothing was done: ${next}`);
+    throw new Failure("invalid", `nothing was done: ${next}`);
   }
 
   const made = await withSteps((onProgress) => writeSuccessorChainFiles({ ...recovery, producers }, onProgress)).catch(
@@ -178,11 +179,11 @@ function describeHalt(dir: string): string {
   );
 }
 
-/** Resolves `--lost` to producer keys. Throws CliError (exit status 2) if the flag is missing. */
+/** Resolves `--lost` to producer keys. Throws a Failure (exit status 2) if the flag is missing. */
 function resolveLostProducers({ producers }: LastBlock, { lost: given = [], resetTime }: Flags["recover"]): string[] {
   if (given.length === 0 && resetTime !== true) {
     const what = "name each permanently lost producer with --lost";
-    throw new CliError(EXIT.usage, `${what}. The set: ${formatProducerList(producers)}`);
+    throw new Failure("invalid", `${what}. The set: ${formatProducerList(producers)}`);
   }
   return [...new Set(given.map((text) => resolveProducer(producers, text, "--lost").key))];
 }
@@ -190,7 +191,7 @@ function resolveLostProducers({ producers }: LastBlock, { lost: given = [], rese
 function resolveNewProducers({ producers }: LastBlock, { producer: given = [] }: Flags["recover"]): ProposedEntry[] {
   if (given.length === 0) {
     const how = "an old producer by its name, a new producer as KEY,NAME,ADDRESS";
-    throw new CliError(EXIT.usage, `name each producer of the new chain with --producer: ${how}`);
+    throw new Failure("invalid", `name each producer of the new chain with --producer: ${how}`);
   }
   const next = given.map((text) => {
     if (!text.includes(",")) return resolveProducer(producers, text, "--producer");
@@ -202,24 +203,24 @@ function resolveNewProducers({ producers }: LastBlock, { producer: given = [] }:
       ...producers.filter(({ name }) => name === entry.name),
     ][0];
     if (entry.name !== "" && entry.address !== "") return { ...entry, ...(replaces && { replaces }) };
-    throw new CliError(EXIT.usage, `--producer ${text}: must be KEY,NAME,ADDRESS`);
+    throw new Failure("invalid", `--producer ${text}: must be KEY,NAME,ADDRESS`);
   });
   const fault = findAddressFault(next, (entry) => !producers.includes(entry));
-  if (fault !== undefined) throw new CliError(EXIT.usage, `--producer: ${fault}`);
+  if (fault !== undefined) throw new Failure("invalid", `--producer: ${fault}`);
   return next;
 }
 
-/** Validates the new producers by building a trial genesis. Throws CliError (exit status 2) if that fails. */
+/** Validates the new producers by building a trial genesis. Throws a Failure (exit status 2) if that fails. */
 function validateNewProducers(recovery: Parameters<typeof buildRecoveryGenesis>[0]): void {
   try {
     buildRecoveryGenesis(recovery, { state: { parts: 1, root: "0".repeat(64) }, unsignedExpiry: 0 });
   } catch (error) {
-    throw new CliError(EXIT.usage, `--producer: ${(error as Error).message}`);
+    throw new Failure("invalid", `--producer: ${(error as Error).message}`);
   }
 }
 
-function createRefusalError(dir: string, refusal: RecoveryRefusal): CliError {
-  return new CliError(refusal.code === "OWN_PRODUCER_LOST" ? EXIT.usage : EXIT.no, describeRefusal(dir, refusal));
+function createRefusalError(dir: string, refusal: RecoveryRefusal): Failure {
+  return new Failure(refusal.code === "OWN_PRODUCER_LOST" ? "invalid" : "refused", describeRefusal(dir, refusal));
 }
 
 function describeRefusal(dir: string, refusal: RecoveryRefusal): string {

@@ -10,7 +10,8 @@ import {
   writeClockFile,
 } from "../../node/devClock.ts";
 import { formatUtcTime } from "../../system/displayText.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { parseTime } from "../input.ts";
 import { printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
@@ -31,7 +32,7 @@ export async function clockCommand(to: string | undefined, flags: Flags["clock"]
     const forwardMs = parseTime("clock", to, now) - now;
     if (forwardMs < 0) {
       const remedy = `to begin again at the present, stop cairn dev and delete ${flags.dir}`;
-      throw new CliError(EXIT.no, `the clock shows ${formatUtcTime(now)}, and cannot go back; ${remedy}`);
+      throw new Failure("refused", `the clock shows ${formatUtcTime(now)}, and cannot go back; ${remedy}`);
     }
     const aheadMs = clock.aheadMs + forwardMs;
     for (const each of [...(isCopy ? [] : listFurtherNodes(flags.dir)), dir]) {
@@ -58,14 +59,14 @@ function listFurtherNodes(dir: string): string[] {
 }
 
 /**
- * Waits until the simulated clock of `cairn dev` has advanced to the requested time. Throws CliError (exit status 3) if
- * the node is not running.
+ * Waits until the simulated clock of `cairn dev` has advanced to the requested time. Throws a Failure (exit status 3)
+ * if the node is not running.
  */
 async function awaitClockTarget(dir: string, remedy: string) {
   for (; ; await sleep(POLL_INTERVAL_MS)) {
     const clock = readClockFile(dir);
     if (clock === undefined || !isProcessRunning(clock.pid))
-      throw new CliError(EXIT.unreachable, `no node of cairn dev runs in ${dir}: ${remedy}`);
+      throw new Failure("unavailable", `no node of cairn dev runs in ${dir}: ${remedy}`);
     if (clock.status !== "moving") return clock;
   }
 }

@@ -1,7 +1,8 @@
 /**
  * `cairn dev`: runs a project's application on one producer. When a source file changes, the node restarts and replays
  * its transactions with the new code. If the new code fails to load, the old code keeps running. On an empty chain, the
- * project's seed script is run. Each further chain of the project runs in the same way, on two BFT producers in one process.
+ * project's seed script is run. Each further chain of the project runs in the same way, on two BFT producers in one
+ * process.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -23,7 +24,8 @@ import { DEV_CHAINS_FOLDER, isDevChain, readClockFile } from "../../node/devCloc
 import { redactSecrets, toPrintable, formatUtcTime } from "../../system/displayText.ts";
 import { listenToSignals } from "../../system/signals.ts";
 import { readText } from "../../system/textFile.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { parseIntegerFlag } from "../input.ts";
 import { buildCorsEnvironment, locateApplication, readProject, readProjectChain } from "../setup/project.ts";
 import { colourize, ignoreOutputErrors, print, printError, stopWhenPipesClose } from "../terminal.ts";
@@ -51,7 +53,7 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
     assertValidPorts(flags);
     const entry = findApplicationSource(flags);
     if (entry === undefined && flags.application !== undefined)
-      throw new CliError(EXIT.usage, `--application ${flags.application}: with --from, it must be a source file`);
+      throw new Failure("invalid", `--application ${flags.application}: with --from, it must be a source file`);
     return (await import("../copy/devCopy.ts")).runDevCopy(flags.from, entry, flags);
   }
   const dir = join(flags.dir, "node0");
@@ -98,7 +100,10 @@ export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
   return companion.hasFailed ? EXIT.no : EXIT.ok;
 }
 
-/** Returns the flags for each chain in `cairn.chains` of package.json. `--inspect` and `--trusted` apply only to the project's own chain. */
+/**
+ * Returns the flags for each chain in `cairn.chains` of package.json. `--inspect` and `--trusted` apply only to the
+ * project's own chain.
+ */
 function listFurtherChains({ inspect: _, trusted: __, ...flags }: Flags["dev"]): Flags["dev"][] {
   const file = flags.application === undefined ? findPackageJson() : undefined;
   // Without further chains, a wrong package.json does not end the command, since an edit can correct it.
@@ -151,14 +156,14 @@ async function runChain(flags: Flags["dev"], host: ChainHost, ending: Promise<"e
 }
 
 /**
- * Throws CliError (exit status 2) if the chain has producers that this command does not run, since a replay rewrites the blocks and the vote
- * record.
+ * Throws a Failure (exit status 2) if the chain has producers that this command does not run, since a replay rewrites
+ * the blocks and the vote record.
  */
 function assertReplayable(dir: string, { chain }: Flags["dev"]): void {
   const genesis = readGenesisFile(join(dir, NODE_FILES.genesis));
   if (!genesis.ok || genesis.value.producers.length === 1 || (chain !== undefined && isDevChain(genesis.value))) return;
   const why = `${dir} has a chain with several producers, whose blocks cairn dev would replace`;
-  throw new CliError(EXIT.usage, `${why}; choose another --dir, or run this node with cairn start`);
+  throw new Failure("invalid", `${why}; choose another --dir, or run this node with cairn start`);
 }
 
 /**
@@ -346,7 +351,7 @@ function findApplicationSource({ application, chain }: Flags["dev"]): string | u
   try {
     const named = locateApplication(application, readProjectChain(chain));
     if (named === undefined || APPLICATION_NAMES.includes(named.name)) return undefined;
-    const file = orThrow(resolveSource(named.name, named.folder));
+    const file = unwrapOrFail(resolveSource(named.name, named.folder));
     return existsSync(file) && !isPackedFile(file) ? file : undefined;
   } catch {
     return undefined;

@@ -19,7 +19,8 @@ import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { computeNodePorts, DEFAULT_BASE_PORT } from "../../directory/testnetDirectories.ts";
 import { DEV_CHAIN_NAME } from "../../node/devClock.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { makeNetwork, parseNetworkPlan } from "../setup/init.ts";
 import { expandKeyNamesForGenesis, readProject, readProjectChain, resolveApplicationChoice } from "../setup/project.ts";
 import { print } from "../terminal.ts";
@@ -153,7 +154,7 @@ async function createOrReplayChain(dir: string, flags: Flags["dev"]): Promise<bo
 async function createDevNodeDirectory(flags: Flags["dev"]): Promise<void> {
   const application = chooseApplication(flags);
   if (application?.packed !== undefined)
-    throw new CliError(EXIT.usage, "cairn dev runs source files; run a packed application with cairn devnet");
+    throw new Failure("invalid", "cairn dev runs source files; run a packed application with cairn devnet");
   const basePort = flags.basePort ?? String(DEFAULT_BASE_PORT);
   const [engine, producers] = flags.chain === undefined ? (["raft", 1] as const) : (["bft", 2] as const);
   const plan = parseNetworkPlan({ engine, producers: `${producers}`, followers: "0", basePort }, DEV_CHAIN_NAME);
@@ -180,8 +181,8 @@ async function createDevNodeDirectory(flags: Flags["dev"]): Promise<void> {
 async function replayDevChain(dir: string, flags: Flags["dev"]): Promise<number> {
   const { replayChain } = await importReplayModule();
   const { submitted, calls, versions } = await replayChain(dir, locatePartner(flags)).catch((error: unknown) => {
-    throw new CliError(
-      EXIT.no,
+    throw new Failure(
+      "refused",
       `the chain is unchanged: ${getErrorMessage(error)}; undo the change, or delete ${flags.dir}`,
     );
   });
@@ -192,7 +193,7 @@ async function replayDevChain(dir: string, flags: Flags["dev"]): Promise<number>
     print(`version ${inForce} is in force; without ${flags.dir} the chain begins with version ${newest}`);
     print(`to rehearse the upgrade on this chain: cairn producers propose ${dir} --upgrade`);
   }
-  const began = orThrow(readGenesisFile(join(dir, NODE_FILES.genesis))).application;
+  const began = unwrapOrFail(readGenesisFile(join(dir, NODE_FILES.genesis))).application;
   const { name, initialState } = toGenesisApplication(
     expandKeyNamesForGenesis(chooseApplication(flags), "development"),
   );

@@ -1,4 +1,6 @@
-/** Checks the entries of a development chain that its node has not seen being written: the initial and replayed ones. */
+/**
+ * Checks the entries of a development chain that its node has not seen being written: the initial and replayed ones.
+ */
 import type { StateView } from "../../../chain/execution/application.ts";
 import { State } from "../../../chain/state/state.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
@@ -7,15 +9,16 @@ import { toGenesis } from "../../directory/genesisFile.ts";
 import { readNodeDirectory } from "../../directory/nodeDirectory.ts";
 import { findSchemaMisfit, listCollectionsWithSchemas, listEntryKeys } from "../../node/trial/entryQueries.ts";
 import { StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
-import { orThrow } from "../error.ts";
+import { unwrapOrFail } from "../../system/failure.ts";
+import { unwrapDirectoryResult } from "../error.ts";
 
 /**
  * Describes the first entry of a stopped node that does not fit its schema.
  * @param isNew whether the node has no state yet, so that its initial state is checked
  */
 export function findStoredMisfit(dir: string, isNew: boolean): string | undefined {
-  const { genesis } = orThrow(readNodeDirectory(dir, {}));
-  const application = orThrow(findNodeApplication(genesis.application.name, dir));
+  const { genesis } = unwrapDirectoryResult(readNodeDirectory(dir, {}));
+  const application = unwrapOrFail(findNodeApplication(genesis.application.name, dir));
   const names = listCollectionsWithSchemas(application);
   if (names.length === 0 || (isNew && genesis.application.stateFile !== undefined)) return undefined;
   const context = { height: 0, time: Date.now(), now: Date.now(), version: application.version, rules: RULES_VERSION };

@@ -8,7 +8,8 @@ import { readNewPassphrase } from "../../directory/signing/passphrase.ts";
 import { resolvePublicKey } from "../../directory/signing/publicKey.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { Failure, unwrapOrFail } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
@@ -29,16 +30,16 @@ export function keysEncryptCommand(path: string, flags: Flags["keysEncrypt"]): E
   const isNode = isDirectory(path);
   const main = isNode ? join(path, NODE_FILES.key) : path;
   const others = isNode ? readdirSync(path).filter((name) => /^(?:next|previous|former-\w+)\.key$/.test(name)) : [];
-  const own = orThrow(readNodeKey(main));
+  const own = unwrapOrFail(readNodeKey(main));
   const keys = new Map<string, NodeKey>([[main, own]]);
-  for (const file of others.map((name) => join(path, name))) keys.set(file, orThrow(readNodeKey(file)));
-  const passphrase = orThrow(readNewPassphrase(main, flags.newPassphraseFile), EXIT.usage);
+  for (const file of others.map((name) => join(path, name))) keys.set(file, unwrapOrFail(readNodeKey(file)));
+  const passphrase = unwrapOrFail(readNewPassphrase(main, flags.newPassphraseFile), "invalid");
   preserveUnusedKeyMarker(main, own, () => {
     for (const [file, key] of keys) {
       try {
         writeAtomically(file, encodeNodeKeyPem({ ...key, passphrase }));
       } catch (error) {
-        throw new CliError(EXIT.unreachable, describeWriteError(file, error));
+        throw new Failure("unavailable", describeWriteError(file, error));
       }
     }
   });

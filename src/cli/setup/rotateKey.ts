@@ -4,7 +4,8 @@ import { prepareNextKey, type ReplacedKey, replaceKeyIfStopped } from "../../gov
 import { listProducersWithGovernanceKeys, readNodeKeyFromDirectory } from "../../governance/signer.ts";
 import { formatNameOrKey, toPrintable, shortenId } from "../../system/displayText.ts";
 import { resolveUrls, type WithClientFlags } from "../client.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import type { ExitStatus } from "../error.ts";
 import { fetchNodeContext } from "../producers/proposalChecks.ts";
 import { resolveUrlAndTokenFlags } from "../producers/localNodeClient.ts";
 import { parseLifetimeMs, producersProposeCommand } from "../producers/propose.ts";
@@ -19,13 +20,13 @@ export async function keysRotateCommand(dir: string, flags: RotateFlags): Promis
 }
 
 async function proposeNextKey(dir: string, { force, ...given }: RotateFlags): Promise<ExitStatus> {
-  if (force) throw new CliError(EXIT.usage, `--force is for a stopped node, and a node runs in ${dir}`);
+  if (force) throw new Failure("invalid", `--force is for a stopped node, and a node runs in ${dir}`);
   parseLifetimeMs(given);
   const flags = await resolveUrlAndTokenFlags([dir], given);
   const { status, now } = await fetchNodeContext(flags, dir);
   if (status.node.key !== readNodeKeyFromDirectory(dir).publicKey)
-    throw new CliError(
-      EXIT.usage,
+    throw new Failure(
+      "invalid",
       `${resolveUrls(flags).join()} is not the node that runs in ${dir}; name that node with --url`,
     );
   const { key, name, address } = prepareNextKey(dir, now);

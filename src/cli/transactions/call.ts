@@ -5,7 +5,8 @@ import { NOT_JSON, parseStrictJson } from "../../application/parseJson.ts";
 import type { TransactionInput } from "../../client/index.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { type ClientFlags, createCliClient } from "../client.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { replaceKeysWithNamesOnTty, expandKeyNames } from "../setup/keyNames.ts";
 import { print, printError } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
@@ -18,11 +19,11 @@ export async function callOperationCommand(
   flags: Flags["call"],
 ): Promise<ExitStatus> {
   const { idempotencyKey: key } = flags;
-  if (key !== undefined && !isValidKey(key)) throw new CliError(EXIT.usage, `--idempotency-key must be ${KEY_RULE}`);
+  if (key !== undefined && !isValidKey(key)) throw new Failure("invalid", `--idempotency-key must be ${KEY_RULE}`);
   const call = { [operation]: parseJsonArgument(input) };
   if (flags.dryRun) return dryRunCommand(call, flags);
   if ((flags.scheduled ?? flags.time) !== undefined)
-    throw new CliError(EXIT.usage, "--scheduled and --time need --dry-run; nothing was submitted");
+    throw new Failure("invalid", "--scheduled and --time need --dry-run; nothing was submitted");
   const answer = await submit(call as unknown as TransactionInput, flags, key);
   const result = typeof answer.receipt === "object" ? answer.receipt.result : undefined;
   if (!flags.json && result !== undefined) printQueryResult(result, flags);
@@ -70,5 +71,5 @@ function parseJsonArgument(text: string): unknown {
   const json = plain.ok || plain.error !== NOT_JSON ? plain : parseStrictJson(expandKeyNames(text));
   if (json.ok) return json.value;
   const example = json.error === NOT_JSON ? `, such as ${JSON_EXAMPLE}` : "";
-  throw new CliError(EXIT.usage, `${JSON.stringify(text)} ${json.error}${example}`);
+  throw new Failure("invalid", `${JSON.stringify(text)} ${json.error}${example}`);
 }

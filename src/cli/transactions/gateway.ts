@@ -9,14 +9,16 @@ import { Failure } from "../../system/failure.ts";
 import { makeLogger } from "../../system/logging.ts";
 import { listenToSignals } from "../../system/signals.ts";
 import { resolveUrls } from "../client.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
 import { resolveUrlAndTokenFlags } from "../producers/localNodeClient.ts";
 import { resolveNamedPublicKey } from "../setup/keyNames.ts";
 import { readProject } from "../setup/project.ts";
 import { ignoreOutputErrors, print } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
-/** Distance from the HTTP port of `cairn dev` to its gateway's. It gives the default port, and follows `--base-port`. */
+/**
+ * Distance from the HTTP port of `cairn dev` to its gateway's. It gives the default port, and follows `--base-port`.
+ */
 const DEV_PORT_OFFSET = 4;
 
 export async function gatewayCommand(file: string | undefined, flags: Flags["gateway"]): Promise<ExitStatus> {
@@ -36,13 +38,15 @@ export async function gatewayCommand(file: string | undefined, flags: Flags["gat
   return EXIT.ok;
 }
 
-/** Makes the settings for the chain of `cairn dev`. Each key of the project is a caller, whose token is the key's name. */
+/**
+ * Makes the settings for the chain of `cairn dev`. Each key of the project is a caller, whose token is the key's name.
+ */
 async function makeDevSettings(): Promise<GatewaySettings> {
   const { folder = ".", devKeys = [] } = readProject() ?? {};
   const dir = join(folder, ".cairn", "node0");
   const genesis = existsSync(dir) ? readGenesisFile(join(dir, "genesis.json")) : undefined;
   if (genesis?.ok !== true || !isDevChain(genesis.value))
-    throw new CliError(EXIT.usage, "name a settings file, or run the command in a project in which cairn dev runs");
+    throw new Failure("invalid", "name a settings file, or run the command in a project in which cairn dev runs");
   const files = readdirSync(folder).filter((name) => /^[\w-]+\.key$/.test(name));
   const found = new Set([...devKeys, ...files.map((name) => parse(name).name)]);
   const names = found.size > 0 ? [...found] : ["me"];

@@ -9,7 +9,8 @@ import { GENESIS_MAX_BYTES, type GenesisFile } from "../../directory/genesisFile
 import { toPrintable, formatUtcTime } from "../../system/displayText.ts";
 import { readJson } from "../../system/textFile.ts";
 import { type ClientFlags, createCliClient, resolveTokens, resolveUrls } from "../client.ts";
-import { CliError, EXIT, type ExitStatus, explainClientError } from "../error.ts";
+import { Failure } from "../../system/failure.ts";
+import { EXIT, type ExitStatus, explainClientError } from "../error.ts";
 import { parseTrustedGenesis } from "../proofs/audit.ts";
 import { describeSigners, parseFreshnessFlags } from "../proofs/verifyProof.ts";
 import { withUnresponsiveWarning } from "../unresponsiveNodes.ts";
@@ -21,8 +22,8 @@ import { throwKeyNotFound, printValue } from "./kvOutput.ts";
 /** Fetches a value and verifies its proof with a light client, trusting only the genesis. */
 export async function getValueWithProof(key: string, flags: Flags["kvGet"]): Promise<ExitStatus> {
   if (flags.linearizable || flags.at === "head")
-    throw new CliError(EXIT.usage, "--verify reads the newest certified block: not with --linearizable or --at head");
-  if (key === "") throw new CliError(EXIT.usage, "a key has at least one byte");
+    throw new Failure("invalid", "--verify reads the newest certified block: not with --linearizable or --at head");
+  if (key === "") throw new Failure("invalid", "a key has at least one byte");
   const freshness = parseFreshnessFlags(flags);
   const client = createCliClient(flags);
   const genesis =
@@ -83,5 +84,5 @@ async function withProofErrors<T>(flags: ClientFlags, work: () => Promise<T>): P
 function throwNotProven(why: string, { json }: ClientFlags, code = "NOT_PROVEN"): never {
   const message = `not proven: ${toPrintable(why)}`;
   if (json) printJson({ error: { code, message } });
-  throw new CliError(EXIT.unreachable, message);
+  throw new Failure("unavailable", message);
 }

@@ -3,7 +3,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { writeCode } from "../../../src/directory/codeFiles.ts";
-import { orThrow } from "../../../src/cli/error.ts";
+import { unwrapDirectoryResult } from "../../../src/cli/error.ts";
+import { unwrapOrFail } from "../../../src/system/failure.ts";
 import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { SILENT, startNode } from "../../../src/index.ts";
 import { loadPackedApplication } from "../../../src/runtime/loading/loadApplication.ts";
@@ -24,7 +25,10 @@ const ADDRESS = await reserveAddress();
 
 function pack(version: number, text: string) {
   const modules = [{ path: "toy.js", imports: {}, text }];
-  return orThrow(encodePackedFile({ name: "toy", version, isIsolated: false, entry: "toy.js", modules }), 2);
+  return unwrapOrFail(
+    encodePackedFile({ name: "toy", version, isIsolated: false, entry: "toy.js", modules }),
+    "invalid",
+  );
 }
 
 function init(root: string, file: string, rules: number) {
@@ -47,7 +51,7 @@ test("A trusted version with logins passes its trial only with rules 8", async (
   expect(await init(root, "toy.cairn", 7)).toMatchObject({ status: 0 });
   const second = pack(2, SECOND);
   writeCode(join(root, "a"), "installed", second);
-  const read = orThrow(readNodeDirectory(join(root, "a"), {}));
+  const read = unwrapDirectoryResult(readNodeDirectory(join(root, "a"), {}));
   const node = await startNode({
     ...read,
     config: { ...read.config, p2p: { ...read.config.p2p, listen: "127.0.0.1:0" } },
@@ -64,7 +68,7 @@ test("A trusted version with logins passes its trial only with rules 8", async (
 });
 
 test("Logins count from the version that adds them", () => {
-  const code = orThrow(loadPackedApplication(pack(2, SECOND)), 2);
+  const code = unwrapOrFail(loadPackedApplication(pack(2, SECOND)), "invalid");
   const conflicts = [1, 2].map((application) => code.findRulesConflict?.({ rules: 7, application }));
   expect(conflicts).toEqual([undefined, REFUSAL]);
 });

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { application, collection } from "../../../src/application/index.ts";
 import { loadPackedApplication } from "../../../src/runtime/loading/loadApplication.ts";
 import { readPacked } from "../../../src/runtime/loading/packedFile.ts";
-import { orThrow } from "../../../src/cli/error.ts";
+import { unwrapOrFail } from "../../../src/system/failure.ts";
 import { openInstalledCode } from "../../../src/directory/findApplication.ts";
 import { FIRST_STATE_FILE, getGenesisStatePath } from "../../../src/directory/genesisStateFile.ts";
 import { toGenesis } from "../../../src/directory/genesisFile.ts";
@@ -100,7 +100,12 @@ function addCertificates(
   });
   const state = new GenesisStateBuilder();
   try {
-    orThrow(loadPackedApplication(orThrow(readPacked(packedFile)))).initialize(initialState, state, 1, genesis.rules);
+    unwrapOrFail(loadPackedApplication(unwrapOrFail(readPacked(packedFile)))).initialize(
+      initialState,
+      state,
+      1,
+      genesis.rules,
+    );
     filler.initialize(null, state, 1);
     const stateFile = state.write(getGenesisStatePath(genesisFile), FILE_MODES.ownerOnly);
     writeFileSync(genesisFile, JSON.stringify({ ...genesis, application: { ...named, stateFile } }));

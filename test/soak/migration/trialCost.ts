@@ -1,6 +1,6 @@
 /** Measures the trial of the registry's upgrade on one node that has nothing else to do. */
 import { CairnClient } from "../../../src/client/index.ts";
-import { orThrow } from "../../../src/cli/error.ts";
+import { unwrapOrFail } from "../../../src/system/failure.ts";
 import { writeCode } from "../../../src/directory/codeFiles.ts";
 import { findUpgradeTrialConcerns } from "../../../src/governance/upgradeTrials.ts";
 import { readPacked } from "../../../src/runtime/loading/packedFile.ts";
@@ -11,7 +11,7 @@ import { scratchDirectory } from "../../fixtures/resources.ts";
 /** @param kept the directory of the cached chain */
 export async function measureTrial(kept: string, packedFile: string, entries: number): Promise<string> {
   const [node] = copyChain(kept, scratchDirectory()).nodes;
-  const packed = orThrow(readPacked(packedFile));
+  const packed = unwrapOrFail(readPacked(packedFile));
   writeCode(node.node.dir, "installed", packed);
   await node.start();
   try {
