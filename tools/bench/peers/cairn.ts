@@ -39,7 +39,7 @@ export async function createCairnSystem(name: string, checkout: string, kind: ke
   };
   const prepareConsortium = async (place: ClusterLocation): Promise<Cluster> => {
     const consortium = await Consortium.bootstrap({ ...place, producers, followers: 0, checkout });
-    return makeCluster(consortium.nodes, command, (url) => connectConsortiumWriter(client, url, consortium));
+    return makeCluster(consortium.nodes, command, () => connectConsortiumWriter(client, consortium));
   };
   const hasConsortium = engine === "bft" && supportsAccountsV2(checkout);
   return {
@@ -97,16 +97,14 @@ const connectOrderWriter: Writer = async ({ CairnClient, newSigner }, url) => {
   return () => application.outcome(makeOrder(orders++, to) as never).then(requireIrreversible);
 };
 
-async function connectConsortiumWriter(
-  { CairnClient }: Client,
-  url: string,
-  consortium: Consortium,
-): ReturnType<Connect> {
-  const client = new CairnClient(url);
+/** The members order in turn, each with its own buyer and client at its own node, whichever node leads. */
+async function connectConsortiumWriter({ CairnClient }: Client, consortium: Consortium): ReturnType<Connect> {
+  const clients = consortium.nodes.map(({ url }) => new CairnClient(url));
   const workload = await OrderWorkload.register(consortium);
-  let acknowledged = 0;
+  let [begun, acknowledged] = [0, 0];
   return {
     write: async () => {
+      const client = clients[begun++ % clients.length] as (typeof clients)[number];
       requireIrreversible(await client.submit(workload.signOrder()));
       acknowledged++;
     },

@@ -66,7 +66,7 @@ Rows:
   failover    time from kill -9 of the leader to the first write that succeeds
   orders      signed operations of an application, each of which writes eight entries (Cairn only)
   isolated    the same with a packed application, which is isolated from release 0.4 on
-  consortium  the same by accounts, on a private chain of cairn found (bft only, from release 0.4 on)
+  consortium  the same by four members of a private chain, each at its own node (bft only, from release 0.4 on)
 
 The servers keep their data below TMPDIR, which must be on a disk. CPU time and memory of servers come from /proc.
 
