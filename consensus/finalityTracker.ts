@@ -8,11 +8,11 @@
 import { findAncestorAt, type BlockNode, isAncestorOrEqual } from "../chain/forkDatabase.ts";
 import type { Block } from "../chain/block/block.ts";
 import type { CommitFault, Ledger } from "../chain/ledger.ts";
-import type { Anchor } from "./certificate.ts";
+import type { RangeAnchor } from "./certificate.ts";
 import { err, ok, type Result } from "../base/result.ts";
 
 /** A certificate whose signatures were checked. */
-export interface KnownCertificate extends Anchor {
+export interface KnownCertificate extends RangeAnchor {
   /** Hash of the producer sets that signed the certificate. */
   readonly configuration: string;
   /** View of the certified block. */

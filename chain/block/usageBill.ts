@@ -41,7 +41,7 @@ export const redeemedVoucherMessage = message("RedeemedVoucher", {
   paid: uint(2),
 });
 
-/** The execution steps (gas) and bytes of its quota that an account has used, as of the block's time. */
+/** The steps and bytes of its quota that an account has used, as of the block's time. */
 export const capUseMessage = message("CapUse", { account: uint(1), steps: uint(2), bytes: uint(3) });
 
 export const billMessage = message("Bill", {

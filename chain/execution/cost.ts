@@ -1,5 +1,5 @@
 /**
- * The cost of a transaction in steps (gas): the steps of its sandboxed code, plus fees for its size, its signature and
+ * The cost of a transaction in steps: the steps of its sandboxed code, plus fees for its size, its signature and
  * its handling.
  */
 import { toBinaryString } from "../../base/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * Limits how many entries one background call processes. The call asks for admission before each entry. Code cannot
+ * Limits how many entries one background call processes. The call asks for permission before each entry. Code cannot
  * catch an exhausted budget, so a failed call is retried with fewer entries, and fails permanently only if its first
  * entry fails.
  *

@@ -1,5 +1,5 @@
 /**
- * Routes document requests to the nodes that store the document ("holders"), and routes answers back over the same
+ * Routes document requests to the document's holders, and routes answers back over the same
  * connections. Frames follow the transport's routes but omit its envelope, because a relay without this feature would
  * penalize an unknown payload. A relay stores no file data.
  */

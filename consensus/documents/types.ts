@@ -65,7 +65,7 @@ export type DocumentTask =
   | { readonly kind: "read"; readonly id: string; readonly file: FileReference; readonly piece: number }
   /** Writes a verified chunk to the partly downloaded file. Chunks arrive in any order. */
   | (LackingFile & { readonly kind: "write"; readonly piece: number; readonly data: Uint8Array })
-  /** Syncs the downloaded file to disk, and marks it as stored ("held"). */
+  /** Syncs the downloaded file to disk, and marks it as held. */
   | { readonly kind: "finish"; readonly file: StoredFile }
   /**
    * Deletes the partly downloaded file, and counts a failed attempt. A stored or erased file is not changed. `dueAt` is

@@ -54,7 +54,7 @@ const SLOWDOWN_MAX = 10;
 const THROTTLED_WEIGHT = 16;
 
 /**
- * The kinds of traffic ("flows") on a connection that are rate-limited separately. Relayed frames have their own flows,
+ * The flows of a connection, which are rate-limited separately. Relayed frames have their own flows,
  * because an honest peer does not control how much it relays.
  */
 export const FLOWS = {

@@ -14,7 +14,7 @@ import type { Engine, NextBlock } from "../engine.ts";
 import type { BlockSync } from "../sync/stream/blockSync.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import { fromTrustedHex } from "../../base/bytes.ts";
-import type { BlockAdmission } from "../sync/stream/blockAdmission.ts";
+import type { BlockIntake } from "../sync/stream/blockIntake.ts";
 import { BlockWindow } from "./blockWindow.ts";
 import {
   BLOCK_MAX_MS,
@@ -63,7 +63,7 @@ const UNPROVEN_STEPS_MAX = 30_000_000;
 export class BlockProducer {
   readonly #core: MempoolContext;
   readonly #transport: Transport;
-  readonly #admission: BlockAdmission;
+  readonly #blockIntake: BlockIntake;
   readonly #certificates: CertificateBroadcast;
   readonly #sync: BlockSync;
   readonly #engine: () => Engine;
@@ -91,14 +91,14 @@ export class BlockProducer {
   constructor(
     core: MempoolContext,
     transport: Transport,
-    admission: BlockAdmission,
+    blockIntake: BlockIntake,
     certificates: CertificateBroadcast,
     sync: BlockSync,
     engine: () => Engine,
   ) {
     this.#core = core;
     this.#transport = transport;
-    this.#admission = admission;
+    this.#blockIntake = blockIntake;
     this.#certificates = certificates;
     this.#sync = sync;
     this.#engine = engine;
@@ -416,7 +416,7 @@ export class BlockProducer {
     // This node is the source of the new view's blocks. Stream them over all links; peers prune the links that they do
     // not need.
     if (node.view !== node.parent?.view) this.#transport.links.activateAll();
-    this.#admission.onBlockAdded(node);
+    this.#blockIntake.onBlockAdded(node);
     this.#engine().lead.onBlockProduced(node);
     return false;
   }

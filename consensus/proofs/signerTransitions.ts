@@ -1,6 +1,6 @@
 /**
  * Decides which producers may sign next, for verifiers that follow producer changes without the blocks: a node that is
- * far behind, the admission check of a private chain, and a light client (docs/design/protocol.md, section 3, "Who
+ * far behind, the admission to a private chain, and a light client (docs/design/protocol.md, section 3, "Who
  * signs next").
  */
 import { err, ok, type Result } from "../../base/result.ts";

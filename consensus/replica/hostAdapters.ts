@@ -26,7 +26,7 @@ import type { RawBlock } from "../sync/bestChain.ts";
 import { BlockSync } from "../sync/stream/blockSync.ts";
 import type { SyncConnection } from "../sync/stream/syncConnection.ts";
 import { SEARCH_STALL_MS } from "../sync/constants.ts";
-import type { BlockAdmission } from "../sync/stream/blockAdmission.ts";
+import type { BlockIntake } from "../sync/stream/blockIntake.ts";
 import type { CertificateBroadcast } from "../sync/stream/certificateBroadcast.ts";
 import type { SecondKey } from "../protocol/options.ts";
 import { getHighestStoredHeight } from "../sync/context.ts";
@@ -80,7 +80,7 @@ export function makeEngine(
   core: ReplicaContext,
   peerScore: PeerScore,
   transport: Transport,
-  admission: BlockAdmission,
+  blockIntake: BlockIntake,
   certificates: CertificateBroadcast,
   later: EngineDependencies,
   record: Uint8Array | undefined,
@@ -113,7 +113,7 @@ export function makeEngine(
   };
   const adopt = ({ height, id, view, block }: BlockNode, bytes: Uint8Array): void => {
     const { historyRoot, configuration } = block.header;
-    admission.certificates.haltOnError(
+    blockIntake.certificates.haltOnError(
       finality.addCertificate({ height, id, view, historyRoot, configuration, bytes }),
     );
   };
@@ -158,7 +158,7 @@ export function makeEngine(
     persistRecord: () => effects.persistRecord(),
     whenDurable: (action) => effects.whenDurable({ kind: "action", action }),
     commitAcknowledged: (node, certify) => {
-      admission.certificates.haltOnError(finality.commit(node));
+      blockIntake.certificates.haltOnError(finality.commit(node));
       certificates.broadcast(node, () => {
         // Skip the certificate if the block is no longer in memory, which happens when a later leader has extended the
         // chain.
@@ -247,7 +247,7 @@ export function makeSync(
   core: ReplicaContext,
   peerScore: PeerScore,
   transport: Transport,
-  admission: BlockAdmission,
+  blockIntake: BlockIntake,
   engine: () => Engine,
   wantsNoStream: () => boolean,
 ): BlockSync {
@@ -280,14 +280,14 @@ export function makeSync(
     sendBlockAnnouncement: (to, block) =>
       effects.send(to, "chain", [STREAM_MESSAGES.blockAnnouncement.encode({ block })], false),
     applyCertificate: (certificate, from) => {
-      if (!admission.certificates.apply(certificate) || !certificate.isFinal) return;
+      if (!blockIntake.certificates.apply(certificate) || !certificate.isFinal) return;
       // Relay a certificate that arrived in a hello message, because the other neighbours would not receive it
       // otherwise.
       const payload = encodeCertificatePayload(certificate.bytes);
       for (const [peer] of sync.getConnections()) if (peer !== from) transport.sendToNeighbour(peer, "urgent", payload);
     },
-    acceptBlock: (from, block) => admission.accept(from, block),
-    isBlockKnown: (id) => admission.isKnown(id),
+    addBlock: (from, block) => blockIntake.add(from, block),
+    isBlockKnown: (id) => blockIntake.isKnown(id),
     areBothBftProducers: (peer) =>
       !getEngineAdapter().trustsProducers && ledger.isVoter(peer) && ledger.isVoter(options.self),
     votesServeAsAnnouncements: () =>

@@ -6,7 +6,7 @@ import type { PeerParts } from "../peers/protocol.ts";
 import type { ReadParts } from "../reads/protocol.ts";
 import type { SyncParts } from "../sync/protocol.ts";
 import type { Engine } from "../engine.ts";
-import type { BlockAdmission } from "../sync/stream/blockAdmission.ts";
+import type { BlockIntake } from "../sync/stream/blockIntake.ts";
 import type { BlockProducer } from "../production/blockProducer.ts";
 import type { GracefulShutdown } from "../production/gracefulShutdown.ts";
 import type { DeferredCertificateChecks } from "../sync/stream/deferredCertificateChecks.ts";
@@ -30,7 +30,7 @@ export interface ReplicaContext extends Omit<SyncContext & MempoolContext, "opti
 export interface ReplicaParts
   extends ReplicaContext, PeerParts, SyncParts, MempoolParts, ReadParts, GossipParts, DocumentParts {
   readonly deferredChecks: DeferredCertificateChecks;
-  readonly admission: BlockAdmission;
+  readonly blockIntake: BlockIntake;
   /** The current consensus engine. */
   readonly engine: Engine;
   /**

@@ -11,7 +11,7 @@ import { type Block, BLOCK_MAX_BYTES, decodeBlock, encodeBlockParts } from "../.
 import { type ByteList, getElement, scanList } from "../../chain/block/byteList.ts";
 import { hashLeaf, verifyInclusion } from "../../chain/history/merkle.ts";
 import { countDelimitedBytes, scanLengthDelimited, writeLengthPrefix } from "../../chain/block/protobufScan.ts";
-import type { Anchor } from "../certificate.ts";
+import type { RangeAnchor } from "../certificate.ts";
 
 /** Maximum number of blocks in one response. */
 export const RANGE_BLOCKS_MAX = 1024;
@@ -100,7 +100,7 @@ export function verifyRange(
   { blocks: list, proof }: RangeResponse,
   from: number,
   to: number,
-  anchor: Anchor,
+  anchor: RangeAnchor,
 ): Result<Block[], RangeFault> {
   if (list.count === 0 || list.count > to - from + 1)
     return failRange("RANGE_BOUNDS", `${list.count} blocks from ${from}`);
@@ -121,7 +121,7 @@ export function verifyRange(
   return ok(blocks);
 }
 
-function isInAnchorHistory({ id, header }: Block, path: readonly Uint8Array[], anchor: Anchor): boolean {
+function isInAnchorHistory({ id, header }: Block, path: readonly Uint8Array[], anchor: RangeAnchor): boolean {
   if (header.height === anchor.height) return id === anchor.id && path.length === 0;
   return verifyInclusion(
     hashLeaf(fromTrustedHex(id)),

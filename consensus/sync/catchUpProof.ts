@@ -15,7 +15,7 @@ import {
 import { getDedupExtensionMs } from "../../chain/producers/clauses.ts";
 import { SNAPSHOT_CHANGES_MAX } from "../../chain/snapshot.ts";
 import {
-  type Anchor,
+  type RangeAnchor,
   type Certificate,
   CERTIFICATE_MAX_BYTES,
   type CertificateDecoder,
@@ -126,7 +126,7 @@ export interface Checkpoint {
 }
 
 /** Whether an anchor block includes the bytes of its certificate. */
-export function hasCertificateBytes(anchor: Anchor): anchor is KnownCertificate {
+export function hasCertificateBytes(anchor: RangeAnchor): anchor is KnownCertificate {
   return "bytes" in anchor;
 }
 

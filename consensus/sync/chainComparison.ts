@@ -5,7 +5,7 @@
  */
 import { getDedupExtensionMs } from "../../chain/producers/clauses.ts";
 import { countEntriesBelowHeight } from "../proofs/signerTransitions.ts";
-import type { Anchor, ProducerSetEnd } from "../certificate.ts";
+import type { RangeAnchor, ProducerSetEnd } from "../certificate.ts";
 import type { Header } from "../../chain/block/header.ts";
 import { listConfigurations, hashJointSets, type ProducerSets } from "../../chain/producers/producerSets.ts";
 
@@ -15,7 +15,7 @@ export interface ChainSummary {
    * changes that return to the same set, so two proofs of one chain can differ.
    */
   readonly ends: readonly ProducerSetEnd[];
-  readonly newest: Anchor;
+  readonly newest: RangeAnchor;
 }
 
 /**

@@ -8,7 +8,7 @@ import { bytes, type Decoded, message, uint } from "../../base/codec.ts";
 export const HISTORY_FEATURE = "history/1";
 
 /**
- * Maximum size of one chunk ("piece") of a page of old blocks. Only a page with a single large block needs several
+ * Maximum size of one piece of a page of old blocks. Only a page with a single large block needs several
  * chunks.
  */
 export const HISTORY_PIECE_BYTES = 4 * 1024 * 1024;

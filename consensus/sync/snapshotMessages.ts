@@ -1,6 +1,6 @@
 /**
  * Messages for fetching a snapshot (docs/design/protocol.md, section 8): its signed description (the "offer"), the
- * hashes of its chunks ("parts"), and the chunks.
+ * hashes of its parts, and the parts.
  */
 import { bytes, type Decoded, message, nested, repeated, uint } from "../../base/codec.ts";
 import { HASH_BYTES, sha256Hex } from "../../base/hash.ts";
@@ -24,7 +24,7 @@ export const OFFER_STEPS_MAX = 256;
 export const OFFER_MAX_BYTES = 2 * 1024 * 1024;
 
 /**
- * Values of a snapshot request's `piece` field: the offer, the list of chunk hashes, and the chunks, numbered from
+ * Values of a snapshot request's `piece` field: the offer, the list of chunk hashes, and the parts, numbered from
  * `parts` on.
  */
 export const PIECE_INDEX = { offer: 0, hashes: 1, parts: 2 } as const;

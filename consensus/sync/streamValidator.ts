@@ -20,7 +20,7 @@ import { type RefusedFrame, type ValidatedFrame, toRefusal } from "../protocol/p
 import type { CatchUp } from "./catchUp/catchUp.ts";
 import type { SyncContext } from "./context.ts";
 import { encodeCertificatePayload } from "./messages.ts";
-import type { BlockAdmission } from "./stream/blockAdmission.ts";
+import type { BlockIntake } from "./stream/blockIntake.ts";
 import type { BlockSync } from "./stream/blockSync.ts";
 import type { CertificateBroadcast } from "./stream/certificateBroadcast.ts";
 import type { DeferredCertificateChecks } from "./stream/deferredCertificateChecks.ts";
@@ -49,7 +49,7 @@ interface Parts extends SyncContext {
   readonly peerScore: PeerScore;
   readonly staleRecordDetector: StaleVoteRecordDetector;
   readonly deferredChecks: DeferredCertificateChecks;
-  readonly admission: BlockAdmission;
+  readonly blockIntake: BlockIntake;
   readonly certificates: CertificateBroadcast;
   readonly sync: BlockSync;
   readonly catchUp: CatchUp;
@@ -96,14 +96,14 @@ export class StreamValidator {
     const { block } = message;
     if (message.kind === "blockResponse" && !this.#parts.sync.wasRequested(block.id))
       return { fault: "unrequested", detail: `block ${block.id}` };
-    const { catchUp, admission, ledger, mempool } = this.#parts;
+    const { catchUp, blockIntake, ledger, mempool } = this.#parts;
     const isStillDuplicate = (): boolean =>
-      catchUp.isChoosing || admission.isKnown(block.id) || block.header.height <= ledger.oldest.height;
+      catchUp.isChoosing || blockIntake.isKnown(block.id) || block.header.height <= ledger.oldest.height;
     const taken = { ...this.accept(message), isStillDuplicate };
     // A block at or below the irreversible height never enters the ledger, so it is not verified. The sync state
     // machine still learns that the peer has it.
     const isIrreversible = block.header.height <= this.#parts.ledger.oldest.height;
-    const isKnown = this.#parts.admission.isKnown(block.id);
+    const isKnown = this.#parts.blockIntake.isKnown(block.id);
     if (isIrreversible || isKnown) this.#parts.peerScore.onDuplicate(from);
     else this.#parts.peerScore.onNewMessage();
     if (isIrreversible || isKnown || this.#parts.catchUp.isChoosing) return taken;
@@ -172,10 +172,10 @@ export class StreamValidator {
    * no excuse, because its signature was never checked.
    */
   #isMissingParentPlausible(from: PeerKey, { id, header: { parent } }: Block): boolean {
-    const { admission, ledger, sync } = this.#parts;
+    const { blockIntake, ledger, sync } = this.#parts;
     const last = sync.getConnections().get(from)?.lastReceived;
     const continuesStream = last?.id === parent && last.height > ledger.oldest.height;
-    return continuesStream || admission.isKnown(parent) || sync.wasRequested(id);
+    return continuesStream || blockIntake.isKnown(parent) || sync.wasRequested(id);
   }
 
   validateHello(from: PeerKey, message: Extract<SyncMessage, { kind: "hello" }>): StreamFrame | RefusedFrame {
@@ -243,7 +243,7 @@ export class StreamValidator {
     const certificate = this.#dropKnownCertificate(decoded);
     if (certificate === "drop" || "fault" in certificate) return certificate;
     const take = (source: PeerKey): void => {
-      if (this.#parts.admission.certificates.apply(certificate) && certificate.isFinal)
+      if (this.#parts.blockIntake.certificates.apply(certificate) && certificate.isFinal)
         this.#parts.certificates.sendToPeers(encodeCertificatePayload(certificate.bytes), source);
     };
     return { claims: this.#parts.verified.filterUnverified(certificate.claims), isCertified: true, take };
@@ -256,12 +256,12 @@ export class StreamValidator {
   }
 
   #isNewCertificate(certificate: Certificate): boolean {
-    const { getEngine, catchUp, admission } = this.#parts;
+    const { getEngine, catchUp, blockIntake } = this.#parts;
     if (!certificate.isFinal) return getEngine().bft?.isNewCertificate(certificate) === true;
     if (showsOtherOwnHistory(this.#parts, certificate)) return true;
     // Ignore the certificate if it is far ahead, or if this node may have missed a producer change. The node then
     // compares its neighbours' chain proofs instead.
-    return !catchUp.isFarAhead(certificate) && !catchUp.mayBeSuperseded && admission.certificates.isNew(certificate);
+    return !catchUp.isFarAhead(certificate) && !catchUp.mayBeSuperseded && blockIntake.certificates.isNew(certificate);
   }
 }
 

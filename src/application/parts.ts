@@ -1,4 +1,4 @@
-/** Declares the building blocks ("parts") of an application's state: collections with their indexes, and events. */
+/** Declares the parts of an application's state: collections with their indexes, and events. */
 import type { Collection, CollectionView, Entries } from "./collection.ts";
 import type { History } from "./history/entryVersions.ts";
 import { type Indexed, type Kept, NO_INDEXES } from "./indexes.ts";

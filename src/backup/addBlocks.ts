@@ -77,7 +77,7 @@ export async function addBlocks(
 }
 
 /**
- * Copies a range of blocks into new backup files ("parts").
+ * Copies a range of blocks into new parts.
  * @returns the height of the first block that was not copied
  */
 async function copyBlockRange(run: BackupRun, start: StartFrontier, range: HeightRange): Promise<number> {

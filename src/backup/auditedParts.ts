@@ -1,5 +1,5 @@
 /**
- * Records the block files ("parts") that an audit has checked. Its height does not tell them, because a later backup
+ * Records the parts that an audit has checked. Its height does not tell them, because a later backup
  * run can fill a gap or rewrite a part below it.
  */
 import { existsSync } from "node:fs";

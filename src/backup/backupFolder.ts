@@ -124,7 +124,7 @@ const oldManifestSchema = commonSchema
     })),
   }));
 
-/** The manifest entry of a block file ("part") or a snapshot. */
+/** The manifest entry of a part or a snapshot. */
 export type ManifestEntry = z.output<typeof entrySchema> & { readonly file: string };
 export type BackupPart = z.output<typeof partSchema>;
 

@@ -3,7 +3,7 @@ import type { Manifest } from "./backupFolder.ts";
 import type { BackupSource } from "./backupSource.ts";
 
 export const DEFAULT_SIZES = {
-  /** Size at which a new block file ("part") is started. Each file is checked and repaired as a whole. */
+  /** Size at which a new part is started. Each file is checked and repaired as a whole. */
   partBytes: 16 * 1024 * 1024,
   /** Bytes of existing files whose checksums one backup run verifies. */
   rereadBytes: 128 * 1024 * 1024,

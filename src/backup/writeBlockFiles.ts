@@ -1,4 +1,4 @@
-/** Writes consecutive blocks into a backup's block files ("parts"), each a sequence of pages (batches of blocks). */
+/** Writes consecutive blocks into a backup's parts, each a sequence of pages (batches of blocks). */
 import { createHash } from "node:crypto";
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";

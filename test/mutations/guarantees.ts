@@ -79,7 +79,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   {
     tag: "B14",
     name: "a start executes stored blocks from the far future",
-    file: "consensus/sync/stream/blockAdmission.ts",
+    file: "consensus/sync/stream/blockIntake.ts",
     find: "ledger.add(block, isTimestampFarAhead)",
     replace: "ledger.add(block)",
     tests: ["test/sim/scenarios/guarantees/farFuture.test.ts"],
@@ -194,7 +194,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     file: "consensus/sync/stream/uncommittedBlockQuota.ts",
     find: "return count >= UNCERTIFIED_BLOCKS_MAX || ",
     replace: "return ",
-    tests: ["test/consensus/sync/stream/blockAdmission.test.ts"],
+    tests: ["test/consensus/sync/stream/blockIntake.test.ts"],
   },
   {
     tag: "B14",
@@ -202,7 +202,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     file: "consensus/sync/stream/uncommittedBlockQuota.ts",
     find: " || bytes >= UNCERTIFIED_BYTES_MAX;",
     replace: ";",
-    tests: ["test/consensus/sync/stream/blockAdmission.test.ts"],
+    tests: ["test/consensus/sync/stream/blockIntake.test.ts"],
   },
   {
     tag: "B14",
@@ -210,7 +210,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     file: "chain/ledger.ts",
     find: "if (isSurplus(orphan, node)) continue;",
     replace: "",
-    tests: ["test/consensus/sync/stream/blockAdmission.test.ts"],
+    tests: ["test/consensus/sync/stream/blockIntake.test.ts"],
   },
   {
     tag: "B14",
@@ -218,7 +218,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     file: "consensus/sync/stream/uncommittedBlockQuota.ts",
     find: "core.ledger.findMissingAncestor(id) === block.id",
     replace: "id === block.id",
-    tests: ["test/consensus/sync/stream/blockAdmission.test.ts"],
+    tests: ["test/consensus/sync/stream/blockIntake.test.ts"],
   },
   {
     tag: "fairness",

@@ -51,8 +51,8 @@ export const ISOLATION: readonly MutationSpec[] = [
     tag: "isolation",
     name: "a node takes transactions beyond its backlog",
     file: "consensus/mempool/transactionIntake.ts",
-    find: "if (retryAfterMs > 0)",
-    replace: "if (retryAfterMs < 0)",
+    find: "place === undefined && this.#isThrottled(transaction, isLong))",
+    replace: "place === undefined && false)",
     tests: SUBMISSIONS,
   },
 ];

@@ -10,10 +10,10 @@ import { MISSED_RUN_RULES } from "../../versions.ts";
 import type { ApplicationRefusal, CallTerms, Scheduler, StateAccess } from "../application.ts";
 import { removeFailedCall } from "../failedCalls.ts";
 import { findCallByKey, CHAIN_PARTY, toRunningCall, isCallKind, type WaitingCall } from "../schedule.ts";
-import { admitCallUnderRules6 } from "../../legacy/callAdmission.ts";
+import { placeCallUnderRules6 } from "../../legacy/callPlacement.ts";
 import { dequeueCall, enqueueCall, type ScheduleChangeContext } from "./roundRobinQueues.ts";
 import { ENVELOPE_BYTES, getMaxCallPayloadBytes, SCHEDULE_LIMITS } from "./limits.ts";
-import { admitScheduledCall } from "./callAdmission.ts";
+import { placeScheduledCall } from "./callPlacement.ts";
 import { computeReservedSteps, releaseCapacity, reserveCapacity } from "./scheduleCapacity.ts";
 
 /** Number of state operations that each scheduler method charges to the transaction's budget. */
@@ -149,7 +149,7 @@ export class CallScheduler {
       party,
       account,
     };
-    const placed = (hasShares ? admitScheduledCall : admitCallUnderRules6)(state, {
+    const placed = (hasShares ? placeScheduledCall : placeCallUnderRules6)(state, {
       call,
       at,
       origin: this.#origin,

@@ -1,6 +1,6 @@
 /**
  * Fetches a snapshot (docs/design/protocol.md, section 8). Asks all neighbours to offer one, and chooses the newest
- * that a quorum has signed. Then fetches the hashes of its chunks ("parts") from one neighbour, and the chunks from all
+ * that a quorum has signed. Then fetches the hashes of its parts from one neighbour, and the parts from all
  * neighbours that have the snapshot. Neighbours that time out or send invalid data are asked last. If no neighbour has
  * the snapshot any more, the search restarts, and identical chunks are reused.
  */

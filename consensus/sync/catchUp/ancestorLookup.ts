@@ -4,7 +4,7 @@
  */
 import { BoundedMap } from "../../../base/boundedMap.ts";
 import { verifyRange, type RangeProof, type RangeResponse } from "../blockRange.ts";
-import type { Anchor } from "../../certificate.ts";
+import type { RangeAnchor } from "../../certificate.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { SYNC_MESSAGES } from "../messages.ts";
 import { RequestTable } from "../requestTable.ts";
@@ -18,7 +18,7 @@ const ANCESTOR_RETRY_MS = 5_000;
 interface AncestorRequest {
   readonly name: string;
   readonly height: number;
-  readonly anchor: Anchor;
+  readonly anchor: RangeAnchor;
   /** Id of the ancestor, once a response has been verified against the history root. */
   id: string | undefined;
 }
@@ -47,7 +47,7 @@ export class AncestorLookup {
    * Returns the id of the `anchor` block's ancestor at a height. If the id is not known yet, requests it and returns
    * undefined.
    */
-  findAncestorId(height: number, anchor: Anchor): string | undefined {
+  findAncestorId(height: number, anchor: RangeAnchor): string | undefined {
     if (height === anchor.height) return anchor.id;
     const name = `${height} ${anchor.id}`;
     const question = this.#lookups.get(name) ?? { name, height, anchor, id: undefined };

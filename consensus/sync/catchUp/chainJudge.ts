@@ -3,12 +3,12 @@ import type { TwoChains } from "../../reasonCodes.ts";
 import type { ProvenChain } from "../catchUpProof.ts";
 import { type ChainSummary, type Conflict, containsBothHandovers, findChainConflict } from "../chainComparison.ts";
 import type { SyncContext } from "../context.ts";
-import type { CertificateAdmission } from "../stream/certificateAdmission.ts";
+import type { CertificateIntake } from "../stream/certificateIntake.ts";
 import type { NeighbourProofs } from "./neighbourProofs.ts";
 
 export class ChainJudge {
   readonly #core: SyncContext;
-  readonly #certificates: CertificateAdmission;
+  readonly #certificates: CertificateIntake;
   readonly #proofs: NeighbourProofs;
   /**
    * Two chains that disagree on the block at which a producer set was replaced. They outlast their neighbours' links,
@@ -16,7 +16,7 @@ export class ChainJudge {
    */
   #dispute: { readonly chains: readonly ChainSummary[]; readonly reason: TwoChains } | undefined;
 
-  constructor(core: SyncContext, certificates: CertificateAdmission, proofs: NeighbourProofs) {
+  constructor(core: SyncContext, certificates: CertificateIntake, proofs: NeighbourProofs) {
     this.#core = core;
     this.#certificates = certificates;
     this.#proofs = proofs;

@@ -13,7 +13,7 @@ import type { ChainSummary } from "../chainComparison.ts";
 import type { SyncContext } from "../context.ts";
 import { SYNC_MESSAGES } from "../messages.ts";
 import type { OfferBase } from "../snapshotMessages.ts";
-import type { CertificateAdmission } from "../stream/certificateAdmission.ts";
+import type { CertificateIntake } from "../stream/certificateIntake.ts";
 
 /** Time after which a neighbour that has not proven its chain is asked again, ms; it doubles with each attempt. */
 export const PROOF_RETRY_MS = 3_000;
@@ -38,14 +38,14 @@ export interface Neighbour {
 export class NeighbourProofs {
   readonly #core: SyncContext;
   readonly #transport: Transport;
-  readonly #certificates: CertificateAdmission;
+  readonly #certificates: CertificateIntake;
   readonly #neighbours = new Map<PeerKey, Neighbour>();
   /** Height at which the current producer set took over. Neighbours prove their chains from there. */
   #producersSince: number;
   #ahead: readonly PeerKey[] = [];
   #hasNewProof = false;
 
-  constructor(core: SyncContext, transport: Transport, certificates: CertificateAdmission) {
+  constructor(core: SyncContext, transport: Transport, certificates: CertificateIntake) {
     this.#core = core;
     this.#transport = transport;
     this.#certificates = certificates;

@@ -9,7 +9,7 @@ import { headerMessage } from "../../../chain/block/header.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import { hasInvalidSignature } from "../../../chain/blockValidity.ts";
 import type { RawBlock } from "../bestChain.ts";
-import type { Anchor } from "../../certificate.ts";
+import type { RangeAnchor } from "../../certificate.ts";
 import { RangePull, type RangePullHost } from "../bulk/rangePull.ts";
 import { UNAVAILABLE_BACKOFF_MS } from "../constants.ts";
 import { getHighestStoredHeight, type SyncContext } from "../context.ts";
@@ -28,7 +28,7 @@ export const BAD_RANGES_MAX = 1_024;
  */
 interface BadBlockRange {
   from: number;
-  anchor: Anchor;
+  anchor: RangeAnchor;
 }
 
 export class SignatureRepair {
@@ -135,7 +135,7 @@ export class SignatureRepair {
   }
 }
 
-function toRangeAnchor({ id, height, headerBytes }: RawBlock): Anchor | undefined {
+function toRangeAnchor({ id, height, headerBytes }: RawBlock): RangeAnchor | undefined {
   const header = headerMessage.decode(headerBytes);
   return header.ok ? { height, id, historyRoot: header.value.historyRoot } : undefined;
 }

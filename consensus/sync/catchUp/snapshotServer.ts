@@ -1,6 +1,6 @@
 /**
  * Serves this node's newest quorum-signed snapshot to neighbours: its description with the signatures (the "offer"),
- * the hashes of its chunks ("parts"), and the chunks.
+ * the hashes of its parts, and the parts.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { encodeConfiguration } from "../../../chain/producers/configuration.ts";

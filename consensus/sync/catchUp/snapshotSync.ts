@@ -1,6 +1,6 @@
 /**
  * Joins a chain from a snapshot (docs/design/protocol.md, section 8) when that is faster than replay. First fetches the
- * blocks that the snapshot needs, because neighbours may prune them soon, and then the snapshot's chunks ("parts"). The
+ * blocks that the snapshot needs, because neighbours may prune them soon, and then the snapshot's parts. The
  * shell (the node's I/O layer) stores both, replaces the databases, and starts a new replica on them.
  */
 import { BoundedMap } from "../../../base/boundedMap.ts";
@@ -23,7 +23,7 @@ import {
   PIECE_TIMEOUT_MS,
 } from "../constants.ts";
 import type { RangeProof, RangeResponse } from "../blockRange.ts";
-import type { Anchor } from "../../certificate.ts";
+import type { RangeAnchor } from "../../certificate.ts";
 import { RangePull, type RangePullHost } from "../bulk/rangePull.ts";
 import type { OfferBase, SnapshotOffer, SnapshotPiece } from "../snapshotMessages.ts";
 import { SnapshotPull } from "../bulk/snapshotPull.ts";
@@ -290,7 +290,7 @@ export class SnapshotSync {
   }
 
   step(): void {
-    if (this.#phase === "blocks") this.#pullBlocks(this.#anchor as Anchor);
+    if (this.#phase === "blocks") this.#pullBlocks(this.#anchor as RangeAnchor);
     if (this.#phase !== "snapshot") return;
     // Snapshot offers cannot be evaluated while a long chain proof is still downloading, so abort and allow an
     // immediate retry.
@@ -304,7 +304,7 @@ export class SnapshotSync {
   }
 
   /** The snapshot's block, against which the blocks below it are verified. */
-  get #anchor(): Anchor | undefined {
+  get #anchor(): RangeAnchor | undefined {
     const { chosen } = this.#snapshot;
     return (
       chosen && { height: chosen.header.height, id: chosen.signed.root.id, historyRoot: chosen.header.historyRoot }
@@ -346,7 +346,7 @@ export class SnapshotSync {
     return this.#isSought ? ANCHOR_TIMEOUT_MS : SNAPSHOT_SYNC_STALL_MS;
   }
 
-  #pullBlocks(anchor: Anchor): void {
+  #pullBlocks(anchor: RangeAnchor): void {
     // Abort if this node has meanwhile committed blocks up to the snapshot's height.
     if (this.#core.ledger.committed.height >= anchor.height) return this.#abort();
     const { firstHeight, chain } = this.#snapshot.chosen as SnapshotOffer;

@@ -12,14 +12,14 @@ import { BoundedMap } from "../../../base/boundedMap.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Transport } from "../../../net/transport/types.ts";
-import type { ProducerSetEnd, Anchor } from "../../certificate.ts";
+import type { ProducerSetEnd, RangeAnchor } from "../../certificate.ts";
 import type { KnownCertificate } from "../../finalityTracker.ts";
 import type { TwoChains } from "../../reasonCodes.ts";
 import type { ProvenChain } from "../catchUpProof.ts";
 import { hasLaterProducerChange, type ChainSummary } from "../chainComparison.ts";
 import { OFFER_WAIT_MS } from "../constants.ts";
 import type { SyncContext } from "../context.ts";
-import type { CertificateAdmission } from "../stream/certificateAdmission.ts";
+import type { CertificateIntake } from "../stream/certificateIntake.ts";
 import type { AncestorLookup } from "./ancestorLookup.ts";
 import { ChainJudge } from "./chainJudge.ts";
 import { countProducerChanges, getProvenHeight, isProofPageAwaited, NeighbourProofs } from "./neighbourProofs.ts";
@@ -77,7 +77,7 @@ export class SyncTargetSelector {
   constructor(
     core: SyncContext,
     transport: Transport,
-    certificates: CertificateAdmission,
+    certificates: CertificateIntake,
     ancestors: AncestorLookup,
     trusted: TrustedBlock,
   ) {
@@ -290,7 +290,7 @@ export class SyncTargetSelector {
   }
 
   /** Whether a certified block is on the chosen chain; undefined until that is proven. */
-  containsBlock(block: Anchor): boolean | undefined {
+  containsBlock(block: RangeAnchor): boolean | undefined {
     const newest = this.#chosen?.newest;
     if (newest === undefined) return undefined;
     const [lower, higher] = block.height <= newest.height ? [block, newest] : [newest, block];

@@ -3,7 +3,7 @@
  * keys of former producers.
  */
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import type { Anchor } from "../../certificate.ts";
+import type { RangeAnchor } from "../../certificate.ts";
 import type { SyncContext } from "../context.ts";
 import type { AncestorLookup } from "./ancestorLookup.ts";
 
@@ -23,7 +23,7 @@ export class TrustedBlock {
   }
 
   /** Whether a chain contains the trusted block; undefined if that is not proven yet, or the chain is too short. */
-  isInChain(newest: Anchor): boolean | undefined {
+  isInChain(newest: RangeAnchor): boolean | undefined {
     const { trusted } = this.#core.options;
     if (trusted === undefined || !this.isAwaited) return true;
     const id = trusted.height > newest.height ? undefined : this.#ancestors.findAncestorId(trusted.height, newest);

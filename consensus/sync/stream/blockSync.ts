@@ -58,7 +58,7 @@ export interface SyncHost {
   /** Applies a new, verified certificate. */
   applyCertificate(certificate: Certificate, from: PeerKey): void;
   /** Adds a block with a verified signature to the ledger. */
-  acceptBlock(from: PeerKey, block: Block): AddOutcome;
+  addBlock(from: PeerKey, block: Block): AddOutcome;
   isBlockKnown(id: string): boolean;
   /** Whether this node and a peer are BFT producers, so that commits may wait for a block that one of them lacks. */
   areBothBftProducers(peer: PeerKey): boolean;
@@ -285,7 +285,7 @@ export class BlockSync {
   }
 
   #onBlock(from: PeerKey, connection: SyncConnection, block: Block): void {
-    const outcome = this.#host.acceptBlock(from, block);
+    const outcome = this.#host.addBlock(from, block);
     connection.onBlock(toBlockRef({ ...block.header, id: block.id }), this.#host.now());
     const { producer, height } = block.header;
     // The direct link to a BFT leader is preferred over a relay, unless its blocks arrive only after their commit.
@@ -318,7 +318,7 @@ export class BlockSync {
   }
 
   #accept(from: PeerKey, block: Block): void {
-    this.#onLedgerAddResult(from, block, this.#host.acceptBlock(from, block));
+    this.#onLedgerAddResult(from, block, this.#host.addBlock(from, block));
   }
 
   /** Resumes block streams that hit the per-step limit. @returns whether there is still more to send */

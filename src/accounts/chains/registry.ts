@@ -2,7 +2,7 @@
 import type { StateOf } from "../../application/index.ts";
 import { type ChainParts, failOperation, type RegisteredChain, requireSafeChain } from "./state.ts";
 import {
-  type Anchor,
+  type ChainAnchor,
   findWeakness,
   getLastChangeHeight,
   getPresentSet,
@@ -26,7 +26,10 @@ export interface ChainRegistration {
 }
 
 /** Reads the chain that a registration describes, and fails unless it can be registered. */
-export function checkRegistration({ chain, genesis, members, changes = [] }: ChainRegistration, state: State): Anchor {
+export function checkRegistration(
+  { chain, genesis, members, changes = [] }: ChainRegistration,
+  state: State,
+): ChainAnchor {
   let anchor =
     readAnchor(genesis as never) ?? failOperation("WRONG_CHAIN", "genesis must be the content of a genesis.json");
   for (const [index, change] of changes.entries()) {
@@ -60,7 +63,7 @@ export function checkRegistration({ chain, genesis, members, changes = [] }: Cha
 }
 
 /** Names are recorded for each member, so that strangers cannot block a chain by registering its genesis first. */
-function listNameKeys({ chainId, continues }: Anchor, members: readonly string[]): (readonly [string, string])[] {
+function listNameKeys({ chainId, continues }: ChainAnchor, members: readonly string[]): (readonly [string, string])[] {
   const ids = continues === null ? [chainId] : [chainId, continues];
   return ids.flatMap((id) => members.map((member) => [id, member] as const));
 }
@@ -90,7 +93,7 @@ export function followChain(state: State, chain: string, changes: readonly unkno
   return storeChain(state, chain, members, anchor);
 }
 
-function storeChain(state: State, chain: string, members: readonly string[], anchor: Anchor): RegisteredChain {
+function storeChain(state: State, chain: string, members: readonly string[], anchor: ChainAnchor): RegisteredChain {
   const { chainId, application } = anchor;
   const { producers, code = anchor.code } = getPresentSet(anchor);
   const [changedAt, suspended] = [getLastChangeHeight(anchor), findWeakness(anchor, members.length)];

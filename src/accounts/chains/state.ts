@@ -1,7 +1,7 @@
 /** The collections, input shapes and failures that the registry of chains and their facts share. */
 import { collection, type CollectionPart, fail, type StateOf } from "../../application/index.ts";
 import { type Shape, shape, text } from "../v1/shapes.ts";
-import type { Anchor, Verified } from "./verifier.ts";
+import type { ChainAnchor, Verified } from "./verifier.ts";
 
 export const FAILURES = [
   "ALREADY_ACCEPTED",
@@ -70,12 +70,12 @@ export function failOperation(code: ChainFailure, message: string): never {
 export function requireSafeChain(
   state: StateOf<ChainParts>,
   chain: string,
-): { readonly members: readonly string[]; readonly anchor: Anchor } {
+): { readonly members: readonly string[]; readonly anchor: ChainAnchor } {
   const { members, suspended } =
     state.registeredChains.get(chain) ?? failOperation("NO_CHAIN", `there is no chain ${chain}; call registerChain`);
   if (suspended !== null)
     failOperation("UNSAFE_CHAIN", `${chain} is suspended: ${suspended}. Correct that, and register it again`);
-  return { members, anchor: state.chainAnchors.get(chain) as Anchor };
+  return { members, anchor: state.chainAnchors.get(chain) as ChainAnchor };
 }
 
 export function requireVerified<T>(verified: Verified<T>, chain: string): T {

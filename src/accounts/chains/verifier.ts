@@ -25,7 +25,7 @@ import { verifySignature } from "./signature.ts";
  * What is trusted of a chain. It has only the last change of producers, and as `configuration` the set before it, so its
  * size does not grow with the chain's age.
  */
-export interface Anchor extends TrustedGenesis {
+export interface ChainAnchor extends TrustedGenesis {
   readonly changes: readonly ProvenChange[];
   /** The following values are those of the genesis. */
   readonly application: string;
@@ -44,7 +44,7 @@ interface Place {
 }
 
 /** Reads the parsed JSON of a genesis; undefined if it is invalid. */
-export function readAnchor(genesis: Readonly<Record<string, unknown>>): Anchor | undefined {
+export function readAnchor(genesis: Readonly<Record<string, unknown>>): ChainAnchor | undefined {
   const readText = (section: string, name: string): string | null => {
     const value: unknown = Reflect.get(Object(genesis[section]), name);
     return typeof value === "string" ? value : null;
@@ -62,16 +62,16 @@ export function readAnchor(genesis: Readonly<Record<string, unknown>>): Anchor |
   }
 }
 
-export function getPresentSet({ configuration, changes }: Anchor): Configuration {
+export function getPresentSet({ configuration, changes }: ChainAnchor): Configuration {
   return getNewestSet(configuration, changes);
 }
 
-export function getLastChangeHeight({ changes }: Anchor): number {
+export function getLastChangeHeight({ changes }: ChainAnchor): number {
   return changes.at(-1)?.height ?? 0;
 }
 
 /** Says how one of so many members, each of which runs a producer, could forge a proof; null if none can. */
-export function findWeakness(anchor: Anchor, members: number): string | null {
+export function findWeakness(anchor: ChainAnchor, members: number): string | null {
   const set = getPresentSet(anchor);
   const { engine = anchor.engine, producers, clauses } = set;
   if (engine !== "bft") return `its engine is ${engine}, and only bft withstands a dishonest member`;
@@ -87,13 +87,13 @@ export function findWeakness(anchor: Anchor, members: number): string | null {
 }
 
 /** Moves an anchor to a change for which the chain's members vouch. */
-export function trustChange(anchor: Anchor, change: unknown): Verified<Anchor> {
+export function trustChange(anchor: ChainAnchor, change: unknown): Verified<ChainAnchor> {
   const read = readUnverifiedChange(change);
   return read.ok ? ok({ ...anchor, changes: [read.value] }) : err(read.error.code);
 }
 
 /** Moves an anchor to the next change, which its producers have signed. An earlier change leaves it as it is. */
-export function verifyChange(anchor: Anchor, change: unknown): Verified<Anchor> {
+export function verifyChange(anchor: ChainAnchor, change: unknown): Verified<ChainAnchor> {
   const [read, above] = [readUnverifiedChange(change), getLastChangeHeight(anchor)];
   if (!read.ok) return err(read.error.code);
   if (read.value.height <= above) return ok(anchor);
@@ -104,13 +104,16 @@ export function verifyChange(anchor: Anchor, change: unknown): Verified<Anchor> 
   return ok({ ...anchor, configuration: getPresentSet(anchor), changes: [read.value], known: read.value.id });
 }
 
-export function verifyTransaction(anchor: Anchor, proof: unknown): Verified<Place & { id: string; receipt: unknown }> {
+export function verifyTransaction(
+  anchor: ChainAnchor,
+  proof: unknown,
+): Verified<Place & { id: string; receipt: unknown }> {
   return verifyBlock(checkTransactionProof(proof, anchor), ({ id, receipt }) => ({ id, receipt: parse(receipt) }));
 }
 
 /** Keys are binary strings. */
 export function verifyEntries(
-  anchor: Anchor,
+  anchor: ChainAnchor,
   proof: unknown,
 ): Verified<Place & { entries: { key: string; value: unknown }[] }> {
   return verifyBlock(checkStateProof(proof, anchor), ({ entries }) => ({

@@ -1,5 +1,5 @@
 /**
- * Splits jobs and migrations into batches ("pieces") that run over many blocks. Each piece is a scheduled background
+ * Splits jobs and migrations into pieces that run over many blocks. Each piece is a scheduled background
  * call, which schedules the next. The caller stores its cursor in the state, and throws on a failure. The chain sizes
  * the pieces in `chain/execution/jobBatchLimiter.ts`.
  */

@@ -1,4 +1,4 @@
-/** Reads the block files ("parts") of backup formats 1 and 2, which releases up to 0.4.0 write. */
+/** Reads the parts of backup formats 1 and 2, which releases up to 0.4.0 write. */
 import { join } from "node:path";
 import { type Block, BLOCK_MAX_BYTES, decodeBlock } from "../../../chain/block/block.ts";
 import type { LoadedBlock } from "../../inspect/exportChain.ts";

@@ -1,5 +1,5 @@
 /**
- * Finds the nodes that store an organisation's documents ("holders"), and sends them requests signed by one of its
+ * Finds the holders of an organisation's documents, and sends them requests signed by one of its
  * accounts.
  */
 import { toBase64Url } from "../../../base/base64url.ts";

@@ -1,4 +1,4 @@
-/** Updates the overview's tables of execution steps (gas) used, by member, author and operation. */
+/** Updates the overview's tables of steps used, by member, author and operation. */
 import { describePayer, formatPercentage, formatSteps } from "../../../chain/execution/costText.ts";
 import type { Status } from "../nodeApi.ts";
 import { renderAuthorLink } from "../application/authors.ts";

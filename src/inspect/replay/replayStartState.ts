@@ -13,7 +13,7 @@ import { createChainDatabase } from "../../storage/chain/chainSchema.ts";
 import { decodeStoredBlock, decodeStoredProducerSets, readPrunedIdsSummary } from "../../storage/chain/storedBlocks.ts";
 import { explainScratchError, makeLockedScratchDir, removeScratchDir } from "../scratchDirs.ts";
 import { ResumableAudit, AuditError } from "./resumableAudit.ts";
-import type { Anchor, ChainStart } from "./chainVerifier.ts";
+import type { ReplayAnchor, ChainStart } from "./chainVerifier.ts";
 import { fromTrustedHex } from "../../../base/bytes.ts";
 import { type PrunedIdsSummary, extendPrunedIdsSummary } from "../../../chain/history/historyTree.ts";
 
@@ -44,7 +44,7 @@ export interface ReplayBase extends ChainDefinition {
   readonly dir: string | undefined;
   readonly keepsReceipts?: boolean;
   /** The block up to which state.db has been executed; undefined for block 0. */
-  readonly anchor?: Anchor | undefined;
+  readonly anchor?: ReplayAnchor | undefined;
   /**
    * Where verification starts, if that is below the `anchor` block or there is none. Blocks up to `anchor` are not
    * executed.
@@ -95,7 +95,7 @@ export async function withReplayStartState<T>(
   }
 }
 
-function readSnapshotAnchor(dir: string, genesis: Genesis, { signers, height }: SignedSnapshotVerifier): Anchor {
+function readSnapshotAnchor(dir: string, genesis: Genesis, { signers, height }: SignedSnapshotVerifier): ReplayAnchor {
   const chain = ChainReader.open(dir, genesis.chainId);
   try {
     const firstHeight = chain.readFirstHeight() ?? 1;

@@ -23,7 +23,7 @@ import { getSnapshotDir } from "../../storage/storedSnapshot.ts";
 import { isEmptyDirectory } from "../../system/emptyDirectory.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { listCheckIfRangeNonEmpty } from "../verificationReport.ts";
-import type { Anchor, ChainVerifier } from "./chainVerifier.ts";
+import type { ReplayAnchor, ChainVerifier } from "./chainVerifier.ts";
 import type { BlockReexecutor } from "./blockReexecutor.ts";
 
 const FORMAT_VERSION = "cairn-audit/1";
@@ -74,7 +74,7 @@ export class ResumableAudit {
   readonly folder: string;
   readonly stateDir: string;
   /** The last block that earlier runs verified; undefined for a new audit. */
-  anchor: Anchor | undefined;
+  anchor: ReplayAnchor | undefined;
   #lock: Lock | undefined;
   #connection!: Connection;
   #checkpoint: Checkpoint | undefined;
@@ -105,7 +105,7 @@ export class ResumableAudit {
   }
 
   /** Begins a new audit with the snapshot that was installed in {@link stateDir}. */
-  beginAfterSnapshot({ block, readRecentBlocks }: Anchor): void {
+  beginAfterSnapshot({ block, readRecentBlocks }: ReplayAnchor): void {
     this.#baseHeight = block.header.height;
     this.#writeInTransaction(() => this.#putBlocks(readRecentBlocks()));
     rmSync(getSnapshotDir(this.stateDir), { recursive: true, force: true });
@@ -214,7 +214,7 @@ export class ResumableAudit {
   /**
    * Reads the checkpoint, and verifies it against block `id`. The replay later checks that this block is on the chain.
    */
-  #readVerifiedCheckpoint(genesis: Genesis, checkpoint: Checkpoint, id: string | undefined): Anchor {
+  #readVerifiedCheckpoint(genesis: Genesis, checkpoint: Checkpoint, id: string | undefined): ReplayAnchor {
     const { height, baseHeight, firstHeight, certifiedHeight, root } = checkpoint;
     const select = this.#connection.prepare<[number], StoredBlock>("SELECT * FROM blocks WHERE height = ?");
     const readBlock = (at: number): Block => {

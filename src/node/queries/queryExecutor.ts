@@ -27,7 +27,7 @@ import type { ReaderReport } from "./readerWorker.ts";
 import { type PinnedBlock, ReadInterrupted, type StatePin, StatePins } from "./statePins.ts";
 
 /**
- * Number of execution steps (gas) after which a sandboxed call is aborted on the consensus thread and restarted in a
+ * Number of steps after which a sandboxed call is aborted on the consensus thread and restarted in a
  * worker thread.
  */
 const IN_LINE_STEPS = 10 * STEPS_PER_MS;

@@ -1,5 +1,5 @@
 /**
- * Records orphaned ("lost") blocks, which were replaced by another block at their height. chain.db deletes them, so the
+ * Records lost blocks, which were replaced by another block at their height. chain.db deletes them, so the
  * newest are described in `lost-blocks.json`. The file is only for inspection: no decision of a node depends on it.
  */
 import { rename, rm, writeFile } from "node:fs/promises";

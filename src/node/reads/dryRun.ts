@@ -10,7 +10,7 @@ import type {
   ApplicationRefusal,
   StateView,
 } from "../../../chain/execution/application.ts";
-import { INITIAL_CREDIT } from "../../../chain/legacy/callAdmission.ts";
+import { INITIAL_CREDIT } from "../../../chain/legacy/callPlacement.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import type { NextCall } from "../../../chain/execution/calls/nextCalls.ts";
 import { resolveApplication } from "../../../chain/execution/codeSelection.ts";

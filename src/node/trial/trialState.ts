@@ -10,7 +10,9 @@ import { listFieldChanges } from "./fieldChanges.ts";
 import { WatchedState } from "./revisitWatcher.ts";
 import { TemporaryOverlay } from "./temporaryOverlay.ts";
 
-/** Size of the writes at which they move to a temporary file. With their undo records, they hold several times as much. */
+/**
+ * Writes above this size move to a temporary file. In memory, with their undo records, they take several times more.
+ */
 const FLUSH_BYTES = 2 ** 19;
 /** The changed entries that a report shows: of each collection, and in all. */
 const SHOWN_ENTRIES = { each: 3, all: 12 } as const;

@@ -46,7 +46,7 @@ export class ChainUsageTracker {
   readonly #window = new UsageWindow((transaction) => this.#listOperations(transaction));
   /** Height of the last block that was counted. */
   #height: number;
-  /** Total work outside block execution at the last sample, in steps (gas), by the member that it is charged to. */
+  /** Total work outside block execution at the last sample, in steps, by the member that it is charged to. */
   #offChainSteps = new Map<string, number>();
   /** Cached summary, reset at each sample. It is cached because many API responses read the status. */
   #summary: Usage | undefined;

@@ -23,7 +23,7 @@ export function listTopPayersForReport(payers: ReadonlyMap<string, number>): Rep
 }
 
 /**
- * Divides the execution steps (gas) of each leader's blocks among the members, {@link ANONYMOUS_PAYER},
+ * Divides the steps of each leader's blocks among the members, {@link ANONYMOUS_PAYER},
  * {@link SCHEDULED_PAYER} and {@link UNKNOWN_PAYER}.
  */
 export function attributeStepsToMembers(

@@ -1,5 +1,5 @@
 /**
- * Caches snapshots of loaded applications' runtime memory ("images"), and their descriptions, on disk for other
+ * Caches images of loaded applications' runtime memory, and their descriptions, on disk for other
  * processes. An image affects execution results, so a file is used only if it is intact, matches the key, and no other
  * user can have written it.
  */

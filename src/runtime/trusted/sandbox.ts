@@ -1,5 +1,5 @@
 /**
- * Runs an application in the sandbox variant ("edition") that a block's rules version requires. Version 5 changed what
+ * Runs an application in the edition of the sandbox that a block's rules version requires. Version 5 changed what
  * the sandbox allows and how it instruments the source. Top-level code can observe the difference, so each variant
  * evaluates the application's modules separately.
  */

@@ -4,7 +4,7 @@ import { buildInclusionProof, hashLeaf } from "../../../chain/history/merkle.ts"
 import { decodePayload } from "../../../consensus/replica/protocols.ts";
 import { encodeRangeResponsePayload } from "../../../consensus/sync/messages.ts";
 import { type BlockParts, verifyRange, type RangeResponse } from "../../../consensus/sync/blockRange.ts";
-import type { Anchor } from "../../../consensus/certificate.ts";
+import type { RangeAnchor } from "../../../consensus/certificate.ts";
 import { concatBytes, fromTrustedHex } from "../../../base/bytes.ts";
 import { makeTransaction, type NaiveBlock, naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
@@ -19,7 +19,7 @@ const anchor = anchorAt(40);
 function at(height: number): NaiveBlock {
   return chain[height] as NaiveBlock;
 }
-function anchorAt(height: number): Anchor {
+function anchorAt(height: number): RangeAnchor {
   return { height, id: at(height).id, historyRoot: at(height).block.header.historyRoot };
 }
 function range(from: number, last: number, blocks: readonly BlockParts[] = parts(from, last)): RangeResponse {

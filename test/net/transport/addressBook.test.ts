@@ -197,21 +197,17 @@ describe("the size of the address book", () => {
     expect(node.book.size).toBe(ADDRESS_BOOK_MAX);
   });
 
-  it(
-    "Many keys with their own links displace no producer, no linked node and no proven node",
-    { tags: ["slow"] },
-    () => {
-      const node = new Node();
-      for (let n = 10; n < 40; n++) node.book.add(record(n), keyOf(9), "public");
-      for (let n = 10; n < 20; n++) node.protected.add(keyOf(n));
-      for (let n = 20; n < 30; n++) node.book.onOutboundLink(keyOf(n));
-      for (let n = 1000; n < 1000 + 3 * ADDRESS_BOOK_MAX; n++) node.book.add(record(n), keyOf(n), "public");
-      expect(node.book.size).toBe(ADDRESS_BOOK_MAX);
-      expect(node.count(10, 30)).toBe(20);
-      // The other addresses came from a single neighbour. Addresses from the neighbour that sent most are removed first.
-      expect(node.count(30, 40)).toBeLessThan(10);
-    },
-  );
+  it("A Sybil flood evicts no producer, neighbour or proven address", { tags: ["slow"] }, () => {
+    const node = new Node();
+    for (let n = 10; n < 40; n++) node.book.add(record(n), keyOf(9), "public");
+    for (let n = 10; n < 20; n++) node.protected.add(keyOf(n));
+    for (let n = 20; n < 30; n++) node.book.onOutboundLink(keyOf(n));
+    for (let n = 1000; n < 1000 + 3 * ADDRESS_BOOK_MAX; n++) node.book.add(record(n), keyOf(n), "public");
+    expect(node.book.size).toBe(ADDRESS_BOOK_MAX);
+    expect(node.count(10, 30)).toBe(20);
+    // The other addresses came from a single neighbour. Addresses from the neighbour that sent most are removed first.
+    expect(node.count(30, 40)).toBeLessThan(10);
+  });
 
   it("Proven nodes are bounded, too, and the oldest ones count as others do", { tags: ["slow"] }, () => {
     const node = new Node();

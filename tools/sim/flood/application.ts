@@ -1,5 +1,5 @@
 /**
- * The test application for simulated transaction floods. Each payload declares its own cost in steps (gas), and changes
+ * The test application for simulated transaction floods. Each payload declares its own cost in steps, and changes
  * no state.
  */
 import { err, ok } from "../../../base/result.ts";
@@ -7,7 +7,7 @@ import { type Application, TransactionFailed } from "../../../chain/execution/ap
 import { OPERATION_STEPS } from "../world/cpuCosts.ts";
 
 export interface Work {
-  /** Cost in steps (gas) of checking the transaction, and of executing it. */
+  /** Cost in steps of checking the transaction, and of executing it. */
   readonly check: number;
   readonly execute: number;
   readonly bytes?: number;
@@ -16,11 +16,11 @@ export interface Work {
 
 export const RECEIPT = Uint8Array.of(1);
 
-/** Payload layout: one byte for the outcome, then the step (gas) costs of the check and of the execution. */
+/** Payload layout: one byte for the outcome, then the step costs of the check and of the execution. */
 const OUTCOME = { success: 1, check: 2, execute: 3 };
 const OFFSET = { check: 1, execute: 5, end: 9 };
 
-/** Returns the step (gas) costs of checking and executing this many ordinary operations. */
+/** Returns the step costs of checking and executing this many ordinary operations. */
 export function computeStepCosts(operations: number): Work {
   return { check: operations * OPERATION_STEPS.check, execute: operations * OPERATION_STEPS.execute };
 }
@@ -36,7 +36,7 @@ export function encodeCostPayload({ check, execute, bytes = OFFSET.end, failsIn 
 export function createDeclaredCostApplication(): Application {
   let steps = 0;
   /**
-   * Charges the steps (gas) that a payload declares for its check or execution.
+   * Charges the steps that a payload declares for its check or execution.
    * @returns whether that phase succeeds
    */
   const run = (phase: "check" | "execute", payload: Uint8Array, stepsMax = Infinity): boolean => {

@@ -24,7 +24,7 @@ import { wasteLeaderTurns } from "./flooderLeaderTurns.ts";
  */
 const BATCH_MS = 250;
 const LARGE_BYTES = 200_000;
-/** Number of transactions per batch for flood kinds whose cost is not measured in execution steps (gas). */
+/** Number of transactions per batch for flood kinds whose cost is not measured in steps. */
 const BATCH_COUNTS: Partial<Record<FloodPlan["kind"], number>> = { large: 1, badlySigned: 50, proposals: 4, calls: 1 };
 /** Range of the indices of the simulated author keys with which the flooder signs transactions. */
 const AUTHORS = [100, 120] as const;

@@ -28,7 +28,7 @@ export interface FloodPlan {
   /** Number of transactions that each honest member keeps in flight, and of operations in each transaction. */
   readonly load: { readonly underWay: number; readonly operations: number };
   readonly kind: (typeof KINDS)[number];
-  /** Cost in steps (gas) of one flood transaction. Unused by flood kinds that are cheap to execute. */
+  /** Cost in steps of one flood transaction. Unused by flood kinds that are cheap to execute. */
   readonly work: Work;
   /** The calls that a flood of the kind "calls" schedules. */
   readonly calls: readonly PlannedCall[];
@@ -78,7 +78,7 @@ function drawEndlessScheduledCalls(random: SeededRandom): PlannedCall[] {
       kind,
       steps: random.pick([1e6, 1e7]),
       copies: random.pick([1, 2]),
-      // Some background calls use more steps (gas) than they declare, like a batch of a real job, which can need three
+      // Some background calls use more steps than they declare, like a batch of a real job, which can need three
       // attempts.
       ...(kind === "background" &&
         random.chance(0.3) && { takes: 2 * SCHEDULE_LIMITS.stepsMax + SCHEDULE_LIMITS.entrySteps }),

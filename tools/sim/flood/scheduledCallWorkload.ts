@@ -13,7 +13,7 @@ import { createDeclaredCostApplication, RECEIPT } from "./application.ts";
 export interface PlannedCall extends CallTerms {
   readonly key: string;
   readonly steps: number;
-  /** Steps (gas) that the scheduled call actually uses, if they differ from the declared `steps`. */
+  /** Steps that the scheduled call actually uses, if they differ from the declared `steps`. */
   readonly takes?: number;
   readonly afterMs?: number;
   /** Number of copies of itself that the call schedules when it runs. The first copy reuses the call's key. */

@@ -11,7 +11,7 @@ import { countChargedOperations } from "./application.ts";
  */
 export const SIGNATURE_US = { sign: 39, verify: 104 } as const;
 
-/** Metered steps (gas) of one `pay` operation of examples/trade, as packed by release 0.4.0. */
+/** Metered steps of one `pay` operation of examples/trade, as packed by release 0.4.0. */
 export const OPERATION_STEPS = { check: 37_000, execute: 67_000 } as const;
 
 /**
@@ -37,7 +37,7 @@ export function withStepMetering(application: Application): Application {
 
 /**
  * Wraps an application so that it calls `spend` with the virtual duration of each check, execution and migration batch,
- * in microseconds, computed from the metered steps (gas).
+ * in microseconds, computed from the metered steps.
  */
 export function withStepCpuTime(application: Application, spend: (us: number) => void): Application {
   const { usedSteps, screen } = application;

@@ -169,7 +169,7 @@ class Node {
       onNewMessage: () => undefined,
       onDuplicate: () => void this.duplicates++,
     },
-    admission: {
+    blockIntake: {
       isKnown: (id) => this.known.has(id),
       certificates: {
         apply: (certificate) => {

@@ -14,7 +14,7 @@ import {
   type SyncLimits,
 } from "../../../../consensus/sync/constants.ts";
 import type { RangeRequest, RangeResponse } from "../../../../consensus/sync/blockRange.ts";
-import type { Anchor } from "../../../../consensus/certificate.ts";
+import type { RangeAnchor } from "../../../../consensus/certificate.ts";
 import { RangeBatch, RangePull } from "../../../../consensus/sync/bulk/rangePull.ts";
 import { concatBytes, fromTrustedHex } from "../../../../base/bytes.ts";
 import { type NaiveBlock, naiveChild, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
@@ -25,7 +25,7 @@ for (let i = 1; i <= 200; i++) chain.push(naiveChild(genesis, chain[i - 1] as Na
 const leaves = concatBytes(...chain.map(({ id }) => hashLeaf(fromTrustedHex(id))));
 const LIMITS: SyncLimits = { farBehindBlocks: 20, rangeBlocks: 10, rangeBytes: 1_000, pullRanges: 8 };
 
-function anchorAt(height: number): Anchor {
+function anchorAt(height: number): RangeAnchor {
   const { id, block } = chain[height] as NaiveBlock;
   return { height, id, historyRoot: block.header.historyRoot };
 }

@@ -60,7 +60,7 @@ class Node {
     sendBlockRequest: (to, id) => void this.requests.push([to, id]),
     sendBlockAnnouncement: (to, { id }) => void this.announcements.push([to, id]),
     applyCertificate: () => undefined,
-    acceptBlock: (_from, block) => {
+    addBlock: (_from, block) => {
       const outcome = this.ledger.add(block);
       settle(this.ledger);
       return outcome;

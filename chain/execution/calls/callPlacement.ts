@@ -26,7 +26,7 @@ const CAP_EXHAUSTED_MESSAGE = "the scheduler's member has used its cap until aft
 const NO_SLOT_MESSAGE = "the scheduler has used its share of the waiting calls; cancel some, or let them run first";
 
 /** Assigns a new call its kind and due time. @returns the call, or a message saying which capacity is exhausted */
-export function admitScheduledCall(state: StateView, request: CallRequest): Result<WaitingCall, string> {
+export function placeScheduledCall(state: StateView, request: CallRequest): Result<WaitingCall, string> {
   const { call: wanted, origin, parent } = request;
   const dueAt = Math.max(Math.ceil(request.at), origin.time + 1);
   const call = { ...wanted, kind: wanted.kind ?? "deadline", nonce: encodeScheduledNonce(dueAt, origin) };

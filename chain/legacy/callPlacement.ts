@@ -7,7 +7,7 @@ import { encodeScheduledNonce } from "../block/scheduledCall.ts";
 import type { StateView } from "../execution/application.ts";
 import type { WaitingCall } from "../execution/schedule.ts";
 import { SCHEDULE_LIMITS } from "../execution/calls/limits.ts";
-import type { CallRequest } from "../execution/calls/callAdmission.ts";
+import type { CallRequest } from "../execution/calls/callPlacement.ts";
 import { hasCapacity } from "../execution/calls/scheduleCapacity.ts";
 
 /**
@@ -23,7 +23,7 @@ const QUEUE_FULL_MESSAGE = "the scheduler has used its share of the calls withou
  * Assigns a new call its priority and due time under rules version 6. @returns the call, or a message saying which
  * capacity is exhausted
  */
-export function admitCallUnderRules6(
+export function placeCallUnderRules6(
   state: StateView,
   { call, at, origin, parent }: CallRequest,
 ): Result<WaitingCall, string> {

@@ -10,7 +10,7 @@ import { LOG_MESSAGES } from "../../protocol/logMessages.ts";
 import { toInvalidBlockHaltReason } from "../../reasonCodes.ts";
 import type { SyncContext } from "../context.ts";
 
-export class CertificateAdmission {
+export class CertificateIntake {
   readonly #core: SyncContext;
   readonly #staleRecordDetector: Pick<StaleVoteRecordDetector, "onCertificate">;
   readonly #getEngine: () => Engine;

@@ -5,7 +5,7 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { AddOutcome } from "../../../chain/ledger.ts";
 import type { Engine } from "../../engine.ts";
 import type { BlockSync } from "./blockSync.ts";
-import { CertificateAdmission } from "./certificateAdmission.ts";
+import { CertificateIntake } from "./certificateIntake.ts";
 import { DeferredBlockSenders } from "./deferredBlockSenders.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { isTimestampFarAhead, isOverQuota, lacksCertificateBelow } from "./uncommittedBlockQuota.ts";
@@ -17,7 +17,7 @@ import { HEAD_OVERDUE_MS } from "../../protocol/stepTimer.ts";
 import type { SyncContext } from "../context.ts";
 
 /** Dependencies that are constructed later, and used only while the replica runs. */
-interface AdmissionDependencies {
+interface IntakeDependencies {
   readonly getEngine: () => Engine;
   readonly getSync: () => BlockSync;
   /** Whether blocks are ignored, because this node is about to restore a snapshot or is still choosing its chain. */
@@ -29,10 +29,10 @@ interface AdmissionDependencies {
 /** Outcomes after which a block may enter the ledger later. */
 const DEFERRED_OUTCOMES: ReadonlySet<AddOutcome["kind"]> = new Set(["surplus", "orphan", "ofNextEngine"]);
 
-export class BlockAdmission {
-  readonly certificates: CertificateAdmission;
+export class BlockIntake {
+  readonly certificates: CertificateIntake;
   readonly #core: SyncContext;
-  readonly #later: AdmissionDependencies;
+  readonly #later: IntakeDependencies;
   readonly #senders = new DeferredBlockSenders();
   /** Certified blocks of the next consensus engine, which are added to the ledger once that engine starts. */
   #nextEngineBlocks: readonly Block[] = [];
@@ -40,10 +40,10 @@ export class BlockAdmission {
   constructor(
     core: SyncContext,
     staleRecordDetector: Pick<StaleVoteRecordDetector, "onCertificate">,
-    later: AdmissionDependencies,
+    later: IntakeDependencies,
   ) {
     this.#core = core;
-    this.certificates = new CertificateAdmission(core, staleRecordDetector, later.getEngine);
+    this.certificates = new CertificateIntake(core, staleRecordDetector, later.getEngine);
     this.#later = later;
   }
 
@@ -73,7 +73,7 @@ export class BlockAdmission {
   }
 
   /** Adds a streamed or requested block with a valid signature to the ledger. */
-  accept(from: PeerKey, block: Block): AddOutcome {
+  add(from: PeerKey, block: Block): AddOutcome {
     const isIgnored = this.#later.shouldIgnoreBlocks() || this.#later.isViewTooHigh(block.header);
     // This check needs no parent, so that the rest of such a stream is not held as orphans.
     const isUnproven = this.#later.getEngine().bft === undefined && lacksCertificateBelow(this.#core, block);
@@ -114,7 +114,7 @@ export class BlockAdmission {
   }
 
   /** Adds and commits blocks with valid signatures that are ancestors of a certified block. */
-  acceptCertifiedBlocks(blocks: readonly Block[]): void {
+  addCertifiedBlocks(blocks: readonly Block[]): void {
     const { ledger, effects } = this.#core;
     const proven = new Set(blocks.map(({ id }) => id));
     for (const [index, block] of blocks.entries()) {
@@ -152,7 +152,7 @@ export class BlockAdmission {
     this.#onBlocksAdded(this.#core.ledger.addNextEngineBlocks(this.#isSurplus));
     const proven = this.#nextEngineBlocks;
     this.#nextEngineBlocks = [];
-    if (proven.length > 0) this.acceptCertifiedBlocks(proven);
+    if (proven.length > 0) this.addCertifiedBlocks(proven);
   }
 
   /**

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { WINDOW_BLOCKS } from "../../../../consensus/constants.ts";
 import { FinalityTracker } from "../../../../consensus/finalityTracker.ts";
-import { BlockAdmission } from "../../../../consensus/sync/stream/blockAdmission.ts";
+import { BlockIntake } from "../../../../consensus/sync/stream/blockIntake.ts";
 import { StepEffects } from "../../../../consensus/protocol/stepEffects.ts";
 import { makeLedger } from "../../../fixtures/memoryLedger.ts";
 import { KEYS, naiveChild, naiveGenesis, START_TIME, testGenesis } from "../../../fixtures/naiveChain.ts";
@@ -11,7 +11,10 @@ const genesis = testGenesis();
 const root = naiveGenesis(genesis);
 const [, A, B] = KEYS as [string, string, string];
 
-/** @param prepared ids of the blocks that a quorum has prepared @param state whether the node is about to begin with a snapshot */
+/**
+ * @param prepared ids of the blocks that a quorum has prepared @param state whether the node is about to begin with a
+ * snapshot
+ */
 function make(prepared: readonly string[] = [], state = { takesNoBlocks: false }) {
   const { ledger } = makeLedger(genesis);
   const sentBefore: [string, readonly string[]][] = [];
@@ -35,25 +38,25 @@ function make(prepared: readonly string[] = [], state = { takesNoBlocks: false }
     shouldIgnoreBlocks: () => state.takesNoBlocks,
     isViewTooHigh: () => false,
   };
-  const admission = new BlockAdmission(core, { onCertificate: () => undefined }, later);
-  return { admission, ledger, sentBefore, engine };
+  const blockIntake = new BlockIntake(core, { onCertificate: () => undefined }, later);
+  return { blockIntake, ledger, sentBefore, engine };
 }
 
-describe("Admission of blocks", () => {
+describe("Intake of blocks", () => {
   /** Blocks of one producer and view above block 0, which differ in their times. */
   const siblings = (count: number) =>
     Array.from({ length: count }, (_, n) => naiveChild(genesis, root, { time: START_TIME + 1 + n }));
 
   it("A block beyond its producer's quota stays out until a descendant is certified, and then its sender counts as having it", () => {
     const prepared: string[] = [];
-    const { admission, ledger, sentBefore } = make(prepared);
+    const { blockIntake, ledger, sentBefore } = make(prepared);
     const [last, ...others] = siblings(UNCERTIFIED_BLOCKS_MAX + 1);
-    for (const { block } of others) expect(admission.accept(A, block).kind).toBe("added");
+    for (const { block } of others) expect(blockIntake.add(A, block).kind).toBe("added");
     const child = naiveChild(genesis, last);
-    expect([child, last].map(({ block }) => admission.accept(A, block).kind)).toEqual(["orphan", "surplus"]);
-    expect(admission.accept(A, naiveChild(genesis, root, { view: 2 }).block).kind).toBe("added");
+    expect([child, last].map(({ block }) => blockIntake.add(A, block).kind)).toEqual(["orphan", "surplus"]);
+    expect(blockIntake.add(A, naiveChild(genesis, root, { view: 2 }).block).kind).toBe("added");
     prepared.push(child.id);
-    expect(admission.accept(B, last.block).kind).toBe("added");
+    expect(blockIntake.add(B, last.block).kind).toBe("added");
     expect(ledger.get(child.id)).toBeDefined();
     expect(sentBefore).toContainEqual([last.id, [A]]);
   });
@@ -62,50 +65,50 @@ describe("Admission of blocks", () => {
     ["whose certificate its peer lacks has a bound", (height: number) => height - 1, WINDOW_BLOCKS + 5],
     ["that no node has committed enters the ledger", () => 0, 100],
   ])("Under Raft and VSR, a stream of blocks %s", (_, getIrreversibleHeight, kept) => {
-    const { admission, ledger, engine } = make();
+    const { blockIntake, ledger, engine } = make();
     engine.bft = undefined;
     for (let [parent, height] = [root, 1]; height <= 100; height++) {
       parent = naiveChild(genesis, parent, { irreversibleHeight: getIrreversibleHeight(height) });
-      admission.accept(A, parent.block);
+      blockIntake.add(A, parent.block);
     }
     expect([ledger.best.height, ledger.sizes.orphans]).toEqual([kept, 0]);
   });
 
   it("Orphans count towards the quota when their parent arrives", () => {
-    const { admission, ledger } = make();
+    const { blockIntake, ledger } = make();
     const parent = naiveChild(genesis, root);
     for (let n = 0; n < 2 * UNCERTIFIED_BLOCKS_MAX; n++)
-      admission.accept(A, naiveChild(genesis, parent, { time: START_TIME + 9 + n }).block);
-    admission.accept(A, parent.block);
+      blockIntake.add(A, naiveChild(genesis, parent, { time: START_TIME + 9 + n }).block);
+    blockIntake.add(A, parent.block);
     expect(ledger.sizes).toMatchObject({ blocks: 1 + UNCERTIFIED_BLOCKS_MAX, orphans: 0 });
   });
 
   it("Large blocks use up the quota by their size", () => {
-    const { admission } = make();
+    const { blockIntake } = make();
     const signature = new Uint8Array(UNCERTIFIED_BYTES_MAX / 4);
-    const kinds = siblings(5).map(({ block }) => admission.accept(A, { ...block, signature }).kind);
+    const kinds = siblings(5).map(({ block }) => blockIntake.add(A, { ...block, signature }).kind);
     expect(kinds).toEqual(["added", "added", "added", "added", "surplus"]);
   });
 
   it("No block enters the ledger while a snapshot is about to replace all blocks [T4]", () => {
     const state = { takesNoBlocks: true };
-    const { admission, ledger } = make([], state);
+    const { blockIntake, ledger } = make([], state);
     const { block } = naiveChild(genesis, root);
-    expect(admission.accept(A, block).kind).toBe("surplus");
+    expect(blockIntake.add(A, block).kind).toBe("surplus");
     expect(ledger.get(block.id)).toBeUndefined();
     state.takesNoBlocks = false;
-    expect(admission.accept(A, block).kind).toBe("added");
+    expect(blockIntake.add(A, block).kind).toBe("added");
   });
 
   it("A block without its parent waits, and when it enters the ledger all its senders count as having it", () => {
-    const { admission, sentBefore } = make();
+    const { blockIntake, sentBefore } = make();
     const parent = naiveChild(genesis, root);
     const child = naiveChild(genesis, parent);
     const grandchild = naiveChild(genesis, child);
-    for (const peer of [A, B]) expect(admission.accept(peer, grandchild.block).kind).toBe("orphan");
-    expect(admission.accept(B, child.block).kind).toBe("orphan");
+    for (const peer of [A, B]) expect(blockIntake.add(peer, grandchild.block).kind).toBe("orphan");
+    expect(blockIntake.add(B, child.block).kind).toBe("orphan");
     expect(sentBefore).toEqual([]);
-    expect(admission.accept(A, parent.block).kind).toBe("added");
+    expect(blockIntake.add(A, parent.block).kind).toBe("added");
     expect(sentBefore).toEqual([
       [child.id, [B]],
       [grandchild.id, [A, B]],
@@ -113,22 +116,22 @@ describe("Admission of blocks", () => {
   });
 
   it("A peer that lost its link no longer counts as having the blocks that it sent [H3]", () => {
-    const { admission, sentBefore } = make();
+    const { blockIntake, sentBefore } = make();
     const parent = naiveChild(genesis, root);
     const child = naiveChild(genesis, parent);
-    for (const peer of [A, B]) admission.accept(peer, child.block);
-    admission.onPeerDown(A);
-    admission.accept(B, parent.block);
+    for (const peer of [A, B]) blockIntake.add(peer, child.block);
+    blockIntake.onPeerDown(A);
+    blockIntake.add(B, parent.block);
     expect(sentBefore).toEqual([[child.id, [B]]]);
   });
 
   it("An invalid block is rejected, and nobody counts as having it", () => {
-    const { admission, sentBefore, ledger } = make();
+    const { blockIntake, sentBefore, ledger } = make();
     const parent = naiveChild(genesis, root);
     const wrong = naiveChild(genesis, parent, { wrong: { height: 7 } });
-    expect(admission.accept(A, wrong.block).kind).toBe("orphan");
-    admission.accept(A, parent.block);
-    expect([admission.accept(B, wrong.block).kind, ledger.get(wrong.id), sentBefore]).toEqual([
+    expect(blockIntake.add(A, wrong.block).kind).toBe("orphan");
+    blockIntake.add(A, parent.block);
+    expect([blockIntake.add(B, wrong.block).kind, ledger.get(wrong.id), sentBefore]).toEqual([
       "rejected",
       undefined,
       [],
