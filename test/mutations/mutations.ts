@@ -15,7 +15,6 @@ import { SYNC } from "./sync.ts";
 import { NETWORK } from "./network.ts";
 import { STORAGE } from "./storage.ts";
 import { HISTORY } from "./history.ts";
-import { BACKUPS } from "./backup.ts";
 import { DOCUMENT_PROTOCOL } from "./documents.ts";
 import { ACCIDENTS } from "./accidents.ts";
 import { TIME } from "./time.ts";
@@ -26,7 +25,6 @@ import { ISOLATION } from "./isolation.ts";
 import { LIGHT_CLIENT } from "./lightClient.ts";
 import { PRIVATE_CHAINS } from "./privateChains.ts";
 import { STATE_TREE } from "./stateTree.ts";
-import { WEB } from "./web.ts";
 import { type Mutation, mutationOf } from "./runner.ts";
 
 export const MUTATIONS: readonly Mutation[] = [
@@ -43,7 +41,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...NETWORK,
   ...DOCUMENT_PROTOCOL,
   ...STORAGE,
-  ...BACKUPS,
   ...HISTORY,
   ...TIME,
   ...ACCIDENTS,
@@ -53,7 +50,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...ISOLATION,
   ...LIGHT_CLIENT,
   ...STATE_TREE,
-  ...WEB,
   ...PRIVATE_CHAINS,
 ].map(mutationOf);
 

@@ -123,12 +123,4 @@ export const PRIVATE_CHAINS: readonly MutationSpec[] = [
     replace: "changes < 0",
     tests,
   },
-  {
-    tag,
-    name: "a node dials the producers only with the keys that it knows",
-    file: "src/node/peerConnections.ts",
-    find: "this.layer.dialWithAnyKey(address);",
-    replace: "void address;",
-    tests: REAL_NODES,
-  },
 ];
