@@ -1,4 +1,4 @@
-/** A state.db that is deleted after a crash, as docs/design/storage.md says, and not rebuilt from block 1. */
+/** A state.db that is deleted after a crash, as docs/reference/directory.md says, and not rebuilt from block 1. */
 import { execFileSync } from "node:child_process";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -88,7 +88,7 @@ test(
     await node.stop();
 
     expect(existsSync(join(root, "killed/state.db-wal"))).toBe(true);
-    rmSync(join(root, "killed/state.db")); // storage.md: "stop the node, delete the file, start the node"
+    rmSync(join(root, "killed/state.db")); // directory.md: "stop the node, delete the file, start the node"
     const again = await startIn(join(root, "killed"));
     const has = (name: string) => again.api.read(utf8(name), "irreversible") !== undefined;
     const keys = ["1.0", "20.1", ...Array.from({ length: 20 }, (_, i) => `early${i}`), "zlate0", "zlate1", "zlate2"];

@@ -22,7 +22,7 @@ test.skipIf(whyNoPreviousRelease(RELEASE_0_6) !== undefined)(
     await fillNode(join(root, "long"), 2, {}, { a: "a".repeat(1_100), b: "b".repeat(9_000) });
     expect(verify("long")).toContain("it has format 2, this program 1");
 
-    const manual = readFileSync(join(import.meta.dirname, "../../docs/design/storage.md"), "utf8");
+    const manual = readFileSync(join(import.meta.dirname, "../../docs/reference/compatibility.md"), "utf8");
     new Database(join(root, "long", "state.db")).exec(/sqlite3 DIR\/state\.db "([^"]+)"/.exec(manual)![1]!).close();
     expect(verify("long")).toBe("ok");
   },

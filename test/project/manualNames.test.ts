@@ -17,7 +17,7 @@ const PAGES = [
   "README.md",
   "CONTRIBUTING.md",
   ...globSync(
-    "docs/reference/{backups,compatibility,directory,earlier-releases,governance,http,migrations,nodes,readers,recoveries,trusted-code}.md",
+    "docs/reference/{backups,compatibility,containers,directory,earlier-releases,governance,http,migrations,readers,recoveries,trusted-code}.md",
     {
       cwd: REPOSITORY,
     },

@@ -19,7 +19,10 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   always: STATUSES,
   running: STATUSES.filter((status) => status !== "halted"),
 };
-const inFull = (cell: string): readonly string[] => GROUPS[cell] ?? cell.split(", ");
+/** The code calls a sender and a status "follower", which in the manual is a node without a vote. */
+const IN_CODE: Readonly<Record<string, string>> = { "greeted peer": "follower", "non-leader": "follower" };
+const inFull = (cell: string): readonly string[] =>
+  GROUPS[cell] ?? cell.split(", ").map((word) => IN_CODE[word] ?? word);
 
 /** Reads the rows of docs/design/network.md, by kind of message. */
 function documented(): Map<string, Row> {
