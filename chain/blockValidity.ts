@@ -17,7 +17,7 @@ import { getElement } from "./block/byteList.ts";
 import { headerMessage } from "./block/header.ts";
 import type { SignatureClaim } from "./block/signing.ts";
 import type { ExecutionEnvironment } from "./execution/execution.ts";
-import type { BlockNode, InvalidReason } from "./forkDatabase.ts";
+import type { BlockNode, InvalidReason } from "./blockNode.ts";
 import { type HeaderRule, type HeaderRuleContext, validateHeader } from "./headerRules.ts";
 import { mayHaveSignatures, listTransactionSignatures } from "./producers/transactionSignatures.ts";
 

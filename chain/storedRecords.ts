@@ -4,7 +4,7 @@
  */
 
 import type { Block } from "./block/block.ts";
-import type { BlockNode } from "./forkDatabase.ts";
+import type { BlockNode } from "./blockNode.ts";
 import { encodeProducerSets } from "./producers/producerSets.ts";
 
 /** A block exactly as it is on the wire: the header's bytes verbatim, its signature, the body's bytes verbatim. */

@@ -5,7 +5,7 @@
 import { equalBytes } from "../base/bytes.ts";
 import { HASH_BYTES } from "../base/hash.ts";
 import { invariant } from "../base/invariant.ts";
-import type { BlockNode } from "./forkDatabase.ts";
+import type { BlockNode } from "./blockNode.ts";
 
 export class UnflushedBlocks {
   /** Blocks that wait for the next flush, oldest first. */

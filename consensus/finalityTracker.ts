@@ -5,7 +5,7 @@
  * Retains the newest certificate, the newest certificate whose block is stored locally, and some whose blocks are
  * missing. A node thus makes progress even if certificates arrive before their blocks.
  */
-import { findAncestorAt, type BlockNode, isAncestorOrEqual } from "../chain/forkDatabase.ts";
+import { findAncestorAt, type BlockNode, isAncestorOrEqual } from "../chain/blockNode.ts";
 import type { Block } from "../chain/block/block.ts";
 import type { CommitFault, Ledger } from "../chain/ledger.ts";
 import type { RangeAnchor } from "./certificate.ts";

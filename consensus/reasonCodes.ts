@@ -8,7 +8,7 @@ import {
   type InvalidReason,
   OPERATOR_REJECTED,
   findOriginalInvalidReason,
-} from "../chain/forkDatabase.ts";
+} from "../chain/blockNode.ts";
 import { EXECUTION_DIFFERS } from "../chain/ledger.ts";
 import type { ProducerSetEnd } from "./certificate.ts";
 

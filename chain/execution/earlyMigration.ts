@@ -2,7 +2,7 @@
  * Migrates the state as soon as the last block of the old version is executed. All nodes thus migrate at the same time,
  * whichever is the leader, and the first block of the new version only replays the cached writes (migrationCache.ts).
  */
-import type { BlockNode } from "../forkDatabase.ts";
+import type { BlockNode } from "../blockNode.ts";
 import { getProducerSetVersions } from "../producers/producerSets.ts";
 import type { Versions } from "../versions.ts";
 import { BlockExecution, type ExecutionEnvironment } from "./execution.ts";

@@ -88,7 +88,7 @@ export class DocumentStorageManager implements DocumentsView {
 
   readState(): DocumentState {
     const { ledger } = this.#core;
-    return this.options.readState(ledger.getStateAfter(ledger.irreversible.height));
+    return this.options.readState(ledger.state.getStateAfter(ledger.irreversible.height));
   }
 
   /**

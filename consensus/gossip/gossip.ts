@@ -6,7 +6,7 @@
 import { findNextPeriod } from "../../base/schedule.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { getCodeHash } from "../../chain/execution/codeSelection.ts";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import { getGovernedSettings, findProducerEntry } from "../../chain/producers/governedSettings.ts";
 import {
   PRODUCER_SET_KEY,
@@ -169,7 +169,7 @@ export class Gossip {
   #listReferencedCodeHashes(): string[] {
     const { ledger, options } = this.#core;
     const sets = ledger.head.setsAfter;
-    const { waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "head"));
+    const { waiting } = readProducerSetRecord(ledger.state.read(PRODUCER_SET_KEY, "head"));
     const committed = sets.next?.configuration.code ?? waiting?.configuration.code;
     const named = [getCodeHash(sets, options.genesis), committed, ...this.proposals.listCodeHashes()];
     return [...new Set(named.filter((code) => code !== undefined))].slice(0, CODE_FILES_MAX);
@@ -194,7 +194,7 @@ function readGovernanceState({ options: { genesis, firstProducers = [] }, ledger
   const { chainId, engine, limits, versions, terms } = genesis;
   const { height, setsAfter } = ledger.irreversible;
   const { current, next } = setsAfter;
-  const record = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
+  const record = readProducerSetRecord(ledger.state.read(PRODUCER_SET_KEY, "irreversible"));
   const { changes, waiting } = record;
   const rules = { engine, limits, versions, terms };
   return {

@@ -3,7 +3,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import { getElement } from "../../chain/block/byteList.ts";
 import { encodeTransaction, prepareForSigning } from "../../chain/block/transaction.ts";
 import { NONCE_BYTES } from "../../chain/constants.ts";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import { listAcceptedChanges } from "../../chain/producers/governedSettings.ts";
 import { CHANGE_REFUSALS, decodeChangeReceipt } from "../../chain/producers/producerChange.ts";
 import { listTransactionSignatures } from "../../chain/producers/transactionSignatures.ts";

@@ -5,7 +5,7 @@
  * A refusal is sent as a heartbeat reply with an impossible round number: the height of the refused block plus
  * {@link REFUSAL_ROUND_BASE}.
  */
-import { type BlockNode, listBranch, isAncestorOrEqual } from "../../chain/forkDatabase.ts";
+import { type BlockNode, listBranch, isAncestorOrEqual } from "../../chain/blockNode.ts";
 import { EXECUTION_DIFFERS, GIVEN_UP } from "../../chain/ledger.ts";
 import { hasMajority } from "../../chain/producers/producerSets.ts";
 import type { EngineHost } from "../engine.ts";

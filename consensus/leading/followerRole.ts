@@ -1,5 +1,5 @@
 /** The follower's side of Raft and VSR: acks of blocks, and replies to heartbeats. */
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import { isRankAtLeast } from "../../chain/block/header.ts";
 import { isMember } from "../../chain/producers/producerSets.ts";
 import type { EngineHost } from "../engine.ts";

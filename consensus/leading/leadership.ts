@@ -1,6 +1,6 @@
 /** Leadership of a producer under Raft and VSR: its term while it leads, and the transfer when it is about to stop. */
 import { invariant } from "../../base/invariant.ts";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import type { EarlyVoteCounts } from "../earlyVotes.ts";
 import type { EngineHost, EngineLeadership, NextBlock } from "../engine.ts";
 import { createLeaderTimeouts, LeaderTerm, type LeaderTermHooks, type LeaderTimeouts } from "./leaderTerm.ts";

@@ -6,7 +6,7 @@
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { prepareForSigning } from "../../chain/block/transaction.ts";
 import { NONCE_BYTES } from "../../chain/constants.ts";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import {
   encodeJoinConfirmation,
   PRODUCER_SET_KEY,
@@ -93,7 +93,7 @@ export class JoinConfirmer {
     const { ledger, options } = this.#core;
     const { setsAfter: sets } = ledger.irreversible;
     if (getProducerSetVersions(sets, options.genesis.versions).rules < NEWCOMER_RULES) return undefined;
-    const stored = ledger.read(PRODUCER_SET_KEY, "irreversible");
+    const stored = ledger.state.read(PRODUCER_SET_KEY, "irreversible");
     // The decoded record is cached, because it is read for every block and rarely changes.
     if (this.#known === undefined || !equalBytes(this.#known.stored, stored ?? EMPTY_BYTES))
       this.#known = { stored: Uint8Array.from(stored ?? EMPTY_BYTES), record: readProducerSetRecord(stored) };

@@ -4,7 +4,7 @@
  */
 import type { PeerKey } from "../../base/key.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
-import { listBranch } from "../../chain/forkDatabase.ts";
+import { listBranch } from "../../chain/blockNode.ts";
 import type { Genesis } from "../../chain/genesis.ts";
 import type { Ledger } from "../../chain/ledger.ts";
 import { CLAUSE, getClausesInForce, listClausesByPrefix } from "../../chain/producers/clauses.ts";
@@ -48,7 +48,9 @@ export interface MembersHost {
   /** The second key of a node that rotates its key. */
   readonly getRotationKey?: () => SecondKey | undefined;
   readonly replica: {
-    readonly ledger: Pick<Ledger, "oldest" | "irreversible" | "head" | "isProducer" | "read">;
+    readonly ledger: Pick<Ledger, "oldest" | "irreversible" | "head" | "isProducer"> & {
+      readonly state: Pick<Ledger["state"], "read">;
+    };
     readonly newestCertificate: KnownCertificate | undefined;
   };
   /** Finds the first stored proof of a producer change that certifies a block above a height. */
@@ -375,7 +377,7 @@ export class Membership {
 
   #listJoiningProducers(): PeerKey[] {
     const { ledger } = this.#host.replica;
-    const { waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
+    const { waiting } = readProducerSetRecord(ledger.state.read(PRODUCER_SET_KEY, "irreversible"));
     const keys = [...(waiting?.configuration.producers ?? []), ...ledger.head.setsAfter.members];
     return keys.filter((key) => !isMember(ledger.irreversible.setsAfter, key));
   }

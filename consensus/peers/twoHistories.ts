@@ -3,7 +3,7 @@
  * (docs/design/protocol.md, section 4, "Two histories").
  */
 import { type Header, headerMessage } from "../../chain/block/header.ts";
-import { findAncestorAt } from "../../chain/forkDatabase.ts";
+import { findAncestorAt } from "../../chain/blockNode.ts";
 import type { Genesis } from "../../chain/genesis.ts";
 import { countToleratedByzantine, listConfigurations } from "../../chain/producers/producerSets.ts";
 import type { Certificate } from "../certificate.ts";
@@ -59,7 +59,7 @@ export function showsOtherOwnHistory(own: OwnHistory, certificate: Certificate):
  * former set proves a commit only if that set tolerates all its signers that may be Byzantine by now.
  */
 function provesCommit({ ledger, options }: OwnHistory, { claims, header }: Certificate): boolean {
-  const sets = ledger.findKnownProducerSets(header.configuration);
+  const sets = ledger.producerSets.findKnownProducerSets(header.configuration);
   if (sets === undefined || !ledger.isFormerProducerSet(sets.hash)) return true;
   const { engine } = options.genesis;
   const { current } = ledger.committed.setsAfter;

@@ -7,7 +7,7 @@
  * (idleBlocks.ts).
  */
 import type { BlockBuilder } from "../../chain/blockBuilder.ts";
-import { type BlockNode, listUncommittedViews } from "../../chain/forkDatabase.ts";
+import { type BlockNode, listUncommittedViews } from "../../chain/blockNode.ts";
 import type { Ledger } from "../../chain/ledger.ts";
 import { computeSigningDigest } from "../../chain/block/signing.ts";
 import type { Engine, NextBlock } from "../engine.ts";

@@ -2,7 +2,7 @@
 import { type Flight, FlowWindow } from "../../base/flowWindow.ts";
 import { estimateBlockBytes } from "../../chain/block/block.ts";
 import { STEPS_PER_MS } from "../../chain/execution/isolationLimits.ts";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import { UNCERTIFIED_BYTES_MAX } from "../bft/guarantees.ts";
 import { FORWARD_MAX_BYTES } from "../constants.ts";

@@ -9,7 +9,7 @@ import type { Core } from "../protocol/context.ts";
 export function computeMsUntilScheduledCall({ ledger, getCommonTime, options }: Core, chainRestMs = 0): number {
   const { head, committed } = ledger;
   if (head.height > committed.height) return Number.POSITIVE_INFINITY;
-  const nextCallTime = ledger.findNextCallTime(chainRestMs);
+  const nextCallTime = ledger.state.findNextCallTime(chainRestMs);
   const { header, transactions } = head.block;
   // If the head is empty although a call was due, the call did not fit. Wait one heartbeat, since the next block may
   // not fit it either.

@@ -7,7 +7,7 @@
  */
 import { invariant } from "../../base/invariant.ts";
 import type { DurableAction } from "../engine.ts";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import { encodeFrontier } from "../../chain/history/merkle.ts";
 import type { IrreversibleWrite, StoredBlock, StoredCertificate, StoredEvidence } from "../../chain/storedRecords.ts";
 import type { CloseReason, Lane, LogLevel, PeerKey } from "../../net/types.ts";

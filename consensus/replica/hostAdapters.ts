@@ -2,7 +2,7 @@
 import type { PeerKey } from "../../base/key.ts";
 import { createSeededRandom } from "../../base/random.ts";
 import { encodeBlockParts } from "../../chain/block/block.ts";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import { hasInvalidSignature } from "../../chain/blockValidity.ts";
 import { listBlockAndChildVoters } from "../../chain/producers/producerSets.ts";
 import { computeSigningDigest } from "../../chain/block/signing.ts";

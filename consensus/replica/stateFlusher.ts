@@ -5,7 +5,7 @@
  * A flush ends at a block whose snapshot is due (docs/design/protocol.md, section 8), so that the snapshot writer sees
  * exactly that block's state.
  */
-import type { BlockNode, Execution } from "../../chain/forkDatabase.ts";
+import type { BlockNode, Execution } from "../../chain/blockNode.ts";
 import type { Ledger } from "../../chain/ledger.ts";
 import type { SnapshotRootSignatures } from "../sync/catchUp/snapshotRootSignatures.ts";
 import type { StateFlush } from "./types.ts";

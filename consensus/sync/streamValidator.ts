@@ -142,7 +142,7 @@ export class StreamValidator {
    */
   #findRulesVersion({ header }: Block): number | undefined {
     const { options, ledger } = this.#parts;
-    const sets = ledger.findProducerSets(header.configuration, header.height);
+    const sets = ledger.producerSets.findProducerSets(header.configuration, header.height);
     return sets && getProducerSetVersions(sets, options.genesis.versions).rules;
   }
 
@@ -202,7 +202,7 @@ export class StreamValidator {
     const decoded =
       "claims" in dropped
         ? ok(dropped)
-        : getEngineAdapter().decoderOf((hash) => ledger.findKnownProducerSets(hash))(dropped);
+        : getEngineAdapter().decoderOf((hash) => ledger.producerSets.findKnownProducerSets(hash))(dropped);
     if (!decoded.ok || !this.#mayShowForgottenVote(decoded.value)) return this.accept(message);
     const take = (from: PeerKey): void => {
       staleRecordDetector.onCertificate(decoded.value);

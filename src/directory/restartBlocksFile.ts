@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { z } from "zod";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import type { Place } from "../../consensus/peers/twoHistories.ts";
 import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 import { getErrorMessage, getSystemErrorCode } from "../system/systemError.ts";

@@ -10,7 +10,7 @@ import type { Application } from "../../chain/execution/application.ts";
 import { DuplicateWindow } from "../../chain/execution/duplicateWindow.ts";
 import type { ExecutionEnvironment } from "../../chain/execution/execution.ts";
 import type { Genesis } from "../../chain/genesis.ts";
-import type { ProvableState } from "../../chain/ledger.ts";
+import type { ProvableState } from "../../chain/stateReads.ts";
 import { getSetsAt, type SetsFrom } from "../../chain/producers/producerSets.ts";
 import { LeafCache } from "../../chain/state/tree/leafCache.ts";
 import { replayBlock, restoreState, RestoreError } from "../../consensus/replica/restoreState.ts";

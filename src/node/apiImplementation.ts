@@ -1,7 +1,7 @@
 /** Implements `NodeApi` on top of the components of a running node. */
 import { createUnknownFieldStripper } from "./reads/unknownFieldStripper.ts";
 import type { Application } from "../../chain/execution/application.ts";
-import { isAncestorOrEqual } from "../../chain/forkDatabase.ts";
+import { isAncestorOrEqual } from "../../chain/blockNode.ts";
 import { getProducerSetVersions } from "../../chain/producers/producerSets.ts";
 import { PIECE_RULES } from "../../chain/versions.ts";
 import { toProducerEvidence } from "../../consensus/proofs/producerEvidence.ts";
@@ -115,9 +115,9 @@ export function makeNodeApi(parts: NodeComponents): NodeApi {
     limits: () => replica.ledger.nextLimits,
     stateProof: (start, end, limits, minHeight) => reads.proveState(start, end, limits, minHeight),
     linearizable: () => parts.pendingReads.wait(),
-    read: (key, at) => ledger.read(toBinaryString(key), at),
+    read: (key, at) => ledger.state.read(toBinaryString(key), at),
     readRange: (start, end, limit, at, reverse) =>
-      ledger
+      ledger.state
         .readRange(toBinaryString(start), end && toBinaryString(end), limit, at, reverse)
         .map(({ key, value }) => ({ key: fromBinaryString(key), value })),
     ask: parts.queries.ask,
@@ -420,8 +420,8 @@ function tryUpgrade(
 
 /** Returns the application version that serves the state `at`, or by default the next block. */
 function getApplicationVersionAt(ledger: Ledger, at?: "irreversible" | "head"): number {
-  const named = (at === undefined ? ledger.nextVersions : ledger.getVersionsAt(at)).application;
-  return findActiveVersion({ get: (key) => ledger.read(key, at ?? "head") }, named);
+  const named = (at === undefined ? ledger.nextVersions : ledger.state.getVersionsAt(at)).application;
+  return findActiveVersion({ get: (key) => ledger.state.read(key, at ?? "head") }, named);
 }
 
 /** The returned function outlives a restart, so it must not share a scope with the parts of a node. */

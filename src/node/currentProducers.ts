@@ -68,7 +68,10 @@ export class CurrentProducers {
   /** The application that executes the next block. During a migration, an earlier version of its code can serve. */
   get application(): { readonly name: string; readonly version: number; readonly code?: string } {
     const { ledger } = this.#replica;
-    const version = findActiveVersion({ get: (key) => ledger.read(key, "head") }, ledger.nextVersions.application);
+    const version = findActiveVersion(
+      { get: (key) => ledger.state.read(key, "head") },
+      ledger.nextVersions.application,
+    );
     const { code } = getTermsInForce(this.sets.current, this.#genesis.terms);
     return { name: this.#genesis.application.name, version, ...(code !== undefined && { code }) };
   }
@@ -84,7 +87,7 @@ export class CurrentProducers {
   }
 
   get #record(): ProducerSetRecord {
-    return readProducerSetRecord(this.#replica.ledger.read(PRODUCER_SET_KEY, "head"));
+    return readProducerSetRecord(this.#replica.ledger.state.read(PRODUCER_SET_KEY, "head"));
   }
 
   get role(): "producer" | "follower" {

@@ -108,10 +108,10 @@ export class DevClock {
 
   /** Advances the clock to the next scheduled call, once the earlier calls have run. */
   #advance(wanted: ClockFile): void {
-    const { head, irreversible, blockBuilder, nextCallTime } = this.#findLedger();
+    const { head, irreversible, blockBuilder, state } = this.#findLedger();
     this.#firstHeight ??= head.height;
     const jumps = head.height >= this.#firstHeight + CALL_BLOCKS_MAX;
-    const callAheadMs = jumps ? Number.POSITIVE_INFINITY : nextCallTime - Date.now();
+    const callAheadMs = jumps ? Number.POSITIVE_INFINITY : state.findNextCallTime() - Date.now();
     const isBusy = !jumps && (blockBuilder !== undefined || head !== irreversible);
     if (isBusy || callAheadMs <= this.aheadMs + DUE_WITHIN_MS) return;
     if (this.aheadMs < wanted.aheadMs) {

@@ -6,7 +6,7 @@
  * may rely on those blocks.
  */
 import type { Application, StateView } from "../../chain/execution/application.ts";
-import { type BlockNode, listBranch } from "../../chain/forkDatabase.ts";
+import { type BlockNode, listBranch } from "../../chain/blockNode.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import { type BlockRef, isRankGreater, toBlockRef } from "../../chain/block/header.ts";
 import { EXECUTION_DIFFERS, Ledger } from "../../chain/ledger.ts";
@@ -140,9 +140,9 @@ export async function withStateAfterLastBlock<T>(
     const { height } = restored.oldest.block.header;
     if (derived.readAppliedHeight() !== height) throw failure ?? new Error(`the state is not that of block ${height}`);
     const lookup: ProducerLookup = {
-      findProducerSets: (hash, at) => ledger.findProducerSets(hash, at),
+      findProducerSets: (hash, at) => ledger.producerSets.findProducerSets(hash, at),
       isProducer: (key) => ledger.isProducer(key),
-      listSetsInForce: () => ledger.setsInForce,
+      listSetsInForce: () => ledger.producerSets.inForce,
     };
     const genesisId = makeGenesisBlock(genesis, application).block.id;
     const { producerSets } = restored.oldest;
@@ -168,13 +168,13 @@ export async function withStateAfterLastBlock<T>(
     const undos = uncommitted.flatMap(({ execution }) => execution?.undo ?? []);
     return use({
       last,
-      versions: ledger.getVersionsAt("head"),
+      versions: ledger.state.getVersionsAt("head"),
       uncommitted,
       leftOut: restored.blocks.length - uncommitted.length,
       changes: restored.execution.state.computeNetChanges(undos, [], last.height),
       view: {
-        get: (key) => ledger.read(key, "head"),
-        range: (start, end, limit) => ledger.readRange(start, end, limit, "head"),
+        get: (key) => ledger.state.read(key, "head"),
+        range: (start, end, limit) => ledger.state.readRange(start, end, limit, "head"),
       },
       chain: chain.reader,
       damaged,

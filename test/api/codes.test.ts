@@ -32,7 +32,7 @@ test("The table has every code of refused or failed transactions and queries, an
 
 test("The table has every code of invalid blocks, and of the exported functions that embed a node", () => {
   const files = [
-    "chain/{forkDatabase,headerRules}.ts",
+    "chain/{blockNode,forkDatabase,headerRules}.ts",
     "consensus/{leading/headerRules,bft/headerRule,bft/safetyRules}.ts",
     "src/directory/{config,nodeDirectory,genesisFile,keys}.ts",
     "src/node/startTypes.ts",

@@ -45,7 +45,7 @@ test.each([
   const own = {
     ledger: {
       committed: { height: 700, block: { header: { height: 700, view: 2, time: 9_000 } } },
-      findKnownProducerSets: () => undefined,
+      producerSets: { findKnownProducerSets: () => undefined },
     },
     options: {
       self: "self",

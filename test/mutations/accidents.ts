@@ -1,4 +1,4 @@
-/** Deliberate faults in what protects a chain from wrong clocks, lost uploads and unmounted disks, or inspects it by time. */
+/** Deliberate faults in the protection of a chain from wrong clocks. */
 import type { MutationSpec } from "./runner.ts";
 
 const PRUNING = { tag: "pruning", tests: ["test/node/disk/pruning.test.ts"] };

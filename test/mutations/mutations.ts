@@ -20,7 +20,6 @@ import { ACCIDENTS } from "./accidents.ts";
 import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 import { APPLICATIONS } from "./applications.ts";
-import { CALLS } from "./calls.ts";
 import { ISOLATION } from "./isolation.ts";
 import { LIGHT_CLIENT } from "./lightClient.ts";
 import { PRIVATE_CHAINS } from "./privateChains.ts";
@@ -46,7 +45,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...ACCIDENTS,
   ...TRANSACTIONS,
   ...APPLICATIONS,
-  ...CALLS,
   ...ISOLATION,
   ...LIGHT_CLIENT,
   ...STATE_TREE,

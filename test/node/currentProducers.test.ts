@@ -12,7 +12,7 @@ let producers, dialed, targets;
 
 beforeEach(() => {
   const genesis = { producers: Object.entries(ADDRESSES).map(([key, address]) => ({ key, name: key, address })) };
-  const ledger = { head: { setsAfter: { members: ["p0", "p1"] } }, read: () => undefined };
+  const ledger = { head: { setsAfter: { members: ["p0", "p1"] } }, state: { read: () => undefined } };
   producers = new CurrentProducers(genesis, "self", {}, { ledger }, undefined);
   dialed = new Map();
   targets = {

@@ -5,7 +5,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { listElements } from "../../chain/block/byteList.ts";
-import type { BlockNode, Execution } from "../../chain/forkDatabase.ts";
+import type { BlockNode, Execution } from "../../chain/blockNode.ts";
 import { decodeChangeReceipt } from "../../chain/producers/producerChange.ts";
 import { decodeJson, encodePayload } from "../../src/application/json.ts";
 import { openInstalledCode } from "../../src/directory/findApplication.ts";

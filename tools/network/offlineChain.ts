@@ -4,7 +4,7 @@
  */
 import { copyFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import { readNodeDirectory, type NodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { OfflineChainBuilder, type ChainFillerOptions } from "./offlineChainBuilder.ts";
 import { makeTransaction } from "./loadClient.ts";

@@ -6,7 +6,8 @@ import type { BlockBuilder } from "../../chain/blockBuilder.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import { DuplicateWindow } from "../../chain/execution/duplicateWindow.ts";
 import type { ExecutionEnvironment, TransactionRefusal } from "../../chain/execution/execution.ts";
-import type { BlockNode, OldestBlock } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
+import type { OldestBlock } from "../../chain/forkDatabase.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import { toBlockRef } from "../../chain/block/header.ts";
 import { Ledger } from "../../chain/ledger.ts";
@@ -97,7 +98,7 @@ export class OfflineChainBuilder {
     this.#producers = createConsensusSigner(genesis, filling.keys, filling.view);
   }
 
-  get ledger(): Pick<Ledger, "head" | "nextCallTime"> {
+  get ledger(): Pick<Ledger, "head" | "state"> {
     return this.#ledger;
   }
 
@@ -108,9 +109,9 @@ export class OfflineChainBuilder {
   #createLedger(oldest: OldestBlock, era: EngineEra | undefined): Ledger {
     const genesis = toGenesis(this.#filling.genesis);
     const lookup: ProducerLookup = {
-      findProducerSets: (hash, height) => ledger.findProducerSets(hash, height),
+      findProducerSets: (hash, height) => ledger.producerSets.findProducerSets(hash, height),
       isProducer: (key) => ledger.isProducer(key),
-      listSetsInForce: () => ledger.setsInForce,
+      listSetsInForce: () => ledger.producerSets.inForce,
     };
     const genesisId = makeGenesisBlock(genesis, this.#execution.application).block.id;
     const ledger: Ledger = new Ledger(

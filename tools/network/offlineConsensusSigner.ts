@@ -9,7 +9,7 @@ import {
   listConfigurations,
   type ProducerSets,
 } from "../../chain/producers/producerSets.ts";
-import type { BlockNode } from "../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../chain/blockNode.ts";
 import type { Genesis } from "../../chain/genesis.ts";
 import type { BlockTemplate } from "../../chain/blockBuilder.ts";
 import { encodeQuorumCertificate, encodeHandoffJustification } from "../../consensus/bft/certificates.ts";

@@ -8,7 +8,7 @@ import { getScheduledTime } from "../../chain/block/scheduledCall.ts";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
 import type { TransactionRefusal } from "../../chain/execution/execution.ts";
 import { isFailureReceipt } from "../../chain/execution/failureReceipt.ts";
-import type { BlockNode, Execution } from "../../chain/forkDatabase.ts";
+import type { BlockNode, Execution } from "../../chain/blockNode.ts";
 import { CALL_BLOCKS_MAX } from "../../src/node/devClock.ts";
 import type { OfflineChainBuilder } from "./offlineChainBuilder.ts";
 
@@ -56,7 +56,8 @@ export class BlockReplay {
 
   async #runScheduledCallsBefore(time: number): Promise<void> {
     for (; this.#addedBlocks < CALL_BLOCKS_MAX; this.#addedBlocks++) {
-      const { head, nextCallTime } = this.#builder.ledger;
+      const { head, state } = this.#builder.ledger;
+      const nextCallTime = state.findNextCallTime();
       if (isChangingProducers(head) || Math.max(nextCallTime, head.block.header.time + 1) >= time) return;
       await this.#addBlock(nextCallTime, []);
     }

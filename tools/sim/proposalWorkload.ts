@@ -121,7 +121,7 @@ export class ProposalWorkload {
       const awake = this.#listRunningNodes(nodes);
       const newest = awake.toSorted((a, b) => getIrreversibleHeight(a) - getIrreversibleHeight(b)).at(-1);
       if (newest === undefined) continue;
-      const { producers } = readProducerSetRecord(newest.replica.ledger.read(PRODUCER_SET_KEY, "irreversible"));
+      const { producers } = readProducerSetRecord(newest.replica.ledger.state.read(PRODUCER_SET_KEY, "irreversible"));
       if (last !== undefined && producers[0]?.name === last.tag) return this.#flood?.end();
       // Stop if the flooder is the only producer, because there are no other producers' proposals that it could
       // displace.
@@ -212,7 +212,7 @@ export class ProposalWorkload {
     const order = [...current.producers.slice(1), ...current.producers.slice(0, 1)];
     const proposal: ProducerProposal = {
       base: current.hash,
-      changesBefore: readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible")).changes,
+      changesBefore: readProducerSetRecord(ledger.state.read(PRODUCER_SET_KEY, "irreversible")).changes,
       producers: order.map((key) => ({ key, name: tag, address: "" })),
       ...(rules >= TERMS_RULES ? { code: sha256Hex(file) } : order.length === 1 && { rulesVersion: rules + 1 }),
       // Include `expiresAt` in only half of the proposals. Without it, gossip enforces the expiry, but block validation

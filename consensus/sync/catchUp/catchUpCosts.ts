@@ -2,7 +2,7 @@
  * Estimates the time to catch up by replaying blocks and by installing a snapshot, in ms on an ordinary machine. Only
  * the rough proportions matter.
  */
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { estimateRetainedBlocks, type HeightAndTime } from "../../../chain/history/retention.ts";
 import type { RetainedHistory } from "../context.ts";
 

@@ -4,7 +4,7 @@
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import type { ProducerSetEnd } from "../../certificate.ts";
 import { countEntriesBelowHeight } from "../../proofs/signerTransitions.ts";

@@ -4,7 +4,7 @@
  * joining nodes accept a snapshot that a quorum has signed. A node whose state differs from the quorum's halts.
  */
 import { BoundedMap } from "../../../base/boundedMap.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { isMember, type ProducerSets, getSetsAt, type SetsFrom } from "../../../chain/producers/producerSets.ts";
 import type { SnapshotRoot } from "../../../chain/snapshot.ts";
 import { SYNC_MESSAGES } from "../messages.ts";

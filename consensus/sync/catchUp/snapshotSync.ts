@@ -390,7 +390,8 @@ export class SnapshotSync {
     // Try the local chain first: the offer proves only later producer changes, and the needed blocks may begin before
     // them.
     const longerMs =
-      ledger.findDedupExtensionMs(block) ?? findPeerDedupExtensionMs(chain, ledger.irreversible.setsAfter, block);
+      ledger.producerSets.findDedupExtensionMs(block) ??
+      findPeerDedupExtensionMs(chain, ledger.irreversible.setsAfter, block);
     const time = block.time + longerMs;
     const isOld = time < header.time - options.genesis.limits.expiryAheadMs;
     return block.height === firstHeight ? isOld || block.height === 1 : !isOld;

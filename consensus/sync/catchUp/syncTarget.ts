@@ -10,7 +10,7 @@
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import { BoundedMap } from "../../../base/boundedMap.ts";
 import type { PeerKey } from "../../../base/key.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import type { ProducerSetEnd, RangeAnchor } from "../../certificate.ts";
 import type { KnownCertificate } from "../../finalityTracker.ts";

@@ -2,7 +2,7 @@
  * A checkpoint that the operator trusts. Only chains that contain it count, which defeats a long-range attack with the
  * keys of former producers.
  */
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { RangeAnchor } from "../../certificate.ts";
 import type { SyncContext } from "../context.ts";
 import type { AncestorLookup } from "./ancestorLookup.ts";

@@ -1,7 +1,7 @@
 /** Decides which blocks enter the ledger, live or proven by a certificate. Also applies the operator's rejections. */
 import type { Block } from "../../../chain/block/block.ts";
 import type { Header } from "../../../chain/block/header.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { AddOutcome } from "../../../chain/ledger.ts";
 import type { Engine } from "../../engine.ts";
 import type { BlockSync } from "./blockSync.ts";

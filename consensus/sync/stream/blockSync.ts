@@ -4,7 +4,7 @@
  */
 import type { Block } from "../../../chain/block/block.ts";
 import { type BlockRef, toBlockRef } from "../../../chain/block/header.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { AddOutcome } from "../../../chain/ledger.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { unreachable } from "../../../base/result.ts";

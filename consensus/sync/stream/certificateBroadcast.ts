@@ -3,7 +3,7 @@
  * throttles the broadcasts unless another node waits for a certificate. Under Raft and VSR, unsent certificates are not
  * even built.
  */
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { Throttle } from "../../../base/throttle.ts";
 import type { Transport } from "../../../net/transport/types.ts";

@@ -1,7 +1,7 @@
 /** Applies certificates to the ledger, and halts the node or reports a fork if one contradicts its chain. */
 import { toBase64Url } from "../../../base/base64url.ts";
 import type { Result } from "../../../base/result.ts";
-import { findAncestorAt } from "../../../chain/forkDatabase.ts";
+import { findAncestorAt } from "../../../chain/blockNode.ts";
 import type { CommitFault } from "../../../chain/ledger.ts";
 import type { Certificate } from "../../certificate.ts";
 import type { Engine } from "../../engine.ts";

@@ -5,7 +5,7 @@
  */
 import { type Block, estimateBlockBytes } from "../../../chain/block/block.ts";
 import { TIME_MAX_MS } from "../../../chain/constants.ts";
-import { findAncestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
+import { findAncestorAt, type BlockNode } from "../../../chain/blockNode.ts";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../bft/guarantees.ts";
 import { WINDOW_BLOCKS } from "../../constants.ts";
 import type { BftEngine } from "../../engine.ts";

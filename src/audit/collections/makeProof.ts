@@ -3,7 +3,7 @@ import { toBase64Url } from "../../../base/base64url.ts";
 import { EMPTY_BYTES, fromBinaryString } from "../../../base/bytes.ts";
 import type { ApplicationDescription } from "../../../chain/execution/application.ts";
 import { resolveApplication } from "../../../chain/execution/codeSelection.ts";
-import type { ProvableState } from "../../../chain/ledger.ts";
+import type { ProvableState } from "../../../chain/stateReads.ts";
 import { getProducerSetVersions } from "../../../chain/producers/producerSets.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import { PROVEN_ENTRIES_MAX } from "../../../consensus/proofs/stateProof.ts";

@@ -1,7 +1,7 @@
 /** The blocks and past states of a node's directory or URL, from which the proof of a collection is made. */
 import { existsSync } from "node:fs";
 import { setImmediate as eventLoop } from "node:timers/promises";
-import type { ProvableState } from "../../../chain/ledger.ts";
+import type { ProvableState } from "../../../chain/stateReads.ts";
 import { listConfigurations } from "../../../chain/producers/producerSets.ts";
 import type { ProvenBlock } from "../../../consensus/proofs/proofs.ts";
 import type { StateProof } from "../../../consensus/proofs/stateProof.ts";

@@ -149,7 +149,7 @@ function createGenesisPeerAdmission({ genesis: file, key }: StartOptions): Membe
     producerSets: [{ from: 0, sets }],
   });
   const isProducer = (peer: string): boolean => isMember(sets, peer);
-  const ledger = { oldest, irreversible: oldest, head: oldest, isProducer, read: () => undefined };
+  const ledger = { oldest, irreversible: oldest, head: oldest, isProducer, state: { read: () => undefined } };
   return new MemberAdmission({
     genesis,
     self: key.publicKey,

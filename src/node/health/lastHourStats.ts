@@ -2,7 +2,7 @@
  * Statistics of the last hour, in intervals of a few seconds: blocks by header time, and samples of the view, leader,
  * mempool and peers. They are stored only in memory, in a fixed-size ring buffer.
  */
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { ReplicaStatus } from "../../../consensus/replica/types.ts";
 import type { HourSample } from "../../api/monitoring.ts";
 import { SAMPLE_MS } from "../../directory/httpLimits.ts";

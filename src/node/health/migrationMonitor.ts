@@ -23,7 +23,7 @@ export interface MigrationFacts {
   readonly isSkipped?: boolean;
 }
 
-type WatchedLedger = Pick<Ledger, "hasSchedule" | "migrationCache" | "nextVersions" | "getVersionsAt" | "read">;
+type WatchedLedger = Pick<Ledger, "hasSchedule" | "migrationCache" | "nextVersions" | "state">;
 
 export class MigrationMonitor {
   readonly #ledger: WatchedLedger;
@@ -36,8 +36,8 @@ export class MigrationMonitor {
   /** @param isReported whether another producer reports that it is executing a blocking migration */
   find(now: number, isReported: boolean): MigrationFacts | undefined {
     const ledger = this.#ledger;
-    const [named, version] = [ledger.getVersionsAt("irreversible").application, ledger.nextVersions.application];
-    const state = { get: (key: string) => ledger.read(key, "irreversible") };
+    const [named, version] = [ledger.state.getVersionsAt("irreversible").application, ledger.nextVersions.application];
+    const state = { get: (key: string) => ledger.state.read(key, "irreversible") };
     const serving = ledger.hasSchedule ? findActiveVersion(state, named) : named;
     const progress = ledger.migrationCache?.progress;
     const yields = progress?.version === version ? progress.yields : 0;
@@ -61,7 +61,8 @@ export class MigrationMonitor {
   }
 
   #findSkippedMigration(serving: number): MigrationFacts | undefined {
-    const { version = 0 } = readProducerSetRecord(this.#ledger.read(PRODUCER_SET_KEY, "irreversible")).skipped ?? {};
+    const { version = 0 } =
+      readProducerSetRecord(this.#ledger.state.read(PRODUCER_SET_KEY, "irreversible")).skipped ?? {};
     if (version <= serving) return undefined;
     const progress = this.#ledger.migrationCache?.progress;
     // The exception is not stored in the state, so the node can report it only until it restarts.

@@ -7,7 +7,7 @@ import type { StateView } from "../../../chain/execution/application.ts";
 import { countFailedCalls, listFailedCalls } from "../../../chain/execution/failedCalls.ts";
 import { countCalls } from "../../../chain/execution/schedule.ts";
 import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import type { NodeStatus } from "../../api/node.ts";
@@ -80,8 +80,8 @@ export class ScheduledCallMonitor {
     const ledger = this.#ledger;
     if (!ledger.hasSchedule) return {};
     const state: StateView = {
-      get: (key) => ledger.read(key, "irreversible"),
-      range: (start, end, limit, reverse) => ledger.readRange(start, end, limit, "irreversible", reverse),
+      get: (key) => ledger.state.read(key, "irreversible"),
+      range: (start, end, limit, reverse) => ledger.state.readRange(start, end, limit, "irreversible", reverse),
     };
     return (this.#cachedSummary ??= readScheduleSummary(state, ledger.irreversible.block.header.time));
   }

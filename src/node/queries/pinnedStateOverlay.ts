@@ -1,6 +1,6 @@
 /** Serializes the values in which a pinned state differs from state.db, so that they can be sent to another thread. */
 import type { StateView } from "../../../chain/execution/application.ts";
-import { skipReservedKey } from "../../../chain/ledger.ts";
+import { skipReservedKey } from "../../../chain/stateReads.ts";
 import { State, type StateChange } from "../../../chain/state/state.ts";
 import { Packer, Unpacker } from "../../storage/packing.ts";
 

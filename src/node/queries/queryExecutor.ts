@@ -104,7 +104,7 @@ export class QueryExecutor {
   #getStateView(at: "irreversible" | "head") {
     const { ledger } = this.#host;
     const node = at === "head" ? ledger.tip : ledger.irreversible;
-    return { node, state: ledger.getStateAfter(node.height) };
+    return { node, state: ledger.state.getStateAfter(node.height) };
   }
 
   #runOnMainThread(call: ReaderCall, pin: StatePin): ReaderOutcome | undefined {

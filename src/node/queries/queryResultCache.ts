@@ -2,7 +2,7 @@
  * Caches query answers until a block changes a key that the query read. Each answer belongs to an irreversible state,
  * so a fork switch cannot invalidate it. It is also reused for the head if the pending blocks change none of its keys.
  */
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import { ANSWER_CACHE_BYTES } from "../../directory/httpLimits.ts";
 import { listKeysChangedSince, ReadSet } from "../reads/readSet.ts";

@@ -5,7 +5,7 @@
  * write-ahead log.
  */
 import type { StateView } from "../../../chain/execution/application.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import type { StateChange } from "../../../chain/state/state.ts";
 import { scaleToMemoryLimit } from "../../system/memoryLimits.ts";
@@ -94,7 +94,7 @@ export class StatePin {
   /** Returns the pinned state, which is valid until the replica's next step. Throws ReadInterrupted. */
   getView(): StateView {
     this.assertStillPinned();
-    if (this.#keys === undefined) return this.#pins.ledger.getStateAfter(this.node.height);
+    if (this.#keys === undefined) return this.#pins.ledger.state.getStateAfter(this.node.height);
     let next = 0;
     return (this.#overlay ??= overlayValues(this.#pins.database, () => this.#saved[next] && this.#saved[next++]));
   }
@@ -132,7 +132,7 @@ export class StatePin {
   #detachFromLedger(): void {
     const state = this.getView();
     if (this.#keys === undefined)
-      this.#saveOldValues(this.#pins.ledger.listUnflushedKeys(this.node.height), (key) => state.get(key));
+      this.#saveOldValues(this.#pins.ledger.state.listUnflushedKeys(this.node.height), (key) => state.get(key));
   }
 
   #saveOldValues(keys: Iterable<string>, read: Read): void {

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Block } from "../../../chain/block/block.ts";
 import type { ByteList } from "../../../chain/block/byteList.ts";
 import type { EngineHistoryEntry } from "../../../chain/producers/engineHistory.ts";
-import { findAncestorAt } from "../../../chain/forkDatabase.ts";
+import { findAncestorAt } from "../../../chain/blockNode.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import { fromHex, toHex } from "../../../base/bytes.ts";
@@ -148,7 +148,7 @@ export class ChainQueryService extends ChainReads {
       await sleep(STORE_WAIT_POLL_MS);
     const height = this.#getCertifiedHeight();
     if (height < minHeight) return NO_NEW_CERTIFICATE;
-    const state = ledger.getProvableState(height);
+    const state = ledger.state.getProvableState(height);
     const view = this.blockAt(height);
     if (state === undefined || view === undefined) return this.#explainMissingState(height);
     return this.proveRange(view, ledger.hasSchedule, state, start, end, limits);
@@ -156,7 +156,7 @@ export class ChainQueryService extends ChainReads {
 
   #explainMissingState(height: number): ProofAnswer<never> {
     const { ledger } = this.#replica;
-    if (height < ledger.oldest.height || ledger.getVersionsAt("irreversible").rules >= TREE_RULES)
+    if (height < ledger.oldest.height || ledger.state.getVersionsAt("irreversible").rules >= TREE_RULES)
       return NO_NEW_CERTIFICATE;
     return NO_TREE;
   }

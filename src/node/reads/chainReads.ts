@@ -6,7 +6,7 @@ import { toHex } from "../../../base/bytes.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import { type ByteList, getElement, listElements } from "../../../chain/block/byteList.ts";
 import type { BlockRef } from "../../../chain/block/header.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { type EngineHistoryEntry, getEngineAt } from "../../../chain/producers/engineHistory.ts";
 import type { ProducersProof } from "../../../consensus/proofs/producerChangeProof.ts";
 import type { BlockProof, TransactionProof } from "../../../consensus/proofs/proofs.ts";

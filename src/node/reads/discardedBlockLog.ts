@@ -12,7 +12,7 @@ import { err, ok, type Result } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import { getElement } from "../../../chain/block/byteList.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { GIVEN_UP } from "../../../chain/ledger.ts";
 import { type LostBlock, lostBlockSchema } from "../../api/chain.ts";
 import { type AnswerOf, base64url, hex, time } from "../../api/schemas.ts";

@@ -2,7 +2,7 @@
  * The history of producer sets on a running node's irreversible chain. It determines every block's consensus engine and
  * signers.
  */
-import { listBranch } from "../../../chain/forkDatabase.ts";
+import { listBranch } from "../../../chain/blockNode.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import { type EngineHistoryEntry, buildEngineHistory } from "../../../chain/producers/engineHistory.ts";

@@ -4,7 +4,7 @@
  */
 import { findPartitionPoint } from "../../../base/binarySearch.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { PRODUCER_SET_KEY } from "../../../chain/producers/producerChange.ts";
 import { toSuccessorKey } from "../../../chain/state/tree/stateProofTree.ts";
 

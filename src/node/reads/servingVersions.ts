@@ -84,7 +84,7 @@ export class ServingVersions {
   }
 
   #addSwitch(block: Block, isNewlyNamed: boolean): void {
-    const readAfter = (at: number): number => this.#readVersion(at, this.#host.ledger.getStateAfter(at));
+    const readAfter = (at: number): number => this.#readVersion(at, this.#host.ledger.state.getStateAfter(at));
     const { height } = block.header;
     // A migration in one step precedes all transactions. One in the background switches within its piece.
     const index = findMigrationPiece(block) + 1;
@@ -98,7 +98,7 @@ export class ServingVersions {
   }
 
   #readPresentVersion(): number {
-    return this.#readVersion(this.#height, { get: (key) => this.#host.ledger.read(key, "irreversible") });
+    return this.#readVersion(this.#height, { get: (key) => this.#host.ledger.state.read(key, "irreversible") });
   }
 
   /** Reads the version that serves at the end of a block. A hand-written application stores none in its state. */

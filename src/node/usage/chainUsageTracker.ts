@@ -5,7 +5,7 @@ import type { PeerKey } from "../../../base/key.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { OwnReport } from "../../../consensus/gossip/healthReports.ts";
 import type { Replica } from "../../../consensus/replica/replica.ts";
 import type { ReplicaStatus } from "../../../consensus/replica/types.ts";
@@ -123,7 +123,7 @@ export class ChainUsageTracker {
         if (key === SCHEDULED_PAYER) return { name: key, steps };
         const name = this.#isKv
           ? undefined
-          : parseAuthorName(replica.ledger.read(toAuthorNameKey(key), "irreversible"));
+          : parseAuthorName(replica.ledger.state.read(toAuthorNameKey(key), "irreversible"));
         return { key, ...(name !== undefined && { name }), steps };
       }),
       operations: listTopConsumers(operations, TOP_ENTRIES_MAX).map(([name, steps]) => ({

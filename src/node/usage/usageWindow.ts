@@ -4,7 +4,7 @@ import { getElement } from "../../../chain/block/byteList.ts";
 import { isScheduledCall } from "../../../chain/block/scheduledCall.ts";
 import { hasSignatureField, readAuthor } from "../../../chain/block/transaction.ts";
 import { computeFee, FEES } from "../../../chain/execution/cost.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 
 /** Length of the window over which resource usage is summed, and of each interval within it, ms. */
 export const USAGE_WINDOW_MS = 60_000;

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../chain/block/block.ts";
 import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import {
   decodeChangeReceipt,
@@ -72,7 +72,7 @@ function produce(
 }
 
 const blockAt = (ledger: Ledger, height: number): Block => (ledger.getOnHeadBranch(height) as BlockNode).block;
-const recordOf = (ledger: Ledger) => readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "head"));
+const recordOf = (ledger: Ledger) => readProducerSetRecord(ledger.state.read(PRODUCER_SET_KEY, "head"));
 const namesOf = (ledger: Ledger): string[] => recordOf(ledger).producers.map(({ name }) => name);
 
 describe("a block with a change of the producers", () => {
@@ -157,7 +157,7 @@ describe("versions that producers decide on", () => {
     Object.assign(setting, { application: { ...setting.application, version, execute } });
     return Object.assign(ledger, { setting });
   }
-  const judgedBy = (ledger) => fromUtf8(ledger.read("judged by", "head") ?? utf8("-"));
+  const judgedBy = (ledger) => fromUtf8(ledger.state.read("judged by", "head") ?? utf8("-"));
 
   function upgrade(ledger, applicationVersion, rulesVersion?) {
     const proposal = {
@@ -218,7 +218,7 @@ describe("versions that producers decide on", () => {
   }
   const stateOf = (ledger) => [
     judgedBy(ledger),
-    ...["form", "a"].map((key) => fromUtf8(ledger.read(key, "head") ?? utf8("-"))),
+    ...["form", "a"].map((key) => fromUtf8(ledger.state.read(key, "head") ?? utf8("-"))),
   ];
 
   it("A version whose migration throws is skipped, and the chain goes on with the one before [U2]", () => {
@@ -228,7 +228,7 @@ describe("versions that producers decide on", () => {
       expect(produce(ledger, [upgrade(ledger, version)], irreversible - 1)).toEqual(["made"]);
       produce(ledger, [], irreversible);
       produce(ledger, [utf8("x")], irreversible);
-      return [ledger.getVersionsAt("head").application, ledger.nextVersions.application];
+      return [ledger.state.getVersionsAt("head").application, ledger.nextVersions.application];
     };
     expect(versionsAfter(2)).toEqual([1, 1]);
     expect(stateOf(ledger)).toEqual(["1", "-", "first"]);
@@ -348,10 +348,10 @@ describe("the chain's own key of the state", () => {
     expect(produce(ledger, [utf8("put  x")])).toEqual(["RESERVED_KEY: the empty key is the chain's own"]);
     expect(produce(ledger, [utf8("delete ")])).toEqual(["RESERVED_KEY: the empty key is the chain's own"]);
     expect(produce(ledger, [utf8("copy  seen")])).toEqual(["of the application"]);
-    expect(ledger.read("seen", "head")).toEqual(utf8("nothing"));
-    expect(ledger.readRange("", undefined, 10, "head").map(({ key }) => key)).toEqual(["a", "seen", "z"]);
+    expect(ledger.state.read("seen", "head")).toEqual(utf8("nothing"));
+    expect(ledger.state.readRange("", undefined, 10, "head").map(({ key }) => key)).toEqual(["a", "seen", "z"]);
     expect(produce(ledger, [utf8("count  counted")])).toEqual(["of the application"]);
-    expect(ledger.read("counted", "head")).toEqual(utf8("3"));
+    expect(ledger.state.read("counted", "head")).toEqual(utf8("3"));
   });
 });
 

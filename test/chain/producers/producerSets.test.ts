@@ -147,27 +147,27 @@ describe("producer sets along a chain (docs/design/protocol.md, section 4)", () 
     const old = genesis.configuration;
     const proposing = produce(ledger, { transactions: [PROPOSE] }).node;
     const both = makeJointSets(old, NEW, 1);
-    expect(ledger.findProducerSets(both.hash, 9)).toBe(proposing.setsAfter);
-    expect(ledger.findProducerSets(NEW.hash, 9)).toBeUndefined();
+    expect(ledger.producerSets.findProducerSets(both.hash, 9)).toBe(proposing.setsAfter);
+    expect(ledger.producerSets.findProducerSets(NEW.hash, 9)).toBeUndefined();
     expect(ledger.isProducer(E)).toBe(true);
     ledger.commit(proposing);
-    expect(ledger.findProducerSets(NEW.hash, 9)?.current).toEqual(NEW);
+    expect(ledger.producerSets.findProducerSets(NEW.hash, 9)?.current).toEqual(NEW);
     const ending = produce(ledger, { irreversibleHeight: 1 }).node;
     const after = produce(ledger, { irreversibleHeight: 1 }).node;
     ledger.commit(after);
     // Blocks that the former sets certified are still in memory.
     for (const { hash } of [old, both]) {
-      expect(ledger.findProducerSets(hash, 9)).toBeUndefined();
+      expect(ledger.producerSets.findProducerSets(hash, 9)).toBeUndefined();
       expect(ledger.isFormerProducerSet(hash)).toBe(true);
     }
     expect(ledger.isFormerProducerSet(NEW.hash)).toBe(false);
     settle(ledger);
     ledger.pruneBelow(after);
-    expect(ledger.findProducerSets(NEW.hash, 9)).toBe(after.sets);
-    expect(ledger.findProducerSets(both.hash, ending.height)).toBe(ending.sets);
-    expect(ledger.findProducerSets(both.hash, ending.height + 1)).toBeUndefined();
-    expect(ledger.findProducerSets(old.hash, proposing.height)?.current).toEqual(old);
-    expect(ledger.findProducerSets(old.hash, proposing.height + 1)).toBeUndefined();
+    expect(ledger.producerSets.findProducerSets(NEW.hash, 9)).toBe(after.sets);
+    expect(ledger.producerSets.findProducerSets(both.hash, ending.height)).toBe(ending.sets);
+    expect(ledger.producerSets.findProducerSets(both.hash, ending.height + 1)).toBeUndefined();
+    expect(ledger.producerSets.findProducerSets(old.hash, proposing.height)?.current).toEqual(old);
+    expect(ledger.producerSets.findProducerSets(old.hash, proposing.height + 1)).toBeUndefined();
     expect(ledger.isProducer(A)).toBe(true);
   });
 });

@@ -1,7 +1,7 @@
 /** Which carriers a BFT producer may prepare [E1]. */
 import { expect, it } from "vitest";
 import { headerMessage } from "../../../chain/block/header.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { encodeQuorumCertificate, encodeTimeoutJustification } from "../../../consensus/bft/certificates.ts";
 import { extendsSameBlockAsHighQc } from "../../../consensus/bft/headerRule.ts";
 import { makeLedger } from "../../fixtures/memoryLedger.ts";

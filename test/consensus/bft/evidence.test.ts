@@ -1,6 +1,6 @@
 /** Evidence of misbehaviour (docs/design/protocol.md, section 7): what proves that a producer signed contradictions. */
 import { describe, expect, it } from "vitest";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { type BlockRef, headerMessage } from "../../../chain/block/header.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import { createStaticProducerLookup } from "../../../chain/producers/producerSets.ts";

@@ -1,7 +1,7 @@
 /** Header rule for a block that opens a view, if the timeout certificate reports a block below those in memory. */
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../chain/block/block.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { BlockRef } from "../../../chain/block/header.ts";
 import { createStaticProducerLookup, makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { encodeQuorumCertificate, encodeTimeoutJustification } from "../../../consensus/bft/certificates.ts";

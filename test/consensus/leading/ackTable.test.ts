@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { equalBytes } from "../../../base/bytes.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { createStaticProducerLookup } from "../../../chain/producers/producerSets.ts";
 import { decodeCertificate } from "../../../consensus/certificate.ts";
 import { type AckSignatures, AckTable } from "../../../consensus/leading/ackTable.ts";

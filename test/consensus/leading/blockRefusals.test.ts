@@ -1,6 +1,6 @@
 /** Blocks with a result that followers refuse, and blocks that the leader abandons for that reason [D1]. */
 import { describe, expect, it } from "vitest";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { EXECUTION_DIFFERS, GIVEN_UP, type Ledger } from "../../../chain/ledger.ts";
 import type { EngineHost } from "../../../consensus/engine.ts";
 import { sendBlockRefusal, BlockRefusals } from "../../../consensus/leading/blockRefusals.ts";

@@ -18,7 +18,13 @@ function makeGates(changes, has = 0) {
   const makeGate = (self, count) => {
     const sets = makeSingleSet(setAfter(count));
     const block = { height: 10 * count + 1, sets, setsAfter: sets };
-    const ledger = { oldest: block, irreversible: block, head: block, isProducer: () => false, read: () => undefined };
+    const ledger = {
+      oldest: block,
+      irreversible: block,
+      head: block,
+      isProducer: () => false,
+      state: { read: () => undefined },
+    };
     return new MemberAdmission({
       genesis,
       self,

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeList } from "../../../chain/block/byteList.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { type LocalOutcome, Mempool, type PoolEntry, computeMinPoolBytes } from "../../../consensus/mempool/mempool.ts";
 import { toHex } from "../../../base/bytes.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { encodeList } from "../../../chain/block/byteList.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { decodeBlock, encodeBlockParts } from "../../../chain/block/block.ts";
 import { VIEW_MAX } from "../../../chain/constants.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { createStaticProducerLookup } from "../../../chain/producers/producerSets.ts";
 import {
   CONSENSUS_DEFAULTS,

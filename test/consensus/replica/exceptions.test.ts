@@ -44,7 +44,7 @@ it.each([
   const ledger = openLedger(setting);
   for (const { block } of [poisoned, sound]) ledger.add(block);
   expect(settle(ledger)[0]).toMatchObject({ kind: "invalid", reason: { code: "PROCESSING_FAILED" } });
-  expect([ledger.head.id, ledger.read("b", "head")]).toEqual([sound.id, undefined]);
+  expect([ledger.head.id, ledger.state.read("b", "head")]).toEqual([sound.id, undefined]);
   expect(setting.onException).toHaveBeenCalledOnce();
 });
 
@@ -78,7 +78,7 @@ it("A leader commits the transactions around one that causes an exception", () =
   for (let i = 0; i < 100; i++) turn();
   step({ kind: "submit", request: 1, transactions: [first, poison, last], isAwaited: false });
   for (let i = 0; i < 100; i++) turn();
-  expect(["a", "b", "c"].filter((key) => replica.ledger.read(key, "irreversible"))).toEqual(["a", "c"]);
+  expect(["a", "b", "c"].filter((key) => replica.ledger.state.read(key, "irreversible"))).toEqual(["a", "c"]);
 });
 
 it("A transaction whose check causes an exception is refused", () => {

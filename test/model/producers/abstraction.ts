@@ -3,7 +3,7 @@
  * one lets an engine repeat its messages, and a long one ends all its timeouts. So only the order of timers is searched,
  * and the simulator checks their lengths.
  */
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { CONSENSUS_DEFAULTS, type ConsensusSettings } from "../../../consensus/constants.ts";
 import type { Engine } from "../../../consensus/engine.ts";
 import type { Abstraction } from "./objectStates.ts";

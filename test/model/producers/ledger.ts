@@ -1,7 +1,8 @@
 /** A ledger without transactions: the production fork database, whose best block becomes the head at once. */
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
-import { type BlockNode, ForkDatabase, isAncestorOrEqual } from "../../../chain/forkDatabase.ts";
+import { type BlockNode, isAncestorOrEqual } from "../../../chain/blockNode.ts";
+import { ForkDatabase } from "../../../chain/forkDatabase.ts";
 import type { Frontier } from "../../../chain/history/merkle.ts";
 import type { CommitFault } from "../../../chain/ledger.ts";
 import type { EngineLedger } from "../../../consensus/engine.ts";
@@ -48,13 +49,13 @@ export class EmptyLedger implements EngineLedger {
     return this.forks.listNodes();
   }
   isProducer(key: string): boolean {
-    return this.forks.isProducer(key);
+    return this.forks.producerSets.isProducer(key);
   }
   isVoter(key: string): boolean {
-    return this.forks.isVoter(key);
+    return this.forks.producerSets.isVoter(key);
   }
   isFormerProducerSet(hash: string): boolean {
-    return this.forks.isFormerProducerSet(hash);
+    return this.forks.producerSets.isFormerProducerSet(hash);
   }
   restrictForkChoice(node: BlockNode, isAlone?: boolean): void {
     this.forks.restrictForkChoice(node, isAlone);

@@ -6,7 +6,7 @@ import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import type { Result } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import { toBlockRef } from "../../../chain/block/header.ts";
-import { type BlockNode, findCommonAncestor, listBranch } from "../../../chain/forkDatabase.ts";
+import { type BlockNode, findCommonAncestor, listBranch } from "../../../chain/blockNode.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import type { BftServices } from "../../../consensus/bft/host.ts";
 import type { DurableAction, Engine, EngineHost, NextBlock, SignedOptions } from "../../../consensus/engine.ts";

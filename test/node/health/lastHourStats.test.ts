@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { SAMPLE_MS } from "../../../src/directory/httpLimits.ts";
 import { LastHourStats, SAMPLES_MAX } from "../../../src/node/health/lastHourStats.ts";
 

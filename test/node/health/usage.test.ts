@@ -5,7 +5,7 @@ import { encodeList } from "../../../chain/block/byteList.ts";
 import { SCHEDULED_EXPIRY } from "../../../chain/block/scheduledCall.ts";
 import { encodeTransaction } from "../../../chain/block/transaction.ts";
 import { computeFee } from "../../../chain/execution/cost.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { reportShape } from "../../../consensus/gossip/messages.ts";
 import { DiskLatencyMonitor } from "../../../src/node/health/diskLatencyMonitor.ts";
 import { attributeStepsToMembers, listTopPayersForReport } from "../../../src/node/usage/memberUsage.ts";

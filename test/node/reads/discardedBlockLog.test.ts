@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { LOST_BLOCKS_FILE, LOST_FILE_MAX_BYTES, DiscardedBlockLog } from "../../../src/node/reads/discardedBlockLog.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 

@@ -42,7 +42,7 @@ function open(engine, producers) {
   const isCommitted = (id) => cluster.findTransactionPosition(id) !== undefined;
   const awaitCommit = (...ids) => cluster.runUntil("transactions commit", () => ids.every(isCommitted), 10_000);
   const countRuns = () =>
-    alarms.view({ get: (key) => node.replica.ledger.read(key, "irreversible") }).rung.get("a")?.length ?? 0;
+    alarms.view({ get: (key) => node.replica.ledger.state.read(key, "irreversible") }).rung.get("a")?.length ?? 0;
   return { cluster, faults, submit, isCommitted, awaitCommit, countRuns };
 }
 

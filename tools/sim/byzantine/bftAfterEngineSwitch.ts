@@ -3,7 +3,7 @@
  * can sign for every height and view of the BFT period, and for views that never existed.
  */
 import type { EngineName } from "../../../chain/producers/engineName.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import {
   encodeQuorumCertificate,
   encodeHandoffJustification,

@@ -8,7 +8,7 @@ import type { Decoded } from "../../../base/codec.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { findAncestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
+import { findAncestorAt, type BlockNode } from "../../../chain/blockNode.ts";
 import { type BlockRef, headerMessage } from "../../../chain/block/header.ts";
 import { appendLeaf, hashLeaf } from "../../../chain/history/merkle.ts";
 import {

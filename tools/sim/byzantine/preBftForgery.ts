@@ -3,7 +3,7 @@
  * not seen the switch still validate by the earlier engine, under which its signature alone makes a block valid.
  */
 import { fromTrustedHex } from "../../../base/bytes.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { appendLeaf, hashLeaf } from "../../../chain/history/merkle.ts";
 import { getPrimary } from "../../../consensus/leading/headerRules.ts";
 import type { BehaviourFactory, ByzantineToolkit } from "./toolkit.ts";

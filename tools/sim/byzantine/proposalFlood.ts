@@ -80,10 +80,10 @@ export class ProposalFlood {
     }));
     const proposal = {
       base: ledger.irreversible.setsAfter.current.hash,
-      changesBefore: readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible")).changes,
+      changesBefore: readProducerSetRecord(ledger.state.read(PRODUCER_SET_KEY, "irreversible")).changes,
       producers,
       // Reference application code by a made-up hash, so that all requests for that code fail.
-      ...(ledger.getVersionsAt("irreversible").rules >= TERMS_RULES && { code: sha256Hex(utf8(`${openedAt}`)) }),
+      ...(ledger.state.getVersionsAt("irreversible").rules >= TERMS_RULES && { code: sha256Hex(utf8(`${openedAt}`)) }),
     };
     const signer = { publicKey: key, sign: (digest: Uint8Array) => keys.sign(key, digest) };
     return createSignedProposal(genesis.chainId, proposal, { openedAt, expiresAt: openedAt + LIFETIME_MAX_MS }, signer);

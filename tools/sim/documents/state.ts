@@ -21,7 +21,7 @@ export function readKvDocuments(view: StateView): DocumentState {
 }
 
 export function readIrreversibleDocuments(ledger: Ledger): DocumentState {
-  return readKvDocuments(ledger.getStateAfter(ledger.irreversible.height));
+  return readKvDocuments(ledger.state.getStateAfter(ledger.irreversible.height));
 }
 
 /** Reads the irreversible request for a document, unless it has ended. The node's own reader has no part in this. */
@@ -30,7 +30,7 @@ export function findOpenRequest(
   id: string,
 ): { readonly input: Omit<DocumentRecord, "change">; readonly expiresAt: number } | undefined {
   const [input, request] = ["requestInputs", "operationRequests"].map((collection) => {
-    const stored = ledger.read(toStateKey(collection, id), "irreversible");
+    const stored = ledger.state.read(toStateKey(collection, id), "irreversible");
     return stored && (JSON.parse(fromUtf8(decodeKvValue(stored).value) ?? "") as object);
   });
   const open = input && ({ ...input, ...request } as ReturnType<typeof findOpenRequest>);
@@ -50,7 +50,7 @@ export class DocumentEdit {
   constructor(ledger: Ledger) {
     this.state = readIrreversibleDocuments(ledger);
     this.#last = this.state.readLastChange();
-    const counter = ledger.read(toStateKey("documentCounters", "change"), "irreversible");
+    const counter = ledger.state.read(toStateKey("documentCounters", "change"), "irreversible");
     this.#version = counter === undefined ? 0 : readKvVersion(counter);
   }
 

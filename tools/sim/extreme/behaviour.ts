@@ -4,7 +4,7 @@
  */
 import { toHex } from "../../../base/bytes.ts";
 import { decodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { gateFrameMessage } from "../../../consensus/membership/memberAdmission.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
 import { GATE_FRAME_BYTES } from "../../../net/peerAdmission.ts";

@@ -2,7 +2,7 @@
 import { billMessage } from "../../../chain/block/usageBill.ts";
 import { type Header, headerMessage } from "../../../chain/block/header.ts";
 import { VIEW_MAX } from "../../../chain/constants.ts";
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { configurationMessage, toConfiguration } from "../../../chain/producers/configuration.ts";
 import { makeJointSets } from "../../../chain/producers/producerSets.ts";
 import { entryMessage } from "../../../consensus/bft/certificates.ts";

@@ -77,7 +77,7 @@ const SUGGESTIONS: Readonly<Record<string, FieldSuggester>> = {
   "ClockReading.clock": getOwnTime,
   addresses: () => ["/ip4/127.0.0.1/tcp/1"],
   base: ({ toolkit }) => toolkit.ledger.head.setsAfter.current.hash,
-  changesBefore: ({ toolkit }) => readProducerSetRecord(toolkit.ledger.read(PRODUCER_SET_KEY, "head")).changes,
+  changesBefore: ({ toolkit }) => readProducerSetRecord(toolkit.ledger.state.read(PRODUCER_SET_KEY, "head")).changes,
   rulesVersion: ({ toolkit }) => toolkit.ledger.nextVersions.rules,
   applicationVersion: ({ toolkit }) => toolkit.ledger.nextVersions.application,
   clauses: drawClauses,

@@ -3,7 +3,7 @@
  * is irreversible in its own chain. The oracle derives membership from the nodes' chains, not from their admission
  * control.
  */
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
 import { getTermsInForce } from "../../../chain/producers/chainTerms.ts";
 import { RuleBroken } from "../violation.ts";
@@ -30,7 +30,7 @@ export class AdmissionOracle {
     const seen = this.#seen.get(node);
     if (seen?.[0] === head && seen[1] === irreversible) return;
     this.#seen.set(node, [head, irreversible]);
-    const { waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
+    const { waiting } = readProducerSetRecord(ledger.state.read(PRODUCER_SET_KEY, "irreversible"));
     this.#recordMembers(waiting?.configuration.producers ?? [], irreversible.height);
     for (const { setsAfter, height } of [irreversible, head]) {
       this.#recordMembers(setsAfter.members, height);

@@ -92,7 +92,7 @@ export class GossipOracle implements Listener {
  * block.
  */
 export function getProducerSetTag({ replica: { ledger } }: SimulatedNode): string {
-  const { changes } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
+  const { changes } = readProducerSetRecord(ledger.state.read(PRODUCER_SET_KEY, "irreversible"));
   return `${ledger.irreversible.setsAfter.current.hash}/${changes}`;
 }
 

@@ -9,7 +9,7 @@
  *     cluster.heal();
  *     cluster.settle();
  */
-import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../chain/blockNode.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { RULES_VERSION, type Versions } from "../../../chain/versions.ts";
 import type { ReplicaStatus } from "../../../consensus/replica/types.ts";

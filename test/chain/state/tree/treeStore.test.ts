@@ -134,7 +134,7 @@ it("The branches in memory do not grow with the proofs of an idle chain", () => 
     () => undefined,
   );
   for (const key of listKeys(3_000)) {
-    const state = ledger.getProvableState(0)!;
+    const state = ledger.state.getProvableState(0)!;
     state.tree.proveKeys([key], state);
   }
   expect(model.rows.size).toBeGreaterThan(100);

@@ -63,7 +63,7 @@ function begin({
     getCommonTime: () => block.header.time,
     ledger: {
       isFormerProducerSet: () => false,
-      findDedupExtensionMs: () => undefined,
+      producerSets: { findDedupExtensionMs: () => undefined },
       irreversible: { setsAfter: { current: {} } },
       get committed() {
         return own.committed;

@@ -48,7 +48,7 @@ function tell(replica: Replica, block: Block): void {
 }
 
 function valueOf(replica: Replica): string | undefined {
-  const value = replica.ledger.read("k", "head");
+  const value = replica.ledger.state.read("k", "head");
   return value && Buffer.from(value).toString();
 }
 

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../../chain/block/block.ts";
-import type { BlockNode } from "../../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../../chain/blockNode.ts";
 import { type BlockRef, compareBlockRefs } from "../../../../chain/block/header.ts";
 import type { Hello } from "../../../../consensus/sync/streamMessages.ts";
 import { BestChain, type BlockLog, type RawBlock } from "../../../../consensus/sync/bestChain.ts";

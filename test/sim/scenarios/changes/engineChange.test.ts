@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { sha256Hex } from "../../../../base/hash.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
-import type { BlockNode } from "../../../../chain/forkDatabase.ts";
+import type { BlockNode } from "../../../../chain/blockNode.ts";
 import { headerMessage } from "../../../../chain/block/header.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { hashVote } from "../../../../consensus/messages/bft.ts";

@@ -2,7 +2,7 @@
  * Nothing grows for as long as a fault lasts, and the chain goes on when it ends (docs/design/protocol.md, section 4).
  */
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { findCommitTarget } from "../../../../chain/forkDatabase.ts";
+import { findCommitTarget } from "../../../../chain/blockNode.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { ENGINE_RULES, RULES_VERSION } from "../../../../chain/versions.ts";
 import { ANCESTOR_HEADERS_MAX } from "../../../../consensus/bft/certificates.ts";

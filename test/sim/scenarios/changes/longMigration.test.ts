@@ -46,7 +46,8 @@ function beginMigration(engine: EngineName) {
   cluster.runUntil("a node migrates", () => findLedger(0).isMigratingEarly, 2_000);
   expect(findLedger(0).awaitsMigration).toBe(true);
   cluster.advance(2_000);
-  const isUpgraded = (index: number): boolean => findLedger(index).getVersionsAt("irreversible").application === 2;
+  const isUpgraded = (index: number): boolean =>
+    findLedger(index).state.getVersionsAt("irreversible").application === 2;
   const awaitEnd = (): number =>
     cluster.runUntil("all have migrated", () => cluster.up.every(isUpgraded), 6 * MIGRATION_MS);
   return { cluster, findLedger, awaitEnd };

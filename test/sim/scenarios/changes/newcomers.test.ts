@@ -13,7 +13,9 @@ const open = (engine: EngineName, producers: number, followers: number): Cluster
 
 /** Returns the nodes for which a change waits, as node 0 knows it. */
 function awaited(cluster: Cluster): number[] {
-  const { waiting } = readProducerSetRecord(cluster.node(0).replica.ledger.read(PRODUCER_SET_KEY, "irreversible"));
+  const { waiting } = readProducerSetRecord(
+    cluster.node(0).replica.ledger.state.read(PRODUCER_SET_KEY, "irreversible"),
+  );
   return waiting?.awaited.map((key) => cluster.simulation.indexOf(key)) ?? [];
 }
 

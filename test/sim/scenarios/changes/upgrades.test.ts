@@ -84,7 +84,7 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
       cluster,
       migrations: () => migrations,
       install: (version: number) => void (newest = version),
-      versionsAt: (index: number) => cluster.node(index).replica.ledger.getVersionsAt("irreversible"),
+      versionsAt: (index: number) => cluster.node(index).replica.ledger.state.getVersionsAt("irreversible"),
     };
   }
 

@@ -37,7 +37,7 @@ function open(engine) {
   const expectCommit = () => {
     cluster.write(victim, "afterwards");
     const { ledger } = cluster.node(victim).replica;
-    cluster.runUntil("a write commits", () => ledger.read("afterwards", "irreversible") !== undefined, 10_000);
+    cluster.runUntil("a write commits", () => ledger.state.read("afterwards", "irreversible") !== undefined, 10_000);
   };
   return { cluster, leader, byzantine, victim, toolkit, send, restart, expectCommit };
 }

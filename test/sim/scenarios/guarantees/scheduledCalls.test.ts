@@ -55,9 +55,9 @@ function commit(cluster: Cluster, at: number, json: unknown): void {
 function stateOf(cluster: Cluster, at: number) {
   const { ledger } = cluster.node(at).replica;
   return {
-    get: (key: string) => ledger.read(key, "irreversible"),
+    get: (key: string) => ledger.state.read(key, "irreversible"),
     range: (start: string, end: string | undefined, limit: number) =>
-      ledger.readRange(start, end, limit, "irreversible"),
+      ledger.state.readRange(start, end, limit, "irreversible"),
   };
 }
 

@@ -126,7 +126,7 @@ test("Right after an upgrade of the rules, the simulated operator of a single pr
   const decided = () => ledger.irreversible.setsAfter.current.versions?.rules;
   const proposers = new ProposalWorkload(simulation);
   cluster.runUntil("the upgrade ends", () => decided() === 2, 30_000);
-  expect(ledger.getVersionsAt("irreversible").rules).toBe(1);
+  expect(ledger.state.getVersionsAt("irreversible").rules).toBe(1);
   simulation.faults.heal();
   simulation.run(proposers.awaitProposalApplied(simulation.nodes, 0));
   cluster.runUntil("the next upgrade ends", () => decided() === 3, 5_000);
