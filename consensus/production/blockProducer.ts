@@ -41,7 +41,8 @@ const PIPELINE_BLOCKS = 3;
 
 /**
  * Number of uncommitted blocks from which a leader makes only full ones. Each block costs all producers a round of
- * votes. With a limit of one, every write that meets another would wait for its commit.
+ * votes. With a limit of one, every write that meets another would wait for its commit. Without a limit, a
+ * moderate load on long links makes almost twice as many blocks, and its writes are only an eighth faster.
  */
 const SMALL_BLOCKS_IN_FLIGHT = 2;
 

@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
 import * as GUARANTEES from "../../consensus/bft/guarantees.ts";
 import { GENERATED as GENERATED_FILES } from "../../scripts/generate.mjs";
+import * as RELEASES from "../fixtures/previousRelease.ts";
 import { SOAK_NAMES } from "../soak/soak.ts";
 
 const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
@@ -268,6 +269,13 @@ describe("a comment's reference to the manual", () => {
   ])("%s", (_, source, lost) => {
     expect(lostReferences(source, (file) => FILES[file])).toEqual(lost);
   });
+});
+
+test("The table of releases names the commits that the tests build", () => {
+  const releases = Object.values(RELEASES).filter((each) => typeof each === "object");
+  expect(releases).toContain(RELEASES.PREVIOUS);
+  for (const { release, commit } of releases)
+    expect(readRepository("docs/reference/compatibility.md")).toContain(`| ${release} | ${commit.slice(0, 9)} |`);
 });
 
 test("The security page states the figures of BFT's guarantees as the code has them", () => {

@@ -1,4 +1,8 @@
-/** Oracle 13: documents reach their recipients' nodes and no others, and an erased one never returns. */
+/**
+ * Oracle 13: only recipients' nodes store or receive a document, within their quotas, and never after they have committed
+ * its erasure. Confirmations of copies and erasures are true. After healing, a holder has every file that an honest holder
+ * has. An old upload expires if and only if nothing names it.
+ */
 import { equalBytes, toHex } from "../../../base/bytes.ts";
 import type { DocumentState } from "../../../chain/documents/records.ts";
 import {

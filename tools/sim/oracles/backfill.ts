@@ -1,5 +1,5 @@
 /**
- * Checks that backfill, the download of blocks below a snapshot, stores only committed blocks and their true receipts.
+ * Oracle 12: backfill, the download of blocks below a snapshot, stores only committed blocks and their true receipts.
  */
 import { equalBytes, fromTrustedHex } from "../../../base/bytes.ts";
 import { type Block, toBlockSignatureClaim } from "../../../chain/block/block.ts";
