@@ -11,7 +11,7 @@ const SOURCES = [
   "chain/execution/{execution,executionBudget,failureReceipt}.ts",
   "consensus/mempool/*.ts",
   "src/client/{errors,documents/errors,light/errors,light/expectedSubject,sealed/index}.ts",
-  "src/node/{nodeApi,pendingSubmissions}.ts",
+  "src/node/{apiImplementation,outcomeWaiters,pendingSubmissions}.ts",
 ];
 const CODE =
   /(?:\b(?:code:|refused:|(?:refuse|fail)\w*\(|formatInvalidLine\(|TransactionFailed\()\s*|\| |Code = )"([A-Z][A-Z_]+)"/gm;
