@@ -111,17 +111,21 @@ type VerifiedChain = Pick<ChainVerifier, "adapter" | "engines">;
 /**
  * Checks the vote record's checksum and encoding, and its consistency with itself and the blocks. A consistent forgery
  * with a matching checksum goes undetected. Throws FaultFound.
+ * @param self the node's key, if it can be read. Only a producer needs a record: a follower drops its own when it gets
+ * its saved key after a restore
  */
 export function checkVoteRecord(
   chain: ChainReader,
   verified: VerifiedChain,
   isProducer: (key: string) => boolean,
+  self: string | undefined,
 ): void {
   const fail: FaultThrower = (detail, place) => {
     throw new FaultFound("vote record", detail, { file: chain.file, ...place });
   };
   const stored = chain.readVoteRecordRow();
-  if (stored === undefined) return chain.isArchived() ? undefined : fail("it is missing");
+  if (stored === undefined)
+    return self === undefined || !isProducer(self) || chain.isArchived() ? undefined : fail("it is missing");
   if (!stored.isIntact) fail("it does not match its SHA-256");
   const decoded = decodeVoteRecord(stored.bytes);
   if (!decoded.ok) return fail(`it does not decode: ${decoded.error.detail}`);

@@ -18,7 +18,7 @@ import { RULES_VERSION } from "../../chain/versions.ts";
 import { readManifest } from "../../src/backup/backupFolder.ts";
 import { openBackupSource } from "../../src/backup/backupSource.ts";
 import { createBackup } from "../../src/backup/createBackup.ts";
-import { writeNodeKey } from "../../src/directory/keys.ts";
+import { generateNodeKey, writeNodeKey } from "../../src/directory/keys.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { listPages, packPage, readPage } from "../../src/storage/history/pageFile.ts";
@@ -400,6 +400,21 @@ describe("cairn backup restore", () => {
       chain.close();
     }
     expect(verdicts).toEqual(["ok", "missing"]);
+  });
+
+  test("Verification asks only a producer for a vote record, which a restored node drops with its saved key", async () => {
+    const faults: unknown[] = [];
+    for (const [dir, key] of [
+      ["saved-follower", generateNodeKey()],
+      ["saved-producer", ALL_KEYS[0]!],
+    ] as const) {
+      await cairn(`backup restore first ${dir} ${LISTEN}`);
+      rmSync(at(dir, "node.key"));
+      writeNodeKey(at(dir, "node.key"), key);
+      await (await startIn(at(dir))).stop();
+      faults.push(JSON.parse((await cairn(`inspect ${dir} verify --json`)).out).fault);
+    }
+    expect(faults).toMatchObject([undefined, { kind: "vote record", detail: "it is missing" }]);
   });
 
   test("A backup has the packed application, which runs only if the trusted genesis or the operator names it", async () => {
