@@ -37,6 +37,12 @@ import { chownNewFiles, makeDirectory } from "../system/ownership.ts";
 
 export const NODE_FILES = { config: CONFIG_FILE, genesis: "genesis.json", key: "node.key" } as const;
 
+/**
+ * Staging folder in which a restore or an import builds a node. It lies inside the target directory, because that directory may be a
+ * mounted volume.
+ */
+export const STAGING_FOLDER = ".unfinished";
+
 /** Marker file in the directory of a member that has not joined a chain yet (`memberDirectory.ts`). */
 export const UNUSED_KEY_FILE = "unused-key.json";
 
@@ -251,10 +257,7 @@ export function checkKeyDirectoryUnused(dir: string, { chainId }: GenesisFile): 
 export function checkDirectoryEmpty(dir: string): Result<undefined, DirectoryError> {
   try {
     if (isEmptyDirectory(dir)) return ok(undefined);
-    const isNode = existsSync(join(dir, "chain.db")) || awaitsGenesisCode(dir);
-    const message = isNode ? "holds a node already" : "is not empty";
-    const remedy = isNode ? "choose another directory" : "empty it, or choose another directory";
-    return err({ code: "DIRECTORY_NOT_EMPTY", messages: [`${dir} ${message}; ${remedy}`] });
+    return err({ code: "DIRECTORY_NOT_EMPTY", messages: [`${dir} ${describeContent(dir)}`] });
   } catch (error) {
     switch (getSystemErrorCode(error)) {
       case "ENOENT":
@@ -265,6 +268,15 @@ export function checkDirectoryEmpty(dir: string): Result<undefined, DirectoryErr
         return err({ code: "DIRECTORY_UNWRITABLE", messages: [describeWriteError(dir, error)] });
     }
   }
+}
+
+/** Says what a directory that is not empty holds, and what to do. */
+function describeContent(dir: string): string {
+  if (existsSync(join(dir, "chain.db")) || awaitsGenesisCode(dir))
+    return "holds a node already; choose another directory";
+  if (!isEmptyDirectory(dir, [STAGING_FOLDER])) return "is not empty; empty it, or choose another directory";
+  const hidden = join(dir, STAGING_FOLDER);
+  return `holds an unfinished import or restore; run that command again, or give it up by deleting ${hidden}`;
 }
 
 /** Creates a producer's initial vote record, which holds no votes and references block 0. */

@@ -12,15 +12,16 @@ import { isEmptyDirectory } from "../system/emptyDirectory.ts";
 import { syncDirectory } from "../system/diskSync.ts";
 import { cancelRemoveOnExit, removeOnExit, removeNow } from "../system/removeOnExit.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
-import { checkDirectoryEmpty, createNodeDirectory, type DirectoryError, type NewNode } from "./nodeDirectory.ts";
+import {
+  checkDirectoryEmpty,
+  createNodeDirectory,
+  type DirectoryError,
+  type NewNode,
+  STAGING_FOLDER,
+} from "./nodeDirectory.ts";
 import { readText } from "../system/textFile.ts";
 import { chownNewFiles, closeIfOpenToAll, makeDirectory } from "../system/ownership.ts";
 
-/**
- * Staging folder in which the node is built. It lies inside the target directory, because that directory may be a
- * mounted volume.
- */
-const STAGING_FOLDER = ".unfinished";
 /** File with the public key for which the restored node's initial vote record was created, to detect a replaced key. */
 const RESTORED_KEY_FILE = "restored-key.txt";
 

@@ -78,6 +78,14 @@ describe("createNodeDirectory", () => {
     expect(checkDirectoryEmpty(join(root, "empty")).ok).toBe(true);
   });
 
+  test("A refusal names the hidden folder that an interrupted import has left", () => {
+    const hidden = join(root, "interrupted", ".unfinished");
+    mkdirSync(hidden, { recursive: true });
+    expect(checkDirectoryEmpty(join(root, "interrupted"))).toMatchObject({
+      error: { messages: [expect.stringContaining(`run that command again, or give it up by deleting ${hidden}`)] },
+    });
+  });
+
   test("An unknown application is refused before anything is made", () => {
     const codes = [
       testGenesis({ application: { name: "x" } }),
