@@ -27,6 +27,8 @@ const REPORT_MAX_BYTES = 4 * 1024;
  * fit the frame.
  */
 export const REPORTED_PAYER_LIMITS = { count: 16, digits: 16 } as const;
+/** Maximum number of a producer's starts in a health report. More might not fit the frame. */
+export const REPORTED_RESTARTS_MAX = 8;
 /** Maximum size of a frame with a governance position (producer set hash and number of changes). */
 const POSITION_MAX_BYTES = 256;
 /** Message kinds of the code exchange protocol, as encoded in the second byte of a frame. */
@@ -37,6 +39,7 @@ const hashShape = text(64, (each) => /^[0-9a-f]{64}$/.test(each));
 const signatureShape = text(86, (each) => /^[\w-]{86}$/.test(each));
 const signaturesShape = list(object("refused", { producer: hashShape, signature: signatureShape }), PRODUCERS_MAX);
 const payerShape = object("ignored", { payer: text(REPORTED_PAYER_LIMITS.digits), steps: countShape });
+const placeShape = object("ignored", { height: countShape, view: countShape, time: countShape });
 
 /** The schema of a node's health report, which `proto/gossip.proto` describes. Later releases may add fields. */
 export const reportShape = object("ignored", {
@@ -52,6 +55,7 @@ export const reportShape = object("ignored", {
   application: optional(object("ignored", { version: countShape, code: hashShape, installed: list(hashShape, 16) })),
   problems: list(text(40, isPrintable), 32),
   included: optional(object("ignored", { payers: list(payerShape, REPORTED_PAYER_LIMITS.count) })),
+  restarts: optional(object("ignored", { blocks: list(placeShape, REPORTED_RESTARTS_MAX) })),
 });
 export type NodeReport = ShapeValue<typeof reportShape>;
 

@@ -2,6 +2,7 @@
  * Detects that this producer has signed two histories, as it does after a start from an older copy of its disk [S17]
  * (docs/design/protocol.md, section 4, "Two histories").
  */
+import type { PeerKey } from "../../base/key.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
 import { findAncestorAt } from "../../chain/blockNode.ts";
 import type { Genesis } from "../../chain/genesis.ts";
@@ -39,6 +40,30 @@ export function areOutOfOrder(a: Place, b: Place): boolean {
 function isOutOfOrderWithChain({ ledger, options }: OwnHistory, block: Place): boolean {
   const known = [ledger.committed.block.header, ...(options.listRestartBlocks?.() ?? [])];
   return known.some((each) => areOutOfOrder(block, each));
+}
+
+/** The blocks with which other nodes say that they have begun after their last starts. */
+export type ReportedRestarts = readonly (readonly [
+  PeerKey,
+  { readonly restarts?: { readonly blocks: readonly Place[] } },
+])[];
+
+/**
+ * Whether producers, at least one of them honest, have restarted on a history that fits a newer block, and lacks this
+ * node's committed one. Their reports also reach a node whose peers have pruned every block that could prove it.
+ */
+export function haveProducersForgotten(
+  { ledger, options }: OwnHistory,
+  reports: ReportedRestarts,
+  newer: Place,
+): boolean {
+  const { block, setsAfter } = ledger.committed;
+  const contradicts = (each: Place): boolean => areOutOfOrder(each, block.header) && !areOutOfOrder(each, newer);
+  const witnesses = reports.filter(
+    ([key, { restarts }]) => setsAfter.current.producers.includes(key) && restarts?.blocks.some(contradicts) === true,
+  );
+  if (witnesses.length === 0 || block.header.height === 0) return false;
+  return witnesses.length > countToleratedByzantine(options.genesis.engine, setsAfter.current);
 }
 
 /**

@@ -31,7 +31,7 @@ import type { Transport } from "../../../net/transport/types.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { BlockSync } from "../stream/blockSync.ts";
 import type { PeerScore } from "../../peers/peerScore.ts";
-import { areOutOfOrder } from "../../peers/twoHistories.ts";
+import { areOutOfOrder, haveProducersForgotten, type ReportedRestarts } from "../../peers/twoHistories.ts";
 import type { SyncTargetSelector } from "./syncTarget.ts";
 import { toStoredBlock } from "../../../chain/storedRecords.ts";
 import { hasInvalidSignature } from "../../../chain/blockValidity.ts";
@@ -48,6 +48,7 @@ const FUTILE_FETCHES_MAX = 2;
 export class SnapshotSync {
   readonly #core: SyncContext;
   readonly #selector: SyncTargetSelector;
+  readonly #listReports: () => ReportedRestarts;
   readonly #snapshot: SnapshotPull;
   readonly #rangePull: RangePull;
   /** The phase `snapshot` occurs twice: to choose an offer, and, after `blocks`, to download its parts. */
@@ -85,7 +86,9 @@ export class SnapshotSync {
     transport: Transport,
     sync: BlockSync,
     selector: SyncTargetSelector,
+    listReports: () => ReportedRestarts,
   ) {
+    this.#listReports = listReports;
     this.#core = core;
     this.#selector = selector;
     const { now, effects } = core;
@@ -300,7 +303,7 @@ export class SnapshotSync {
     }
     this.#snapshot.scheduleRequests();
     if (this.#snapshot.isIdle) this.#phase = "idle";
-    else if (this.#snapshot.done !== undefined) this.#install(this.#snapshot.done.header);
+    else if (this.#snapshot.done !== undefined) this.#install(this.#snapshot.done);
   }
 
   /** The snapshot's block, against which the blocks below it are verified. */
@@ -410,12 +413,14 @@ export class SnapshotSync {
     this.#rangePull.abort();
   }
 
-  #install(header: Header): void {
+  #install({ header, signed }: SnapshotOffer): void {
     const { height } = header;
     const { ledger, finality, effects } = this.#core;
     if (this.#selector.dispute !== undefined) return this.#abort();
     // Abort if the replay that ran in parallel with the download has already reached the snapshot's height.
     if (ledger.committed.height >= height) return this.#abort();
+    if (haveProducersForgotten(this.#core, this.#listReports(), header))
+      return effects.halt({ code: "FINALITY_CONFLICT", own: ledger.committed.id, other: signed.root.id });
     // Installing discards local blocks that this node may have acknowledged. That is safe only if a committed block
     // ranks above them all: each is then an ancestor of that block, or can never be committed [T4].
     const greatest = [...ledger.listNodes()].reduce((a, b) => (isRankGreater(b, a) ? b : a));

@@ -47,6 +47,7 @@ function begin({
   chains = {},
   kept,
   isStarved = false,
+  reports = [],
   /** Takes the place of the offer and all that follows it. */
   instead,
 } = {}) {
@@ -90,6 +91,7 @@ function begin({
     { sendToNeighbour: (_, __, payload) => sent.push(decodePayload(genesis.chainId, payload).value.request) },
     { getConnections: () => new Map([[PEER, { peerHeight: 20 }]]) },
     shown,
+    () => reports,
   );
   if (instead !== undefined) return instead({ joining, ledger: core.ledger, clock, sent });
   if (deniedMs !== undefined) joining.startIfFasterThanReplay(4, true);
@@ -150,6 +152,28 @@ it.each([
   expect(node.effects.includes("FINALITY_CONFLICT")).toBe(halts);
   expect(node.effects.includes("keepBlocks")).toBe(!halts);
 });
+
+const FORGETTING = { ...chain[4].block.header, height: 3 };
+const LATER_THAN_SNAPSHOT = { ...FORGETTING, time: block.header.time + 1 };
+it.each([
+  ["two of four producers contradict its block", ["a", "b"], FORGETTING, true],
+  ["one producer and a follower contradict its block", ["a", "follower"], FORGETTING, false],
+  ["two producers agree with its block", ["a", "b"], chain[2].block.header, false],
+  ["two producers contradict the snapshot, too", ["a", "b"], LATER_THAN_SNAPSHOT, false],
+])(
+  "A node halts for reported restarts only if an honest one separates it from the snapshot: %s",
+  (_, keys, first, halts) => {
+    const setsAfter = { current: { engine: "bft", producers: ["a", "b", "c", "d"] } };
+    const node = begin({
+      own: { ...OWN, committed: { id: chain[3].id, height: 3, block: chain[3].block, setsAfter } },
+      deniedMs: BLOCKS_UNAVAILABLE_MS,
+      reports: keys.map((key) => [key, { restarts: { blocks: [chain[1].block.header, first] } }]),
+    });
+    giveBlocks(node);
+    givePart(node);
+    expect(node.effects.at(-1)).toBe(halts ? "FINALITY_CONFLICT" : "install");
+  },
+);
 
 it.each([
   ["of its view and not below it", { view, height: 20 }, undefined, false],
