@@ -18,9 +18,10 @@ export interface WaitersHost {
   readReceipt(place: TransactionPlace): Uint8Array | undefined;
 }
 
-interface WaitTerms {
+interface AnsweredSubmission {
   readonly wait: WaitFor;
-  readonly timeoutMs: number;
+  /** End of the wait, by `performance.now()`. */
+  readonly deadline: number;
   readonly endsAtRefusal: boolean;
   readonly resolve: (results: SubmitResult[]) => void;
 }
@@ -60,7 +61,10 @@ export class OutcomeWaiters {
   }
 
   /** Resolves a submission that the replica has answered: at once, or when its transactions have their outcomes. */
-  register(answers: readonly SubmitAnswer[], { wait, timeoutMs, endsAtRefusal, resolve: answered }: WaitTerms): void {
+  register(
+    answers: readonly SubmitAnswer[],
+    { wait, deadline, endsAtRefusal, resolve: answered }: AnsweredSubmission,
+  ): void {
     const warnings = answers.map((answer) => (answer.status === "accepted" ? answer.warning : undefined));
     const resolve = (all: SubmitResult[]): void => answered(withWarnings(all, warnings));
     let isBehind: boolean | undefined;
@@ -75,7 +79,7 @@ export class OutcomeWaiters {
     if (remaining === 0 || this.#waiting + remaining > WAITING_MAX + (ids.length === 1 ? SINGLE_RESERVED_SLOTS : 0)) {
       return resolve(results.map((result, i) => result ?? { status: "pending", id: ids[i] as string }));
     }
-    const timer = setTimeout(() => this.#onTimeout(batch), timeoutMs);
+    const timer = setTimeout(() => this.#onTimeout(batch), Math.max(0, Math.ceil(deadline - performance.now())));
     const batch: Batch = { wait, endsAtRefusal, results, remaining, timer, resolve, ids, waiters: [] };
     this.#waiting += remaining;
     for (let index = 0; index < ids.length; index++) {
