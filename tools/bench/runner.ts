@@ -44,7 +44,13 @@ export function defineBenchmark<Declare extends () => CommandUnknownOpts>(
   };
 }
 
-/** Measures each subject `repeat` times. The subjects alternate, so that a slow period of the machine affects them all. */
+/** Yields each subject `repeat` times. The subjects alternate, so that a slow period of the machine affects them all. */
+export function* takeTurns<Subject>(subjects: readonly Subject[], repeat: number) {
+  for (let turn = 1; turn <= repeat; turn++)
+    for (const subject of subjects) yield { subject, turn, label: `turn ${turn} of ${repeat}` };
+}
+
+/** Measures the subjects in turns, and returns the runs of each. */
 export async function repeatInterleaved<Subject, Run>(
   subjects: readonly Subject[],
   repeat: number,
@@ -52,11 +58,10 @@ export async function repeatInterleaved<Subject, Run>(
   measure: (subject: Subject, earlier: ReadonlyMap<Subject, readonly Run[]>) => Promise<Run>,
 ): Promise<Map<Subject, Run[]>> {
   const all = new Map<Subject, Run[]>(subjects.map((subject) => [subject, []]));
-  for (let turn = 1; turn <= repeat; turn++)
-    for (const [subject, runs] of all) {
-      logProgress(`turn ${turn} of ${repeat}: ${describe(subject)}`);
-      runs.push(await measure(subject, all));
-    }
+  for (const { subject, label } of takeTurns([...all.keys()], repeat)) {
+    logProgress(`${label}: ${describe(subject)}`);
+    all.get(subject)?.push(await measure(subject, all));
+  }
   return all;
 }
 

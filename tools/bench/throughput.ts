@@ -6,6 +6,7 @@ import {
   makeTransaction,
   type TransactionShape,
 } from "../network/loadClient.ts";
+import { keepCalling } from "./closedLoop.ts";
 import { medianBy, quantile, round, sumBy } from "./statistics.ts";
 
 export interface ThroughputSettings {
@@ -101,21 +102,17 @@ export async function measureThroughput(
   const size = Math.min(most, Math.ceil(inFlight / Math.max(CONNECTIONS, 2 * clients.length)));
   const connections = Math.ceil(inFlight / size);
   const tally = new ResponseTally();
-  const until = performance.now() + seconds * 1000;
-  const worker = async (connection: number): Promise<void> => {
+  await keepCalling(connections, { seconds }, async (connection) => {
     const client = clients[connection % clients.length] as LoadClient;
-    while (performance.now() < until) {
-      const transactions = Array.from({ length: size }, (_, index) => make(connection * size + index));
-      const sent = performance.now();
-      const answer =
-        requests === "single"
-          ? client.submitOne(transactions[0] as (typeof transactions)[number], "irreversible", timeoutMs)
-          : client.submitBatch(transactions, "irreversible", timeoutMs);
-      // A transaction that the node had no capacity to accept within the timeout counts as failed.
-      const results = await answer.then((each) => [each].flat()).catch(() => []);
-      tally.add(size, results, sent);
-    }
-  };
-  await Promise.all(Array.from({ length: connections }, (_, connection) => worker(connection)));
+    const transactions = Array.from({ length: size }, (_, index) => make(connection * size + index));
+    const sent = performance.now();
+    const answer =
+      requests === "single"
+        ? client.submitOne(transactions[0] as (typeof transactions)[number], "irreversible", timeoutMs)
+        : client.submitBatch(transactions, "irreversible", timeoutMs);
+    // A transaction that the node had no capacity to accept within the timeout counts as failed.
+    const results = await answer.then((each) => [each].flat()).catch(() => []);
+    tally.add(size, results, sent);
+  });
   return { ...settings, ...tally.finish(clients) };
 }

@@ -3,7 +3,7 @@ import { hash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { pollUntilDefined, ServerProcess } from "../bench/comparison/serverProcesses.ts";
+import { pollUntilDefined, ForeignServer } from "../bench/comparison/serverProcesses.ts";
 import { type LedgerMember, type Place, TIMEOUT_MS } from "../bench/ledgers/ledger.ts";
 import { runProgram } from "../network/processes.ts";
 import { type Organisation, writeConfiguration } from "./configuration.ts";
@@ -81,13 +81,13 @@ function makeMember(binaries: string, org: Organisation, packageId: string) {
     `--chaincode-id=${packageId}`,
     `--chaincode-address=${org.address("chaincode")}`,
   ];
-  const chaincode = new ServerProcess(process.execPath, shim, env);
-  const orderer = new ServerProcess(join(binaries, "orderer"), [], env);
-  const peer = new ServerProcess(join(binaries, "peer"), ["node", "start"], env);
+  const chaincode = new ForeignServer(process.execPath, shim, env);
+  const orderer = new ForeignServer(join(binaries, "orderer"), [], env);
+  const peer = new ForeignServer(join(binaries, "peer"), ["node", "start"], env);
   return {
     ...connectClerk(org),
     servers: [chaincode, orderer, peer],
-    stopNode: () => peer.kill("SIGTERM"),
+    stopNode: () => peer.stop("SIGTERM"),
     startNode: () => peer.start(),
   };
 }

@@ -1,4 +1,5 @@
 /** Measures the compared systems in alternation, so that a change in the machine's speed affects all of them. */
+import { takeTurns } from "../runner.ts";
 
 export type Figures = Readonly<Partial<Record<string, number>>>;
 
@@ -36,21 +37,20 @@ export async function measureInterleaved(
   const samples: Sample[] = [];
   const failures: string[] = [];
   const began = performance.now();
-  for (let turn = 1; turn <= repeat; turn++) {
-    const finished = samples.length;
-    for (const column of columns) {
-      const note = (text: string): string => {
-        const line = `turn ${turn} of ${repeat}, ${column.name}: ${text}`;
-        process.stderr.write(`${Math.round((performance.now() - began) / 1_000)} s, ${line}\n`);
-        return line;
-      };
-      try {
-        await column.measure((row, figures) => samples.push({ system: column.name, row, figures }), note);
-      } catch (error) {
-        if (!signal?.aborted) failures.push(note((error as Error).message));
-      }
-      if (signal?.aborted) return { turns: turn - 1, samples: samples.slice(0, finished), failures };
+  let finished = 0;
+  for (const { subject: column, turn, label } of takeTurns(columns, repeat)) {
+    if (column === columns[0]) finished = samples.length;
+    const note = (text: string): string => {
+      const line = `${label}, ${column.name}: ${text}`;
+      process.stderr.write(`${Math.round((performance.now() - began) / 1_000)} s, ${line}\n`);
+      return line;
+    };
+    try {
+      await column.measure((row, figures) => samples.push({ system: column.name, row, figures }), note);
+    } catch (error) {
+      if (!signal?.aborted) failures.push(note((error as Error).message));
     }
+    if (signal?.aborted) return { turns: turn - 1, samples: samples.slice(0, finished), failures };
   }
   return { turns: repeat, samples, failures };
 }

@@ -1,8 +1,7 @@
 /** Keeps calls in flight, and measures their rate, latency and cost. */
 import { readIoBytes, readCpuSeconds, readResidentMegabytes } from "../../network/resourceUsage.ts";
+import { keepCalling, type LoadEnd } from "../closedLoop.ts";
 import { quantile, sumBy } from "../statistics.ts";
-
-export type LoadEnd = { readonly calls: number } | { readonly seconds: number };
 
 export interface Load {
   readonly servers: readonly { readonly pid: number | undefined }[];
@@ -27,25 +26,13 @@ export async function measureLoad({ servers, call, inFlight, end, awaitLaggingSe
   const writtenBytes = (): number => sumBy(servers, ({ pid }) => readIoBytes(pid, "write_bytes") ?? 0);
   const before = { seconds: serverSeconds(), bytes: writtenBytes(), client: process.cpuUsage() };
   const began = performance.now();
-  const until = "seconds" in end ? began + 1_000 * end.seconds : Number.POSITIVE_INFINITY;
-  let left = "calls" in end ? end.calls : Number.POSITIVE_INFINITY;
-  let failure: Error | undefined;
   let conflicts = 0;
   const latencies: number[] = [];
-  const keepCalling = async (caller: number): Promise<void> => {
-    for (let sent = performance.now(); failure === undefined && left-- > 0;) {
-      const outcome = await call(caller);
-      const answered = performance.now();
-      if (outcome === "conflict") conflicts++;
-      else latencies.push(answered - sent);
-      if (answered >= until) return;
-      sent = answered;
-    }
-  };
-  await Promise.all(
-    Array.from({ length: inFlight }, (_, caller) => keepCalling(caller).catch((error: Error) => (failure ??= error))),
-  );
-  if (failure !== undefined) throw failure;
+  await keepCalling(inFlight, end, async (caller) => {
+    const sent = performance.now();
+    if ((await call(caller)) === "conflict") conflicts++;
+    else latencies.push(performance.now() - sent);
+  });
   const elapsedMs = performance.now() - began;
   const { user, system } = process.cpuUsage(before.client);
   await awaitLaggingServers?.();

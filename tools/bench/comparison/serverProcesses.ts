@@ -1,8 +1,8 @@
 /** Process helpers for comparisons: port checks, waiting for startup, other systems' servers, and CPU load. */
-import { type ChildProcess, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { killOnExit, poll, runProgram } from "../../network/processes.ts";
+import { killOnExit, poll, runProgram, ServerProcess } from "../../network/processes.ts";
 
 /** Version of a program on the PATH, or undefined if there is no such program. */
 export async function readProgramVersion(program: string, word = "--version"): Promise<string | undefined> {
@@ -47,23 +47,18 @@ export async function pollUntilDefined<T>(
   });
 }
 
-/** A server's process, which can be killed and started again. */
-export class ServerProcess {
+/** The server of another system. */
+export class ForeignServer extends ServerProcess {
   readonly #program: string;
   readonly #args: readonly string[];
   readonly #env: NodeJS.ProcessEnv;
-  #child: ChildProcess | undefined;
-  #stderr = "";
 
   /** @param env environment variables to add to those of this process */
   constructor(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
+    super();
     this.#program = program;
     this.#args = args;
     this.#env = env;
-  }
-
-  get pid(): number | undefined {
-    return this.#child?.pid;
   }
 
   async start(): Promise<void> {
@@ -73,32 +68,14 @@ export class ServerProcess {
       stdio: ["ignore", "ignore", "pipe"],
       env: { ...env, ...this.#env },
     });
-    this.#child = child;
-    killOnExit(child, () => child.kill("SIGKILL"));
-    child.stderr.on("data", (chunk: Buffer) => (this.#stderr = (this.#stderr + chunk.toString()).slice(-1_000)));
+    this.adopt(child);
     await once(child, "spawn");
-  }
-
-  async kill(signal?: NodeJS.Signals): Promise<void> {
-    if (this.#child !== undefined) await kill(this.#child, signal);
   }
 
   /** Throws if the process has ended, with its last output. */
   requireRunning(): void {
-    if (this.#child === undefined || hasEnded(this.#child))
-      throw new Error(`${this.#program} has ended: ${this.#stderr.trim()}`);
+    if (!this.running) throw new Error(`${this.#program} has ended: ${this.stderr.slice(-1_000).trim()}`);
   }
-}
-
-function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
-  return exitCode !== null || signalCode !== null;
-}
-
-async function kill(child: ChildProcess, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
-  if (hasEnded(child)) return;
-  const exited = once(child, "exit");
-  child.kill(signal);
-  await exited;
 }
 
 /**
@@ -126,6 +103,6 @@ export async function withBusyProcesses<T>(count: number, work: () => Promise<T>
     for (const { stdin } of children) stdin.end("\n");
     return await work();
   } finally {
-    await Promise.all(children.map((child) => kill(child)));
+    await Promise.all(children.map(async (child) => child.kill("SIGKILL") && once(child, "exit")));
   }
 }

@@ -4,6 +4,7 @@ import type { PreparedTransaction } from "../../../src/client/index.ts";
 import type { OrderWorkload } from "../../consortium/orderWorkload.ts";
 import { LoadClient, type LoadTransaction } from "../../network/loadClient.ts";
 import type { NodeProcess } from "../../network/processes.ts";
+import { keepCalling } from "../closedLoop.ts";
 import { type LoadResults, ResponseTally } from "../throughput.ts";
 
 export interface Import {
@@ -28,16 +29,11 @@ export async function runBulkImport(
 ): Promise<number> {
   const client = new LoadClient(url, { comesAgain: true, signal });
   let irreversible = 0;
-  const keepSubmitting = async (): Promise<void> => {
-    while (!signal.aborted) {
-      const batch = Array.from({ length: inFlight / IMPORT_CONNECTIONS }, () => sign(operations));
-      const results = await client
-        .submitBatch(batch, "irreversible", timeoutMs)
-        .catch(() => sleep(IMPORT_RETRY_MS, []));
-      irreversible += results.filter(({ status }) => status === "irreversible").length;
-    }
-  };
-  await Promise.all(Array.from({ length: IMPORT_CONNECTIONS }, keepSubmitting));
+  await keepCalling(IMPORT_CONNECTIONS, { signal }, async () => {
+    const batch = Array.from({ length: inFlight / IMPORT_CONNECTIONS }, () => sign(operations));
+    const results = await client.submitBatch(batch, "irreversible", timeoutMs).catch(() => sleep(IMPORT_RETRY_MS, []));
+    irreversible += results.filter(({ status }) => status === "irreversible").length;
+  });
   return irreversible;
 }
 

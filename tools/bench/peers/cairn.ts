@@ -69,7 +69,7 @@ function toServer(node: NodeProcess, command: string, connect: Connect): Server 
       return node.pid;
     },
     start: () => node.start(["--log-level", "warn"], command),
-    kill: async () => void (await node.stop("SIGKILL")),
+    stop: (signal) => node.stop(signal),
     // `close` does nothing, because the client closes idle connections itself.
     connect: async () => ({ ...(await connect(node.url)), close: () => undefined }),
     readAppliedIndex: async () => (await node.fetchStatus()).irreversible.height,

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
 import { join } from "node:path";
 import { countDelimitedBytes, writeLengthPrefix } from "../../../chain/block/protobufScan.ts";
-import { ServerProcess } from "../comparison/serverProcesses.ts";
+import { ForeignServer } from "../comparison/serverProcesses.ts";
 import {
   type Cluster,
   type ClusterLocation,
@@ -49,7 +49,7 @@ export function prepareEtcd({ dir, basePort }: ClusterLocation): Cluster {
   return { servers, findLeader: leader };
 }
 
-class EtcdMember extends ServerProcess implements Server {
+class EtcdMember extends ForeignServer implements Server {
   readonly #url: string;
 
   constructor(url: string, flags: Readonly<Record<string, string>>) {

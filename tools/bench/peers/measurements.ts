@@ -1,7 +1,8 @@
 /**
  * Measures one system once: starts a new cluster, and runs the selected measurements (report rows) one after another.
  */
-import { type LoadEnd, measureLoad } from "../comparison/load.ts";
+import type { LoadEnd } from "../closedLoop.ts";
+import { measureLoad } from "../comparison/load.ts";
 import { withBusyProcesses, pollUntilDefined, assertPortFree } from "../comparison/serverProcesses.ts";
 import { withScratchDir } from "../runner.ts";
 import { warmUpUntilSteady } from "../warmUp.ts";
@@ -108,7 +109,7 @@ async function withCluster(
       await Promise.all(servers.map((server) => server.start()));
       await work(cluster);
     } finally {
-      await Promise.all(servers.map((server) => server.kill()));
+      await Promise.all(servers.map((server) => server.stop("SIGKILL")));
     }
   });
 }
@@ -149,7 +150,7 @@ async function measureCatchUp(cluster: Cluster, entries: number): Promise<Figure
   const follower = cluster.servers.find((server) => server !== leader) as Server;
   const connection = await leader.connect();
   try {
-    await follower.kill();
+    await follower.stop("SIGKILL");
     await measureWrites(cluster, connection, FILL_IN_FLIGHT, { calls: entries });
   } finally {
     connection.close();
@@ -176,7 +177,7 @@ async function measureFailover(cluster: Cluster): Promise<Figures> {
     for (const connection of connections) await connection.write();
     const began = performance.now();
     // Writes begin only when the process is gone, so that the old leader commits none of them.
-    await leader.kill();
+    await leader.stop("SIGKILL");
     const succeeded = await new Promise<number>((resolve, reject) => {
       const write = (): void => {
         if (performance.now() > began + SERVER_TIMEOUT_MS)

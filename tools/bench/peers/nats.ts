@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
-import { ServerProcess } from "../comparison/serverProcesses.ts";
+import { ForeignServer } from "../comparison/serverProcesses.ts";
 import {
   type Cluster,
   type ClusterLocation,
@@ -52,7 +52,7 @@ export function prepareNats({ dir, basePort }: ClusterLocation): Cluster {
   return { servers, findLeader: leader };
 }
 
-class NatsReplica extends ServerProcess implements Server {
+class NatsReplica extends ForeignServer implements Server {
   readonly name: string;
   readonly #ports: ReturnType<typeof getServerPorts>;
 

@@ -17,10 +17,10 @@ export interface Connection {
 
 export interface Server {
   readonly pid: number | undefined;
-  /** Starts the process, also again after `kill`. */
+  /** Starts the process, also again after `stop`. */
   start(): Promise<void>;
-  /** Ends the process with SIGKILL, if it runs. */
-  kill(): Promise<void>;
+  /** Ends the process, if it runs. */
+  stop(signal: "SIGKILL"): Promise<unknown>;
   connect(): Promise<Connection>;
   /** Position of the last entry that this server has applied. Rejects while the server does not answer. */
   readAppliedIndex(): Promise<number>;

@@ -11,7 +11,7 @@ import { type Usage, readResourceUsage, formatResourceUsage } from "../../networ
 import { logProgress } from "../../script.ts";
 import { sumCpuSeconds, withCluster } from "../cluster.ts";
 import { round, sumBy } from "../statistics.ts";
-import { formatRowsAsMarkdown, withScratchDir } from "../runner.ts";
+import { formatRowsAsMarkdown, takeTurns, withScratchDir } from "../runner.ts";
 import { type Limits, measureHardwareBaseline } from "../hardwareBaseline.ts";
 import { combineRuns, measureThroughput, type ThroughputRow, type ThroughputSettings } from "../throughput.ts";
 import { warmUpFor } from "../warmUp.ts";
@@ -77,20 +77,19 @@ export async function measureRates(plan: RatesPlan): Promise<RatesReport> {
   const { networks, loads, repeat, basePort } = plan;
   const limits = await withScratchDir(measureHardwareBaseline);
   const source = plan.application === "accounts" ? readAccountsTemplateSource() : undefined;
-  // Alternate between the networks, so that other load on the machine affects all of them alike.
+  // A single network has nothing to alternate with, so one cluster serves all of its repetitions.
   const turns = networks.length > 1 ? repeat : 1;
   const measured = networks.map((spec) => ({ spec, cells: loads.map((load) => ({ load, runs: [] as Run[] })) }));
   let resources: Resources = { residentMegabytes: [], usage: [] };
-  for (let turn = 1; turn <= turns; turn++) {
-    for (const { spec, cells } of measured) {
-      logProgress(`turn ${turn} of ${turns}: ${spec.engine}, ${spec.producers} producers`);
-      await withCluster({ ...spec, basePort, source }, async (leader, network) => {
-        const measure = await warmUpCluster(plan, leader, network);
-        for (const { load, runs } of cells) for (let i = 0; i < repeat / turns; i++) runs.push(await measure(load));
-        if (plan.hasResources === true && turn === turns && spec === networks.at(-1))
-          resources = await measureResources(network);
-      });
-    }
+  for (const { subject, turn, label } of takeTurns(measured, turns)) {
+    const { spec, cells } = subject;
+    logProgress(`${label}: ${spec.engine}, ${spec.producers} producers`);
+    await withCluster({ ...spec, basePort, source }, async (leader, network) => {
+      const measure = await warmUpCluster(plan, leader, network);
+      for (const { load, runs } of cells) for (let i = 0; i < repeat / turns; i++) runs.push(await measure(load));
+      if (plan.hasResources === true && turn === turns && spec === networks.at(-1))
+        resources = await measureResources(network);
+    });
   }
   const rows = measured.flatMap(({ spec, cells }) => cells.map(({ load, runs }) => buildRow(spec, load, runs)));
   return { limits, rows, ...resources };
