@@ -1,6 +1,9 @@
 /**
  * Submits many transactions over one long-lived HTTP request. Only Node.js supports full-duplex HTTP, so other
  * platforms use ordinary requests.
+ *
+ * The stream is worth a second way to submit because of lone writes: with a request each, they take about 1.4 times the
+ * CPU time, for client and node together. With many writes in flight, batches cost the same.
  */
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { HeaderReader } from "../../../base/httpSemantics.ts";
