@@ -8,7 +8,7 @@ import type { NetworkNode, NetworkPlan } from "../directory/testnetDirectories.t
 import { toValueIssue } from "../directory/zodIssue.ts";
 import { Failure } from "../system/failure.ts";
 import { readJson } from "../system/textFile.ts";
-import type { NodeProcess } from "./nodeProcess.ts";
+import type { DevNodeProcess } from "./nodeProcess.ts";
 import { formatJsonFile, writeExclusive } from "../system/atomicFile.ts";
 
 const STATUS_TIMEOUT_MS = 2_000;
@@ -60,8 +60,8 @@ function getDevnetFile(dir: string): string {
 }
 
 /** Resolves when all nodes serve requests. Rejects with a Failure as soon as a node exits without having started. */
-export async function awaitAllNodesServing(processes: readonly NodeProcess[]): Promise<void> {
-  const serve = async (child: NodeProcess): Promise<void> => {
+export async function awaitAllNodesServing(processes: readonly DevNodeProcess[]): Promise<void> {
+  const serve = async (child: DevNodeProcess): Promise<void> => {
     if (await child.serving) return;
     const what = `${child.node.name} did not start (${child.ending}); the devnet is stopped`;
     throw new Failure("unavailable", `${what}\n${child.readLogTail().replaceAll("cairn: ", "")}`);
@@ -79,7 +79,7 @@ export async function fetchNodeStatus(url: string): Promise<NodeStatus | undefin
   }
 }
 
-export async function stopAll(processes: readonly NodeProcess[]): Promise<void> {
+export async function stopAll(processes: readonly DevNodeProcess[]): Promise<void> {
   for (const child of processes) child.signal("SIGTERM");
   const timer = setTimeout(() => {
     for (const child of processes) child.signal("SIGKILL");
@@ -87,4 +87,3 @@ export async function stopAll(processes: readonly NodeProcess[]): Promise<void> 
   await Promise.all(processes.map((child) => child.exited));
   clearTimeout(timer);
 }
-

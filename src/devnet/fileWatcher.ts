@@ -80,4 +80,3 @@ function readPackageJsonFingerprint(file: string | undefined): string {
     return ""; // The file is missing, or is being written.
   }
 }
-

@@ -104,7 +104,10 @@ export class LoadGenerator {
   #countOutcomes(text: string): void {
     for (const line of text.split("\n")) {
       if (line === "") continue;
-      const { status, error } = JSON.parse(line) as { readonly status: string; readonly error?: { readonly code: string } };
+      const { status, error } = JSON.parse(line) as {
+        readonly status: string;
+        readonly error?: { readonly code: string };
+      };
       if (status === "irreversible") this.#irreversible++;
       else this.#recordFailures(error?.code ?? status.toUpperCase(), 1);
     }
@@ -114,4 +117,3 @@ export class LoadGenerator {
     this.#failures.set(code, (this.#failures.get(code) ?? 0) + count);
   }
 }
-

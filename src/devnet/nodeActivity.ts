@@ -23,7 +23,12 @@ export type Activity =
  * Returns the transactions that become irreversible from then on, each after the errors logged so far. They end when the
  * node stops. The caller announces the node afterwards, so that no write comes before the first block that is watched.
  */
-export async function watchNodeActivity(url: string, logFile: string, signal: AbortSignal, skipsLogged: boolean): Promise<AsyncGenerator<Activity>> {
+export async function watchNodeActivity(
+  url: string,
+  logFile: string,
+  signal: AbortSignal,
+  skipsLogged: boolean,
+): Promise<AsyncGenerator<Activity>> {
   const client = new CairnClient(url);
   const skipped = skipsLogged ? statSync(logFile).size : 0;
   const status = await client.status({ signal }).catch(() => undefined);
@@ -31,7 +36,12 @@ export async function watchNodeActivity(url: string, logFile: string, signal: Ab
 }
 
 /** @param skipped the number of bytes with which the log begins, and that are of no interest */
-async function* listActivity(client: CairnClient, { from, signal }: { readonly from: number; readonly signal: AbortSignal }, logFile: string, skipped: number): AsyncGenerator<Activity> {
+async function* listActivity(
+  client: CairnClient,
+  { from, signal }: { readonly from: number; readonly signal: AbortSignal },
+  logFile: string,
+  skipped: number,
+): AsyncGenerator<Activity> {
   const names = new Map<string, string | undefined>();
   /** Looks up an author's name, cached so that the node is asked only once per author and block. */
   const fetchAuthorName = async (author: string, id: string): Promise<string | undefined> => {

@@ -34,7 +34,6 @@ function rotateAndOpenLog(file: string): number {
   }
 }
 
-
 /** Throws a Failure if a node already runs in the directory, for instance from another terminal. */
 export function assertNotRunning(dir: string): void {
   try {
@@ -44,7 +43,7 @@ export function assertNotRunning(dir: string): void {
   }
 }
 
-export interface NodeProcessOptions {
+export interface DevNodeProcessOptions {
   readonly env: NodeJS.ProcessEnv;
   /** Receives each line that the application prints with `console.log`. */
   readonly onLine?: (line: string) => void;
@@ -54,7 +53,7 @@ export interface NodeProcessOptions {
   readonly command?: readonly string[];
 }
 
-export class NodeProcess {
+export class DevNodeProcess {
   readonly node: NetworkNode;
   readonly logFile: string;
   readonly #child: ChildProcess;
@@ -65,16 +64,20 @@ export class NodeProcess {
   /** How the process ended; undefined while it runs. */
   ending: string | undefined;
 
-  constructor(node: NetworkNode, { env, onLine, nodeFlags = [], command }: NodeProcessOptions) {
+  constructor(node: NetworkNode, { env, onLine, nodeFlags = [], command }: DevNodeProcessOptions) {
     this.node = node;
     this.logFile = `${node.dir}.log`;
     const log = rotateAndOpenLog(this.logFile);
     // The IPC channel closes when this process exits, even if it is killed, which signals the node to stop.
-    const child = spawn(process.execPath, [...nodeFlags, ...buildCairnArguments(command ?? ["start", node.dir, "--with-parent"])], {
-      stdio: ["ignore", "pipe", log, "ipc"],
-      serialization: "advanced",
-      env,
-    });
+    const child = spawn(
+      process.execPath,
+      [...nodeFlags, ...buildCairnArguments(command ?? ["start", node.dir, "--with-parent"])],
+      {
+        stdio: ["ignore", "pipe", log, "ipc"],
+        serialization: "advanced",
+        env,
+      },
+    );
     closeSync(log);
     this.#child = child;
     if (child.stdout !== null) {
@@ -141,7 +144,3 @@ export class NodeProcess {
     this.#exited.resolve(how);
   }
 }
-
-
-
-

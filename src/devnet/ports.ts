@@ -38,4 +38,3 @@ function isPortFree(port: number): Promise<boolean> {
       .listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
   });
 }
-

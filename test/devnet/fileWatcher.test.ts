@@ -13,7 +13,8 @@ function watchFile() {
   });
   writeFileSync(file, "first");
   changes.add(file);
-  const waitFor = (ms: number) => Promise.race([changes.awaitChange(), vi.advanceTimersByTimeAsync(ms).then(() => "same")]);
+  const waitFor = (ms: number) =>
+    Promise.race([changes.awaitChange(), vi.advanceTimersByTimeAsync(ms).then(() => "same")]);
   return { file, waitFor };
 }
 

@@ -37,7 +37,13 @@ async function replay(blocks: readonly Block[] | undefined, { afterMs = HOUR_MS,
     })
     .operation("look", z.object({}), (_, { runs }) => void seen.push(runs.get("all") ?? 0));
   const root = scratchDirectory();
-  const plan = { producers: 1, followers: 0, basePort: 26_600, time: START - 60_000, limits: { blockTransactions: 10 } };
+  const plan = {
+    producers: 1,
+    followers: 0,
+    basePort: 26_600,
+    time: START - 60_000,
+    limits: { blockTransactions: 10 },
+  };
   NetworkProcesses.create({ ...plan, dir: root, application: FOUNDING });
   const { dir, genesis, key } = openDirectory(join(root, "node0"));
   const sign = (name: string, time: number) =>
@@ -45,7 +51,9 @@ async function replay(blocks: readonly Block[] | undefined, { afterMs = HOUR_MS,
   const filler = await OfflineChainBuilder.open({ dir, genesis, application: code, keys: [key], view: 1 });
   try {
     if (blocks === undefined) {
-      const made = FIRST_BLOCKS.map(([time, ...names]) => filler.makeBlock(0, () => names.map((name) => sign(name, time)), time));
+      const made = FIRST_BLOCKS.map(([time, ...names]) =>
+        filler.makeBlock(0, () => names.map((name) => sign(name, time)), time),
+      );
       await filler.commitBlocks(made, true);
     } else {
       const replayed = new BlockReplay(filler);
@@ -73,8 +81,12 @@ test.each([
   ["repeats", { afterMs: 3 * HOUR_MS, repeats: true }, 3],
   ["has become so many that the transactions need another block", { afterMs: 10 * HOUR_MS, calls: 9 }, 9],
   ["repeats too often to run each time", { afterMs: 1_000, repeats: true }, CALL_BLOCKS_MAX + 2],
-])("A replay keeps all transactions, and does not shorten the chain, if a call %s", { tags: ["release"] }, async (_, edit, runs) => {
-  const { seen, blocks } = await replay(original, edit);
-  expect(seen).toEqual([runs, runs, runs]);
-  expect(blocks.length).toBeGreaterThanOrEqual(original.length);
-});
+])(
+  "A replay keeps all transactions, and does not shorten the chain, if a call %s",
+  { tags: ["release"] },
+  async (_, edit, runs) => {
+    const { seen, blocks } = await replay(original, edit);
+    expect(seen).toEqual([runs, runs, runs]);
+    expect(blocks.length).toBeGreaterThanOrEqual(original.length);
+  },
+);

@@ -12,7 +12,7 @@ import { CairnClient } from "../../client/index.ts";
 import { CompanionProcess } from "../../devnet/companionProcess.ts";
 import { FileWatcher } from "../../devnet/fileWatcher.ts";
 import { watchNodeActivity } from "../../devnet/nodeActivity.ts";
-import { assertNotRunning, NodeProcess } from "../../devnet/nodeProcess.ts";
+import { assertNotRunning, DevNodeProcess } from "../../devnet/nodeProcess.ts";
 import { findFreeBasePort } from "../../devnet/ports.ts";
 import { findCode } from "../../directory/codeFiles.ts";
 import { findNodeApplication } from "../../directory/findApplication.ts";
@@ -151,7 +151,7 @@ async function runUntilEdit(round: Round, onReady: (url: string) => void): Promi
   rmSync(dir, { recursive: true, force: true });
   await cp(join(folder, "base"), dir, { recursive: true, mode: constants.COPYFILE_FICLONE });
   linkSync(join(folder, FIRST_STATE_FILE), join(dir, FIRST_STATE_FILE));
-  const node = new NodeProcess(
+  const node = new DevNodeProcess(
     { name: "node0", dir, role: "producer", key: "", address: "", url: "" },
     {
       env: buildCopyEnvironment(),

@@ -17,7 +17,7 @@ import { requestFromChild, Packer } from "../../runtime/packing/packer.ts";
 import { watchNodeActivity } from "../../devnet/nodeActivity.ts";
 import { FileWatcher } from "../../devnet/fileWatcher.ts";
 import { CompanionProcess } from "../../devnet/companionProcess.ts";
-import { buildCairnArguments, NodeProcess, assertNotRunning } from "../../devnet/nodeProcess.ts";
+import { buildCairnArguments, DevNodeProcess, assertNotRunning } from "../../devnet/nodeProcess.ts";
 import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { DEV_CHAINS_FOLDER, isDevChain, readClockFile } from "../../node/devClock.ts";
@@ -190,7 +190,7 @@ class DevNode {
   readonly #watcher: FileWatcher;
   readonly #host: ChainHost;
   readonly #packer = new Packer();
-  #running: { readonly child: NodeProcess; readonly env: NodeJS.ProcessEnv; edits: number } | undefined;
+  #running: { readonly child: DevNodeProcess; readonly env: NodeJS.ProcessEnv; edits: number } | undefined;
   /** Aborts the seed script and the printing of transactions. */
   #clientAbort = new AbortController();
 
@@ -201,7 +201,7 @@ class DevNode {
     this.#host = host;
   }
 
-  get child(): NodeProcess | undefined {
+  get child(): DevNodeProcess | undefined {
     return this.#running?.child;
   }
 
@@ -264,7 +264,7 @@ class DevNode {
    * Returns the node's process if it can be reused for new code. Under a debugger it cannot, because Node.js never
    * unloads modules.
    */
-  #findReusableProcess(): NodeProcess | undefined {
+  #findReusableProcess(): DevNodeProcess | undefined {
     const running = this.#running;
     if (running === undefined || this.#flags.inspect !== undefined || hasDebuggerOrCoverage()) return undefined;
     const { child, env } = running;
@@ -276,10 +276,10 @@ class DevNode {
     }
   }
 
-  #startProcess(code: CodeMessage): NodeProcess {
+  #startProcess(code: CodeMessage): DevNodeProcess {
     const [dir, flags, env] = [this.#dir, this.#flags, buildCorsEnvironment()];
     const node = { name: "node0", dir, role: "producer", key: "", address: "", url: "" } as const;
-    const child = new NodeProcess(node, {
+    const child = new DevNodeProcess(node, {
       env,
       onLine: (line) => print(toPrintable(line)),
       nodeFlags: [...GC_FLAGS, ...buildDebuggerFlags(flags)],
@@ -306,7 +306,7 @@ class DevNode {
   }
 
   async #replayInRunningProcess(
-    child: NodeProcess,
+    child: DevNodeProcess,
     code: CodeMessage,
     round: Reload,
   ): Promise<ReplayResultMessage["isEmpty"]> {
