@@ -1,6 +1,7 @@
-import { globSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { findFiles } from "../../scripts/find-files.mjs";
 import { CHANGE_REFUSALS } from "../../chain/producers/producerChange.ts";
 import { CODES } from "../../src/api/codes.ts";
 
@@ -18,7 +19,7 @@ const CODE =
 const KNOWN = new Set(CODES.flatMap(({ codes }) => Object.keys(codes)));
 
 test("The table has every code of refused or failed transactions and queries, and of the clients", () => {
-  const sources = globSync(SOURCES, { cwd: REPOSITORY }).map((file) => readFileSync(join(REPOSITORY, file), "utf8"));
+  const sources = findFiles(SOURCES).map((file) => readFileSync(join(REPOSITORY, file), "utf8"));
   const withoutComments = sources.map((text) => text.replaceAll(/^ +\*.*$/gm, ""));
   const used = withoutComments.flatMap((text) => [...text.matchAll(CODE)].map(([, code]) => code));
   expect(used).toEqual(expect.arrayContaining(["NOT_SIGNED", "TOO_DEEP", "KV_TOO_LARGE", "BATCH_CUT_SHORT", "FORKED"]));
@@ -37,7 +38,7 @@ test("The table has every code of invalid blocks, and of the exported functions 
     "src/directory/{config,nodeDirectory,genesisFile,keys}.ts",
     "src/node/startTypes.ts",
   ];
-  const sources = globSync(files, { cwd: REPOSITORY }).map((file) => readFileSync(join(REPOSITORY, file), "utf8"));
+  const sources = findFiles(files).map((file) => readFileSync(join(REPOSITORY, file), "utf8"));
   const used = sources.flatMap((text) =>
     [...text.matchAll(/"(?!CAIRN_|E[A-Z]+")([A-Z][A-Z_]{2,})"/g)].map(([, code]) => code),
   );

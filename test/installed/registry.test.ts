@@ -1,7 +1,8 @@
 /** The package is not published. Whoever asks the registry for its name gets nothing, or a stranger's package. */
-import { globSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { findFiles } from "../../scripts/find-files.mjs";
 import { REPOSITORY } from "./user.ts";
 
 const FILES = [
@@ -19,7 +20,7 @@ const BY_NAME = [
 ];
 
 test("No page, template, example, container or message gets the package by its name", () => {
-  const files = globSync(FILES, { cwd: REPOSITORY });
+  const files = findFiles(FILES);
   expect(files).toEqual(
     expect.arrayContaining(["README.md", "packaging/Containerfile", "examples/supply/package.json"]),
   );

@@ -1,5 +1,5 @@
 /** Keeps the table "What Cairn deletes or replaces" of docs/design/storage.md complete. */
-import { globSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
@@ -61,13 +61,27 @@ const HARMLESS = `
   backup/auditedParts storage/lock system/removeOnExit system/streamedFile system/atomicFile directory/findApplication
   node/reads/servingVersions cli/code/projectChecks directory/restartBlocksFile backup/resumableImport
   cli/founding/sourcesNote gateway/webhook
-`.split(/\s+/);
+`
+  .trim()
+  .split(/\s+/);
 
 test("Every module that deletes or replaces data belongs to a row of the manual, or is known to be harmless", () => {
   const known = new Set([...Object.values(ROWS).flat(), ...HARMLESS].map((name) => join("src", `${name}.ts`)));
   const found = globSync("src/**/*.ts", { cwd: ROOT }).filter((file) => DESTRUCTIVE.test(read(file)));
   expect(found).toContain(join("src", "storage", "archive.ts"));
-  expect(found.filter((file) => !known.has(file))).toEqual([]);
+  expect(
+    found.filter((file) => !known.has(file)),
+    "add them to ROWS or HARMLESS",
+  ).toEqual([]);
+  expect(
+    [...known].filter((file) => !existsSync(join(ROOT, file))),
+    "these are gone",
+  ).toEqual([]);
+  const harmless = HARMLESS.map((name) => join("src", `${name}.ts`));
+  expect(
+    harmless.filter((file) => !found.includes(file)),
+    "these delete nothing",
+  ).toEqual([]);
 });
 
 test("The manual has exactly these rows", () => {

@@ -4,6 +4,7 @@ import { globSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
+import { findFiles } from "../../scripts/find-files.mjs";
 import { isRun, NOT_RUN } from "../e2e/guides/notRun.ts";
 import { blocksOf, commandsOf, hasLine, readGuide } from "../e2e/guides/page.ts";
 
@@ -12,7 +13,7 @@ const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
 const GUIDES = globSync("docs/guides/*.md", { cwd: REPOSITORY, exclude: ["**/upgrade.md"] }).map((file) =>
   basename(file, ".md"),
 );
-const TESTS = globSync("test/{e2e,installed}/**/*.test.ts", { cwd: REPOSITORY });
+const TESTS = findFiles("test/{e2e,installed}/**/*.test.ts");
 const SOURCES = TESTS.map((file) => readFileSync(join(REPOSITORY, file), "utf8"));
 
 /** A block of another language, or of none, could hide commands from the tests. */

@@ -2,11 +2,12 @@
  * `JSON.parse` rounds numbers and drops repeated names without a word. JSON that a user writes therefore goes through
  * `parseStrictJson` or `parseJsonFile`. This test lists the files that parse in another way, by what they read.
  */
-import { globSync, readFileSync } from "node:fs";
-import { join, matchesGlob } from "node:path";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { expect, test } from "vitest";
+import { findFiles } from "../../scripts/find-files.mjs";
 
-const SOURCE = join(import.meta.dirname, "../../src");
+const REPOSITORY = join(import.meta.dirname, "../..");
 const LENIENT_READER = /\bJSON\.parse\b|\b(?:parseJson|parseJsonText|decodeJson)\(|(?<!\bz)\.json\(\)/;
 
 const LENIENT_FILES = {
@@ -46,12 +47,15 @@ const LENIENT_FILES = {
 };
 
 test("Only the listed files parse JSON without the strict reader", () => {
-  const patterns = Object.values(LENIENT_FILES).flat();
-  const lenient = globSync("**/*.ts", { cwd: SOURCE }).filter((file) =>
-    readFileSync(join(SOURCE, file), "utf8")
+  const listed = findFiles(Object.values(LENIENT_FILES).flatMap((patterns) => patterns.map((each) => `src/${each}`)));
+  const lenient = findFiles("src/**/*.ts").filter((file) =>
+    readFileSync(join(REPOSITORY, file), "utf8")
       .split("\n")
       .some((line) => !/^\s*(?:\/?\*|\/\/)/.test(line) && LENIENT_READER.test(line)),
   );
-  expect(lenient).toContain("cli/download.ts");
-  expect(lenient.filter((file) => !patterns.some((pattern) => matchesGlob(file, pattern)))).toEqual([]);
+  expect(lenient).toContain("src/cli/download.ts");
+  expect(
+    lenient.filter((file) => !listed.includes(file)),
+    "use parseStrictJson for text of users",
+  ).toEqual([]);
 });

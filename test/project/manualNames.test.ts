@@ -1,10 +1,11 @@
 // Readers can type what the manual shows: its commands and flags, settings, routes and imports exist. (For metrics see
 // test/node/health/metrics.test.ts.)
 
-import { globSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
+import { findFiles } from "../../scripts/find-files.mjs";
 import { SETTINGS } from "../../src/directory/settings.ts";
 import { ContractDocument } from "../contract/document.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
@@ -13,17 +14,10 @@ import { appOf, FakeNode, testGenesis } from "../http/fakeNode.ts";
 const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
 const read = (file: string): string => readFileSync(join(REPOSITORY, file), "utf8");
 
-const PAGES = [
-  "README.md",
-  "CONTRIBUTING.md",
-  ...globSync(
-    "docs/reference/{backups,compatibility,containers,directory,earlier-releases,governance,http,migrations,readers,recoveries,trusted-code}.md",
-    {
-      cwd: REPOSITORY,
-    },
-  ),
-  ...globSync("docs/{.,guides,design}/*.md", { cwd: REPOSITORY }),
-].map((file) => ({ file, text: read(file) }));
+/** The pages that people write. A generated page begins with a comment. */
+const PAGES = findFiles(["README.md", "CONTRIBUTING.md", "docs/{.,guides,design,reference}/*.md"])
+  .map((file) => ({ file, text: read(file) }))
+  .filter(({ text }) => !text.startsWith("<!-- Written by"));
 
 /** What the pages set as code, in blocks and in lines, each with its page. A command may go on after a backslash. */
 const PIECES = PAGES.flatMap(({ file, text }) =>

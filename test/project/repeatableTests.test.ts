@@ -42,6 +42,7 @@ function listFaults(code: string, mayDraw = false): string[] {
 
 test("No test draws numbers without a seed, or gives a wait a short limit", () => {
   const files = globSync("**/*.ts", { cwd: TESTS, exclude: (name) => name.endsWith("node_modules") });
+  expect(files).toEqual(expect.arrayContaining(ABOUT_RANDOMNESS.map((file) => join(file))));
   expect(files.length).toBeGreaterThan(400);
   const faults = files.flatMap((file) => {
     const mayDraw = ABOUT_RANDOMNESS.includes(file.replaceAll("\\", "/"));

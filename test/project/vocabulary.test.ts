@@ -1,8 +1,9 @@
 /** The code uses the manual's words: blocks are committed, and faulty nodes are Byzantine (docs/glossary.md). */
 
-import { globSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { findFiles } from "../../scripts/find-files.mjs";
 
 const ROOT = join(import.meta.dirname, "../..");
 const SOURCES = "{base,chain,consensus,net,proto,src,tools,test,examples,templates}/**/*.{ts,proto}";
@@ -44,7 +45,7 @@ test.each([
 
 test("The code says commit and Byzantine, as the manual does", { tags: ["slow"] }, () => {
   // The checks in test/project quote the avoided words.
-  const files = globSync(SOURCES, { cwd: ROOT, exclude: ["**/node_modules", "test/project/*"] });
+  const files = findFiles(SOURCES, ["test/project/*"]);
   expect(files).toContain("consensus/bft/voting.ts");
   const faults = files.flatMap((file) =>
     [file, ...readFileSync(join(ROOT, file), "utf8").split("\n")].flatMap((line, number) =>

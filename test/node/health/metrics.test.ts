@@ -1,7 +1,8 @@
 /** Metrics are named as Prometheus names them: what only grows is a counter and ends with `_total`, nothing else does. */
-import { globSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { findFiles } from "../../../scripts/find-files.mjs";
 import { LANES } from "../../../net/types.ts";
 import { type LaneInfo } from "../../../net/link/types.ts";
 import { type ProblemCode, PROBLEMS } from "../../../src/api/codes.ts";
@@ -187,7 +188,7 @@ test("all metrics of the alarm rules, the dashboard and the manual exist", async
   const there = registries.flatMap((registry) => registry.getMetricsAsArray()).map(({ name }) => name);
   const queries = [...alertQueries(), ...dashboardQueries()];
   expect(queries.length).toBeGreaterThan(20);
-  const manual = globSync("docs/{.,guides,design}/*.md").flatMap(
+  const manual = findFiles("docs/{.,guides,design}/*.md").flatMap(
     (page) => readFileSync(page, "utf8").match(/cairn_(?!position|outcomes|calls|collections)\w+/g) ?? [], // these are names in SQL
   );
   expect(manual.length).toBeGreaterThan(10);
