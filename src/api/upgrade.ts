@@ -67,6 +67,9 @@ const checkedCallsSchema = z.object({
   checked: count,
   refused: count.describe("checked calls whose operation or job the code lacks, or whose input it does not take"),
   examples: z.array(z.object({ key: z.string(), message: z.string() })),
+  ending: misfitsSchema
+    .optional()
+    .describe("accepted calls that would fail, because the code would run them with another input"),
   changed: misfitsSchema
     .optional()
     .describe("accepted calls that would run with another input than under the code in force"),
@@ -145,7 +148,7 @@ const trialSchema = z.object({
     .object({
       count: count.describe("waiting requests that the upgrade does not let expire"),
       ending: misfitsSchema.describe(
-        "those that cannot run, because the code refuses, shortens or changes their input",
+        "those that cannot run, because the code refuses or changes their input, or takes no approvals for it",
       ),
       changed: misfitsSchema.describe("those that would run with another input than under the code in force"),
     })

@@ -110,6 +110,19 @@ export interface Guard<P, Input, Added extends object, Result = never> {
   readonly result?: Result;
 }
 
+/** The functions `run` of the library's guards that pass every call on, or refuse it. A guard that wraps one has its own. */
+const plainRuns = new WeakSet<object>();
+
+export function markAsPlain<G extends { readonly run: object }>(guard: G): G {
+  plainRuns.add(guard.run);
+  return guard;
+}
+
+/** Whether an operation with this guard surely takes no approvals. An application's own guard may wrap one that does. */
+export function takesNoApprovals(guard: { readonly run: object } | undefined): boolean {
+  return guard === undefined || plainRuns.has(guard.run);
+}
+
 function failNotScheduled(): never {
   throw new TransactionFailed("NOT_SCHEDULED", "only the chain runs this operation, when it was scheduled");
 }
@@ -135,3 +148,4 @@ export const onlyScheduled: Guard<unknown, unknown, {}> = {
   admit: failNotScheduled,
   run: (_call, _state, { isScheduled }, next) => (isScheduled ? next({}) : failNotScheduled()),
 };
+markAsPlain(onlyScheduled);

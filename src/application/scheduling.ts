@@ -1,10 +1,15 @@
 /** Checks a call when an operation schedules it, so that a mistake fails that transaction, and not the call much later. */
 import { toBinaryString, utf8 } from "../../base/bytes.ts";
-import { type ExecutionContext, TransactionFailed } from "../../chain/execution/application.ts";
+import {
+  type CallTerms,
+  type ExecutionContext,
+  type Scheduler,
+  TransactionFailed,
+} from "../../chain/execution/application.ts";
 import { MISSED_RUN_RULES, PIECE_RULES } from "../../chain/versions.ts";
 import { findNonJsonValue } from "./json.ts";
 import { type Schema, validate } from "./schema.ts";
-import { acceptsInput, toCallPayload } from "./storedInputs.ts";
+import { library, makeFingerprint, toWhitespace } from "./storedInputs.ts";
 
 /** The `source` property by which the `repeating` guard is recognized. */
 export const REPEATING_GUARD_SOURCE = "cairn/repeating";
@@ -45,16 +50,31 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
   if (operation === undefined) failInvalidSchedule(`a scheduled call: there is no operation ${name}`);
   const repeats = operation.guard?.source === REPEATING_GUARD_SOURCE;
   if (repeats) requireValidRepeatingCall(call, rules);
-  const payload = toCallPayload(name, operation.schema, stringifyInput(name, operation.schema, input), context.version);
+  const { json, fingerprint } = toStoredInput(name, operation.schema, input, context.time);
+  const payload = `{"${name}":${json}}`;
   if (repeats && rules >= MISSED_RUN_RULES) tryTimeFunction(operation, Math.max(Math.ceil(at), context.time), input);
   const hasKinds = rules >= PIECE_RULES;
   const kind = !hasKinds || (deadline === undefined && !repeats) ? undefined : deadline ? "deadline" : "flexible";
-  let refusal = scheduler.schedule(key, at, payload, { steps, party, kind });
+  let refusal = scheduleWithFingerprint(scheduler, key, at, payload, fingerprint, { steps, party, kind });
   // Code written for rules version 6 expects calls of the kind "deadline" by default. So fall back to the kind
   // "flexible" only if too many calls are scheduled.
   if (hasKinds && kind === undefined && refusal?.code === "TOO_MANY_SCHEDULED")
-    refusal = scheduler.schedule(key, at, payload, { steps, party, kind: "flexible" });
+    refusal = scheduleWithFingerprint(scheduler, key, at, payload, fingerprint, { steps, party, kind: "flexible" });
   if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
+}
+
+/** Leaves the fingerprint out if only the call itself fits into the chain's limit for a payload. */
+export function scheduleWithFingerprint(
+  scheduler: Scheduler,
+  key: string,
+  at: number,
+  payload: string,
+  fingerprint: string | undefined,
+  terms: CallTerms,
+): ReturnType<Scheduler["schedule"]> {
+  if (fingerprint === undefined) return scheduler.schedule(key, at, payload, terms);
+  const refusal = scheduler.schedule(key, at, payload + toWhitespace(fingerprint), terms);
+  return refusal?.code === "INVALID_SCHEDULE" ? scheduler.schedule(key, at, payload, terms) : refusal;
 }
 
 /** Whether an application may use the key of a scheduled call. Jobs and migrations reserve the prefix `cairn/`. */
@@ -62,16 +82,33 @@ export function isUnreservedScheduleKey({ rules }: ExecutionContext, key: unknow
   return typeof key === "string" && (rules < PIECE_RULES || !key.startsWith("cairn/"));
 }
 
-/**
- * Validates the input of a scheduled call or a job, and fails the transaction if it is invalid. @returns the input's
- * JSON
- */
-export function stringifyInput(name: string, schema: Schema, input: unknown): string {
+/** Validates the input of a scheduled call or a job, and fails the transaction if it is invalid. */
+export function toStoredInput(
+  name: string,
+  schema: Schema,
+  input: unknown,
+  time: number,
+): { readonly json: string; readonly fingerprint?: string } {
+  const json = library.isIsolated ? tryStringify(input) : undefined;
+  const fingerprint = json && makeFingerprint(schema, input, json, time);
+  return fingerprint ? { json: json as string, fingerprint } : { json: stringifyInput(name, schema, input) };
+}
+
+/** Returns undefined for a value with a bigint or a cycle. */
+function tryStringify(value: unknown): string | undefined {
+  try {
+    return JSON.stringify(value);
+  } catch {
+    return undefined;
+  }
+}
+
+function stringifyInput(name: string, schema: Schema, input: unknown): string {
   const lost = findNonJsonValue({ [name]: input });
   if (lost !== undefined) failInvalidSchedule(`a scheduled call: the input of ${lost.slice(1)}`);
   const json = JSON.stringify(input) as string | undefined;
   // The message omits the validation issue, because its wording can differ between releases of the schema library.
-  if (json === undefined || !acceptsInput(schema, json))
+  if (json === undefined || "problem" in validate(schema, JSON.parse(json)))
     failInvalidSchedule(`a scheduled call: its input is not what ${name} takes`);
   return json;
 }

@@ -15,7 +15,8 @@ import {
   type RequiredApprovals,
   createApprovalGuard,
   type Voided,
-  hasInputChanged,
+  findCodeChange,
+  findLostOperation,
 } from "./guards.ts";
 import {
   addInbox,
@@ -293,7 +294,10 @@ export function accounts<
       ...(inbox && { limit: optional(pageSizeShape) }),
       ...(logins && { loginsOf: optional(nameShape) }),
     };
-    const findObstacle = inbox ? findRequestBlockerInQuery : undefined;
+    // Without the option, lists validate no input, because a page of costly inputs could exceed the steps of a query.
+    const findObstacle: typeof findRequestBlockerInQuery = inbox
+      ? findRequestBlockerInQuery
+      : (_, { operation }) => findLostOperation(currentCall.operations?.get(operation));
     return addRequestUpgradeHook(application)
       .parts(ACCOUNT_PARTS)
       .failures(...FAILURES)
@@ -444,12 +448,11 @@ export function accounts<
       )
       .query("requestStatus", object({ request }), (input, state, { now, version }) => {
         const stored = state.operationRequests.get(input.request);
-        // Lists leave this check out, because a page of costly inputs could exceed the steps of a query.
-        const cannotRun = ({ operation }: { readonly operation: string }): boolean =>
-          hasInputChanged(input.request, currentCall.operations?.get(operation), state, { version });
+        const findChange = ({ operation }: { readonly operation: string }) =>
+          findCodeChange(input.request, currentCall.operations?.get(operation), state);
         return stored === undefined
           ? null
-          : toRequestView(input.request, stored, state, { time: now, version }, findObstacle, cannotRun);
+          : toRequestView(input.request, stored, state, { time: now, version }, findObstacle, findChange);
       });
   };
   return extend as never;

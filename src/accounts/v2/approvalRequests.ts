@@ -376,20 +376,21 @@ export function toRequestView(
   state: View,
   now: Moment,
   findObstacle?: FindObstacle,
-  cannotRun?: (request: OpenRequest) => boolean,
+  findCodeChange?: (request: OpenRequest) => string | undefined,
 ): RequestView {
   if (request.status !== "waiting") return { request: id, ...request };
   const { operation, requester, height, expiresAt, parties } = request;
   const status = computeStatus(request, state, now);
   const ended = () => ({ operation, requester, height, ...(hasInbox(state) && listSignerNames(request)) });
   if (status !== "waiting") return { request: id, status, ...ended() };
-  if (cannotRun?.(request))
+  const change = findCodeChange?.(request);
+  if (change !== undefined)
     return {
       request: id,
       status: "void",
       ...ended(),
       input: state.requestInputs.get(id)?.input,
-      blockedBy: "INVALID_INPUT",
+      blockedBy: change,
     };
   const blockedBy = findObstacle?.(id, request, state, now);
   const left = listRemainingParties(request, state);

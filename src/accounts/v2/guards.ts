@@ -10,11 +10,17 @@ import {
   sha256,
   type ViewOf,
 } from "../../application/index.ts";
+import { markAsPlain, takesNoApprovals } from "../../application/guard.ts";
 import { CONSENT, type Consent } from "../../application/history/historyRecorder.ts";
-import { findOperation, type Operation, currentCall } from "../../application/running/operations.ts";
-import { toItemFailure } from "../../application/running/runBatchItems.ts";
+import {
+  findOperation,
+  getExecutionContext,
+  type Operation,
+  currentCall,
+} from "../../application/running/operations.ts";
+import { prepareRollback, toItemFailure } from "../../application/running/runBatchItems.ts";
 import { validate } from "../../application/schema.ts";
-import { findInputChange, library, makeFingerprint } from "../../application/storedInputs.ts";
+import { findReasonToEnd, library, makeRequestFingerprint, readWaitingInput } from "../../application/storedInputs.ts";
 import { dropUnknownFields } from "../../application/unknownFields.ts";
 import type { RoleOf } from "../v1/guards.ts";
 import { getAccount, toCaller, getNextChangeNumber, requireSigner } from "./members.ts";
@@ -168,7 +174,7 @@ export function allow<P, Input>(
       return next({ caller }, identity);
     },
   };
-  return guard as never;
+  return markAsPlain(guard) as never;
 }
 
 /**
@@ -364,11 +370,13 @@ export function findPostUpgradeRejection(
 ): string | undefined {
   const rule = (operation?.guard as Partial<WithApprovalRule<unknown>> | undefined)?.rule;
   if (operation === undefined || rule === undefined) return "PARTIES_CHANGED";
-  const sent = state.requestInputs.get(id)?.input;
+  const { input: sent, fingerprint } = state.requestInputs.get(id) ?? {};
   try {
-    const read = validate(operation.schema, sent);
-    // Reject the input if the new schema drops any field, because the parties approved all of them.
-    if ("problem" in read || dropUnknownFields(operation.schema, sent, read.value).length > 0) return "INVALID_INPUT";
+    const isChecked = library.isIsolated && fingerprint !== undefined;
+    const read = isChecked ? readWaitingInput(operation.schema, sent, fingerprint) : validate(operation.schema, sent);
+    if ("problem" in read) return "INVALID_INPUT";
+    // Without a fingerprint, reject the input if the new schema drops any field, because the parties approved all of them.
+    if (!isChecked && dropUnknownFields(operation.schema, sent, read.value).length > 0) return "INVALID_INPUT";
     if (!checksParties) return undefined;
     return findApprovalPolicyChange(request, rule, read.value, toCaller(request.approvals[0] as Signer), state);
   } catch (error) {
@@ -380,21 +388,20 @@ export function findPostUpgradeRejection(
 }
 
 export function storeRequestInput(id: string, name: string, input: unknown, state: State, context: CallContext): void {
-  const { schema } = findOperation(context, name) as Operation;
-  const read = library.isIsolated && makeFingerprint(schema, JSON.stringify(input), context.version);
-  state.requestInputs.set(id, { input, ...read });
+  const operation = findOperation(context, name) as Operation;
+  state.requestInputs.set(id, { input, ...makeRequestFingerprint(operation, input, context.time) });
 }
 
-/** Whether the present code lacks a request's operation, or would run it with another input than the approved one. */
-export function hasInputChanged(
-  id: string,
-  operation: Operation | undefined,
-  state: View,
-  { version }: Pick<Moment, "version">,
-): boolean {
-  if (!library.isIsolated) return false;
+/** Returns a failure code if isolated code has no operation that takes a request's approvals. */
+export function findLostOperation(operation: Operation | undefined): string | undefined {
+  return library.isIsolated && takesNoApprovals(operation?.guard) ? "PARTIES_CHANGED" : undefined;
+}
+
+/** Returns a failure code if isolated code cannot run a request, or only with another input than the approved one. */
+export function findCodeChange(id: string, operation: Operation | undefined, state: View): string | undefined {
+  if (!library.isIsolated) return undefined;
   const stored = { kind: "request", name: id, input: null, ...state.requestInputs.get(id) } as const;
-  return findInputChange(operation?.schema, stored, version) !== undefined;
+  return findLostOperation(operation) ?? (findReasonToEnd(operation, stored) && "INVALID_INPUT");
 }
 
 /** Returns a failure code if a pending request cannot currently run even with all approvals; otherwise undefined. */
@@ -413,10 +420,15 @@ export function findRequestBlocker(
     return "NO_ACCOUNT";
   if (request.version < now.version || operation === undefined)
     return findPostUpgradeRejection(id, request, operation, state);
+  if (findLostOperation(operation)) return "PARTIES_CHANGED";
   // The rule is missing if an application's own guard wraps the approval guard. The parties are not checked then.
   const rule = (operation.guard as Partial<WithApprovalRule<unknown>> | undefined)?.rule;
   try {
-    const read = validate(operation.schema, state.requestInputs.get(id)?.input);
+    const { input, fingerprint } = state.requestInputs.get(id) ?? {};
+    const read =
+      fingerprint && library.isIsolated
+        ? readWaitingInput(operation.schema, input, fingerprint)
+        : validate(operation.schema, input);
     if ("problem" in read) return "INVALID_INPUT";
     return rule && findApprovalPolicyChange(request, rule, read.value, toCaller(request.approvals[0] as Signer), state);
   } catch (error) {
@@ -430,8 +442,7 @@ function findIdenticalRequest(digest: string, state: State, context: CallContext
   if (id === undefined) return undefined;
   const request = state.operationRequests.get(id) as OpenRequest;
   if (endIfExpiredOrVoid(id, request, state, context)) return undefined;
-  const blocker = findRequestBlocker(id, request, findOperation(context, request.operation), state, context);
-  if (!blocker && !hasInputChanged(id, findOperation(context, request.operation), state, context))
+  if (!findRequestBlocker(id, request, findOperation(context, request.operation), state, context))
     return { id, request };
   endRequest(id, request, "void", state, context);
   return undefined;
@@ -527,7 +538,8 @@ export function approveRequest(
     request.version < version &&
     findPostUpgradeRejection(id, request, findOperation(context, request.operation), state);
   if (reason) return endRequestAsVoid({ status: "void", request: id, reason }, request, state, context);
-  const result = runWithApprovals(id, request, [...approvals, signer], state, context);
+  const mayUndo = library.isIsolated && context.isAlone;
+  const result = runWithApprovals(id, request, [...approvals, signer], state, context, mayUndo);
   return result.status === "void" ? endRequestAsVoid(result, request, state, context) : result;
 }
 
@@ -538,11 +550,21 @@ export function runWithApprovals(
   approvals: readonly Signer[],
   state: State,
   context: CallContext,
+  mayUndo = false,
 ): Approval | Voided {
-  if (hasInputChanged(id, findOperation(context, request.operation), state, context))
-    return { status: "void", request: id, reason: "INVALID_INPUT" };
+  const operation = findOperation(context, request.operation);
+  const reason = findCodeChange(id, operation, state);
+  if (reason !== undefined) return { status: "void", request: id, reason };
+  // Only running an application's own guard shows whether it wraps one that takes approvals.
+  const savepoint = mayUndo && !("rule" in (operation?.guard ?? {})) && getExecutionContext(context).savepoint;
+  if (savepoint) savepoint.set();
+  const undo = savepoint && prepareRollback(context);
   const approving = new ApprovalInProgress(id, { ...request, version: context.version, approvals });
   const result = context.call(request.operation, state.requestInputs.get(id)?.input, approving) as Approval | Voided;
+  if (!approving.isReceived && undo) {
+    undo();
+    return { status: "void", request: id, reason: "PARTIES_CHANGED" };
+  }
   // Fail if no approval guard received the request, as after a code change within a version. The operation would
   // otherwise have run with the approver as its caller.
   if (!approving.isReceived)

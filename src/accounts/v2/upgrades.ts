@@ -15,7 +15,7 @@ import {
   type KeptRequests,
   survivesUpgrade,
 } from "./upgradeForecast.ts";
-import { findPostUpgradeRejection, hasInputChanged, storeRequestInput } from "./guards.ts";
+import { findPostUpgradeRejection, storeRequestInput } from "./guards.ts";
 import { endRequest, hashOperationCall, isBeforeExpiry, registerRequest, computeStatus } from "./approvalRequests.ts";
 import { hasInbox, type Moment, type OpenRequest, type Signer, type State, type View } from "./state.ts";
 
@@ -91,9 +91,9 @@ function carryOverOrEndRequest(id: string, request: OpenRequest, state: State, c
   const status = computeStatus(request, state, context);
   if (status !== "waiting") return endRequest(id, request, status, state, context);
   const operation = findOperation(context, request.operation);
-  if (findPostUpgradeRejection(id, request, operation, state) || hasInputChanged(id, operation, state, context))
-    return endRequest(id, request, "void", state, context);
-  if (library.isIsolated) storeRequestInput(id, request.operation, state.requestInputs.get(id)?.input, state, context);
+  if (findPostUpgradeRejection(id, request, operation, state)) return endRequest(id, request, "void", state, context);
+  const stored = library.isIsolated ? state.requestInputs.get(id) : undefined;
+  if (stored && !stored.fingerprint) storeRequestInput(id, request.operation, stored.input, state, context);
   if (lacksDigest(request, state)) {
     const digest = hashOperationCall(
       request.operation,

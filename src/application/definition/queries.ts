@@ -66,7 +66,7 @@ function runQuery(
         (input as StoredInput[]).map((each) => {
           const found =
             each.kind === "job" ? findJob(definition.parts, each.name) : definition.operations.get(each.name);
-          return answerInputQuery(found?.schema, each, definition.version);
+          return answerInputQuery(found, each, context.time);
         }),
       );
     if (name === IDEMPOTENCY_KEY && definition.hasIdempotencyKeys)

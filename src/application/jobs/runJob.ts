@@ -16,7 +16,7 @@ import {
   type TransactionScope,
 } from "../running/operations.ts";
 import { validate } from "../schema.ts";
-import { findInputChange } from "../storedInputs.ts";
+import { library, readWaitingInput } from "../storedInputs.ts";
 import { convertTotal, findJob } from "./definition.ts";
 import { startTrackingMovedEntries, readMovedKeys } from "./movedEntries.ts";
 import { Piece } from "./pieces.ts";
@@ -72,12 +72,16 @@ export function refuseSubmittedJobPiece(parts: Parts, view: unknown, record: unk
 }
 
 /** Resolves a job's definition, input and range. Fails with JOB_CHANGED if this version cannot continue it. */
-function openJob(parts: Parts, state: unknown, record: JobRecord) {
+function openJob(parts: Parts, state: unknown, record: JobRecord, checksInput = false) {
   const refuseChange = (why: string): never =>
     failTransaction("JOB_CHANGED", `job ${record.name}: ${why}; cancel it, or keep its definition until it has ended`);
   const job = findJob(parts, record.name) ?? refuseChange("this version lacks it");
-  const read = validate(job.schema, record.input);
-  const input = "value" in read ? read.value : refuseChange("this version refuses its input");
+  const isChecked = checksInput && record.fingerprint !== undefined;
+  const read = isChecked
+    ? readWaitingInput(job.schema, record.input, record.fingerprint)
+    : validate(job.schema, record.input);
+  const input =
+    "value" in read ? read.value : refuseChange(isChecked ? read.problem : "this version refuses its input");
   const entries = job.over(input, state);
   if (!(entries instanceof StoredEntries))
     failTransaction("INVALID_SCHEDULE", `job ${record.name}: over must return a collection, or the result of its by()`);
@@ -97,10 +101,12 @@ function runJobPiece({ scope, parts, access, events }: PieceEnvironment, record:
   const { version } = scope.context;
   scope.recorder.runs(name, undefined);
   piece.reserve();
-  const { job, input, entries, range, source, noted, collection } = openJob(parts, scope.state, record);
-  const change = record.fingerprint && findInputChange(job.schema, { ...record, kind: "job" }, version);
-  if (change)
-    failTransaction("JOB_CHANGED", `job ${name}: ${change}; cancel it, or keep its schema until it has ended`);
+  const { job, input, entries, range, source, noted, collection } = openJob(
+    parts,
+    scope.state,
+    record,
+    library.isIsolated,
+  );
   // Restart from the beginning, because a new version may order the index differently. The visited set prevents
   // repeats.
   if (noted && (record.version !== version || record.source !== source)) record.movedCursor = record.cursor = undefined;

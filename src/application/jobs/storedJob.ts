@@ -5,8 +5,7 @@ import type { Principal } from "../guard.ts";
 import { writeSlabs } from "../indexes.ts";
 import { findNonJsonValue } from "../json.ts";
 import { failTransaction } from "../running/operations.ts";
-import { stringifyInput } from "../scheduling.ts";
-import { makeFingerprint } from "../storedInputs.ts";
+import { toStoredInput } from "../scheduling.ts";
 import { convertTotal, type DefinedJob } from "./definition.ts";
 import { stopTrackingMovedEntries } from "./movedEntries.ts";
 import { type PieceCall, schedulePiece } from "./pieces.ts";
@@ -67,7 +66,7 @@ export class StoredJob implements Job<unknown, unknown> {
         "INVALID_SCHEDULE",
         `job ${name}: start takes an id as text of at most ${ID_MAX_BYTES} bytes, and an input`,
       );
-    const json = stringifyInput(name, this.#job.schema, given);
+    const { json, ...fingerprint } = toStoredInput(name, this.#job.schema, given, context.time);
     const input: unknown = JSON.parse(json);
     if (this.#readRecord(id) !== undefined)
       failTransaction(
@@ -77,7 +76,7 @@ export class StoredJob implements Job<unknown, unknown> {
     const { time: startedAt, height, version } = context;
     schedulePiece(context.scheduler as Scheduler, { ...toJobScheduledCall({ name, id }), party: principal?.party });
     const record = { name, id, input, startedAt, height, version, total: this.#job.total, entries: 0 };
-    writeJobRecord(this.#state, { ...record, ...makeFingerprint(this.#job.schema, json, version) });
+    writeJobRecord(this.#state, { ...record, ...fingerprint });
   }
 
   cancel(id: string): boolean {

@@ -41,6 +41,16 @@ export function callWithFixedClock<V, K, R>(run: (value: V, key: K) => R, value:
   throw new TransactionFailed("NOT_DETERMINISTIC", why);
 }
 
+/** Calls a function for which the clock shows another time. */
+export function callAtTime<R>(time: number, run: () => R): R {
+  fixedTime = time;
+  try {
+    return run();
+  } finally {
+    fixedTime = undefined;
+  }
+}
+
 function stringify(result: unknown): string {
   return JSON.stringify(result instanceof Set ? [...result] : result);
 }

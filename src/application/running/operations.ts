@@ -6,8 +6,7 @@ import type { HistoryRecorder } from "../history/historyRecorder.ts";
 import type { NamedValue } from "../json.ts";
 import type { Parts } from "../parts.ts";
 import { isUnreservedScheduleKey, scheduleCall } from "../scheduling.ts";
-import { isPromise, type Schema, validate } from "../schema.ts";
-import { checked } from "../storedInputs.ts";
+import { isPromise, type Schema, validate, type ValidationResult } from "../schema.ts";
 
 export interface Operation {
   readonly schema: Schema;
@@ -27,6 +26,8 @@ export interface TransactionScope {
   readonly context: ExecutionContext;
   /** The identity as which the running operation acts, if a guard has set one in place of the signer. */
   principal: Principal | undefined;
+  /** The payload of the running scheduled call, if it has a fingerprint. */
+  checkedPayload?: string;
 }
 
 /** The values that `context.call` passes to a nested operation. */
@@ -49,14 +50,14 @@ export function failTransaction(code: string, message: string): never {
 
 /**
  * Preallocates the objects for one call of an operation, so that they can be included in the runtime's memory snapshot.
- * @returns a single-use function that makes the call with the JSON of its input
+ * @returns a single-use function that makes the call with the JSON of its input, and the schema's output if that is known
  */
 export function preallocateOperationCall(
   scope: TransactionScope,
   name: string,
   isAlone: boolean,
   nesting?: NestedCallOptions,
-): (sent: unknown) => unknown {
+): (sent: unknown, known?: ValidationResult) => unknown {
   const operation = scope.operations.get(name) ?? failInvalidInput(scope, name);
   const outer = nesting?.principal;
   let input: unknown;
@@ -82,10 +83,8 @@ export function preallocateOperationCall(
     isAlone,
     principal: outer,
   };
-  return (sent) => {
-    const isChecked = checked.schema === operation.schema && checked.input === sent;
-    if (isChecked) checked.schema = undefined;
-    const read = (isChecked && checked.read) || validate(operation.schema, sent);
+  return (sent, known) => {
+    const read = known ?? validate(operation.schema, sent);
     input = "value" in read ? read.value : failInvalidInput(scope, name);
     if (!call) return next();
     call.input = input;

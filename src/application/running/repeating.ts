@@ -1,9 +1,11 @@
 /** The guard (middleware) that makes a scheduled operation recur. */
+import type { Scheduler } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
-import { type Guard, onlyScheduled } from "../guard.ts";
-import { REPEATING_GUARD_SOURCE } from "../scheduling.ts";
-import { toCallPayload } from "../storedInputs.ts";
-import { getExecutionContext, failTransaction, findOperation, type Operation } from "./operations.ts";
+import { type Guard, markAsPlain, onlyScheduled } from "../guard.ts";
+import { findDifferences, getDeclaration, toFingerprint } from "../inputFingerprints.ts";
+import { REPEATING_GUARD_SOURCE, scheduleWithFingerprint } from "../scheduling.ts";
+import { library } from "../storedInputs.ts";
+import { getExecutionContext, failTransaction, findOperation, findScope, type Operation } from "./operations.ts";
 
 const INTERVAL_MIN_MS = 1_000;
 /** Number of left-out times that one run computes. It bounds the work, and covers every month since 1970. */
@@ -42,7 +44,7 @@ export function repeating<Input = unknown>(
     // Following the function through a long outage could exceed the steps of the call, which would end the repetition.
     return skipMissed ? step(after) : skipTimes(step, plannedAt, after);
   };
-  return {
+  return markAsPlain<ReturnType<typeof repeating<Input>>>({
     ...onlyScheduled,
     source: REPEATING_GUARD_SOURCE,
     ...(typeof every === "function" && { timeFunction: every }),
@@ -54,14 +56,28 @@ export function repeating<Input = unknown>(
         const { key, steps, plannedAt, hasRepeated, scheduledAt = plannedAt } = running;
         const at = hasRepeated ? null : findNextTime(plannedAt, skipMissed ? context.time : scheduledAt, call.input);
         if (at !== null) {
+          const { checkedPayload } = findScope(context);
           const { schema } = findOperation(context, call.name) as Operation;
-          const payload = toCallPayload(call.name, schema, JSON.stringify(call.sent), context.version);
-          const refusal = execution.scheduler?.schedule(key, at, payload, { steps, kind: "flexible", repeats: true });
+          // A call that an earlier file has scheduled gets its fingerprint with the next run.
+          const fingerprint =
+            library.isIsolated && checkedPayload === undefined
+              ? toFingerprint(getDeclaration(schema), findDifferences(call.sent, call.input), context.time)
+              : undefined;
+          const payload = checkedPayload ?? `{"${call.name}":${JSON.stringify(call.sent)}}`;
+          const terms = { steps, kind: "flexible", repeats: true } as const;
+          const refusal = scheduleWithFingerprint(
+            execution.scheduler as Scheduler,
+            key,
+            at,
+            payload,
+            fingerprint,
+            terms,
+          );
           if (refusal !== undefined) failTransaction(refusal.code, refusal.message);
         }
         return next({ scheduledFor: plannedAt });
       }),
-  };
+  });
 }
 
 function requireLater(next: number | null, after: number): number | null {

@@ -35,7 +35,6 @@ export function runBatchItems<Part, Outcome>(
 ): Outcome[] {
   const {
     events,
-    recorder,
     context: { savepoint },
   } = findScope(context);
   if (savepoint === undefined) return parts.map(run);
@@ -45,12 +44,7 @@ export function runBatchItems<Part, Outcome>(
   for (const part of parts) {
     const isFirst = outcomes.length === 0;
     if (!savepoint.set() && !isFirst) break;
-    const [emitted, forgetVersions] = [events.length, recorder.save()];
-    const undo = (): void => {
-      savepoint.rollBack();
-      forgetVersions();
-      events.length = emitted;
-    };
+    const [emitted, undo] = [events.length, prepareRollback(context)];
     const measure = (given: Outcome): number =>
       byteLength(encodeReceipt(given, events.slice(emitted))) - '{"ok":true,"result":'.length - skippedBytes;
     let outcome: Outcome;
@@ -71,6 +65,17 @@ export function runBatchItems<Part, Outcome>(
     outcomes.push(outcome);
   }
   return [...outcomes, ...parts.slice(outcomes.length).map(onSkipped)];
+}
+
+/** Returns the function that undoes all that follows the savepoint which has just been set. */
+export function prepareRollback(context: CallContext): () => void {
+  const { events, recorder, context: execution } = findScope(context);
+  const [emitted, forgetVersions] = [events.length, recorder.save()];
+  return () => {
+    execution.savepoint?.rollBack();
+    forgetVersions();
+    events.length = emitted;
+  };
 }
 
 /**

@@ -130,7 +130,7 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
     }
     case "CALLS_REFUSED": {
       const fault = describeRejectedCalls(describeCodeUnderTrial(proposal), "waiting", concern.calls);
-      const remedy = "Keep their operations and jobs and read their inputs as before, with defaults for new fields,";
+      const remedy = "Keep their operations and jobs and accept their inputs, for instance by defaults for new fields,";
       return {
         ...buildUnsafeChangeMessages([fault], remedy),
         refusedJson: { status: "trial failed", trials: concern.trials },

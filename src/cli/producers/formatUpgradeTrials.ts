@@ -56,11 +56,21 @@ export function listTrialWarnings(subject: string, trials: readonly NodeTrialRes
     ...warn(
       trial?.requestInputs?.ending,
       "cannot run # of the waiting requests",
-      "Their requesters must ask again, unless the schema reads these inputs as before.",
+      "Their requesters must ask again, unless the code takes these requests as before.",
     ),
     ...warn(
       trial?.requestInputs?.changed,
       "would run # of the waiting requests with another input than the approved one",
+      keepInputs,
+    ),
+    ...warn(
+      trial?.waitingCalls?.ending,
+      "changes the input of # of the waiting calls and jobs, so they would fail when they are due",
+      keepInputs,
+    ),
+    ...warn(
+      trial?.failedCalls?.ending,
+      "changes the input of # of the failed calls and jobs, so a retry would fail, too",
       keepInputs,
     ),
     ...warn(
@@ -143,8 +153,9 @@ function describeBackgroundMigration({ switchMs, totalMs, counted, collections }
   ].filter((line) => typeof line === "string");
 }
 
-function describeAcceptedCalls(title: string, { count, checked, refused, changed }: CheckedCalls): string {
-  const differing = changed ? `, but changes the input of ${changed.count}` : "";
+function describeAcceptedCalls(title: string, { count, checked, refused, ending, changed }: CheckedCalls): string {
+  const others = (ending?.count ?? 0) + (changed?.count ?? 0);
+  const differing = others > 0 ? `, but changes the input of ${others}` : "";
   const unchecked = checked < count ? `, and ${count - checked} were not checked` : "";
   return `${title}: the code accepts ${checked - refused} of ${count}${differing}${unchecked}.`;
 }

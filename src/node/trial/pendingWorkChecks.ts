@@ -72,7 +72,7 @@ export function checkScheduledCalls(comparison: Comparison): Pick<UpgradeTrial, 
 function validateCalls(calls: Iterable<Call>, count: number, comparison: Comparison): CheckedCalls {
   const { proposed, loadInForce, stored, onProgress, listsAll } = comparison;
   const examples = new Map<string, { key: string; message: string }>();
-  const changed = new MisfitList(listsAll);
+  const [ending, changed] = [new MisfitList(listsAll), new MisfitList(listsAll)];
   let [checked, refused] = [0, 0];
   for (const batch of toBatches(Iterator.from(calls).filter(({ key }) => key !== MIGRATION_CALL.key))) {
     const inputs = batch.map(({ payload }) => readCallInput(payload, stored));
@@ -87,8 +87,8 @@ function validateCalls(calls: Iterable<Call>, count: number, comparison: Compari
       const refusal = findRefusal(call, comparison);
       const message = (refusal ?? (finding && `${inputs[at]?.name}: ${finding.text}`))?.slice(0, MESSAGE_CHARACTERS);
       if (message === undefined) continue;
-      if (refusal === undefined && !finding?.ends) {
-        changed.add(`${call.key}: ${message}`);
+      if (refusal === undefined) {
+        (finding?.ends ? ending : changed).add(`${call.key}: ${message}`);
         continue;
       }
       refused++;
@@ -101,6 +101,7 @@ function validateCalls(calls: Iterable<Call>, count: number, comparison: Compari
     checked,
     refused,
     examples: [...examples.values()],
+    ...(ending.found.count > 0 && { ending: ending.found }),
     ...(changed.found.count > 0 && { changed: changed.found }),
   };
 }

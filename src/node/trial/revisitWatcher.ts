@@ -2,6 +2,7 @@
  * Notices a loop of a migration that meets an entry which the migration has added since the loop began. A loop reads the
  * state in pages, and each page begins next to a row of the one before.
  */
+import { equalBytes } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { State } from "../../../chain/state/state.ts";
 import { isEntryKey } from "../../application/indexes.ts";
@@ -17,16 +18,22 @@ type Revisits = Map<string, { isUndone: boolean; isPassedOn: boolean }>;
 
 export class WatchedState extends State {
   #watch: { readonly stored: StateView; readonly revisits: Revisits } | undefined;
+  #hasTurnedBack = false;
   /** For each added entry, the number of those that were added before it. */
   readonly #added = new Map<string, number>();
   /** For each bound from which a loop may go on, the number of entries that were added before that loop began. */
   #positions = [new Map<string, number>(), new Map<string, number>()] as const;
 
-  /** @param stored the state before the migration */
-  watch<T>(stored: StateView, migrate: () => T): T & { readonly revisits: Revisits } {
+  /**
+   * @param stored the state before the migration
+   * @returns with `turnsBack`, whether a loop has undone its own work: it has deleted an entry that it had added, and
+   * restored one that it had deleted. A loop that only works off its own entries may be meant so
+   */
+  watch<T>(stored: StateView, migrate: () => T): T & { readonly revisits: Revisits; readonly turnsBack: boolean } {
     const { revisits } = (this.#watch = { stored, revisits: new Map() });
     try {
-      return { ...migrate(), revisits };
+      const result = migrate();
+      return { ...result, revisits, turnsBack: this.#hasTurnedBack && revisits.values().some((each) => each.isUndone) };
     } finally {
       this.#watch = undefined;
       this.#added.clear();
@@ -50,8 +57,11 @@ export class WatchedState extends State {
   }
 
   override put(key: string, value: Uint8Array): void {
-    const isNew = this.#watch && isEntryKey(key) && !this.#added.has(key) && !this.#watch.stored.get(key);
-    if (isNew) this.#added.set(key, this.#added.size);
+    if (this.#watch && isEntryKey(key) && !this.#added.has(key)) {
+      const before = this.#watch.stored.get(key);
+      if (before === undefined) this.#added.set(key, this.#added.size);
+      else if (this.#watch.revisits.size > 0 && equalBytes(before, value) && !this.get(key)) this.#hasTurnedBack = true;
+    }
     super.put(key, value);
   }
 

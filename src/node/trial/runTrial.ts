@@ -110,13 +110,15 @@ export function runTrial(
       : `its migration threw ${formatErrorWithLocation(error)}`;
   };
   const chain = new TrialChain({ ...setting, application, unprepared }, copy, place);
-  const { written, durationMs, longestStepMs, endMs, revisits } = state.watch(stored, () => chain.runUpgrade());
+  const { written, durationMs, longestStepMs, endMs, revisits, turnsBack } = state.watch(stored, () =>
+    chain.runUpgrade(),
+  );
   const continuesMigration = tried.application === decided.application && readMigrationProgress(stored) !== undefined;
   const revisited = new MisfitList(listsAll);
   for (const key of revisits.keys()) revisited.add(describeMisfit(key, "is added by a loop, which then meets it"));
-  if (revisits.values().some(({ isUndone }) => isUndone)) {
+  if (turnsBack) {
     const remedy = "Read the old entries before you write, as in: for (const [key, value] of [...totals.entries()])";
-    const why = `its migration meets entries that it has just written, and deletes them:${describeMisfits(revisited.found)}`;
+    const why = `its migration meets entries that it has just written, and turns them back:${describeMisfits(revisited.found)}`;
     return { state: "fails", height, because: `${why}\n${remedy}`, corrupts: true };
   }
   if (because !== undefined) return { state: "fails", height, because, ...(continuesMigration && { stalls: true }) };

@@ -2,6 +2,7 @@
  * Triggers the lazy initialization of schemas and built-ins before the node snapshots the runtime's memory. Anything
  * not initialized by then is initialized again in every call.
  */
+import { getDeclaration } from "../../application/inputFingerprints.ts";
 import { toJsonSchema, type Schema, validate } from "../../application/schema.ts";
 import { compileSchema, type Zod } from "./compiledSchemas.ts";
 
@@ -63,6 +64,7 @@ export function warmUp(newest: Schemas, previous: Schemas | undefined, zods: rea
       const json = toJsonSchema(schema) ?? {};
       budget.left -= estimateWarmUpCost(json);
       if (budget.left < 0 && index >= required) break;
+      getDeclaration(schema, json);
       for (const sample of buildSampleInputs(json)) validate(schema, JSON.parse(sample));
     }
     for (const schema of schemas) if (budget.left > 0) compileSchema(schema, zods, budget);

@@ -1,10 +1,13 @@
 /** Waiting requests, scheduled calls and jobs across other code: what the trial says, and what then runs. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { z } from "zod";
-import { accounts, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
+import * as v1 from "../../../src/accounts/v1/index.ts";
+import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import { application, collection, onlyScheduled, repeating } from "../../../src/application/index.ts";
-import { library } from "../../../src/application/storedInputs.ts";
+import { INPUT_QUERY, library } from "../../../src/application/storedInputs.ts";
 import { describeUpgradeTrials, listTrialWarnings } from "../../../src/cli/producers/formatUpgradeTrials.ts";
+import { listTrialConcerns } from "../../../src/governance/upgradeTrials.ts";
+import { forbidsSigning } from "../../../src/governance/safetyConcern.ts";
 import { describeRequestNow, requireExpectedRequest } from "../../../src/gateway/requests.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 import { foundState, tryCode } from "./trialFixture.ts";
@@ -14,13 +17,15 @@ const organisations = { north: { title: "Ltd", admins: { ann: keyOf("ann"), bob:
 const FIRST = z.object({ id: z.string(), amount: z.int(), holdback: z.int().default(0) });
 const INPUT = { id: "may", amount: 1_000, holdback: 400 };
 
-function defineDesk(given: z.ZodType, inbox = true) {
+function defineDesk(given: z.ZodType, inbox = true, guard: object = approvedBy({ count: 2 })) {
   const schema = given as typeof FIRST;
   const toNet = ({ amount, holdback = 0 }: z.input<typeof FIRST>) => amount - holdback;
   return application("desk", { paid: collection<number>(), once: collection<number>() })
     .use(accounts({ organisations, inbox: inbox as true }))
     .genesis(z.any(), (_, { once }) => once.set("entry", 1))
-    .operation("settle", schema, approvedBy({ count: 2 }), (input, { paid }) => paid.set("request", toNet(input)))
+    .operation("settle", schema, guard as ReturnType<typeof approvedBy>, (input, { paid }) =>
+      paid.set("request", toNet(input)),
+    )
     .operation("later", schema, onlyScheduled, (input, { paid }) => paid.set("call", toNet(input)))
     .operation("hourly", schema, repeating(HOUR), (input, { paid }) => paid.set("repeated", toNet(input)))
     .job("bill", schema, {
@@ -60,22 +65,231 @@ function finish({ chain, request }: ReturnType<typeof begin>, next: ReturnType<t
 
 const payAll = (net: number) => ({ status: "waiting", paid: { request: net, call: net, repeated: net, job: net } });
 const RENAMED = z.object({ id: z.string(), amount: z.int(), withheld: z.int().default(0) });
-const MISTAKES = [
-  ["renames an optional field", RENAMED, 'loses the field "holdback"'],
-  ["changes a value", FIRST.extend({ id: z.string().toUpperCase() }), 'id: "may" becomes "MAY"'],
-  ["demands a further field", FIRST.extend({ reason: z.string() }), "is refused: reason"],
-] as const;
+const OPTIONAL = FIRST.extend({ holdback: z.int().optional() });
+const LINE = z.object({ cents: z.int(), fee: z.int().default(1) });
+const LISTED = FIRST.extend({ lines: z.array(LINE) });
+const LONG = { ...INPUT, lines: Array.from({ length: 100 }, (_, cents) => ({ cents, ...(cents < 99 && { fee: 5 }) })) };
+const UNSENT = { id: "may", amount: 1_000 };
+const SURPLUS = { ...INPUT, memo: "m" };
+const withDefault = (holdback: number) => FIRST.extend({ holdback: z.int().default(holdback) });
+const withNet = (factor: number) => FIRST.transform((input) => ({ ...input, net: factor * input.amount }));
+const inCents = (factor: number) => FIRST.extend({ amount: z.int().transform((euros) => factor * euros) });
+const withNote = (schema: z.ZodObject) => schema.extend({ note: z.string().optional() });
+const CONVERTING = FIRST.extend({ id: z.string().toUpperCase(), amount: z.coerce.number() });
+const FEES = withDefault(400).extend({ fee: z.int().default(1) });
+const MUTATING = z.preprocess((input: typeof INPUT) => Object.assign(input, { id: input.id.toUpperCase() }), FIRST);
+
+/** Each row has the schemas before and after, the input, and a part of the trial's text. */
+const MISTAKES: readonly [string, z.ZodType, z.ZodType, object, string][] = [
+  ["renames a field", FIRST, RENAMED, INPUT, "holdback: 400 vanishes"],
+  ["drops a field", FIRST, FIRST.omit({ holdback: true }), INPUT, "holdback: 400 vanishes"],
+  ["changes a value", FIRST, FIRST.extend({ id: z.string().toUpperCase() }), INPUT, 'id: "may" becomes "MAY"'],
+  ["changes a default", withDefault(400), withDefault(0), UNSENT, "holdback: 400 becomes 0"],
+  ["removes a default", withDefault(400), OPTIONAL, UNSENT, "holdback: 400 vanishes"],
+  ["gives an optional field a default", OPTIONAL, withDefault(400), UNSENT, "holdback: 400 is new"],
+  ["renames a field whose default applies", withDefault(400), RENAMED, UNSENT, "holdback: 400 vanishes"],
+  [
+    "renames a field of a loose object",
+    OPTIONAL.loose(),
+    withNote(FIRST.omit({ holdback: true })).loose(),
+    INPUT,
+    '"holdback"',
+  ],
+  ["renames a field and makes its object loose", FIRST, FIRST.omit({ holdback: true }).loose(), INPUT, '"holdback"'],
+  ["renames a field and reads a surplus one", FIRST, RENAMED.extend({ memo: z.string() }), SURPLUS, "holdback: 400"],
+  ["reads a surplus field", FIRST, FIRST.extend({ memo: z.string().optional() }), SURPLUS, 'memo: "m" is new'],
+  ["converts a value differently", inCents(100), inCents(10), INPUT, "becomes 10000"],
+  ["computes another field differently", withNet(1), withNet(2), INPUT, "net: "],
+  [
+    "moves a value into another field",
+    FIRST,
+    FIRST.transform(({ holdback: withheld, ...rest }) => ({ ...rest, withheld })),
+    INPUT,
+    "holdback: 400 vanishes",
+  ],
+  ["renames a field of a long input", LISTED, RENAMED.extend({ lines: z.array(LINE) }), LONG, "holdback: 400 vanishes"],
+  [
+    "changes a default of a long list",
+    LISTED,
+    FIRST.extend({ lines: z.array(LINE.extend({ fee: z.int().default(2) })) }),
+    LONG,
+    "lines.99.fee: 1 becomes 2",
+  ],
+  [
+    "shortens a list",
+    LISTED,
+    FIRST.extend({ lines: z.array(LINE).transform((lines) => lines.slice(0, 99)) }),
+    LONG,
+    "lines.99: ",
+  ],
+];
+
+const HARMLESS: readonly [string, z.ZodType, z.ZodType, object][] = [
+  ["adds an optional field", FIRST, withNote(FIRST), INPUT],
+  ["adds an optional field beside a default", withDefault(400), withNote(withDefault(400)), UNSENT],
+  ["adds an optional field to a loose object", FIRST.loose(), withNote(FIRST).loose(), SURPLUS],
+  ["adds an optional field to a schema that converts", CONVERTING, withNote(CONVERTING), { ...INPUT, amount: "1000" }],
+  ["adds a field with a default", withDefault(400), withDefault(400).extend({ fee: z.int().default(1) }), UNSENT],
+  [
+    "adds a default to a long list",
+    LISTED,
+    FIRST.extend({ lines: z.array(LINE.extend({ tax: z.int().default(7) })) }),
+    LONG,
+  ],
+  ["changes a default that does not apply", withDefault(0), withDefault(1), INPUT],
+  ["removes an optional field that nobody has sent", withNote(FIRST), FIRST, INPUT],
+  ["reorders the fields", FEES, z.object(Object.fromEntries(Object.entries(FEES.shape).reverse())), UNSENT],
+  ["keeps ignoring a surplus field", FIRST, FIRST, SURPLUS],
+  ["keeps a schema that changes its argument", MUTATING, MUTATING, INPUT],
+];
+
+/** Runs a function with the library of an earlier file, which is also that of trusted code. */
+function asEarlierCode<T>(run: () => T): T {
+  library.isIsolated = false;
+  const result = run();
+  library.isIsolated = true;
+  return result;
+}
+
+/** Hides the query of the trial, which code up to release 0.7.0 lacks. */
+function withoutQuery<A extends ReturnType<typeof defineDesk>>(code: A): A {
+  const ask = code.ask.bind(code);
+  return Object.assign(code, {
+    ask: (...[name, ...rest]: Parameters<typeof ask>) => (name === INPUT_QUERY ? undefined : ask(name, ...rest)),
+  });
+}
+
+const isRefused = (trial: ReturnType<typeof tryCode>) =>
+  [...listTrialConcerns([{ node: "a", trial }], false)].some((each) => forbidsSigning(each, false));
 
 describe("In isolated code", () => {
   beforeEach(() => void (library.isIsolated = true));
   afterEach(() => void (library.isIsolated = false));
 
-  test.each(MISTAKES)("A fix that %s ends all waiting work, and its trial says so", (_, schema, text) => {
-    const begun = begin();
-    const report = tryCode(begun.first, defineDesk(schema), begun.chain);
-    expect(report.requestInputs?.ending).toEqual({ count: 1, examples: [expect.stringContaining(text)] });
-    expect(report.waitingCalls).toMatchObject({ count: 3, refused: 3 });
-    expect(finish(begun, defineDesk(schema))).toEqual({ status: "void", paid: {} });
+  describe.each(["fix", "new version"])("A %s", (kind) => {
+    const tryAndFinish = (before: z.ZodType, after: z.ZodType, input: object) => {
+      const begun = begin(before, input);
+      const next =
+        kind === "fix" ? defineDesk(after) : defineDesk(after).upgradeFrom(begun.first, {}).use(keepRequests());
+      const trial = tryCode(begun.first, next, begun.chain);
+      return { trial, warnings: listTrialWarnings("it", [{ node: "a", trial }]), outcome: finish(begun, next) };
+    };
+
+    test.each(MISTAKES)(
+      "that %s ends all waiting work, and its trial warns of that",
+      (_, before, after, input, text) => {
+        const { trial, warnings, outcome } = tryAndFinish(before, after, input);
+        expect(outcome).toEqual({ status: "void", paid: {} });
+        expect(warnings).toEqual([
+          expect.stringContaining("cannot run 1 of the waiting requests"),
+          expect.stringContaining("3 of the waiting calls and jobs, so they would fail"),
+        ]);
+        for (const warning of warnings) expect(warning).toContain(text);
+        expect(isRefused(trial)).toBe(false);
+      },
+    );
+
+    test.each(HARMLESS)("that %s lets all waiting work run", (_, before, after, input) => {
+      const { warnings, outcome } = tryAndFinish(before, after, input);
+      expect({ warnings, outcome }).toEqual({ warnings: [], outcome: payAll(600) });
+    });
+  });
+
+  describe.each([
+    ["trusted code", (code: ReturnType<typeof defineDesk>) => code, true],
+    ["a file of release 0.7.0", withoutQuery, false],
+  ])("After %s, the trial", (_, adapt, knowsJobs) => {
+    const tryAfter = (before: z.ZodType, after: z.ZodType, input: object) => {
+      const { first, chain } = asEarlierCode(() => begin(before, input));
+      return tryCode(adapt(first), defineDesk(after), chain);
+    };
+
+    test.each(MISTAKES)("names the work of a fix that %s", (title, before, after, input) => {
+      // Nothing shows that a job of such a file has ignored a field, or filled in one that is gone.
+      const count = knowsJobs || !["reads a surplus field", "removes a default"].includes(title) ? 3 : 2;
+      const trial = tryAfter(before, after, input);
+      expect(trial).toMatchObject({ requestInputs: { changed: { count: 1 } }, waitingCalls: { changed: { count } } });
+      expect(isRefused(trial)).toBe(false);
+    });
+
+    test("names no request or call for an added optional field", () => {
+      const trial = tryAfter(withDefault(400), withNote(withDefault(400)), { ...UNSENT, memo: "m" });
+      expect(trial.requestInputs?.changed.count).toBe(0);
+      expect(trial.waitingCalls?.changed?.examples).toEqual(
+        knowsJobs ? undefined : [expect.stringMatching(/^cairn.job/)],
+      );
+    });
+  });
+
+  test.each(MISTAKES)("The trial of a fix that %s names a request of accounts/v1", (_, before, after, input) => {
+    const define = (schema: z.ZodType) =>
+      application("desk", { paid: collection<number>() })
+        .use(v1.accounts({ organisations }))
+        .operation("settle", schema, v1.approvedBy(2, "admin"), () => "paid");
+    const first = define(before);
+    const chain = testChain(first, { trusted: true });
+    chain.as("ann").settle(input);
+    expect(tryCode(first, define(after), chain).requestInputs).toMatchObject({ count: 1, changed: { count: 1 } });
+  });
+
+  test("A default that reads the clock lets all waiting work run", () => {
+    const stamped = FIRST.extend({ at: z.number().default(() => Date.now()) });
+    expect(finish(begin(stamped), defineDesk(withNote(stamped)))).toEqual(payAll(600));
+  });
+
+  test("A fix that refuses the input of waiting calls is refused", () => {
+    const [begun, next] = [begin(), defineDesk(FIRST.extend({ reason: z.string() }))];
+    const trial = tryCode(begun.first, next, begun.chain);
+    expect([trial.waitingCalls?.refused, trial.requestInputs?.ending.count, isRefused(trial)]).toEqual([3, 1, true]);
+    expect(finish(begun, next)).toEqual({ status: "void", paid: {} });
+  });
+
+  test("A repeating call of an earlier file is protected from its next run on", () => {
+    const begun = asEarlierCode(() => begin());
+    begun.chain.time += HOUR;
+    begun.chain.state.paid.delete("repeated");
+    expect(finish(begun, defineDesk(RENAMED)).paid).not.toHaveProperty("repeated");
+  });
+
+  describe.each([true, false])("A request (inbox: %s)", (inbox) => {
+    const bare = () =>
+      application("desk", { paid: collection<number>(), once: collection<number>() }).use(
+        accounts({ organisations, inbox: inbox as true }),
+      );
+    const pay = (_: unknown, { paid }: { paid: { set(key: string, value: number): void } }) => paid.set("request", 1);
+
+    test.each([
+      ["is removed", () => bare()],
+      ["loses its guard", () => bare().operation("settle", FIRST, pay)],
+      ["only needs a role", () => defineDesk(FIRST, inbox, allow("admin" as never))],
+    ])("whose operation %s is void, and the trial says so", (_, define) => {
+      const { first, chain, request } = begin(FIRST, INPUT, inbox);
+      expect(tryCode(first, define(), chain).requestInputs?.ending.count).toBe(1);
+      const after = chain.upgrade(define() as typeof first, { finish: false });
+      expect(after.query.requestStatus({ request })?.status).toBe("void");
+      expect(after.query.pendingApprovals({ account: "north/bob" }).requests).toEqual([]);
+      expect(after.as("bob").approve({ request }).result).toMatchObject({ status: "void", reason: "PARTIES_CHANGED" });
+      expect(after.state.operationRequests.get(request)?.status).toBe("void");
+    });
+
+    test.each([
+      ["ends", allow(), "void", undefined],
+      ["runs", approvedBy({ count: 2 }), "executed", 600],
+    ])("%s at its approval, as the guard that the application wraps demands", (_, inner, status, paid) => {
+      const { chain, request } = begin(FIRST, INPUT, inbox);
+      const own = { run: (...given: unknown[]) => Reflect.apply(inner.run, inner, given) };
+      const after = chain.upgrade(defineDesk(FIRST, inbox, own), { finish: false });
+      expect(after.as("bob").approve({ request }).result.status).toBe(status);
+      expect([after.state.operationRequests.get(request)?.status, after.state.paid.get("request")]).toEqual([
+        status,
+        paid,
+      ]);
+    });
+  });
+
+  test("An inbox leaves out a request whose input the code would change", () => {
+    const after = begin().chain.upgrade(defineDesk(RENAMED), { finish: false });
+    expect(after.query.pendingApprovals({ account: "north/bob" }).requests).toEqual([]);
   });
 
   test.each([true, false])("An approval records the end of a request that cannot run (inbox: %s)", (inbox) => {
@@ -102,41 +316,6 @@ describe("In isolated code", () => {
     await expect(repeatCall()).rejects.toMatchObject({ answer: { status: 400, body: { code: "REQUEST_VOID" } } });
   });
 
-  const CONVERTING = FIRST.extend({ id: z.string().toUpperCase(), amount: z.coerce.number() });
-  test.each([
-    ["adds a field with a default", FIRST, FIRST.extend({ fee: z.int().default(1) }), INPUT],
-    [
-      "keeps a schema that converts",
-      CONVERTING,
-      CONVERTING.extend({ note: z.string().optional() }),
-      { ...INPUT, amount: "1000" },
-    ],
-    ["keeps ignoring a surplus field", FIRST, FIRST, { ...INPUT, surplus: 1 }],
-  ])("A fix that %s lets all waiting work run", (_, schema, next, input) => {
-    const begun = begin(schema, input);
-    const report = tryCode(begun.first, defineDesk(next), begun.chain);
-    expect(listTrialWarnings("it", [{ node: "a", trial: report }])).toEqual([]);
-    expect(report.waitingCalls).toEqual({ count: 3, checked: 3, refused: 0, examples: [] });
-    expect(finish(begun, defineDesk(next))).toEqual(payAll(600));
-  });
-
-  test("A fix that converts a value differently ends all waiting work", () => {
-    const toCents = (factor: number) => FIRST.extend({ amount: z.int().transform((euros) => factor * euros) });
-    expect(finish(begin(toCents(100)), defineDesk(toCents(10)))).toEqual({ status: "void", paid: {} });
-  });
-
-  test("A new version may convert waiting inputs, and its trial names the change", () => {
-    const begun = begin();
-    const doubled = defineDesk(FIRST.extend({ amount: z.int().transform((amount) => 2 * amount) }));
-    const next = doubled.upgradeFrom(begun.first, {}).use(keepRequests(["settle"]));
-    const warnings = listTrialWarnings("it", [{ node: "a", trial: tryCode(begun.first, next, begun.chain) }]);
-    expect(warnings).toEqual([
-      expect.stringMatching(/1 of the waiting requests[^]*amount: 1000 becomes 2000/),
-      expect.stringMatching(/3 of the waiting calls[^]*amount: 1000 becomes 2000/),
-    ]);
-    expect(finish(begun, next)).toEqual(payAll(1_600));
-  });
-
   test("The trial does not advise keepRequests for kept requests that the new version refuses", () => {
     const { first, chain } = begin();
     const strict = () => defineDesk(FIRST.extend({ reason: z.string() })).upgradeFrom(first, {});
@@ -146,20 +325,6 @@ describe("In isolated code", () => {
     };
     expect(describe(strict())).toContain("keepRequests");
     expect(describe(strict().use(keepRequests()))).toMatch(/^(?![^]*keepRequests)[^]*is refused: reason/);
-  });
-
-  test("The trial names the lost fields of the work that earlier code has stored", () => {
-    library.isIsolated = false;
-    const begun = begin();
-    library.isIsolated = true;
-    const report = tryCode(begun.first, defineDesk(RENAMED), begun.chain);
-    expect(report).toMatchObject({ requestInputs: { changed: { count: 1 } }, waitingCalls: { changed: { count: 3 } } });
-  });
-
-  test("A call with a long input is not checked, and the trial names its lost field", () => {
-    const begun = begin(FIRST, { ...INPUT, id: "m".repeat(2_000) });
-    expect(tryCode(begun.first, defineDesk(RENAMED), begun.chain).waitingCalls?.changed?.count).toBe(2);
-    expect(finish(begun, defineDesk(RENAMED))).toEqual({ status: "void", paid: { call: 1_000, repeated: 1_000 } });
   });
 
   test("A surplus field does not end the work that earlier code has stored", () => {
@@ -202,6 +367,24 @@ describe("The trial of a migration", () => {
     const because = expect.stringMatching(/meets entries that it has just written[^]*\["north","2026-04"\]/);
     expect(tryCode(first, swapKeys(false), foundState(first))).toMatchObject({ works: false, because });
     expect(tryCode(first, swapKeys(true), foundState(first))).toMatchObject({ works: true });
+  });
+
+  test("A loop that works off its own entries passes with a warning", () => {
+    const next = application("books", { totals }).upgradeFrom(
+      first,
+      { totals: "migrated" },
+      {
+        *migrate(state) {
+          for (const [[month, name], cents] of state.totals.entries()) {
+            state.totals.delete([month, name]);
+            if (month.startsWith("2026")) state.totals.set([`due ${month}`, name], cents);
+            else state.totals.set([month.replace("due 2026", "2025"), name], cents);
+            yield;
+          }
+        },
+      },
+    );
+    expect(tryCode(first, next, foundState(first))).toMatchObject({ works: true, revisited: { count: 4 } });
   });
 
   test("A loop that skips its temporary entries passes with a warning if a later loop deletes them", () => {

@@ -212,7 +212,7 @@ export default application("odd", {}).operation("run", any, guard, (count, _, { 
       isolated.execute(encodePayload({ run: 1e5 }), newState(), { ...BLOCK, scheduler: scheduler(noted), stepsMax });
     expect(() => run(1_000_000)).toThrow("more than 1000000 steps");
     run(50_000_000);
-    const fingerprint = "   \t    ";
+    const fingerprint = " ";
     expect(noted).toEqual([["key", 9, `{"run":1}${fingerprint}`, { steps: 200_000, party: "north" }]]);
   });
 
