@@ -40,7 +40,7 @@ export interface BlockNode {
   execution: Execution | undefined;
 }
 
-/** Why a block is invalid, by its own content or that of an ancestor. */
+/** The reason why a block is invalid, by its own content or that of an ancestor. */
 export interface InvalidReason {
   readonly code: string;
   readonly detail: string;

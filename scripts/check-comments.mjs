@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { findFiles } from "./find-files.mjs";
 
 /** These words begin half a sentence, whose subject only the code below tells. */
-const HALF_SENTENCE = /\/\*\* (Of|As|By|Its|Those|Told|That|Whoever|Whom) /;
+const HALF_SENTENCE = /\/\*\* (Of|As|By|Its|Those|Told|That|It|What|Where|Who|Whoever|Whom) /;
 const SOURCES = "{base,chain,consensus,net,src,tools,test,examples,templates}/**/*.ts";
 
 // The checks in test/project quote bad comments.

@@ -1,6 +1,6 @@
 /**
- * The cost of a transaction in steps: the steps of its sandboxed code, plus fees for its size, its signature and
- * its handling.
+ * The cost of a transaction in steps: the steps of its sandboxed code, plus fees for its size, its signature and its
+ * handling.
  */
 import { toBinaryString } from "../../base/bytes.ts";
 import { hasSignatureField } from "../block/transaction.ts";

@@ -1,7 +1,7 @@
 /**
- * Routes document requests to the document's holders, and routes answers back over the same
- * connections. Frames follow the transport's routes but omit its envelope, because a relay without this feature would
- * penalize an unknown payload. A relay stores no file data.
+ * Routes document requests to the document's holders, and routes answers back over the same connections. Frames follow
+ * the transport's routes but omit its envelope, because a relay without this feature would penalize an unknown payload.
+ * A relay stores no file data.
  */
 import { EMPTY_BYTES, toHex } from "../../base/bytes.ts";
 import type { PeerKey } from "../../base/key.ts";

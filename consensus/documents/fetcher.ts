@@ -1,7 +1,7 @@
 /**
- * Fetches missing document files, in pieces, from other nodes that store them. Each file counts towards the
- * quota of one organisation, its "payer". Payers are served round-robin, so a sender that delivers nothing delays only
- * its own documents. A "round" requests a chunk from each candidate node, one after another.
+ * Fetches missing document files, in pieces, from other nodes that store them. Each file counts towards the quota of
+ * one organisation, its "payer". Payers are served round-robin, so a sender that delivers nothing delays only its own
+ * documents. A "round" requests a chunk from each candidate node, one after another.
  */
 import { computeBackoffMs } from "../../base/backoff.ts";
 import type { PeerKey } from "../../base/key.ts";

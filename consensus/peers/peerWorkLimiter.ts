@@ -54,8 +54,8 @@ const SLOWDOWN_MAX = 10;
 const THROTTLED_WEIGHT = 16;
 
 /**
- * The flows of a connection, which are rate-limited separately. Relayed frames have their own flows,
- * because an honest peer does not control how much it relays.
+ * The flows of a connection, which are rate-limited separately. Relayed frames have their own flows, because an honest
+ * peer does not control how much it relays.
  */
 export const FLOWS = {
   urgent: { lane: "urgent", isRelayed: false },

@@ -1,7 +1,7 @@
 /**
  * Decides which producers may sign next, for verifiers that follow producer changes without the blocks: a node that is
- * far behind, the admission to a private chain, and a light client (docs/design/protocol.md, section 3, "Who
- * signs next").
+ * far behind, the admission to a private chain, and a light client (docs/design/protocol.md, section 3, "Who signs
+ * next").
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import { findPartitionPoint } from "../../base/binarySearch.ts";

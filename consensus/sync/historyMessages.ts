@@ -7,10 +7,7 @@ import { bytes, type Decoded, message, uint } from "../../base/codec.ts";
 /** The feature name that a node lists in its Init message if it serves old blocks for backfill. */
 export const HISTORY_FEATURE = "history/1";
 
-/**
- * Maximum size of one piece of a page of old blocks. Only a page with a single large block needs several
- * chunks.
- */
+/** Maximum size of one piece of a page of old blocks. Only a page with a single large block needs several chunks. */
 export const HISTORY_PIECE_BYTES = 4 * 1024 * 1024;
 
 /** Requests one chunk of the page of old blocks that ends with block `to`. */

@@ -24,7 +24,7 @@ export const OFFER_STEPS_MAX = 256;
 export const OFFER_MAX_BYTES = 2 * 1024 * 1024;
 
 /**
- * Values of a snapshot request's `piece` field: the offer, the list of chunk hashes, and the parts, numbered from
+ * Values of a snapshot request's `piece` field: the offer, the list of part hashes, and the parts, numbered from
  * `parts` on.
  */
 export const PIECE_INDEX = { offer: 0, hashes: 1, parts: 2 } as const;

@@ -1,6 +1,6 @@
 /**
- * Records the parts that an audit has checked. Its height does not tell them, because a later backup
- * run can fill a gap or rewrite a part below it.
+ * Records the parts that an audit has checked. Its height does not tell them, because a later backup run can fill a gap
+ * or rewrite a part below it.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";

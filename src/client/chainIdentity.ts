@@ -25,7 +25,7 @@ interface IdentityRequest {
 }
 
 export class ChainIdentityCache {
-  /** Why no node has told the identity to the calls that wait for it. */
+  /** The reason why no node has told the identity to the calls that wait for it. */
   readonly outage: Outage = {};
   readonly #caller: HttpCaller;
   readonly #ask: (signal: AbortSignal, timeoutMs: number) => Promise<ChainIdentity>;

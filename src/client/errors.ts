@@ -32,7 +32,7 @@ export interface ClientErrorDetails {
   readonly nodeCode?: string;
   /** The code that the application gave to `fail`. */
   readonly applicationCode?: string;
-  /** With IDEMPOTENCY_KEY_CONFLICT: the transaction that has used the key. */
+  /** The transaction that has used the key, if the code is IDEMPOTENCY_KEY_CONFLICT. */
   readonly usedBy?: { readonly id: string; readonly height: number };
   /** Details of the node's error. */
   readonly nodeDetails?: unknown;

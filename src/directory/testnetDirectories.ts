@@ -27,7 +27,7 @@ export interface NetworkPlan {
   readonly hosts: readonly string[];
   /** Time of the genesis, in ms since the epoch. */
   readonly time: number;
-  /** Who must approve a change of the producers; default: a quorum. */
+  /** The approvals that a change of the producers needs; default: a quorum. */
   readonly approval?: ProducerApproval;
   /** The chain's application. Default: the built-in key-value store. */
   readonly application?: ChosenApplication | undefined;

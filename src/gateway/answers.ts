@@ -1,4 +1,4 @@
-/** What a gateway answers. The status alone tells a caller what to do, and a problem has the form of RFC 9457. */
+/** Builds a gateway's answers. The status alone tells a caller what to do, and a problem has the form of RFC 9457. */
 import { ClientError } from "../client/index.ts";
 
 export const STATUS = {

@@ -39,7 +39,7 @@ interface ChainEvent {
 
 export class Webhook {
   readonly name: string;
-  /** Why events do not arrive at present. */
+  /** The reason why events do not arrive at present. */
   trouble: string | undefined;
   deliveries = 0;
   failures = 0;

@@ -19,7 +19,7 @@ import { type ChainSource, loadGenesis } from "./source/chainSource.ts";
 import { explainMissingHistory } from "./source/missingHistoryMessages.ts";
 import { FaultFound, formatFault } from "./verificationReport.ts";
 
-/** What the application has thrown, and the hash of its packed file if it has one. */
+/** The application's exception, and the hash of its packed file if it has one. */
 export interface Thrown {
   readonly error: unknown;
   readonly code: string | undefined;

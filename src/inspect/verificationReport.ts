@@ -33,7 +33,7 @@ export type FaultKind =
   | "index"
   | "index entry";
 
-/** Where a fault is, and the two values that differ. */
+/** The location of a fault, and the two values that differ. */
 export interface FaultLocation {
   readonly file?: string;
   readonly height?: number;

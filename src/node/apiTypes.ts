@@ -58,7 +58,7 @@ export type SubmitResult = SubmitStatus & {
   readonly isBehind?: boolean;
   /** With status `pending` or `full`: a state migration is running, and no block is produced until it ends. */
   readonly isMigrating?: boolean;
-  /** With status `pending` or `expired`: the application has refused the transaction after this node had accepted it. */
+  /** The application's refusal after this node had accepted the transaction, with status `pending` or `expired`. */
   readonly refusal?: { readonly code: string; readonly message: string };
 };
 

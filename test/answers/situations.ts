@@ -5,7 +5,7 @@ import { poll } from "../../tools/network/processes.ts";
 import { reserveAddress } from "../fixtures/resources.ts";
 import { AUTHORIZATION, type Checkout, SETUP_MS, TOKEN } from "./checkout.ts";
 
-/** What the rows of one column ask, and whom. */
+/** The request that the rows of one column make, and the nodes that get it. */
 export interface Situation {
   readonly url: string;
   readonly token: string;

@@ -1,4 +1,4 @@
-/** What the id of a block covers. Everything else has to be checked by every reader. */
+/** The id of a block covers only some of its parts. Everything else has to be checked by every reader. */
 import { expect, it } from "vitest";
 import { concatBytes, equalBytes, utf8 } from "../../base/bytes.ts";
 import { sha256Hex } from "../../base/hash.ts";

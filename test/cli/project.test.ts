@@ -1,4 +1,4 @@
-/** What a command takes from the project in whose folder it runs: its package.json and its keys. */
+/** A command uses the package.json and the keys of the project in whose folder it runs. */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";

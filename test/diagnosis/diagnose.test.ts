@@ -1,4 +1,4 @@
-/** What `cairn doctor` finds before a node starts. */
+/** `cairn doctor` finds faults before a node starts. */
 import { createPrivateKey } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer as createHttpServer } from "node:http";

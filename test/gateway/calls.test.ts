@@ -1,4 +1,4 @@
-/** What a gateway tells its callers, and what it refuses to sign. */
+/** A gateway tells its callers each outcome, and signs only the calls that they may make. */
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { Agent, request as post } from "node:http";

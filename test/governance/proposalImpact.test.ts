@@ -1,4 +1,4 @@
-/** What a proposal lists as depending on it, at a real node with accounts of each version. */
+/** A proposal lists the things that depend on it, at a real node with accounts of each version. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

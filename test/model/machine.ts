@@ -6,7 +6,7 @@
 import { describeMessage, type Input, type Message, ModelNode } from "./node.ts";
 import type { Universe, UniverseBlock } from "./universe.ts";
 
-/** What the search needs to know of a state of a node. */
+/** A node's state, as far as the search needs it. */
 export interface NodeState {
   readonly head: UniverseBlock;
   readonly root: UniverseBlock;

@@ -29,7 +29,7 @@ export interface Bounds {
 
 export interface Counterexample {
   readonly rule: string;
-  /** What happened, one line each. */
+  /** The events, one line each. */
   readonly trace: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export interface Outcome {
   readonly depth: number;
   /** States of one node by itself. */
   readonly nodeStates: number;
-  /** What the slowest state needs to come to rest with equal heads, ms. */
+  /** The time that the slowest state needs to come to rest with equal heads, ms. */
   readonly restMs: number;
   readonly isWhole: boolean;
   readonly counterexample: Counterexample | undefined;
@@ -83,7 +83,7 @@ export class Search {
   readonly #numbers = new Map<string, number>();
   readonly #parents: number[] = [];
   readonly #depths: number[] = [];
-  /** What a world needs to come to rest, ms, by its key without what the world may still do to it. */
+  /** The time that a world needs to come to rest, ms, by its key without what the world may still do to it. */
   readonly #restMs = new Map<string, number>();
   #transitions = 0;
   #maxRestMs = 0;
@@ -175,7 +175,7 @@ export class Search {
     }
   }
 
-  /** What a node's own disk and link do. */
+  /** Yields the steps of a node's own disk and link. */
   *#ownSteps(world: World, side: Side): Generator<Step> {
     const { isPersisting, hasUndrained } = this.#state(world, side);
     if (isPersisting) yield this.#input(world, side, { kind: "persisted" }, "has the irreversible block on disk");
@@ -208,7 +208,7 @@ export class Search {
     return { ...this.#input(up.world, RIGHT, { kind: "up" }, ""), text: () => "the link comes up" };
   }
 
-  /** What was under way is lost; whatever else might have arrived before is a step of its own. */
+  /** Frames under way are lost; whatever else might have arrived before is a step of its own. */
   #disconnect(world: World): Step {
     const cut = { ...world, isUp: false, urgent: [[], []] as const, chain: [[], []] as const };
     const down = this.#input(cut, LEFT, { kind: "down" }, "");
@@ -282,7 +282,7 @@ export class Search {
     this.#maxRestMs = Math.max(this.#maxRestMs, known);
   }
 
-  /** What happens next when nothing interferes: messages are there at once, timers take their time. */
+  /** Returns the next step if nothing interferes: messages are there at once, timers take their time. */
   #quietStep(world: World): Step & { readonly waitMs: number } {
     for (const step of this.#quietDeliveries(world)) return { ...step, waitMs: 0 };
     const [left, right] = SIDES.map((side) => this.#state(world, side).waitMs) as [number, number];

@@ -12,7 +12,7 @@ export interface Model<World> {
   steps(world: World): Iterable<Step<World>>;
   /** Names a world: two of one name go on alike. */
   nameOf(world: World): string;
-  /** What must never be, in this world; undefined: it is not. */
+  /** Finds a forbidden state in this world; undefined if there is none. */
   conflict(world: World): unknown;
 }
 
@@ -22,7 +22,7 @@ export interface Outcome {
   readonly isWhole: boolean;
   /** The steps to a conflict. */
   readonly counterexample: readonly string[] | undefined;
-  /** What else is to be printed. */
+  /** Further text to print. */
   readonly note?: string;
 }
 

@@ -19,7 +19,7 @@ const ENTRIES: readonly EntryPoint[] = Object.entries(
     : { name: join("cairn-ledger", path), file: types.replace("./dist/", "").replace("d.ts", "ts") },
 );
 
-/** What a new user needs first. Each has an example. */
+/** The exports that a new user needs first. Each has an example. */
 const MAIN = {
   "cairn-ledger": ["startNode"],
   "cairn-ledger/client": [

@@ -9,7 +9,7 @@ export interface EntryPoint {
   readonly file: string;
 }
 
-/** What a page shows of a declaration. */
+/** A declaration as a page shows it. */
 export interface Item extends Declaration {
   readonly section: (typeof SECTIONS)[number];
 }

@@ -23,7 +23,7 @@ const cairn = schema.lookup("cairn.v1") as protobuf.Namespace;
 export const protoTypes: ReadonlyMap<string, protobuf.Type> = new Map(
   cairn.nestedArray.filter((object) => object instanceof protobuf.Type).map((type) => [type.name, type]),
 );
-/** What `gossip.proto` describes. */
+/** The types that `gossip.proto` describes. */
 export const gossipTypes = cairn.lookup("gossip") as protobuf.Namespace;
 export const frameKinds = cairn.lookupEnum("FrameKind");
 

@@ -116,7 +116,7 @@ function check(tree: string): { readonly status: number | null; readonly output:
   return { status, output: stdout + stderr };
 }
 
-/** What a check said about the first line of a file. */
+/** Returns the faults that a check reported for the first line of a file. */
 function faultsOf(file: string, output: string): string {
   const lines = output.split("\n").filter((line) => line.startsWith(`${file}:1: `));
   return lines.join("\n");

@@ -1,4 +1,4 @@
-/** What a node that joined by a snapshot knows of the chain before it. The producers have changed often there. */
+/** A node that joined by a snapshot knows the chain before it. The producers have changed often there. */
 import { copyFileSync, cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";

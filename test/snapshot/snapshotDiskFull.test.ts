@@ -22,7 +22,7 @@ beforeAll(() => fillNode(source, BLOCKS, {}, { a: value, b: value, c: value }));
 const disk = useSmallDisk(32);
 const onDisk = it.skipIf(!disk.isThere);
 
-/** What was written to the log, and a wait for a line. */
+/** Collects the log, and can wait for a line. */
 function listen() {
   const lines: string[] = [];
   let wake = (): void => undefined;

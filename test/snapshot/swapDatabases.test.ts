@@ -1,4 +1,4 @@
-/** What a node writes to its disk when it joins by a snapshot. The test gives the effects of the replica. */
+/** A node replaces its databases when it joins by a snapshot. The test gives the effects of the replica. */
 import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";

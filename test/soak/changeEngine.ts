@@ -12,7 +12,7 @@ const REST_MS = 50;
 /** Writes that are awaited before and after each change. */
 const SOME = 20;
 const SETTLED_WITHIN_MS = 90_000;
-/** What a node logs when it has the last block of an engine. */
+/** The line that a node logs when it has the last block of an engine. */
 const LAST_BLOCK = "the engine changes once this block is irreversible";
 
 export function changeEngine({ engine, producers, times, port, note }: SoakOptions): Promise<SoakReport> {

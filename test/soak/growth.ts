@@ -1,4 +1,4 @@
-/** What many transactions cost: time, memory and disk. */
+/** Measures the time, memory and disk that many transactions cost. */
 import { encodeTransaction, computeTransactionId } from "../../chain/block/transaction.ts";
 import { toHex, utf8 } from "../../base/bytes.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";

@@ -1,4 +1,4 @@
-/** What the system says while a file is opened or read, as a storage error that tells what to do. */
+/** A system error while a file is opened or read becomes a storage error that tells what to do. */
 import { constants } from "node:os";
 import { expect, test } from "vitest";
 import { toStorageError } from "../../src/storage/errors.ts";

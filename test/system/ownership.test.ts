@@ -1,4 +1,4 @@
-/** Who can use the files that commands make. */
+/** Commands give the files that they make the right owners and permissions. */
 import { chmodSync, chownSync, linkSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,8 +1,8 @@
 /**
  * Fetches a snapshot (docs/design/protocol.md, section 8). Asks all neighbours to offer one, and chooses the newest
- * that a quorum has signed. Then fetches the hashes of its parts from one neighbour, and the parts from all
- * neighbours that have the snapshot. Neighbours that time out or send invalid data are asked last. If no neighbour has
- * the snapshot any more, the search restarts, and identical chunks are reused.
+ * that a quorum has signed. Then fetches the hashes of its parts from one neighbour, and the parts from all neighbours
+ * that have the snapshot. Neighbours that time out or send invalid data are asked last. If no neighbour has the
+ * snapshot any more, the search restarts, and identical chunks are reused.
  */
 import { invariant } from "../../../base/invariant.ts";
 import type { PeerKey } from "../../../base/key.ts";

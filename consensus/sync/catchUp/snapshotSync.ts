@@ -1,7 +1,7 @@
 /**
  * Joins a chain from a snapshot (docs/design/protocol.md, section 8) when that is faster than replay. First fetches the
- * blocks that the snapshot needs, because neighbours may prune them soon, and then the snapshot's parts. The
- * shell (the node's I/O layer) stores both, replaces the databases, and starts a new replica on them.
+ * blocks that the snapshot needs, because neighbours may prune them soon, and then the snapshot's parts. The shell (the
+ * node's I/O layer) stores both, replaces the databases, and starts a new replica on them.
  */
 import { BoundedMap } from "../../../base/boundedMap.ts";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";

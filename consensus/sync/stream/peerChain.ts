@@ -1,4 +1,4 @@
-/** What a peer's messages, and the blocks sent to it, show about its chain. */
+/** Tracks a peer's chain by its messages, and by the blocks sent to it. */
 import { type BlockRef, compareBlockRefs, toBlockRef } from "../../../chain/block/header.ts";
 import type { BestChain } from "../bestChain.ts";
 import { AnnouncedBlocks } from "./announcedBlocks.ts";

@@ -22,7 +22,7 @@ import { readApplicationName, trustedGenesis } from "../../client/light/trustedG
 import { verifySignature } from "./signature.ts";
 
 /**
- * What is trusted of a chain. It has only the last change of producers, and as `configuration` the set before it, so its
+ * The trusted data of a chain. It has only the last change of producers, and as `configuration` the set before it, so its
  * size does not grow with the chain's age.
  */
 export interface ChainAnchor extends TrustedGenesis {

@@ -1,7 +1,7 @@
 /**
- * Splits jobs and migrations into pieces that run over many blocks. Each piece is a scheduled background
- * call, which schedules the next. The caller stores its cursor in the state, and throws on a failure. The chain sizes
- * the pieces in `chain/execution/jobBatchLimiter.ts`.
+ * Splits jobs and migrations into pieces that run over many blocks. Each piece is a scheduled background call, which
+ * schedules the next. The caller stores its cursor in the state, and throws on a failure. The chain sizes the pieces in
+ * `chain/execution/jobBatchLimiter.ts`.
  */
 import {
   type ApplicationRefusal,

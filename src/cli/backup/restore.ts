@@ -29,8 +29,7 @@ import { colourize, formatFields, printError, printJson, printResult } from "../
 import { describeDocumentNodeSetup } from "./documents.ts";
 import { resolveReplayCode, type ReplayCode } from "./replayCode.ts";
 import { formatPercentDone, formatRebuildProgress, formatStateProgress, withProgress } from "./progressLine.ts";
-// oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExports` decodes one that is
-// text.
+// oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExports` decodes one that is text.
 import { readChunks } from "../../system/textFile.ts";
 import type { Flags } from "./commands.ts";
 import {

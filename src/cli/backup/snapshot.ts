@@ -1,6 +1,4 @@
-/**
- * `cairn snapshot`: writes the state of a chain to a file, checks such a file, and makes a node that begins with it.
- */
+/** `cairn snapshot`: writes the state of a chain to a file, checks such a file, and makes a node that begins with it. */
 import { once } from "node:events";
 import { Readable } from "node:stream";
 import { decodeBlock } from "../../../chain/block/block.ts";

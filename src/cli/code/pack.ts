@@ -93,9 +93,7 @@ export async function pack(
   return { ...made, loaded };
 }
 
-/**
- * Warns of code that `nextVersion` inherits across a migration. That code may well be right, so it is never refused.
- */
+/** Warns of code that `nextVersion` inherits across a migration. That code may well be right, so it is never refused. */
 function warnOfInheritedCode(report: InheritanceReport | undefined): void {
   const warn = (text: string): void => printError(`warning: ${toPrintable(text)}`);
   if (report === undefined) return warn("inherited code was not tried, because the runtime has stopped it too often");

@@ -1,6 +1,4 @@
-/**
- * `cairn code try`: runs the trial of an upgrade on a backup, a snapshot file or a node's directory, without any key.
- */
+/** `cairn code try`: runs the trial of an upgrade on a backup, a snapshot file or a node's directory, without any key. */
 import { ISOLATION_RULES } from "../../../chain/versions.ts";
 import { getTermsInForce } from "../../../chain/producers/chainTerms.ts";
 import type { TrialStep, UpgradeTrial } from "../../api/upgrade.ts";

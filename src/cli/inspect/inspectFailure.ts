@@ -1,6 +1,4 @@
-/**
- * `cairn inspect WHERE explain ID`: shows the message and the line of the error with which a transaction has failed.
- */
+/** `cairn inspect WHERE explain ID`: shows the message and the line of the error with which a transaction has failed. */
 import { formatErrorWithLocation } from "../../application/faultMessages.ts";
 import { isSuccessReceipt } from "../../client/receiptJson.ts";
 import { findThrownError } from "../../inspect/explainFailure.ts";

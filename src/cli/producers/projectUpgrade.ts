@@ -1,6 +1,4 @@
-/**
- * `propose --upgrade` on a chain whose isolated code was packed from a project: packs the newer version of its sources.
- */
+/** `propose --upgrade` on a chain whose isolated code was packed from a project: packs the newer version of its sources. */
 import { existsSync } from "node:fs";
 import { getCodePath, writeCode } from "../../directory/codeFiles.ts";
 import { loadConfig } from "../../directory/config.ts";

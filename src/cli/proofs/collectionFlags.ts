@@ -107,9 +107,7 @@ export function printProvenCollection(
   });
 }
 
-/**
- * Formats any key of the state. One that belongs to no entry or index is shown as text, since it can have names in it.
- */
+/** Formats any key of the state. One that belongs to no entry or index is shown as text, since it can have names in it. */
 function formatStateKey(key: string): string {
   const bytes = fromBinaryString(key);
   const readable = toReadableKey(bytes, undefined);

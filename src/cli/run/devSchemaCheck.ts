@@ -1,6 +1,4 @@
-/**
- * Checks the entries of a development chain that its node has not seen being written: the initial and replayed ones.
- */
+/** Checks the entries of a development chain that its node has not seen being written: the initial and replayed ones. */
 import type { StateView } from "../../../chain/execution/application.ts";
 import { State } from "../../../chain/state/state.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";

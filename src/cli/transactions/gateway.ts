@@ -16,9 +16,7 @@ import { readProject } from "../setup/project.ts";
 import { ignoreOutputErrors, print } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
-/**
- * Distance from the HTTP port of `cairn dev` to its gateway's. It gives the default port, and follows `--base-port`.
- */
+/** Distance from the HTTP port of `cairn dev` to its gateway's. It gives the default port, and follows `--base-port`. */
 const DEV_PORT_OFFSET = 4;
 
 export async function gatewayCommand(file: string | undefined, flags: Flags["gateway"]): Promise<ExitStatus> {
@@ -38,9 +36,7 @@ export async function gatewayCommand(file: string | undefined, flags: Flags["gat
   return EXIT.ok;
 }
 
-/**
- * Makes the settings for the chain of `cairn dev`. Each key of the project is a caller, whose token is the key's name.
- */
+/** Makes the settings for the chain of `cairn dev`. Each key of the project is a caller, whose token is the key's name. */
 async function makeDevSettings(): Promise<GatewaySettings> {
   const { folder = ".", devKeys = [] } = readProject() ?? {};
   const dir = join(folder, ".cairn", "node0");

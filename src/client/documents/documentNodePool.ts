@@ -1,7 +1,4 @@
-/**
- * Finds the holders of an organisation's documents, and sends them requests signed by one of its
- * accounts.
- */
+/** Finds the holders of an organisation's documents, and sends them requests signed by one of its accounts. */
 import { toBase64Url } from "../../../base/base64url.ts";
 import { describeForeignResponse, isTransientStatus, parseRetryAfterMs } from "../../../base/httpSemantics.ts";
 import { utf8 } from "../../../base/bytes.ts";

@@ -10,9 +10,9 @@ export interface Patience {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What the reads of one kind know of the nodes. */
+/** The state of the nodes, as the reads of one kind have found it. */
 export interface Outage {
-  /** Why the last read has failed, until a node answers again. */
+  /** The reason why the last read has failed, until a node answers again. */
   error?: ClientError | undefined;
 }
 

@@ -46,7 +46,7 @@ export interface ReplayBase extends ChainDefinition {
   /** The block up to which state.db has been executed; undefined for block 0. */
   readonly anchor?: ReplayAnchor | undefined;
   /**
-   * Where verification starts, if that is below the `anchor` block or there is none. Blocks up to `anchor` are not
+   * The start of verification, if that is below the `anchor` block or there is none. Blocks up to `anchor` are not
    * executed.
    */
   readonly start?: ChainStart | undefined;

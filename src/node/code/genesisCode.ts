@@ -136,8 +136,7 @@ function describeLinks(layer: LinkLayer, { dir, genesis, config, key }: StartOpt
 }
 
 /**
- * Creates the admission of peers for a node that has only block 0. It needs only the genesis producers, and no
- * state.
+ * Creates the admission of peers for a node that has only block 0. It needs only the genesis producers, and no state.
  */
 function createGenesisPeerAdmission({ genesis: file, key }: StartOptions): MemberAdmission {
   const genesis = toGenesis(file);

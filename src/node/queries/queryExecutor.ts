@@ -26,10 +26,7 @@ import { QueryThreadPool } from "./queryThreadPool.ts";
 import type { ReaderReport } from "./readerWorker.ts";
 import { type PinnedBlock, ReadInterrupted, type StatePin, StatePins } from "./statePins.ts";
 
-/**
- * Number of steps after which a sandboxed call is aborted on the consensus thread and restarted in a
- * worker thread.
- */
+/** Number of steps after which a sandboxed call is aborted on the consensus thread and restarted in a worker thread. */
 const IN_LINE_STEPS = 10 * STEPS_PER_MS;
 /** Maximum number of remembered long-running queries, and the maximum length of each serialized query. */
 const LONG_QUERIES_MAX = 1_000;

@@ -1,6 +1,6 @@
 /**
- * Records lost blocks, which were replaced by another block at their height. chain.db deletes them, so the
- * newest are described in `lost-blocks.json`. The file is only for inspection: no decision of a node depends on it.
+ * Records lost blocks, which were replaced by another block at their height. chain.db deletes them, so the newest are
+ * described in `lost-blocks.json`. The file is only for inspection: no decision of a node depends on it.
  */
 import { rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";

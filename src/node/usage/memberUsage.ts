@@ -23,8 +23,8 @@ export function listTopPayersForReport(payers: ReadonlyMap<string, number>): Rep
 }
 
 /**
- * Divides the steps of each leader's blocks among the members, {@link ANONYMOUS_PAYER},
- * {@link SCHEDULED_PAYER} and {@link UNKNOWN_PAYER}.
+ * Divides the steps of each leader's blocks among the members, {@link ANONYMOUS_PAYER}, {@link SCHEDULED_PAYER} and
+ * {@link UNKNOWN_PAYER}.
  */
 export function attributeStepsToMembers(
   leaders: ReadonlyMap<string, number>,

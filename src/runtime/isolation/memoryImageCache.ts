@@ -1,7 +1,7 @@
 /**
- * Caches images of loaded applications' runtime memory, and their descriptions, on disk for other
- * processes. An image affects execution results, so a file is used only if it is intact, matches the key, and no other
- * user can have written it.
+ * Caches images of loaded applications' runtime memory, and their descriptions, on disk for other processes. An image
+ * affects execution results, so a file is used only if it is intact, matches the key, and no other user can have
+ * written it.
  */
 import { createHash, randomUUID } from "node:crypto";
 import {

@@ -1,6 +1,6 @@
 /**
- * Runs an application in the edition of the sandbox that a block's rules version requires. Version 5 changed what
- * the sandbox allows and how it instruments the source. Top-level code can observe the difference, so each variant
+ * Runs an application in the edition of the sandbox that a block's rules version requires. Version 5 changed what the
+ * sandbox allows and how it instruments the source. Top-level code can observe the difference, so each variant
  * evaluates the application's modules separately.
  */
 import type { Application, ApplicationRefusal, OperationWatcher } from "../../../chain/execution/application.ts";

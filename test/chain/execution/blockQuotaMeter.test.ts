@@ -1,4 +1,4 @@
-/** Who pays for a transaction under caps, and how a cap recovers. */
+/** Under caps each transaction has a payer, and a cap recovers with time. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { toHex, utf8 } from "../../../base/bytes.ts";

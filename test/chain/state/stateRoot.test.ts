@@ -231,7 +231,7 @@ describe("the state hash from version 3 of the rules on", () => {
     expect(state.tree.stateHash).toBe(hashOf(state));
   });
 
-  /** What happens to a state: a block with some writes, a fork switch, a flush, a restart. */
+  /** An event of a state: a block with some writes, a fork switch, a flush, a restart. */
   const EVENT = fc.oneof(
     { weight: 6, arbitrary: fc.array(fc.tuple(fc.nat(300), fc.option(fc.nat(9), { freq: 2 })), { maxLength: 60 }) },
     { weight: 2, arbitrary: fc.constant("undo" as const) },

@@ -1,4 +1,4 @@
-/** What counts as consent, with real terminals and pipes. */
+/** Commands ask for consent, with real terminals and pipes. */
 import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

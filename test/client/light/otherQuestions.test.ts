@@ -17,7 +17,7 @@ import { withoutPauses } from "../virtual.ts";
 
 const KEYS = ["a", "ann", "anna", "bob", "eve"];
 const COLLECTIONS = ["debts", "gifts"] as const;
-/** What the collections have at the end. */
+/** The entries of the collections at the end. */
 const STATE = { debts: { ann: 1, anna: 2, bob: 3 }, gifts: { a: 4, ann: 5, eve: 6 } };
 
 let root = "";

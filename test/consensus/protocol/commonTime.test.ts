@@ -201,7 +201,7 @@ describe("The common time", () => {
 });
 
 describe("The report of a wrong clock", () => {
-  /** What the first node logs while its clock is off by so much, and hears the others each second. */
+  /** Returns the first node's log while its clock is off by so much, and it hears the others each second. */
   function logged(nodes: Nodes, off: number, forMs: number, others = [1, 2]): string[] {
     nodes.off[0] = off;
     for (let passed = 0; passed <= forMs; passed += 1_000) {

@@ -198,7 +198,7 @@ describe.skipIf(CHROMIUM === undefined)(
         return [answered.status, "application/json", await answered.text()];
       }
 
-      /** What a node says of the transaction without a proof. */
+      /** Returns a node's answer for the transaction, without a proof. */
       function told(): object {
         const { block, receipts = [] } = chain.viewAt(7) as BlockView;
         const transaction = toTransactionContentJson(getElement(block.transactions, 1), KV_FORM);

@@ -77,7 +77,7 @@ describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undef
     return page;
   }
 
-  /** What the page that checks files says of the saved one. */
+  /** Returns the verdict on the saved file, from the page that checks files. */
   async function judged(check?: (page: Page) => Promise<void>): Promise<string> {
     const page = await opened(pathToFileURL(pageFile).href);
     await page.locator("#chosen").setInputFiles([genesis, proof]);

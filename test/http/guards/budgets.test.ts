@@ -122,7 +122,7 @@ async function serve(node: FakeNode, memory: HttpOptions["memory"] = MEMORY, tok
 }
 
 class Client extends Duplex {
-  /** What the server has written. A client that does not read sees only the first write. */
+  /** The text that the server has written. A client that does not read sees only the first write. */
   text = "";
   readonly #isReading: boolean;
 

@@ -1,4 +1,4 @@
-/** What is searched: whole where that is possible, by drawn runs beyond. */
+/** Lists the searches: complete where that is possible, and by drawn runs beyond. */
 import type { Bounds } from "./world.ts";
 
 const FIXED = [[0, 1, 2, 3]];

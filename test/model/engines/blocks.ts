@@ -2,7 +2,7 @@
 
 export type Kind = "raft" | "bft";
 
-/** What signs, commits and elects for a time: an engine and its producers. */
+/** An engine and its producers, which sign, commit and elect for a time. */
 export interface Era {
   readonly engine: Kind;
   readonly producers: readonly number[];

@@ -26,7 +26,9 @@ export function searchRuns(model: Model, runs: number, seed: number): RunsOutcom
   return { ...outcome, switched, ...(switched > 0 && { note: `, the new engine committed in ${switched} runs` }) };
 }
 
-/** Who leaves views all the time commits nothing; the change comes early, or there is no room for what follows it. */
+/**
+ * A producer that keeps leaving views commits nothing. The change comes early, or there is no room for what follows it.
+ */
 const WEIGHTS: readonly (readonly [RegExp, number])[] = [
   [/asks for|stands for/, 1],
   [/^block .*(C|D|\+)$/, 12],

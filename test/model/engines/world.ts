@@ -38,11 +38,11 @@ export interface Bounds {
   readonly blocks: number;
 }
 
-/** What the change rests on; a mutation replaces some. */
+/** The rules that the change rests on; a mutation replaces some. */
 export interface Rules {
   /** From C to D both sets have to agree in elections and commits [S10]. */
   readonly isJoint: boolean;
-  /** What the old engine makes on top of D is never irreversible [E1]. */
+  /** The old engine's blocks on top of D are never irreversible [E1]. */
   readonly carriersCommit: boolean;
   /** Under BFT a carrier takes the place of the greatest report only if that carries the same D [E1]. */
   readonly replacesOwnOnly: boolean;
@@ -219,7 +219,7 @@ export class Model {
     return above.reduce((signers, { id }) => signers | (world.acks[id] ?? 0), this.#byzantineBit);
   }
 
-  /** What is irreversible with this block [E1]. */
+  /** Returns the newest block that is irreversible with this one [E1]. */
   #topOf(block: ModelBlock): ModelBlock {
     if (block.kind !== "carrier" || this.#rules.carriersCommit) return block;
     return nearest(block, "switch") as ModelBlock;
@@ -425,7 +425,7 @@ export class Model {
 
   // Blocks
 
-  /** What may follow a block, of any engine. */
+  /** Yields the possible children of a block, of any engine. */
   *#childrenOf(world: World, parent: ModelBlock, view: number, by: string): Generator<Child> {
     const switching = nearest(parent, "switch");
     if (parent.era === 1) return yield* this.#child(world, parent, view, by, 1, "plain");

@@ -1,5 +1,5 @@
 /**
- * What the search leaves out of a producer's state, so that there are finitely many. Time passes in two steps. A short
+ * The search leaves parts out of a producer's state, so there are finitely many. Time passes in two steps. A short
  * one lets an engine repeat its messages, and a long one ends all its timeouts. So only the order of timers is searched,
  * and the simulator checks their lengths.
  */

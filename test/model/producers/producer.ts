@@ -35,7 +35,7 @@ interface Write {
   readonly actions: DurableAction[];
 }
 
-/** What leaves a producer in one step. */
+/** The output of a producer in one step. */
 export interface Output {
   readonly messages: Input[];
   /** Ids of the blocks that it asks its peers for. */
@@ -56,7 +56,7 @@ export class Producer {
   #hasTransaction: boolean;
   /** The peer whose link is down during this step. */
   #unreachable: string | undefined;
-  /** What this step has caused so far. */
+  /** The effects of this step so far. */
   #step = createStep();
 
   constructor(chain: Chain, index: number, hasTransaction: boolean) {

@@ -1,4 +1,4 @@
-/** What a node calls a problem. Every answer about its health follows from this one function. */
+/** One function lists a node's problems. Every answer about its health follows from this one function. */
 import { describe, expect, test } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { makeJointSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";

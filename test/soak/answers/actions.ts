@@ -1,4 +1,7 @@
-/** What operators and accidents do to a chain, one row each. An action follows the guide, and ends when it has been undone or has taken effect. */
+/**
+ * The actions of operators and accidents on a chain, one row each. An action follows the guide, and ends when it has
+ * been undone or has taken effect.
+ */
 import { readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type NodeProcess, poll } from "../../../tools/network/processes.ts";
@@ -19,7 +22,7 @@ export interface Scene {
 interface ActionRow {
   /** Two actions can overlap unless they use the same thing. */
   readonly uses: readonly ("processes" | "proposals" | "relays" | "signers")[];
-  /** What the action needs of the chain. */
+  /** The terms that the action needs of the chain. */
   readonly needs?: Partial<ChainPlan>;
   readonly run: (scene: Scene) => Promise<ActionFacts | void>;
 }

@@ -32,7 +32,7 @@ export interface Call extends Answer, Period {
   /** The part of the input in which two calls for one order can differ. */
   readonly size: number;
   readonly signer: string;
-  /** Where the call has its idempotency key. Calls for an order without one all send the same bytes. */
+  /** The place of the call's idempotency key. Calls for an order without one all send the same bytes. */
   readonly key: "none" | "signed" | "header";
   readonly limitMs: number;
   /** The lifetime that the caller has chosen, if any. */
@@ -43,7 +43,7 @@ export interface Call extends Answer, Period {
   readonly isRefusable?: boolean;
   /** True if the call has a key, and the code in force has none. */
   readonly meetsKeylessCode?: boolean;
-  /** When the client has last learnt the chain's id and time for certain. */
+  /** The time at which the client has last learnt the chain's id and time for certain. */
   readonly informedAt: number;
 }
 
@@ -60,11 +60,14 @@ export interface Read extends Period {
 export interface ActionFacts {
   /** The only signer that the action troubles. */
   readonly signer?: string;
-  /** When the last call ends whose signature the action withholds. */
+  /** The end of the last call whose signature the action withholds. */
   readonly troublesUntil?: number;
   /** The time to which the clocks have jumped, ms since the epoch. */
   readonly jumpedTo?: number;
-  /** When the old chain has stopped, and its last block that the new one keeps. `resetTo` is in ms since the epoch. */
+  /**
+   * The time at which the old chain has stopped, and its last block that the new one keeps. `resetTo` is in ms since
+   * the epoch.
+   */
   readonly recovery?: { readonly stoppedAt: number; readonly lastBlock: number; readonly resetTo?: number };
   /** True if nodes have deleted their old blocks. */
   readonly hasPruned?: boolean;
@@ -90,6 +93,6 @@ export interface History {
   readonly actions: Action[];
   /** Periods in which this machine had too little CPU time for the callers or the nodes. */
   readonly stalls: Period[];
-  /** What the final chain has executed, in order. */
+  /** The executions on the final chain, in order. */
   readonly executions: Execution[];
 }

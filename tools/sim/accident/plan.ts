@@ -18,7 +18,7 @@ export interface ClockJump {
   readonly isForgotten: boolean;
 }
 
-/** What else goes wrong while a producer loses its disk and rejoins. */
+/** The further faults while a producer loses its disk and rejoins. */
 export interface Mishaps {
   /** Share of the consensus messages that the links lose. */
   readonly loss: number;

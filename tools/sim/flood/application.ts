@@ -1,6 +1,6 @@
 /**
- * The test application for simulated transaction floods. Each payload declares its own cost in steps, and changes
- * no state.
+ * The test application for simulated transaction floods. Each payload declares its own cost in steps, and changes no
+ * state.
  */
 import { err, ok } from "../../../base/result.ts";
 import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";

@@ -16,8 +16,7 @@ import type { FloodPlan } from "./plan.ts";
 const BLOCK_INTERVAL_MS = 200;
 const INTERVALS_MAX = 60;
 /**
- * Step cost of each transaction in a slow block, for three block sizes. The last uses the maximum that the rules
- * allow.
+ * Step cost of each transaction in a slow block, for three block sizes. The last uses the maximum that the rules allow.
  */
 const SLOW_BLOCK_STEPS = [[CALL_STEPS_MAX / 4], [CALL_STEPS_MAX], [BLOCK_STEPS_MAX - 1, CALL_STEPS_MAX]];
 /**

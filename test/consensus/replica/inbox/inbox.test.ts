@@ -79,7 +79,7 @@ class Node {
   /** Blocks whose attachments could not be checked when they came. */
   readonly unchecked: string[] = [];
   readonly batches: { readonly batch: number; readonly claims: readonly SignatureClaim[] }[] = [];
-  /** What the parts were given, and of which kind of message. */
+  /** The messages that the parts were given, with their senders. */
   readonly delivered: { readonly from: PeerKey; readonly content: Content }[] = [];
   readonly disconnected: [PeerKey, string][] = [];
   /** Blocks that were dropped unchecked, with their senders. */
