@@ -176,7 +176,7 @@ describe("createNetwork", () => {
     const flags = { producers: "2", followers: "0", engine: "raft", basePort: "30000", json: true };
     for (const host of ["10.0.0.1:99", "a b", ""])
       expect(() => testnetCommand(join(root, "no"), { ...flags, host: ["::1", host] })).toThrow(
-        expect.objectContaining({ status: 2, message: expect.stringContaining(`--host ${host}: `) as string }),
+        expect.objectContaining({ kind: "invalid", message: expect.stringContaining(`--host ${host}: `) as string }),
       );
     expect(existsSync(join(root, "no"))).toBe(false);
   });
