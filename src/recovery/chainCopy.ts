@@ -9,7 +9,12 @@ import type { StateView } from "../../chain/execution/application.ts";
 import { EMPTY_FRONTIER } from "../../chain/history/merkle.ts";
 import { getVersionsInForce } from "../../chain/producers/producerChange.ts";
 import { getSetsAt, type ProducerSets } from "../../chain/producers/producerSets.ts";
-import { encodeSnapshotParts, SNAPSHOT_PART_BYTES, type SnapshotRoot } from "../../chain/snapshot.ts";
+import {
+  encodeSnapshotParts,
+  SNAPSHOT_PART_BYTES,
+  type SnapshotRoot,
+  splitSnapshotIntoParts,
+} from "../../chain/snapshot.ts";
 import type { StateChange } from "../../chain/state/state.ts";
 import type { Versions } from "../../chain/versions.ts";
 import { toAuthorNameKey } from "../application/authorNames.ts";
@@ -26,6 +31,7 @@ import { SCAN_CACHE_BYTES, StateReader, toCoreStateReader } from "../storage/der
 import { writeStoredSnapshot } from "../storage/storedSnapshot.ts";
 import { Failure } from "../system/failure.ts";
 import { makeDirectory } from "../system/ownership.ts";
+import { changeTemporaryState } from "./copiedState.ts";
 import type { OnRecoveryProgress } from "./lastBlock.ts";
 import { buildRecoveryGenesis, mergeStateEntries, type NewProducer } from "./successorChain.ts";
 
@@ -40,6 +46,10 @@ export interface StoredChain {
   readonly height: number;
   readonly id: string;
   readonly time: number;
+  /** Undefined at height 0. */
+  readonly stateHash: string | undefined;
+  /** Whether the directory was restored for this command, so that its state may be changed. */
+  readonly isTemporary: boolean;
   /** The producer sets of the next block. */
   readonly sets: ProducerSets;
   readonly versions: Versions;
@@ -48,7 +58,7 @@ export interface StoredChain {
 }
 
 /** Throws a Failure or a StorageError. */
-export function openStoredChain(dir: string): StoredChain {
+export function openStoredChain(dir: string, isTemporary: boolean): StoredChain {
   const read = readConfigAndGenesis(dir, {});
   if (!read.ok) throw new Failure("unavailable", read.error.messages.join("\n"));
   const { genesis, config } = read.value;
@@ -58,12 +68,13 @@ export function openStoredChain(dir: string): StoredChain {
     const { height = 0, id = "" } = state.beginRead() ?? {};
     if (id === "") throw new Failure("unavailable", `${dir} has no state yet; start its node once`);
     const stored = height === 0 ? undefined : chain.readBlockAt(height);
-    const time = stored ? decodeStoredBlock(chain.file, stored).header.time : genesis.time;
+    const { time = genesis.time, stateHash } = stored ? decodeStoredBlock(chain.file, stored).header : {};
     const history = decodeStoredProducerSets(chain.file, toGenesis(genesis), chain.readProducerSets());
     const sets = getSetsAt(history, height + 1);
     const versions = getVersionsInForce(sets, toGenesis(genesis).versions, toCoreStateReader(state));
     const codes = [genesis.terms.code, ...history.map((each) => each.sets.current.code)];
-    return { dir, genesis, module: config.applicationModule, state, height, id, time, sets, versions, codes };
+    const module = config.applicationModule;
+    return { dir, isTemporary, genesis, module, state, height, id, time, stateHash, sets, versions, codes };
   } catch (error) {
     state.close();
     throw error;
@@ -118,11 +129,14 @@ export function writeCopyState(
   const deleted = { frontier: EMPTY_FRONTIER, genesisPath: [] };
   const anchor = { header: new Uint8Array(0), deleted, firstHeight, producerSets: [] };
   const outcomes = { key: new Uint8Array(0), value: new PredecessorOutcomeCollector(chainId).encode(0) };
+  if (chain.isTemporary) changeTemporaryState(chain, changes, outcomes.value);
   let written = 0;
   const { parts, root } = writeStoredSnapshot(
     file,
     { height, id, firstHeight, time },
-    encodeSnapshotParts(anchor, mergeStateEntries(outcomes, chain.state, changes)),
+    chain.isTemporary
+      ? splitSnapshotIntoParts(anchor, chain.state.readEncodedEntries())
+      : encodeSnapshotParts(anchor, mergeStateEntries(outcomes, chain.state, changes)),
     () => (onProgress(`reads the state: ${Math.round((written++ * SNAPSHOT_PART_BYTES) / 1e6)} MB`), true),
   ) as SnapshotRoot;
   const recovery = {

@@ -3,6 +3,7 @@ import { existsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Backup, BackupError, getLastManifestEntry, listBlockRanges } from "../../backup/backupFolder.ts";
+import { copyIsolatedCode } from "../../backup/backfillNode.ts";
 import { listBackupOrganisations } from "../../backup/checkDocuments.ts";
 import { disableImageCache } from "../../runtime/isolation/loadMachine.ts";
 import { AuditError } from "../../inspect/replay/resumableAudit.ts";
@@ -42,6 +43,7 @@ import {
   describeDamagedFiles,
   prepareRestore,
   readBackup,
+  replayUntilDamage,
   restoreBackup,
   verifyBackup,
 } from "../../backup/replayBackup.ts";
@@ -179,13 +181,26 @@ export function createOutput(
   };
 }
 
-async function restore(
+/** Makes a node's directory with the newest state of a backup, without its history, its documents or a report. */
+export async function restoreBackupState(folder: string, dir: string): Promise<void> {
+  await withBackup(folder, dir, {}, async (backup, log) => {
+    const last = { ...log, ...(await prepareRestore(backup, log, false)).last };
+    await createRestoredNode(last, dir, {}, async (unfinished) => {
+      const replayed = await replayUntilDamage(last, unfinished);
+      copyIsolatedCode(backup, unfinished);
+      return replayed;
+    });
+    return EXIT.ok;
+  });
+}
+
+async function createRestoredNode(
   log: OpenLog & ReplayCode,
   dir: string,
   flags: Flags["restore"],
   replayInto: (unfinished: string) => Promise<RestoreOutcome>,
   isResumable = false,
-): Promise<ExitStatus> {
+) {
   if (log.module !== undefined && isNodeDirectory(log.module))
     throw new Failure("invalid", `--application ${log.module}: a new node needs the application's file or package`);
   const { organisations = [] } = log;
@@ -211,6 +226,13 @@ async function restore(
       ),
     ),
   );
+  return { node, replayed };
+}
+
+async function restore(...given: Parameters<typeof createRestoredNode>): Promise<ExitStatus> {
+  const [log, dir, flags] = given;
+  const { organisations = [] } = log;
+  const { node, replayed } = await createRestoredNode(...given);
   for (const code of log.base === undefined ? [] : listMissingCode(dir, log.genesis)) {
     const what = `${log.name} has not given the application code ${code}, which a verification of its blocks needs`;
     printError(`warning: ${what}; get it with cairn code fetch, and add it with cairn code install`);

@@ -211,27 +211,7 @@ export async function snapshotRestoreCommand(
   flags: Flags["snapshotRestore"],
 ): Promise<ExitStatus> {
   return withSnapshotErrors(from, async () => {
-    const settingsWith = (chosen: ChosenApplication | undefined) =>
-      toNodeSettings(dir, flags.name ?? deriveNodeName(dir), flags, chosen);
-    const plain = settingsWith(undefined);
-    const { records, firstCode, laterCode, applicationOf } = await openSnapshot(from, flags);
-    const settings = firstCode === undefined ? settingsWith(resolveApplicationChoice(flags.application)) : plain;
-    const installed = await withProgress((show) =>
-      installSnapshot(dir, records, {
-        node: { key: generateNodeKey(), settings, firstCode },
-        resolveApplication: (genesis) => {
-          assertSameChain(genesis, flags);
-          return applicationOf(genesis);
-        },
-        onProgress: ({ entries, stateBytes, blocks }) =>
-          show(() => `${entries} entries, ${Math.round(stateBytes / 1e6)} MB, ${blocks} blocks`),
-      }),
-    ).catch((error: unknown) => {
-      // At this point, a system or SQLite error can only come from writing the new directory.
-      throw getSystemErrorCode(error) === undefined ? error : toStorageError(error, dir, "derived");
-    });
-    const check = unwrapDirectoryResult(installed);
-    for (const packed of await laterCode()) writeCode(dir, "received", packed);
+    const check = await installFrom(from, dir, flags);
     if (!(check instanceof SignedSnapshotVerifier)) {
       printError(
         `keep ${from}: nobody has signed it, so it is the only source from which this node's state.db can be ` +
@@ -241,6 +221,36 @@ export async function snapshotRestoreCommand(
     printError(describeAvailableProofs(check));
     return printReport(check, flags, `made ${dir}: a follower; next: cairn start ${dir}`);
   });
+}
+
+/** Makes a node's directory from a snapshot file, without a report. */
+export async function restoreSnapshotFile(file: string, dir: string): Promise<void> {
+  await withSnapshotErrors(file, () => installFrom(file, dir, {}).then(() => EXIT.ok));
+}
+
+async function installFrom(from: string, dir: string, flags: Flags["snapshotRestore"]): Promise<SnapshotVerifier> {
+  const settingsWith = (chosen: ChosenApplication | undefined) =>
+    toNodeSettings(dir, flags.name ?? deriveNodeName(dir), flags, chosen);
+  const plain = settingsWith(undefined);
+  const { records, firstCode, laterCode, applicationOf } = await openSnapshot(from, flags);
+  const settings = firstCode === undefined ? settingsWith(resolveApplicationChoice(flags.application)) : plain;
+  const installed = await withProgress((show) =>
+    installSnapshot(dir, records, {
+      node: { key: generateNodeKey(), settings, firstCode },
+      resolveApplication: (genesis) => {
+        assertSameChain(genesis, flags);
+        return applicationOf(genesis);
+      },
+      onProgress: ({ entries, stateBytes, blocks }) =>
+        show(() => `${entries} entries, ${Math.round(stateBytes / 1e6)} MB, ${blocks} blocks`),
+    }),
+  ).catch((error: unknown) => {
+    // At this point, a system or SQLite error can only come from writing the new directory.
+    throw getSystemErrorCode(error) === undefined ? error : toStorageError(error, dir, "derived");
+  });
+  const check = unwrapDirectoryResult(installed);
+  for (const packed of await laterCode()) writeCode(dir, "received", packed);
+  return check;
 }
 
 /** Describes which light-client proofs a node can serve after it has been restored from this snapshot. */

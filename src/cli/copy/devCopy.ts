@@ -2,17 +2,19 @@
  * `cairn dev --from SOURCE`: runs a copy of a real chain's state with the code that is in force there. The project's
  * code is then proposed as an upgrade. After each edit, the chain begins again with the copied state.
  */
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { constants, existsSync, linkSync, realpathSync, rmSync } from "node:fs";
 import { cp } from "node:fs/promises";
 import { join, resolve, sep } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
 import { getTermsInForce } from "../../../chain/producers/chainTerms.ts";
 import { CairnClient } from "../../client/index.ts";
 import { CompanionProcess } from "../../devnet/companionProcess.ts";
 import { FileWatcher } from "../../devnet/fileWatcher.ts";
 import { watchNodeActivity } from "../../devnet/nodeActivity.ts";
-import { assertNotRunning, DevNodeProcess } from "../../devnet/nodeProcess.ts";
+import { assertNotRunning, buildCairnArguments, DevNodeProcess } from "../../devnet/nodeProcess.ts";
 import { findFreeBasePort } from "../../devnet/ports.ts";
 import { findCode } from "../../directory/codeFiles.ts";
 import { findNodeApplication } from "../../directory/findApplication.ts";
@@ -25,6 +27,7 @@ import { computeNodePorts, DEFAULT_BASE_PORT } from "../../directory/testnetDire
 import { DEV_COPY_FOLDER, DEV_COPY_KEYS_FOLDER } from "../../node/devClock.ts";
 import { describeRebuild, importGenesisState } from "../../node/disk/rebuildState.ts";
 import { addAccountKeys, type StoredChain, writeCopyState } from "../../recovery/chainCopy.ts";
+import { takeOverTemporaryState } from "../../recovery/copiedState.ts";
 import { applicationByName } from "../../runtime/loading/applicationByName.ts";
 import { Packer } from "../../runtime/packing/packer.ts";
 import { toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
@@ -42,7 +45,7 @@ import { printReadyMessage } from "../run/readyMessage.ts";
 import { findPackageJson } from "../setup/packageJson.ts";
 import { buildCorsEnvironment } from "../setup/project.ts";
 import { colourize, ignoreOutputErrors, print, printError, stopWhenPipesClose } from "../terminal.ts";
-import { runCairn, withCopySource } from "./copySource.ts";
+import { withCopySource } from "./copySource.ts";
 
 const POLL_INTERVAL_MS = 100;
 /** The file by which a folder is known to be a copy that a killed command has left. */
@@ -120,9 +123,12 @@ async function createCopy(chain: StoredChain, folder: string, flags: Flags["dev"
     const settings = { "node.name": producer.name, "p2p.listen": producer.address, "http.listen": `127.0.0.1:${http}` };
     unwrapDirectoryResult(createNodeDirectory(base, { genesis, key, settings, firstCode }));
     const application = unwrapOrFail(findNodeApplication(name, base));
-    await importGenesisState(base, toGenesis(genesis), application, file, (bytes) =>
-      onProgress(describeRebuild(bytes)),
-    );
+    const { id } = makeGenesisBlock(toGenesis(genesis), application).block;
+    if (chain.isTemporary) takeOverTemporaryState(chain, base, genesis.chainId, id);
+    else
+      await importGenesisState(base, toGenesis(genesis), application, file, (bytes) =>
+        onProgress(describeRebuild(bytes)),
+      );
     return changes.length / 2;
   });
   print(
@@ -206,7 +212,7 @@ async function packProject({ folder, entry, inForce, watcher, packer }: Round): 
 /** Proposes a file, which prints its trial, and waits for the end of its migration. @returns whether it is in force */
 async function upgradeCopy(dir: string, url: string, file: string, signal: AbortSignal): Promise<boolean> {
   const propose = ["producers", "propose", dir, "--application", file, "--url", url, "--yes"];
-  if (!(await runCairn(propose, { stdout: "inherit", signal }))) return false;
+  if (!(await runCairn(propose, signal))) return false;
   const client = new CairnClient(url);
   await withProgress(async (show) => {
     for (; !signal.aborted; await sleep(POLL_INTERVAL_MS)) {
@@ -216,4 +222,16 @@ async function upgradeCopy(dir: string, url: string, file: string, signal: Abort
     }
   });
   return true;
+}
+
+/** Runs a command of this program, whose output goes to the terminal. @returns whether it has succeeded */
+async function runCairn(args: readonly string[], signal: AbortSignal): Promise<boolean> {
+  const child = spawn(process.execPath, buildCairnArguments(args), { stdio: ["ignore", "inherit", "inherit"] });
+  const stop = (): void => void child.kill();
+  signal.addEventListener("abort", stop);
+  if (signal.aborted) stop();
+  const [status] = (await once(child, "close").finally(() => signal.removeEventListener("abort", stop))) as [
+    number | null,
+  ];
+  return status === 0;
 }

@@ -123,19 +123,23 @@ const NAMED_MISFITS_MAX = 100;
 
 /** Warns of the entries that a small initial state gives, and that do not fit their schemas. */
 export function checkInlineState(application: Application, initialState: unknown, rules: number): void {
-  if (listCollectionsWithSchemas(application).length === 0) return;
   const state = new GenesisStateBuilder();
   try {
-    application.initialize(initialState, state, application.version, rules);
-    warnOfMisfits(application, state, rules);
+    warnOfMisfits(application, state, rules, () =>
+      application.initialize(initialState, state, application.version, rules),
+    );
   } finally {
     state.close();
   }
 }
 
-/** Checks an initial state as the trial of an upgrade checks a stored one. */
-function warnOfMisfits(application: Application, state: StateView, rules: number): void {
+/**
+ * Checks an initial state as the trial of an upgrade checks a stored one.
+ * @param fill writes the state, if it is needed only for this check
+ */
+function warnOfMisfits(application: Application, state: StateView, rules: number, fill?: () => void): void {
   if (listCollectionsWithSchemas(application).length === 0) return;
+  fill?.();
   const [time, { show, erase }] = [Date.now(), openProgressLine()];
   const context = { height: 0, time, now: time, version: application.version, rules };
   const onChecked = (collection: string, done: number) => show(() => `checking ${collection}: ${done} entries`);

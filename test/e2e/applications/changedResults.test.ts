@@ -49,7 +49,7 @@ test("backups, exports and followers execute each block with its own file", { ti
   await cairn(`inspect ${producer.url} verify ${GENESIS} --application trusted`);
   writeFileSync(join(root, "backup", "code", `${PLANTED.code}.cairn`), PLANTED.bytes);
   for (const command of ["inspect backup", "inspect backup verify"])
-    expect((await run(command)).err, command).toContain("chain.db does not exist");
+    expect((await run(command)).err, command).toContain("chain.db does not exist, because backup is a backup");
   // Without the genesis, the backup's own files do not run.
   for (const command of ["backup verify backup", "inspect a verify"]) {
     const { status, out, err } = await run(`${command} --application alone/three.cairn`);

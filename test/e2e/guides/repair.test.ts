@@ -65,7 +65,7 @@ step("A copy runs the edited code for any account, and the real chain stays as i
 });
 
 step("The trial runs on a backup, a snapshot and a directory, and fails with its report", async () => {
-  await guide.follow("Check an upgrade in CI");
+  expect(await guide.follow("Check an upgrade in CI")).not.toContain("--genesis");
   await terminal.type("cairn snapshot create devnet/node0 --out state.snapshot");
   edit("title: z.string(),\n", "title: z.string().max(3),\n");
   for (const source of ["state.snapshot", "devnet/node0"]) {
