@@ -53,7 +53,7 @@ function makeVoter(view: number, certified = root) {
     engine,
     record,
     { mayVote: true },
-    { onViewEntered: () => undefined, isLeading: false, blockAgeMaxMs: TIMEOUT_MS },
+    { onViewEntered: () => undefined, isLeading: false, blockAgeMaxMs: TIMEOUT_MS, setBlockTimeError: () => undefined },
     {} as MisbehaviourDetector,
     refOf(root),
     () => undefined,

@@ -65,6 +65,37 @@ it("An only BFT producer goes on if its clock is corrected while it builds a blo
   cluster.commit(0);
 });
 
+// The nodes learn of the correction one by one, so a leader still dates blocks by the wrong clocks.
+it.each([6, 18])("Slow BFT producers do not wait out their deadline when their clocks are corrected (%i)", (seed) => {
+  const cluster = Cluster.closed(3, { engine: "bft", seed, costs: true });
+  const nodes = [0, 1, 2].map((index) => cluster.node(index));
+  for (const index of nodes.keys()) {
+    cluster.start(index);
+    cluster.advance((seed * 617 * (index + 1)) % 3_000);
+  }
+  cluster.awaitLeader();
+  for (const node of nodes) node.slowness = 10;
+  for (let round = 0; round < 6; round++) {
+    cluster.submit(0, 30);
+    cluster.advance(2_000);
+  }
+  let [written, stoodMs] = [0, 0];
+  const write = (count: number): void => {
+    for (const end = written + count; written < end; written++) {
+      const height = cluster.height(0);
+      cluster.write(written % 3, `key ${written}`);
+      cluster.advance(400);
+      stoodMs = cluster.height(0) > height ? 0 : stoodMs + 400;
+      expect(stoodMs).toBeLessThan(10_000);
+    }
+  };
+  write(5);
+  for (const node of nodes) node.jumpClock(2 * 86_400_000);
+  write(8);
+  for (const node of nodes) node.resetClock();
+  write(50);
+});
+
 // The leaders postpone a transaction that expires a few ms too late. A node that counted it as work would wait for ever.
 it("A BFT chain that is ahead of the clocks becomes idle beside a transaction that expires just too late", () => {
   const plan = drawAccidentPlan(84, "bft");
