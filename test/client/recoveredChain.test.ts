@@ -10,7 +10,7 @@ const [OLD, NEW] = ["a".repeat(64), "b".repeat(64)];
 
 /** A node whose answers to submissions do not name its chain, as on a stream. `reply` gets the number of the submission. */
 function connect(reply: (count: number, chain: { id: string; continues?: object }) => "lost" | "done" | "refused") {
-  const chain = { id: OLD, continues: undefined };
+  const chain = { id: OLD, continues: undefined, olderChains: undefined };
   const seen = { ids: [] as string[], digests: [] as string[], executed: new Set<string>() };
   const nodes = new VirtualNodes({
     a: ({ path, body }) => {
@@ -22,7 +22,12 @@ function connect(reply: (count: number, chain: { id: string; continues?: object 
       if (seen.executed.has(asked))
         return json({ id: asked, status: "irreversible", height: 1, index: 0, chainId: OLD }, 200, headers);
       if (!path.endsWith("/batch"))
-        return failure(404, "TRANSACTION_NOT_FOUND", { absentIfExpired: { from: 0, to: 1 } }, headers);
+        return failure(
+          404,
+          "TRANSACTION_NOT_FOUND",
+          { absentIfExpired: { from: 0, to: 1 }, olderChains: chain.olderChains },
+          headers,
+        );
       const id = toHex(computeTransactionId([...parseBinaryBatch(Buffer.from(body))][0] as Uint8Array));
       const kind = reply(seen.ids.push(id), chain);
       if (kind === "lost") return kind;
@@ -63,7 +68,7 @@ test("A node of an unrelated chain cannot end a call that another node may have"
   await expect(call()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
-test("A call with its caller's nonce keeps its id after a recovery, if the old chain has executed it", async () => {
+test("A call with its caller's nonce keeps its id after any number of recoveries, if an old chain has executed it", async () => {
   const { nodes, seen, chain, open } = connect(() => "done");
   const [done, later] = ["1", "2"].map((digit) => ({
     operations: [{ add: {} }],
@@ -77,4 +82,6 @@ test("A call with its caller's nonce keeps its id after a recovery, if the old c
   expect(await nodes.run(open().prepare(done))).toMatchObject({ id });
   expect((await nodes.run(open().outcome(later))).id).not.toBe(oldId);
   expect(seen.executed.size).toBe(2);
+  Object.assign(chain, { id: "e".repeat(64), continues: { chainId: NEW }, olderChains: [OLD] });
+  expect(await nodes.run(open().outcome(done))).toMatchObject({ id });
 });

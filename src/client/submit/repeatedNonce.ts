@@ -9,7 +9,7 @@ import { signEncodedTransaction, type Signer } from "./signer.ts";
 import { attachTransactionId, type EncodedTransaction } from "./transactionEncoding.ts";
 import { findTransactionOnAnyNode } from "./transactionState.ts";
 
-/** Returns the transaction as the earlier chain has executed it, or else signed for the present one. Throws ClientError. */
+/** Returns the transaction as an earlier chain has executed it, or else signed for the present one. Throws ClientError. */
 export async function signOnce(
   { bytes, isNew }: EncodedTransaction,
   signer: Signer,
@@ -18,9 +18,15 @@ export async function signOnce(
   options: ReadOptions,
 ): Promise<Uint8Array> {
   const lastOldExpiry = time + (caller.lifetimeMaxMs ?? Number.POSITIVE_INFINITY);
-  if (isNew !== true && continues !== undefined && attachTransactionId(bytes).expiresAt <= lastOldExpiry) {
-    const earlier = attachTransactionId(await signEncodedTransaction(bytes, signer, continues));
-    if ((await findTransactionOnAnyNode(earlier.id, options, caller)).status === "irreversible") return earlier.bytes;
+  const mayBeOld = isNew !== true && continues !== undefined && attachTransactionId(bytes).expiresAt <= lastOldExpiry;
+  const earlierChains = new Set(mayBeOld ? [continues] : []);
+  for (const earlierChain of earlierChains) {
+    const earlier = attachTransactionId(await signEncodedTransaction(bytes, signer, earlierChain));
+    const state = await findTransactionOnAnyNode(earlier.id, options, caller);
+    if (state.status === "irreversible") return earlier.bytes;
+    // The genesis names only the last of several recoveries.
+    if (state.status === "unknown" && earlierChain === continues)
+      for (const older of state.olderChains ?? []) earlierChains.add(older);
   }
   return signEncodedTransaction(bytes, signer, chainId);
 }

@@ -198,7 +198,9 @@ export class ChainQueryService extends ChainReads {
     const { indexedFrom = 0, queuedHeight } = this.#derived;
     const isIndexing =
       indexedFrom > Math.max(1, first) || (this.#derived.getIndexedHeight() ?? Infinity) < queuedHeight;
-    const unknown = { status: "unknown", ...(isIndexing && { isIndexing }) } as const;
+    const { olderChains = [] } = this.#predecessors ?? {};
+    const missing = { status: "unknown", ...(olderChains.length > 0 && { olderChains }) } as const;
+    const unknown = { ...missing, ...(isIndexing && { isIndexing }) };
     const places = [...(await this.#derived.lookupTransaction(id)), ...this.archive.lookupTransaction(id)];
     for (const place of places) {
       const state = this.#findTransactionAt(place, idBytes);
@@ -210,7 +212,7 @@ export class ChainQueryService extends ChainReads {
     const isHeld = places.every((place) => this.blockAt(place.height) !== undefined);
     if (!isSearched || !isHeld) return unknown;
     const absentIfExpired = { from: Math.max(absentFrom, this.#predecessors?.absentFrom ?? 0), to: time };
-    if (absentIfExpired.from === 0) return { status: "unknown", absentThrough: { height, time }, absentIfExpired };
+    if (absentIfExpired.from === 0) return { ...missing, absentThrough: { height, time }, absentIfExpired };
     return absentIfExpired.from < time ? { ...unknown, absentIfExpired } : unknown;
   }
 

@@ -311,6 +311,11 @@ export class PredecessorChains {
     }
   }
 
+  /** Ids of the chains before the one that this chain continues, as far as their transactions are recorded. */
+  get olderChains(): readonly string[] {
+    return this.#transactions?.chains.slice(1) ?? [];
+  }
+
   /** Finds a transaction in the earlier chains. Throws a system error. */
   find(id: Uint8Array): EarlierTransaction | undefined {
     return this.#transactions?.find(id);

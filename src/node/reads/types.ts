@@ -55,6 +55,8 @@ export type TransactionState =
       readonly absentThrough?: { readonly height: number; readonly time: number };
       readonly absentIfExpired?: AbsentIfExpired;
       readonly keptFrom?: number;
+      /** After several recoveries, the chains before the one that this chain continues. */
+      readonly olderChains?: readonly string[];
       /** True if the index has yet to take in some stored blocks, as after a power loss. */
       readonly isIndexing?: true;
     }
