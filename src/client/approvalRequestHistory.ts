@@ -2,6 +2,7 @@
 import type { SearchAnswer } from "../api/transactions.ts";
 import { readApproversAndDecliners, type RequestStep, requestStepsOf } from "../application/approvalRequestSteps.ts";
 import { isNonNegativeInteger, isObject, isText } from "../../base/jsonGuards.ts";
+import { ClientError } from "./errors.ts";
 
 /**
  * The history of an approval request, as reported by a node. It is unverified: check the transactions' proofs before
@@ -85,6 +86,26 @@ export async function fetchRequestHistory(
   for (let left = SEARCHES_MAX; left > 0 && next !== null && history.requestedIn === undefined; left--)
     next = await search(next);
   return history;
+}
+
+/**
+ * Fetches the receipt of the transaction that has ended a request; undefined if the node lacks it.
+ * @param endHeight the field of `requestStatus`
+ */
+export async function fetchEndingReceipt(
+  request: string,
+  endHeight: unknown,
+  get: (path: string) => Promise<unknown>,
+): Promise<unknown> {
+  if (!isNonNegativeInteger(endHeight)) return undefined;
+  const page = await get(`/v1/transactions?request=${request}&limit=1&before=${endHeight + 1}`).catch(
+    (error: unknown) =>
+      error instanceof ClientError && error.details.nodeCode === "BLOCKS_GONE"
+        ? undefined
+        : Promise.reject(error as Error),
+  );
+  const [found] = (page as SearchAnswer | undefined)?.transactions ?? [];
+  return found?.height === endHeight ? found.receipt : undefined;
 }
 
 function approvesRequest(request: string, operation: unknown): boolean {

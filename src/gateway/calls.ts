@@ -6,6 +6,7 @@
 import { createHash } from "node:crypto";
 import { isObject } from "../../base/jsonGuards.ts";
 import { NONCE_BYTES } from "../../chain/constants.ts";
+import { readWaitingRequests } from "../application/approvalRequestSteps.ts";
 import { NOT_ADMITTED } from "../application/failureCode.ts";
 import { CONFLICTING_CALL } from "../application/idempotency/keyedCalls.ts";
 import { stringifySorted } from "../application/json.ts";
@@ -112,17 +113,17 @@ export class CallSubmitter {
   }
 
   async #toAnswer(outcome: Placed, deadline: number): Promise<Answer> {
-    const { id, height, receipt, waiting: [waiting] = [], warning } = outcome;
-    if (typeof receipt !== "object")
+    const { id, height, receipt, warning } = outcome;
+    const [waiting] = readWaitingRequests(receipt).waiting ?? outcome.waiting ?? [];
+    if (typeof receipt !== "object" && waiting === undefined)
       throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", `no node has the receipt of transaction ${id}`);
+    const { result, events } = typeof receipt === "object" ? receipt : {};
     const placed = { id, height, ...(warning !== undefined && { warning }) };
-    if (waiting === undefined)
-      return { status: STATUS.done, body: { status: "done", ...placed, result: receipt.result } };
-    if (receipt.events?.some(isEmptyApproval)) {
+    if (waiting === undefined) return { status: STATUS.done, body: { status: "done", ...placed, result } };
+    if (events?.some(isEmptyApproval)) {
       const detail = "the same input waits already, so this call adds nothing; put your order's number into the input";
       throw new Problem(STATUS.refused, "REQUEST_EXISTS", detail, { request: waiting.request });
     }
-    // A repetition gets the first receipt, which says "waiting" for ever.
     const { status, body } = await describeRequestNow(this.#chain, waiting, deadline);
     return { status, body: { ...body, ...placed } };
   }

@@ -1,7 +1,9 @@
 /** Reads the approval requests of the accounts library, for the callers of a gateway. */
 import { isHexId, isObject, isText } from "../../base/jsonGuards.ts";
-import type { Waiting } from "../application/approvalRequestSteps.ts";
+import { type Ended, requestStepsOf, type Waiting } from "../application/approvalRequestSteps.ts";
+import { CONFLICTING_CALL, IDEMPOTENCY_KEY } from "../application/idempotency/keyedCalls.ts";
 import { stringifySorted } from "../application/json.ts";
+import { fetchEndingReceipt } from "../client/approvalRequestHistory.ts";
 import { ClientError } from "../client/index.ts";
 import { type Answer, Problem, STATUS } from "./answers.ts";
 import { type Caller, requirePermission } from "./callers.ts";
@@ -46,24 +48,48 @@ export function createEndedProblem(request: string, status: string): Problem {
   });
 }
 
-/** Throws a Problem unless a request is for the operation and the input that its approver expects. */
+interface Approval {
+  readonly caller: Caller;
+  readonly key: string;
+  readonly request: string;
+  readonly expected: unknown;
+}
+
+/**
+ * Throws a Problem unless a request is for the operation and the input that its approver expects.
+ * @returns a warning if no node has the input any more
+ */
 export async function requireExpectedRequest(
   chain: GatewayChain,
-  { caller, request, expected }: { readonly caller: Caller; readonly request: string; readonly expected: unknown },
+  { caller, key, request, expected }: Approval,
   deadline: number,
-): Promise<void> {
+): Promise<string | undefined> {
   if (!isObject(expected) || !isText(expected["operation"]) || !("input" in expected))
     throw new Problem(STATUS.refused, "INVALID_INPUT", 'name what you approve, as {"operation": NAME, "input": INPUT}');
   requirePermission(caller, expected["operation"]);
   const found = await readRequest(chain, request, deadline);
+  const known = mayStillRun(found) ? found : await fetchExecution(chain, request, found, deadline);
   // A request that has ended never waits again, so its approval can only be a repetition, or fail.
-  const isSameInput = !mayStillRun(found) || stringifySorted(found.input) === stringifySorted(expected["input"]);
-  if (found.operation !== expected["operation"] || !isSameInput)
-    throw new Problem(
-      STATUS.refused,
-      "OTHER_REQUEST",
-      "the request is for another operation or input; nothing was signed",
-    );
+  const isSameInput = known === undefined || stringifySorted(known.input) === stringifySorted(expected["input"]);
+  if (found.operation === expected["operation"] && isSameInput)
+    return known === undefined ? "no node has returned the request's input, so yours was not compared" : undefined;
+  const detail = "the request is for another operation or input; nothing was signed";
+  const use = await chain.query(IDEMPOTENCY_KEY, { author: caller.signer.publicKey, key }, deadline);
+  if (!isObject(use)) throw new Problem(STATUS.refused, "OTHER_REQUEST", detail);
+  throw new Problem(STATUS.keyReused, CONFLICTING_CALL, detail, { usedBy: { id: use["id"], height: use["height"] } });
+}
+
+/** Fetches the event of a request's execution, which has the input that the state has dropped. */
+async function fetchExecution(
+  { client }: GatewayChain,
+  request: string,
+  { status, endHeight }: RequestView,
+  deadline: number,
+): Promise<Ended | undefined> {
+  if (status !== "executed") return undefined;
+  const get = (path: string) => client.get(path, { timeoutMs: Math.max(1, deadline - Date.now()) });
+  const steps = requestStepsOf(await fetchEndingReceipt(request, endHeight, get));
+  return steps.find((step): step is Ended => step.request === request && "input" in step);
 }
 
 /** Lists one page of the requests that wait for a caller's account, and that the caller may approve. */

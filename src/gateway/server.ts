@@ -130,12 +130,13 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
   });
   serve("POST", "/requests/:name/approve", async ({ request, caller, name, deadline }) => {
     const key = readKey(request);
-    await requireExpectedRequest(chain, { caller, request: name, expected: readInput(request.body) }, deadline);
+    const expected = readInput(request.body);
+    const warning = await requireExpectedRequest(chain, { caller, key, request: name, expected }, deadline);
     const answer = await submit({ caller, operation: "approve", key, input: { request: name }, deadline });
     const { result } = answer.body;
     if (!isObject(result)) return answer;
     if (result["status"] === "void") throw createEndedProblem(name, "void");
-    return ok({ ...answer.body, request: name, result: result["result"] });
+    return ok({ ...answer.body, request: name, result: result["result"], ...(warning && { warning }) });
   });
   serve("GET", "/requests", async ({ request: { query }, caller, deadline }) =>
     ok(await listWaitingRequests(chain, caller, (query as { readonly after?: unknown }).after, deadline)),

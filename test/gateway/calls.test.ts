@@ -88,6 +88,10 @@ test("A call that needs approvals waits, and its repetition tells what has becom
   const approve = () => ask("bob", `/requests/${request}/approve`, { operation: "grant", input }, "approval 1");
   expect(await approve()).toMatchObject({ http: 200, status: "done", request, result: 9 });
   expect(await approve()).toMatchObject({ http: 200, result: 9 });
+  const other = { operation: "grant", input: { ...input, cents: 900 } };
+  const approveOther = (key: string) => ask("bob", `/requests/${request}/approve`, other, key);
+  expect(await approveOther("approval 1")).toMatchObject({ http: 422, code: "IDEMPOTENCY_KEY_CONFLICT" });
+  expect(await approveOther("approval 2")).toMatchObject({ http: 400, code: "OTHER_REQUEST" });
   expect(await grant("grant 1")).toMatchObject({ http: 200, status: "done", request });
   expect(await ask("ann", `/requests/${request}`)).toMatchObject({ http: 200, status: "executed" });
   expect(await balanceOf("d")).toBe(9);

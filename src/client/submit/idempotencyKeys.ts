@@ -4,7 +4,7 @@
  */
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
-import { isHexId, isNonNegativeInteger, objectWith } from "../../../base/jsonGuards.ts";
+import { isHexId, isNonNegativeInteger, isObject, objectWith } from "../../../base/jsonGuards.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import {
   CONFLICTING_CALL,
@@ -20,11 +20,17 @@ import { decodeJson, readOperations } from "../../application/json.ts";
 import { ClientError } from "../errors.ts";
 import { sendQuery } from "../query/query.ts";
 import type { QueryBatcher } from "../query/queryBatcher.ts";
-import type { ReadOptions, WithDeadline } from "../request/failoverReads.ts";
+import {
+  createResponseParser,
+  type ReadOptions,
+  readWithFailover,
+  type WithDeadline,
+} from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
 import type { QueryOptions } from "../typedApplication.ts";
-import { type Outcome, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
+import { type Outcome, type Placed, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
+import { findWaitingRequests, type RequestReader, updateRequests } from "./repeatedRequests.ts";
 import { findTransactionOnAnyNode } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
 
@@ -38,6 +44,17 @@ export interface OwnedKey {
   readonly author: string;
   readonly key: string;
 }
+
+interface KeyedCall extends OwnedKey, Pick<KeyUse, "hash"> {
+  readonly operations: readonly { readonly name: string; readonly value: unknown }[];
+}
+
+const NO_SUCH_QUERY: ReadonlySet<string | undefined> = new Set([
+  "UNKNOWN_QUERY",
+  "INVALID_INPUT",
+  "UNKNOWN_FIELD",
+  "QUERY_FAILED",
+]);
 
 const isKeyUse = objectWith<KeyUse>({ id: isHexId, height: isNonNegativeInteger, hash: isHexId });
 
@@ -99,7 +116,11 @@ export class IdempotencyKeys {
       if (isUnknownQuery(error)) this.#isSupported = false;
       throw error.code === "ABORTED" ? error : unknown(isUnknownQuery(error) ? KEYLESS_TEXT : error.message);
     });
-    if (use?.hash === keyed.hash) return this.#fetchOutcome(use, outcome, patience);
+    if (use?.hash === keyed.hash)
+      return this.#fetchOutcome(keyed, use, outcome, patience).catch((error: ClientError) => {
+        if (error.code === "ABORTED" || error.code === "ALREADY_DONE") throw error;
+        throw unknown(`Its approvals are unknown: ${error.message}`);
+      });
     if (outcome.status === "irreversible" || applicationCode === REPEATED_CALL) throw unknown(message);
     return isConflict && use ? ({ ...outcome, usedBy: { id: use.id, height: use.height } } as Outcome) : outcome;
   }
@@ -134,19 +155,40 @@ export class IdempotencyKeys {
   }
 
   /** @param own the outcome of the caller's transaction, which stands if that has used the key itself */
-  async #fetchOutcome({ id, height }: KeyUse, own: Outcome, { deadline, signal }: Patience): Promise<Outcome> {
-    const { platform } = this.#caller;
+  async #fetchOutcome(keyed: KeyedCall, { id, height }: KeyUse, own: Outcome, patience: Patience): Promise<Outcome> {
+    const [{ platform }, { deadline, signal }] = [this.#caller, patience];
+    const reader = this.#createRequestReader(patience);
     const lookUp = () => findTransactionOnAnyNode(id, { timeoutMs: deadline - platform.now(), signal }, this.#caller);
     for (; ; await platform.sleep(POLL_MS, signal)) {
       const state = await retryUntil({ deadline, signal }, platform, lookUp).catch(() => undefined);
       // Another node than the one that has named the transaction may lag behind.
       if (state?.status === "pending" || state?.status === "included") continue;
       const hasReceipt = state?.status === "irreversible" && state.receipt !== undefined;
-      if (hasReceipt) return toOutcomeIfStatusReached(state, "irreversible") as Outcome;
-      const message = `${DONE_TEXT} ${id} at height ${height}, whose result no node has returned. An operation that needs approvals may still wait for them`;
-      if (own.id === id && own.status === "irreversible") return { ...own, warning: message };
+      const first =
+        hasReceipt && (await updateRequests(toOutcomeIfStatusReached(state, "irreversible") as Placed, reader));
+      if (first) return first;
+      const isOwn = !hasReceipt && own.id === id && own.status === "irreversible";
+      const waiting = await findWaitingRequests(keyed, height, reader);
+      if (waiting.length > 0) return { ...(isOwn ? own : { status: "irreversible", id, height, index: -1 }), waiting };
+      const message = `${DONE_TEXT} ${id} at height ${height}, whose result no node has returned. If it has opened a request, that may have ended without running`;
+      if (isOwn) return { ...own, warning: message };
       throw new ClientError("ALREADY_DONE", message, { id, height });
     }
+  }
+
+  #createRequestReader(patience: Patience): RequestReader {
+    const caller = this.#caller;
+    const how = { ...patience, onStale: () => undefined };
+    const retry = <T>(read: () => Promise<T>): Promise<T> => retryUntil(patience, caller.platform, read);
+    return {
+      get: (path) => retry(() => readWithFailover(path, how, caller, createResponseParser(isObject))),
+      query: (name, input) =>
+        retry(() => sendQuery({ name, input: JSON.stringify(input) }, { ...how, linearizable: true }, caller)).then(
+          ({ result }) => result,
+          // An application without version 2 of accounts lacks the query, or has another of that name.
+          (error: ClientError) => (NO_SUCH_QUERY.has(error.details.nodeCode) ? undefined : Promise.reject(error)),
+        ),
+    };
   }
 }
 
@@ -159,10 +201,11 @@ function isUnknownQuery(error: unknown): boolean {
   return error instanceof ClientError && error.details.nodeCode === "UNKNOWN_QUERY";
 }
 
-function readKeyedCall(bytes: Uint8Array, author: string): (OwnedKey & Pick<KeyUse, "hash">) | undefined {
+function readKeyedCall(bytes: Uint8Array, author: string): KeyedCall | undefined {
   const decoded = decodeTransaction(bytes);
   const elements = readOperations(decoded.ok && author !== "" ? decodeJson(decoded.value.payload) : undefined);
   const call = elements.ok ? splitKey(elements.value) : undefined;
   if (call === undefined || !isValidKey(call.key)) return undefined;
-  return { author, key: call.key, hash: sha256Hex(utf8(toCanonicalText(call.operations))) };
+  const { key, operations } = call;
+  return { author, key, operations, hash: sha256Hex(utf8(toCanonicalText(operations))) };
 }

@@ -65,6 +65,34 @@ test("A repeated request still says that it waits", async () => {
   expect(await refund()).toEqual(first);
 });
 
+test("A repeated request that has been approved since is done, with the operation's result", async () => {
+  const refund = () => connect().submit.refund({ to: "approved" }, { idempotencyKey: "approved" });
+  const { waiting, ...first } = await refund();
+  const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
+  expect(result).toMatchObject({ status: "executed" });
+  expect(await refund()).toEqual({ ...first, result });
+  const words = ["call", "refund", '{"to":"approved"}', "--idempotency-key", "approved", "--key", "ann.key"];
+  expect(JSON.stringify(await answerOf([...words, "--url", node.url], root))).toContain("refund was executed");
+});
+
+test("A repeated request that has been withdrawn since is not done, and says why", async () => {
+  const app = node.client.for(payments, { signer: ann, onWarning: () => undefined });
+  const refund = () => app.submit.refund({ to: "withdrawn" }, { idempotencyKey: "withdrawn" });
+  const first = await refund();
+  await app.submit.withdrawApproval({ request: first.waiting[0].request });
+  expect(await refund()).toEqual({ ...first, warning: expect.stringContaining("its request was withdrawn") });
+});
+
+test("A repeated request whose receipt no node has is done only when it has stopped waiting", async () => {
+  const bare: Fetch = async (url, init) =>
+    /transactions\/\w{64}$/.test(url) ? answerError(404, "TRANSACTION_NOT_FOUND") : fetch(url, init);
+  const refund = (through?: Fetch) => connect(ann, through).submit.refund({ to: "gone" }, { idempotencyKey: "gone" });
+  const { id, waiting } = await refund();
+  expect(await refund(bare)).toMatchObject({ id, waiting, result: { status: "waiting" } });
+  await connect(bob).submit.approve({ request: waiting[0].request });
+  await expect(refund(bare)).rejects.toMatchObject({ code: "ALREADY_DONE" });
+});
+
 test("A repetition gets the first outcome although the node refuses its account by now", async () => {
   const [admin, clerk] = [connect(), await newSigner()];
   await admin.submit.addAccount({ name: "carl", roles: ["clerk"], key: clerk.publicKey });

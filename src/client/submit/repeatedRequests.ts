@@ -1,0 +1,93 @@
+/**
+ * Tells a repeated call what has become of the approval requests that its first transaction has opened or approved. That
+ * transaction's receipt says "waiting" for ever, and its key says "used" even while the operation has not run.
+ */
+import { isObject } from "../../../base/jsonGuards.ts";
+import { describeRequestStep, type Ended, type Waiting } from "../../application/approvalRequestSteps.ts";
+import { stringifySorted } from "../../application/json.ts";
+import { fetchEndingReceipt } from "../approvalRequestHistory.ts";
+import type { Placed } from "./outcome.ts";
+
+/** Maximum number of pages of waiting requests that are searched for one call. */
+const PAGES_MAX = 25;
+
+/** The reads that this file needs. They throw ClientError. */
+export interface RequestReader {
+  /** Runs a linearizable query; undefined if the application lacks it. */
+  query(name: string, input: unknown): Promise<unknown>;
+  get(path: string): Promise<unknown>;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/**
+ * Gives an outcome the results of the requests that have been executed since. A request that has ended without running stays
+ * in `waiting`, so that nobody takes it for done, and gets a warning.
+ * @returns undefined if a request has been executed, and no node has its result
+ */
+export async function updateRequests(first: Placed, reader: RequestReader): Promise<Placed | undefined> {
+  const { waiting: steps = [], ...outcome } = first;
+  if (steps.length === 0 || !isObject(first.receipt)) return first;
+  let { result } = first.receipt as Fields;
+  const [waiting, warnings] = [[] as Waiting[], [] as string[]];
+  for (const step of steps) {
+    const { request } = step;
+    const now = Object(await reader.query("requestStatus", { request })) as Fields;
+    const { status = "waiting", blockedBy } = now;
+    if (status === "executed") {
+      const ending = Object(await fetchEndingReceipt(request, now["endHeight"], reader.get)) as Fields;
+      const approval = findExecution(ending["result"], request);
+      if (approval === undefined) return undefined;
+      result = replaceApproval(result, request, approval);
+      continue;
+    }
+    waiting.push(step);
+    // A request that only the present code blocks shows as void, but waits again under earlier code.
+    if (status !== "waiting" && blockedBy === undefined)
+      warnings.push(`${step.operation} ${describeRequestStep({ ...step, status } as Ended)} (request ${request})`);
+  }
+  return {
+    ...outcome,
+    receipt: { ...first.receipt, result },
+    ...(waiting.length > 0 && { waiting }),
+    ...(warnings.length > 0 && { warning: warnings.join("; ") }),
+  } as Placed;
+}
+
+/** Finds the approval that has executed a request in the result of one operation, of a list, or of `approveEach`. */
+export function findExecution(result: unknown, request: string): unknown {
+  return [result]
+    .flat(2)
+    .find((each) => isObject(each) && each["request"] === request && each["status"] === "executed");
+}
+
+function replaceApproval(result: unknown, request: string, approval: unknown): unknown {
+  if (Array.isArray(result)) return result.map((each) => replaceApproval(each, request, approval));
+  return isObject(result) && result["request"] === request && result["status"] === "waiting" ? approval : result;
+}
+
+/** Finds the requests that a call without a receipt has opened at a height, and that still wait. */
+export async function findWaitingRequests(
+  { author, operations }: { readonly author: string; readonly operations: readonly Fields[] },
+  height: number,
+  reader: RequestReader,
+): Promise<Waiting[]> {
+  const account = await reader.query("accountOfKey", { key: author });
+  if (!isObject(account) || account["organisation"] === undefined) return [];
+  const calls = new Set(operations.map(({ name, value }) => stringifySorted([name, value])));
+  const found: Waiting[] = [];
+  for (let left = PAGES_MAX, after: unknown; left > 0; left--) {
+    const page = await reader.query("pendingApprovals", { organisation: account["organisation"], after });
+    const { requests = [], next } = Object(page) as {
+      readonly requests?: (Waiting & Fields)[];
+      readonly next?: string;
+    };
+    for (const { request, operation, missing, ...rest } of requests) {
+      const isOwn = rest["requester"] === account["name"] && rest["height"] === height;
+      if (isOwn && calls.has(stringifySorted([operation, rest["input"]])))
+        found.push({ status: "waiting", request, operation, missing });
+    }
+    if ((after = next) === undefined) break;
+  }
+  return found;
+}
