@@ -21,7 +21,7 @@ const WRONG_USAGE = 2;
 const STARTED_BY_OLD_NODE = "CAIRN_STARTED_BY_OLD_NODE";
 /** Variable that tells a node to limit the growth of its heap itself (heapGrowth.js). */
 const LIMITS_GROWTH = "CAIRN_LIMITS_GROWTH";
-const LONG_RUNNING = ["start", "bench", "collections"];
+const LONG_RUNNING = ["start", "bench", "collections", "gateway"];
 /** Commands that service managers start, stop and signal. */
 const SERVICES = ["start", "follow", "gateway"];
 // Bytes from which on glibc gives memory back to the system when it is freed. By default this grows with what was freed, and
