@@ -14,6 +14,12 @@ const DONE = call(0, { told: "done", id: "first", result: 1, height: 5 });
 const TWICE = [RUN, { ...RUN, id: "second" }];
 const refuse = (given: Partial<Call> = {}) => call(1_000, { told: "not done", isOfApplication: true, ...given });
 const UNKNOWN = call(1_000, { told: "unknown", end: 21_000 });
+const OPENING = { order: "request", opens: "a", id: "opening", height: 4 };
+const STARVED = [{ start: 0, end: 30_000 }];
+/** Calls of other orders that fail in a block every two seconds. */
+const PROGRESS = Array.from({ length: 12 }, (_, n) =>
+  refuse({ order: `${n}`, id: `${n}`, height: n, end: 2_000 * n + 1_100 }),
+);
 const recover = (lastBlock: number) => [act(50, { recovery: { stoppedAt: 120, lastBlock } })];
 
 test.each<[string, Partial<History>, string?]>([
@@ -73,11 +79,50 @@ test.each<[string, Partial<History>, string?]>([
     { calls: [UNKNOWN], actions: [act(18_000, { signer: "bob" })] },
     "ends unknown without a fault",
   ],
+  ["an unknown outcome while a starved chain stands", { calls: [UNKNOWN], shortages: STARVED }],
+  [
+    "an unknown outcome while a starved chain goes on",
+    { calls: [UNKNOWN, ...PROGRESS], shortages: STARVED },
+    "ends unknown without a fault",
+  ],
+  [
+    "a late answer on a starved machine",
+    { calls: [{ ...DONE, end: 23_000 }], executions: [RUN], shortages: STARVED },
+    "outlasts its time limit",
+  ],
+  [
+    "a request that waits before its approval",
+    { calls: [DONE, call(50, { ...OPENING, told: "waiting" })], executions: [RUN] },
+  ],
+  [
+    "a request that waits after its approval",
+    { calls: [DONE, call(200, { ...OPENING, told: "waiting" })], executions: [RUN] },
+    "is told waiting, but its request was executed",
+  ],
+  [
+    "a request that is done after its approval",
+    { calls: [DONE, call(200, { ...OPENING, told: "done", result: 1 })], executions: [RUN] },
+  ],
+  [
+    "a request that is done without an approval",
+    { calls: [call(200, { ...OPENING, told: "done", result: 1 })] },
+    "is told done, but its request was not executed with that result",
+  ],
+  [
+    "a refusal of a put that is signed again after a recovery",
+    { calls: [refuse({ id: "old" }), { ...DONE, start: 2_000, end: 2_100 }], executions: [{ ...RUN, id: undefined }] },
+  ],
   ["a read beside the call", { calls: [DONE], reads: [read(50, "absent")], executions: [RUN] }],
   ["a stale read", { calls: [DONE], reads: [read(200, "absent")], executions: [RUN] }, "misses an order that was done"],
 ])("The checker judges %s", (_, given, rule) => {
-  const rules = checkHistory({ calls: [], reads: [], actions: [], stalls: [], executions: [], ...given }).map(
-    (each) => each.rule,
-  );
+  const rules = checkHistory({
+    calls: [],
+    reads: [],
+    actions: [],
+    stalls: [],
+    shortages: [],
+    executions: [],
+    ...given,
+  }).map((each) => each.rule);
   expect(rules).toEqual(rule === undefined ? [] : expect.arrayContaining([rule]));
 });

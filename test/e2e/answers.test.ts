@@ -1,10 +1,10 @@
 /** Runs of the checker of answers, `npm run soak answers`. */
 import { expect, test } from "vitest";
 import { TEST_SEED } from "../fixtures/seed.ts";
-import { drawPlan } from "../soak/answers/plan.ts";
+import { drawPlan, listPlannedPairs, listPossiblePairs } from "../soak/answers/plan.ts";
 import { soak } from "../soak/soak.ts";
 
-const GATE = { seed: 319, times: 4 };
+const GATE = { seed: 1723, times: 4 };
 const RELEASE_RUNS = 36;
 
 test("The gate's seeds draw the actions after which an answer is hardest to give", () => {
@@ -12,6 +12,16 @@ test("The gate's seeds draw the actions after which an answer is hardest to give
   expect(plans.flatMap(({ steps }) => steps.map(({ action }) => action))).toEqual(
     expect.arrayContaining(["upgrade", "go-back", "disconnect", "signer", "recover", "reset-time"]),
   );
+});
+
+test("The release check draws every pair of an entry point and an action, at whichever seed it begins", () => {
+  // The actions that come in turn repeat after 5 × 13 × 16 seeds.
+  const pairs = Array.from({ length: 1_040 + RELEASE_RUNS }, (_, seed) => listPlannedPairs(drawPlan(seed)));
+  const possible = listPossiblePairs();
+  for (let first = 0; first < 1_040; first++) {
+    const drawn = new Set(pairs.slice(first, first + RELEASE_RUNS).flat());
+    expect(possible.filter((pair) => !drawn.has(pair))).toEqual([]);
+  }
 });
 
 test("Every answer to a caller is true in a few fixed schedules", async () => {

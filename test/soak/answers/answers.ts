@@ -5,34 +5,36 @@
 import { writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { KvEntry } from "../../../src/client/index.ts";
 import { PACKAGE } from "../../../tools/bench/project.ts";
 import { withCustomNetwork } from "../../../tools/network/processes.ts";
 import { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
-import { type ActionName, ACTIONS, getAction, type Scene } from "./actions.ts";
-import { Callers, READS } from "./callers.ts";
+import { type ActionName, getAction, type Scene } from "./actions.ts";
+import { Callers } from "./callers.ts";
 import { Chain, STEP_MS } from "./chain.ts";
-import { checkHistory, overlaps } from "./checkHistory.ts";
-import { ENTRIES } from "./entries.ts";
+import { checkHistory, listStandstills, overlaps } from "./checkHistory.ts";
 import { stopGateway } from "./gateway.ts";
 import type { Execution, History } from "./history.ts";
 import { watchMachine } from "./machine.ts";
-import { describePlan, drawPlan, type Plan } from "./plan.ts";
+import { describePlan, drawPlan, listEntries, listPossiblePairs, type Plan } from "./plan.ts";
 
 /** Pauses between two calls, soon after an action has begun or ended and otherwise, ms. */
 const CALL_EVERY_MS = { busy: 250, quiet: 1_500 };
 const BUSY_MS = 2_500;
+/** Chance of a burst after an action. A call of isolated code costs much more than a `put`. */
+const BURST_CHANCE = { kv: 1, orders: 0.25 };
 
 export async function checkAnswers({ seed, times, parallel, checkout, dir, note }: SoakOptions): Promise<SoakReport> {
   const seeds = Array.from({ length: times }, (_, index) => seed + index);
-  const figures = { runs: 0, calls: 0, done: 0, reads: 0, "calls on a starved machine": 0 };
+  const figures = { runs: 0, calls: 0, done: 0, reads: 0, "calls during a starved standstill": 0 };
   const [faults, pairs] = [[] as string[], new Set<string>()];
   const work = async (): Promise<void> => {
     const port = await reservePorts();
     for (let next = seeds.shift(); next !== undefined; next = seeds.shift()) {
       const plan = drawPlan(next);
-      const history: History = { calls: [], reads: [], actions: [], stalls: [], executions: [] };
+      const history: History = { calls: [], reads: [], actions: [], stalls: [], shortages: [], executions: [] };
       const create = (dir: string) => new Chain(plan, dir, resolve(checkout || PACKAGE), port);
       const found = await withCustomNetwork(create, async (chain) => {
         const wrong = await play(chain, plan, next, history).then(
@@ -50,8 +52,9 @@ export async function checkAnswers({ seed, times, parallel, checkout, dir, note 
       figures.calls += history.calls.length;
       figures.done += history.calls.filter(({ told }) => told === "done").length;
       figures.reads += history.reads.length;
+      const standstills = listStandstills(history);
       for (const call of history.calls)
-        if (history.stalls.some((stall) => overlaps(stall, call))) figures["calls on a starved machine"]++;
+        if (standstills.some((each) => overlaps(each, call))) figures["calls during a starved standstill"]++;
     }
   };
   await Promise.all(Array.from({ length: Math.min(parallel, times) }, work));
@@ -59,7 +62,8 @@ export async function checkAnswers({ seed, times, parallel, checkout, dir, note 
   return { figures: { ...figures, ...(times > 1 && { "pairs never drawn": undrawn.join(", ") || "none" }) }, faults };
 }
 
-async function play(chain: Chain, { steps }: Plan, seed: number, history: History): Promise<void> {
+async function play(chain: Chain, plan: Plan, seed: number, history: History): Promise<void> {
+  const { steps } = plan;
   const began = performance.now();
   const now = (): number => Math.round(performance.now() - began);
   const callers = new Callers(chain, SeededRandom.createNamedStream(seed, "callers"), history, now);
@@ -74,18 +78,20 @@ async function play(chain: Chain, { steps }: Plan, seed: number, history: Histor
     const start = now();
     traffic.busyUntil = start + BUSY_MS;
     const running = getAction(name).run({ chain, callers, random, now } satisfies Scene);
-    for (const entry of callers.entries) if (entry !== "command" || random.chance(0.6)) callers.begin(entry);
+    for (const entry of listEntries(plan)) callers.begin(entry);
     const facts = await running;
     if (getAction(name).uses.includes("processes")) await chain.awaitReady();
     history.actions.push({ name, start, end: now(), ...facts });
     traffic.busyUntil = now() + BUSY_MS;
+    callers.repeatJournal();
   };
-  const stopWatching = watchMachine(history.stalls, now);
+  const stopWatching = watchMachine(history, now);
   try {
     await chain.found();
     traffic.busyUntil = now() + BUSY_MS;
     void makeCalls();
-    await Promise.all([callers.makeRareCall(), callers.makeBurst(), sleep(BUSY_MS)]);
+    callers.begin("nonce");
+    await Promise.all([callers.makeRareCall(), sleep(BUSY_MS)]);
     const random = SeededRandom.createNamedStream(seed, "operators");
     for (let index = 0; index < steps.length; index++) {
       const first = act(steps[index].action, random.split());
@@ -95,7 +101,9 @@ async function play(chain: Chain, { steps }: Plan, seed: number, history: Histor
         if (result.status === "rejected") throw result.reason;
       await sleep(index === steps.length - 1 ? 8_000 : random.pick([1_000, 6_000, 14_000]));
       await callers.makeRareCall();
+      if (random.chance(BURST_CHANCE[plan.application])) await callers.makeBurst();
     }
+    callers.repeatJournal();
     traffic.isOver = true;
     await callers.awaitAnswers();
     history.executions.push(...(await readExecutions(chain)));
@@ -114,7 +122,13 @@ async function readExecutions({ library, producers, plan }: Chain): Promise<Exec
   if (plan.application === "kv") {
     // A key has the height of its last write as its version, so a second execution changes the result.
     await client.kvGet("none", how);
-    const { entries } = await client.kvRange("order ", { limit: 1_000 });
+    const entries: KvEntry[] = [];
+    for (let more = true; more;) {
+      const after = entries.at(-1)?.key;
+      const page = await client.kvRange("order ", { limit: 1_000, ...(after !== undefined && { after }) });
+      entries.push(...page.entries);
+      ({ more } = page);
+    }
     return entries.map(({ key, version }) => ({ order: Buffer.from(key).toString(), size: 0, result: version }));
   }
   const log = (await client.for("orders").query.log({}, how)) as (Execution & { readonly serial: number })[];
@@ -136,14 +150,5 @@ function listPairs({ calls, reads, actions }: History): string[] {
     [...calls, ...reads]
       .filter((call) => call.start <= end && start <= call.end)
       .map(({ entry }) => `${entry}/${name}`),
-  );
-}
-
-/** Lists all pairs that a seed can draw. Only the key-value application has linearizable reads with a proof. */
-function listPossiblePairs(): string[] {
-  return (Object.keys(ACTIONS) as ActionName[]).flatMap((name) =>
-    [...Object.keys(ENTRIES), ...READS]
-      .filter((entry) => entry !== "proven read" || getAction(name).needs?.application === undefined)
-      .map((entry) => `${entry}/${name}`),
   );
 }

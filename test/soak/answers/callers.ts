@@ -1,21 +1,27 @@
 /** Draws the calls and reads of a run, and records their answers. */
+import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { GENESIS_DEFAULTS, ISOLATED_EXPIRY_AHEAD_MS } from "../../../chain/constants.ts";
 import type { CairnClient, ClientError, PreparedTransaction, Signer } from "../../../src/client/index.ts";
 import type { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
-import { type Chain, type SignerName, SIGNERS } from "./chain.ts";
+import { Batch } from "./batch.ts";
+import { type Chain, SHORT_EXPIRY_MS, type SignerName, SIGNERS } from "./chain.ts";
 import { computeLongestMs, PATIENCE_MS } from "./checkHistory.ts";
-import { ENTRIES, type EntryName, readError } from "./entries.ts";
+import { ENTRIES, type EntryName, type OwnFields, readError, type ReadName, READS, type Request } from "./entries.ts";
 import type { Answer, Call, History, Read } from "./history.ts";
 import { type Code, VARIANTS } from "./orders.ts";
-
-export const READS = ["read", "proven read"] as const;
+import { listEntries } from "./plan.ts";
 
 /** One limit ends within most faults, and the other outlasts them. */
 const [SHORT_LIMIT_MS, LONG_LIMIT_MS] = [3_000, 2.5 * PATIENCE_MS];
 /** Number of calls that a back end makes while their signer hangs. They are more than a client has in flight at first. */
 const BACKLOG = 70;
 const RETRY_MS = 1_000;
-const BURST = { callers: 3, rounds: 40 };
+/** The default time limit on a chain whose transactions live for at most a minute, ms. No run waits for a longer one. */
+const DEFAULT_LIMIT_MS = 60_000;
+const BATCH_SIZES = [1, 2, 4, 8];
+/** A burst ends after these rounds of each caller, or after this time. */
+const BURST = { callers: 3, rounds: { kv: 60, orders: 4 }, ms: 5_000 };
 
 interface Order {
   readonly name: string;
@@ -25,6 +31,9 @@ interface Order {
   readonly signer: SignerName;
   readonly key: Call["key"];
   readonly variant: Code["variant"];
+  /** The order for which this one opens a request. */
+  readonly opens?: string;
+  readonly own?: OwnFields & { readonly informedAt: number };
   stored?: { readonly prepared: PreparedTransaction; readonly informedAt: number };
 }
 
@@ -33,6 +42,17 @@ interface Connection {
   readonly urls: readonly string[];
   informedAt: number;
 }
+
+/** The terms on which a program makes one call, or the calls of a batch. */
+interface Terms extends Pick<Call, "limitMs" | "limitedBy"> {
+  readonly connection: Connection;
+  readonly batch?: Request["batch"];
+  /** True if the program sends even a new transaction from its journal, so that the client cannot tell that it is new. */
+  readonly isFromJournal?: boolean;
+}
+
+const isRead = (entry: string): entry is ReadName => READS.includes(entry as ReadName);
+const isOfLibrary = (entry: EntryName): boolean => !/^(?:command|http|gateway)$/.test(entry);
 
 export class Callers {
   readonly #chain: Chain;
@@ -53,35 +73,56 @@ export class Callers {
     this.#now = now;
   }
 
-  get entries(): EntryName[] {
-    const all = Object.keys(ENTRIES) as EntryName[];
-    return all.filter((entry) => !/^(?:approval|gateway)$/.test(entry) || this.#chain.plan.application !== "kv");
+  /** Begins a call. A command is made only on request, because it costs as much as a hundred other calls. */
+  begin(
+    entry = this.#random.pick(listEntries(this.#chain.plan).filter((each) => each !== "command" && !isRead(each))),
+  ): void {
+    const random = this.#random;
+    if (isRead(entry))
+      return this.#track(this.#read(entry, random.pick(this.#history.calls.filter(({ opens }) => !opens)).order));
+    if (entry === "approval") return this.#track(this.#requestAndApprove());
+    const terms = { ...this.#drawTerms(entry), batch: new Batch<never>() };
+    for (let left = entry === "submitMany" ? random.pick(BATCH_SIZES) : 1; left > 0; left--)
+      this.#track(this.#callAndRead(entry, this.#drawOrder(entry), terms));
   }
 
-  /** Begins a call. A command is made only on request, because it costs as much as a hundred other calls. */
-  begin(entry = this.#random.pick(this.entries.filter((each) => each !== "command"))): void {
-    this.#track(entry === "approval" ? this.#requestAndApprove() : this.#callAndRead(entry, this.#drawOrder(entry)));
+  /** Repeats some of the calls that a program has written down, as it does after a crash, and sends the new ones with them. */
+  repeatJournal(): void {
+    const draw = (isKept: (order: Order) => boolean, count: number) =>
+      this.#random.shuffled(this.#orders.filter(isKept)).slice(0, count);
+    for (const order of draw(({ own }) => own !== undefined, 3)) this.#track(this.#callAndRead("nonce", order));
+    const terms = { ...this.#drawTerms("submitMany"), batch: new Batch<never>(), isFromJournal: true };
+    const old = draw(({ key, stored }) => key === "signed" || stored !== undefined, 6);
+    for (const order of [...old, this.#createOrder({}, "place"), this.#createOrder({}, "rush")])
+      this.#track(this.#callAndRead("submitMany", order, terms));
   }
 
   /** Makes a call of a back end that keeps its client, and is idle during all actions. */
   makeRareCall(): Promise<unknown> {
     const urls = this.#chain.nodes.map(({ url }) => url);
     this.#idleConnection ??= this.#connect(urls, true);
-    return this.#call("submit", this.#createOrder({}, "place"), this.#idleConnection, LONG_LIMIT_MS);
+    return this.#call("submit", this.#createOrder({}, "place"), {
+      connection: this.#idleConnection,
+      limitMs: LONG_LIMIT_MS,
+    });
   }
 
-  /** Lets callers write and read at each node in turn, without a pause. Only `put` is cheap enough. */
+  /** Lets callers work at each producer in turn, without a pause. Each reads at once what it has written, and goes on meanwhile. */
   async makeBurst(): Promise<void> {
-    if (this.#chain.plan.application !== "kv") return;
+    const { plan, producers } = this.#chain;
+    const reads = listEntries(plan).filter(isRead);
     const work = async (connection: Connection): Promise<void> => {
-      for (let round = 0; round < BURST.rounds; round++) {
-        const order = this.#createOrder({}, "put");
-        await this.#call("submit", order, connection, LONG_LIMIT_MS);
-        await this.#read("proven read", order.name, connection);
+      const endsAt = this.#now() + BURST.ms;
+      for (let round = 0; round < BURST.rounds[plan.application] && this.#now() < endsAt; round++) {
+        const order = this.#createOrder({}, "place");
+        await this.#call("submit", order, { connection, limitMs: LONG_LIMIT_MS });
+        this.#track(this.#read(this.#random.pick(reads), order.name, connection));
       }
     };
-    for (const { url } of this.#chain.producers)
-      await Promise.all(Array.from({ length: BURST.callers }, () => work(this.#connect([url]))));
+    for (const { url } of producers)
+      await Promise.all(
+        Array.from({ length: this.#random.integer(1, BURST.callers) }, () => work(this.#connect([url], true))),
+      );
   }
 
   async awaitAnswers(): Promise<void> {
@@ -93,13 +134,39 @@ export class Callers {
     const [limitMs, begunAt] = [LONG_LIMIT_MS + PATIENCE_MS, this.#now()];
     this.#signingDelays.set(signer, delayMs);
     const connection = this.#connect(this.#chain.nodes.map(({ url }) => url));
-    const call = (by: SignerName, ms: number) =>
-      this.#track(this.#call("outcome", this.#createOrder({ signer: by, key: "none" }, "place"), connection, ms));
-    for (let i = 0; i < (delayMs === Infinity ? BACKLOG : 1); i++) call(signer, limitMs);
-    for (const each of [...SIGNERS, ...SIGNERS]) call(each, LONG_LIMIT_MS);
+    const call = (by: SignerName, limit: Omit<Terms, "connection">) =>
+      this.#call("outcome", this.#createOrder({ signer: by, key: "none" }, "place"), { connection, ...limit });
+    this.#track(call(signer, this.#withoutTimeout));
+    for (let i = 0; i < (delayMs === Infinity ? BACKLOG : 1); i++) this.#track(call(signer, { limitMs }));
+    for (const each of [...SIGNERS, ...SIGNERS]) this.#track(call(each, { limitMs: LONG_LIMIT_MS }));
+    // The back end goes on working while its calls wait.
+    const other = SIGNERS.find((each) => each !== signer)!;
+    this.#track(sleep(LONG_LIMIT_MS).then(() => call(other, { limitMs: LONG_LIMIT_MS })));
     await until;
     this.#signingDelays.delete(signer);
     return Math.max(begunAt + limitMs, this.#now() + LONG_LIMIT_MS);
+  }
+
+  /** The limit of a call without `timeoutMs`. Where the default is minutes long, its caller gives up before. */
+  get #withoutTimeout(): Omit<Terms, "connection"> {
+    return this.#expiryAheadMs > DEFAULT_LIMIT_MS
+      ? { limitMs: LONG_LIMIT_MS, limitedBy: "signal" }
+      : { limitMs: DEFAULT_LIMIT_MS, limitedBy: "default" };
+  }
+
+  get #expiryAheadMs(): number {
+    const { hasShortExpiry, application } = this.#chain.plan;
+    return hasShortExpiry
+      ? SHORT_EXPIRY_MS
+      : application === "kv"
+        ? GENESIS_DEFAULTS.expiryAheadMs
+        : ISOLATED_EXPIRY_AHEAD_MS;
+  }
+
+  #drawTerms(entry: EntryName): Terms {
+    const connection = this.#drawConnection();
+    if (isOfLibrary(entry) && this.#random.chance(0.15)) return { connection, ...this.#withoutTimeout };
+    return { connection, limitMs: this.#random.pick([SHORT_LIMIT_MS, LONG_LIMIT_MS, LONG_LIMIT_MS]) };
   }
 
   #track(work: Promise<unknown>): void {
@@ -147,24 +214,32 @@ export class Callers {
     // A gateway has other routes and answers for approvals.
     const isForeign = (operation: string): boolean =>
       entry === "gateway" ? /^(?:grant|approve)$/.test(operation) : entry === "http" && operation === "grant";
-    const repeatable = this.#orders.filter(
-      ({ key, stored, operation }) =>
-        (key === "signed" && !isForeign(operation)) || (canResend && stored !== undefined),
+    const repeatable = this.#orders.filter(({ key, stored, own, operation }) =>
+      entry === "nonce"
+        ? own !== undefined
+        : (key === "signed" && !isForeign(operation)) || (canResend && stored !== undefined),
     );
     if (repeatable.length === 0 || random.chance(0.5)) {
       const misplaced = entry === "http" && random.chance(0.2) && ({ key: "header" } as const);
       const required = entry === "gateway" && ({ key: "signed" } as const);
-      return this.#createOrder({ ...misplaced, ...required }, random.pick(["place", "place", "place", "rush"]));
+      const [nonce, expiresAt] = [randomBytes(16).toString("hex"), Date.now() + 0.8 * this.#expiryAheadMs];
+      const chosen =
+        entry === "nonce" && ({ key: "none", own: { nonce, expiresAt, informedAt: this.#now() } } as const);
+      return this.#createOrder(
+        { ...misplaced, ...required, ...chosen },
+        random.pick(["place", "place", "place", "rush"]),
+      );
     }
     const order = random.pick(random.chance(0.4) ? repeatable.slice(-8) : repeatable);
-    if (canResend || order.operation !== "place" || !random.chance(0.05)) return order;
+    if (canResend || entry === "nonce" || order.operation !== "place" || !random.chance(0.05)) return order;
     return { ...order, size: order.size + 1, input: { ...order.input, size: order.size + 1 } };
   }
 
   /** Ann opens a request, and Bob approves it. The approval is the call that executes the order. */
   async #requestAndApprove(): Promise<void> {
     const approval = this.#createOrder({ signer: "bob", key: "none" }, "grant");
-    const opening = { ...approval, name: `request for ${approval.name}`, signer: "ann", key: "signed" } as const;
+    const opens = approval.name;
+    const opening = { ...approval, name: `request for ${opens}`, opens, signer: "ann", key: "signed" } as const;
     this.#orders.push(opening);
     const { told, result } = await this.#call("approval", opening);
     if (told !== "waiting" || result === undefined) return;
@@ -173,19 +248,21 @@ export class Callers {
     await this.#callAndRead("approval", this.#orders.at(-1)!);
   }
 
-  async #callAndRead(entry: EntryName, order: Order): Promise<void> {
-    const { told } = await this.#call(entry, order);
+  async #callAndRead(entry: EntryName, order: Order, terms = this.#drawTerms(entry)): Promise<void> {
+    const { told } = await this.#call(entry, order, terms);
     if (order.operation === "grant") return;
     if (this.#chain.plan.application === "kv") {
       const proven = this.#chain.nodes.map(({ url }) => this.#read("proven read", order.name, this.#connect([url])));
       await Promise.all([...proven, this.#read("read", order.name)]);
-    } else if (this.#random.chance(told === "done" ? 0.4 : 0.1)) await this.#read("read", order.name);
+    } else if (this.#random.chance(told === "done" ? 0.4 : 0.1))
+      await this.#read("read", order.name, this.#random.chance(0.5) ? terms.connection : undefined);
   }
 
-  #createSigner(name: SignerName): Signer {
+  #createSigner(name: SignerName, onSilence: () => void): Signer {
     const key = this.#chain.keys[name];
     const sign = async (digest: Uint8Array): Promise<Uint8Array> => {
       const delayMs = this.#signingDelays.get(name);
+      if (delayMs === Infinity) onSilence();
       if (delayMs !== undefined) await (delayMs === Infinity ? new Promise(() => undefined) : sleep(delayMs));
       return key.sign(digest);
     };
@@ -195,32 +272,42 @@ export class Callers {
   async #call(
     entry: EntryName,
     order: Order,
-    connection = this.#drawConnection(),
-    limitMs = this.#random.pick([SHORT_LIMIT_MS, LONG_LIMIT_MS, LONG_LIMIT_MS]),
+    { connection, batch = new Batch(), isFromJournal = false, ...limit } = this.#drawTerms(entry),
   ): Promise<Answer> {
-    const { name, operation, input, size, signer, key, variant } = order;
+    const { name, operation, input, size, signer, key, variant, opens } = order;
     const chain = this.#chain;
     const canResend = (entry === "prepare" || entry === "submitMany") && order.stored !== undefined;
     const resent = canResend && (key !== "signed" || this.#random.chance(0.3)) ? order.stored : undefined;
-    const choosesExpiry =
-      !/^(?:command|http|gateway)$/.test(entry) && resent === undefined && this.#random.chance(0.25);
-    const call = { entry, order: name, size, signer, key, limitMs, ...(choosesExpiry && { expiresInMs: 5_000 }) };
+    const isResent = isFromJournal || (resent ?? order.own) !== undefined;
+    const choosesExpiry = isOfLibrary(entry) && !isResent && this.#random.chance(0.25);
+    const call = {
+      entry,
+      order: name,
+      size,
+      signer,
+      key,
+      opens,
+      ...limit,
+      ...(choosesExpiry && { expiresInMs: 5_000 }),
+    };
     const { informedAt } = resent ?? connection;
     const codes = [...chain.codes];
     const calledAt = this.#now();
-    let start = calledAt;
+    let [start, lacksSignature] = [calledAt, false];
     const store = async (prepare: () => Promise<PreparedTransaction>): Promise<PreparedTransaction> => {
       if (resent !== undefined) return resent.prepared;
       const prepared = await prepare();
       order.stored = { prepared: JSON.parse(JSON.stringify(prepared)), informedAt };
-      // Preparing and submitting are two calls, each with its own time limit.
-      start = this.#now();
-      return prepared;
+      return isFromJournal ? order.stored.prepared : prepared;
     };
     const isSignerSilent = this.#signingDelays.get(signer) === Infinity;
-    const request = { ...connection, chain, operation, input, call, store, isSignerSilent };
+    const own = order.own && { nonce: order.own.nonce, expiresAt: order.own.expiresAt };
+    const onSubmit = (): void => void (start = this.#now());
+    const request = { ...connection, chain, operation, input, call, own, batch, store, onSubmit, isSignerSilent };
     const answer = await limitWait(
-      ENTRIES[entry]({ ...request, signer: this.#createSigner(signer) }).catch(readError),
+      ENTRIES[entry]({ ...request, signer: this.#createSigner(signer, () => (lacksSignature = true)) }).catch(
+        readError,
+      ),
       2 * computeLongestMs(call),
     );
     codes.push(...chain.codes);
@@ -228,21 +315,21 @@ export class Callers {
     this.#history.calls.push({
       ...call,
       ...answer,
-      // A program knows that its operation needs approvals, so a success without a result means an opened request.
-      ...(operation === "grant" && answer.lacksResult && { told: "waiting" }),
       start,
       end: this.#now(),
-      informedAt,
-      isResent: resent !== undefined,
+      informedAt: Math.min(informedAt, order.own?.informedAt ?? Infinity),
+      isResent,
+      isInBatch: batch.size > 1,
+      lacksSignature,
       isRefusable: isOwnCode && (operation === "rush" || codes.some((code) => code.variant !== variant)),
       meetsKeylessCode: key === "signed" && codes.some((code) => code.variant === "keyless"),
     });
-    if (answer.told === "done" && !/^(?:command|http|gateway)$/.test(entry) && resent === undefined)
+    if (answer.told === "done" && isOfLibrary(entry) && !isResent)
       connection.informedAt = Math.max(connection.informedAt, calledAt);
     return answer;
   }
 
-  async #read(entry: (typeof READS)[number], order: string, { client } = this.#drawConnection()): Promise<void> {
+  async #read(entry: ReadName, order: string, { client } = this.#drawConnection()): Promise<void> {
     const read = { entry, order, limitMs: LONG_LIMIT_MS, start: this.#now() };
     const findLeftMs = (): number => read.start + read.limitMs - this.#now();
     const askOnce = async (): Promise<unknown> => {

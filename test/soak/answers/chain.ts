@@ -23,6 +23,8 @@ export interface ChainPlan {
 export const SIGNERS = ["ann", "bob", "cy"] as const;
 export type SignerName = (typeof SIGNERS)[number];
 
+export const SHORT_EXPIRY_MS = 10_000;
+
 /** Time limit of an operator's step, ms. It is long enough for a busy machine. */
 export const STEP_MS = 120_000;
 
@@ -112,7 +114,7 @@ export class Chain extends NetworkProcesses {
       "--name=answers",
       `--engine=${engine}`,
       ...(application === "kv" ? [] : ["--application", "application.cairn", "--initial-state", state]),
-      ...(hasShortExpiry ? ["--limit", "expiryAheadMs=10000"] : []),
+      ...(hasShortExpiry ? ["--limit", `expiryAheadMs=${SHORT_EXPIRY_MS}`] : []),
     );
     await this.joinAndStart();
   }

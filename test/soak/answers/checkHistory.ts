@@ -19,12 +19,13 @@ export function computeLongestMs({ entry, limitMs }: Pick<Call, "entry" | "limit
   return limitMs + (entry === "command" ? MARGIN_MS.command : MARGIN_MS.library);
 }
 
-export function checkHistory(history: History): Violation[] {
+export function checkHistory(recorded: History): Violation[] {
+  const history = { ...recorded, standstills: listStandstills(recorded) };
   const violations: Violation[] = [];
   const report = (rule: string | undefined, by: Call | Read) => rule !== undefined && violations.push({ rule, by });
   const executions = Map.groupBy(history.executions, ({ order }) => order);
   const orders = new Map<string, Order>();
-  for (const [name, calls] of Map.groupBy(history.calls, ({ order }) => order)) {
+  for (const [name, calls] of Map.groupBy(history.calls.map(toOwnEffect), ({ order }) => order)) {
     const runs = executions.get(name) ?? [];
     const kept = calls.filter((call) => /^(?:done|waiting)$/.test(call.told) && !isLost(call, runs, history));
     const order = { calls, runs, kept };
@@ -35,9 +36,52 @@ export function checkHistory(history: History): Violation[] {
       report(judgeDeadline(call, history) ?? judgeProgress(call, order, history), call);
     }
   }
+  for (const call of history.calls)
+    if (call.opens !== undefined) report(judgeRequest(call, orders.get(call.opens), history), call);
   for (const read of history.reads)
     report(judgeDeadline(read, history) ?? judgeRead(read, orders.get(read.order)!, history), read);
   return violations;
+}
+
+/** A history with the periods in which a starved machine has stopped the chain. */
+type Judged = History & { readonly standstills: readonly Period[] };
+
+/**
+ * Lists the long periods without news of an execution in which the machine was short of CPU time. BFT's deadline follows the
+ * machine's speed, so one view change can then outlast a call. A chain that goes on excuses nothing, however slow it is.
+ */
+export function listStandstills({ calls, shortages }: History): Period[] {
+  const gaps: Period[] = [];
+  const known = new Set<string | undefined>();
+  let start = 0;
+  for (const { id, height, end } of calls.toSorted((a, b) => a.end - b.end)) {
+    if (height === undefined || known.has(id)) continue;
+    if (end - start > PATIENCE_MS) gaps.push({ start, end });
+    known.add(id);
+    start = end;
+  }
+  gaps.push({ start: start + PATIENCE_MS, end: Infinity });
+  return gaps.filter((gap) => shortages.some((shortage) => overlaps(shortage, gap)));
+}
+
+/** A call that opens a request has done no more than that, whatever it is told of the request. */
+function toOwnEffect(call: Call): Call {
+  return call.opens !== undefined && call.told === "done" ? { ...call, told: "waiting" } : call;
+}
+
+/** Judges what the opener of a request is told of its order. The outcome of stored bytes speaks only of their transaction. */
+function judgeRequest(call: Call, order: Order | undefined, { actions }: History): string | undefined {
+  if (call.told === "done" && call.lacksResult) return undefined;
+  if (call.told === "done") {
+    if (actions.some(({ recovery }) => call.start < (recovery?.stoppedAt ?? 0)) && !order?.kept.length)
+      return undefined;
+    const isRun = order?.runs.some(({ result }) => isDeepStrictEqual(result, call.result));
+    return isRun ? undefined : "is told done, but its request was not executed with that result";
+  }
+  const approval = order?.kept.find(({ told, end }) => told === "done" && end < call.start);
+  // After its key has ended, the call opens another request.
+  const isStale = call.told === "waiting" && !call.isResent && (call.height ?? Infinity) < (approval?.height ?? 0);
+  return isStale ? "is told waiting, but its request was executed" : undefined;
 }
 
 interface Order {
@@ -114,6 +158,9 @@ function judgeTruth(call: Call, order: Order, history: History): string | undefi
     case "not done":
       if (runs.some(({ size }) => size === call.size) && isFinalRefusal(call, order))
         return "is executed after a gateway has refused it for good";
+      // An execution without an id may be that of the same call, signed again after a recovery.
+      if (named.some(({ id }) => id === undefined) && order.calls.some(({ id }) => (id ?? call.id) !== call.id))
+        return wasDone(call, order, history) ? "is told not done, but its key was done" : undefined;
       // Bytes that their first node has refused can still be executed by a later call that sends them again.
       if (named.length > 0 && (call.isResent || !order.calls.some(({ isResent, id }) => isResent && id === call.id)))
         return "is told not done, but was executed";
@@ -129,17 +176,28 @@ function judgeTruth(call: Call, order: Order, history: History): string | undefi
   }
 }
 
-function judgeDeadline(call: Call | Read, { stalls }: History): string | undefined {
-  const stalledMs = stalls.reduce((sum, stall) => sum + (overlaps(stall, call) ? stall.end - stall.start : 0), 0);
+function judgeDeadline(call: Call | Read, { stalls, shortages, actions }: History): string | undefined {
+  // A command needs CPU time to start. The default limit leaves out the time in the client's queue, and migrations.
+  const { limitedBy, lacksSignature } = call as Call;
+  const queued = actions.map(({ start, end, troublesUntil = end }) => ({
+    start,
+    end: lacksSignature ? end : troublesUntil,
+  }));
+  const delays = [
+    ...stalls,
+    ...(call.entry === "command" ? shortages : []),
+    ...(limitedBy === "default" ? queued : []),
+  ];
+  const stalledMs = delays.reduce((sum, delay) => sum + (overlaps(delay, call) ? delay.end - delay.start : 0), 0);
   const isLate = call.told === "nothing" || call.end - call.start > computeLongestMs(call) + stalledMs;
   return isLate ? "outlasts its time limit" : undefined;
 }
 
 /** Whether something has gone wrong in a period, for this signer. */
-function isDisturbed(period: Period, signer: string | undefined, { actions, stalls }: History): boolean {
+function isDisturbed(period: Period, signer: string | undefined, { actions, stalls, standstills }: Judged): boolean {
   const own = actions.filter((action) => (action.signer ?? signer) === signer);
   const faults = [...own.map(({ start, end, troublesUntil = end }) => ({ start, end: troublesUntil })), ...stalls];
-  return faults.some(({ start, end }) => overlaps({ start, end: end + SETTLING_MS }, period));
+  return [...faults, ...standstills].some(({ start, end }) => overlaps({ start, end: end + SETTLING_MS }, period));
 }
 
 /** Whether the chain's time is ahead of the clocks, and so lets nothing expire. */
@@ -153,22 +211,27 @@ function changesTime({ jumpedTo, recovery }: Action): boolean {
 }
 
 /** Judges whether a call had the right to end without success. */
-function judgeProgress(call: Call, order: Order, history: History): string | undefined {
-  if (!/^(?:not done|unsent|unknown)$/.test(call.told) || call.meetsKeylessCode) return undefined;
+function judgeProgress(call: Call, order: Order, history: Judged): string | undefined {
+  if (!/^(?:not done|unsent|unknown)$/.test(call.told) || call.meetsKeylessCode || call.lacksSignature)
+    return undefined;
   const hasTimedOut = call.end - call.start >= call.limitMs - MARGIN_MS.library;
   // A fault excuses a call that has waited to its deadline only if the chain had no time to answer afterwards.
   const start = hasTimedOut ? call.end - PATIENCE_MS : call.start;
-  if (start < call.start || isDisturbed({ start, end: call.end }, call.signer, history)) return undefined;
-  // Without a key, only its block can tell of a transaction.
+  const mayBeOlder = call.isInBatch && (call.told !== "unknown" || call.why === "no receipt");
+  const period = mayBeOlder ? call : { start, end: call.end };
+  if (start < call.start || isDisturbed(period, call.signer, history)) return undefined;
+  // Without a key, only its block can tell of a transaction. A recovery keeps its place, but only a short receipt.
+  const losesIt = ({ hasPruned, recovery }: Action) =>
+    hasPruned || (recovery !== undefined && call.why === "no receipt" && call.size > 0);
   if (call.told === "unknown" && call.isResent && call.key === "none")
-    if (listUnseenActions(call, history).some(({ hasPruned }) => hasPruned)) return undefined;
+    if (listUnseenActions(call, history).some(losesIt)) return undefined;
   if (call.told === "unknown")
     return isOpenUntilExpiry(call, order, history) ? undefined : "ends unknown without a fault";
   return hasOwnReason(call, history) ? undefined : "fails without a reason or a fault";
 }
 
 /** Whether a node may have refused a transaction that another one holds, so that only its expiry decides. */
-function isOpenUntilExpiry(call: Call, order: Order, history: History): boolean {
+function isOpenUntilExpiry(call: Call, order: Order, history: Judged): boolean {
   // A new client learns the chain's limit from its first answer, which a fault can lose.
   const isEarly = /EXPIRES_TOO_LATE/.test(call.message ?? "") && isDisturbed(call, call.signer, history);
   const isRefusable = call.isRefusable || call.isResent || isEarly || isPreparedBeforeRecovery(call, history);
@@ -194,7 +257,7 @@ function hasOwnReason(call: Call, history: History): boolean {
   return isResent || isRefusable || expiresInMs !== undefined || listUnseenActions(call, history).some(changesTime);
 }
 
-function judgeRead(read: Read, { runs, kept }: Order, history: History): string | undefined {
+function judgeRead(read: Read, { runs, kept }: Order, history: Judged): string | undefined {
   if (read.told === "unknown")
     return isDisturbed(read, undefined, history) ? undefined : "fails without a reason or a fault";
   const isMissed = read.told === "absent" && kept.some(({ told, end }) => told === "done" && end <= read.start);

@@ -5,9 +5,15 @@ import { toHex } from "../../../base/bytes.ts";
 import type { CairnClient, ClientError, Outcome, PreparedTransaction, Signer } from "../../../src/client/index.ts";
 import type { Unknown } from "../../../src/client/submit/outcome.ts";
 import { killOnExit } from "../../../tools/network/processes.ts";
+import type { Batch } from "./batch.ts";
 import type { Chain } from "./chain.ts";
 import { postToGateway } from "./gateway.ts";
 import type { Answer, Call } from "./history.ts";
+
+export interface OwnFields {
+  readonly nonce: string;
+  readonly expiresAt: number;
+}
 
 /** A call as its program makes it. */
 export interface Request {
@@ -19,17 +25,29 @@ export interface Request {
   readonly isSignerSilent: boolean;
   readonly operation: string;
   readonly input: Readonly<Record<string, unknown>>;
-  readonly call: Pick<Call, "order" | "key" | "signer" | "limitMs" | "expiresInMs">;
+  readonly call: Pick<Call, "order" | "key" | "signer" | "limitMs" | "limitedBy" | "expiresInMs">;
+  /** A program that chooses the nonce keeps these fields instead of the bytes. */
+  readonly own: OwnFields | undefined;
+  readonly batch: Batch<Outcome | Unknown>;
+  /** Preparing and submitting are two calls, each with its own time limit. This marks the start of the second. */
+  readonly onSubmit: () => void;
   /** Returns the transaction that the program has stored for the order, or stores a new one. */
   readonly store: (prepare: () => Promise<PreparedTransaction>) => Promise<PreparedTransaction>;
 }
 
 export const ENTRIES = {
   submit,
-  outcome: (request) => connect(request).outcome(toOperations(request), toOptions(request)).then(readOutcome),
-  prepare: async (request) => readOutcome(await request.client.submit(await prepare(request), toLimit(request))),
-  submitMany: async (request) =>
-    readOutcome((await request.client.submitMany([await prepare(request)], toLimit(request)))[0]),
+  outcome: askOutcome,
+  nonce: askOutcome,
+  prepare: async (request) => {
+    const prepared = await prepare(request);
+    request.onSubmit();
+    return readOutcome(await request.client.submit(prepared, toLimit(request)));
+  },
+  submitMany: async (request) => {
+    const submitMany = (all: PreparedTransaction[]) => request.client.submitMany(all, toLimit(request));
+    return readOutcome(await request.batch.join(prepare(request), submitMany, request.onSubmit));
+  },
   approval: submit,
   command: runCommand,
   http: post,
@@ -41,16 +59,28 @@ export const ENTRIES = {
 
 export type EntryName = keyof typeof ENTRIES;
 
+export const READS = ["read", "proven read"] as const;
+export type ReadName = (typeof READS)[number];
+
 function connect({ chain, client, signer }: Request) {
   return client.for(chain.plan.application as string, { signer, onWarning: () => undefined });
 }
 
-const toOperations = ({ operation, input }: Request) => ({ [operation]: input });
+const toOperations = ({ operation, input, own }: Request) => ({ [operation]: input, ...own });
 const onRefusal = (): void => undefined;
-const toLimit = ({ call }: Request) => ({ timeoutMs: call.limitMs, onRefusal });
 
-function toOptions({ call: { order, key, limitMs, expiresInMs } }: Request) {
-  return { timeoutMs: limitMs, expiresInMs, onRefusal, ...(key === "signed" && { idempotencyKey: order }) };
+function toLimit({ call: { limitMs, limitedBy } }: Request) {
+  if (limitedBy === "signal") return { onRefusal, signal: AbortSignal.timeout(limitMs) };
+  return { onRefusal, ...(limitedBy !== "default" && { timeoutMs: limitMs }) };
+}
+
+function toOptions(request: Request) {
+  const { order, key, expiresInMs } = request.call;
+  return { ...toLimit(request), expiresInMs, ...(key === "signed" && { idempotencyKey: order }) };
+}
+
+async function askOutcome(request: Request): Promise<Answer> {
+  return readOutcome(await connect(request).outcome(toOperations(request), toOptions(request)));
 }
 
 async function submit(request: Request): Promise<Answer> {
@@ -60,11 +90,21 @@ async function submit(request: Request): Promise<Answer> {
     request.input,
     toOptions(request),
   );
-  return { told: waiting ? "waiting" : "done", id, height, result: readResult(result) };
+  return { id, height, ...readSuccess(result, waiting) };
 }
 
 function prepare(request: Request): Promise<PreparedTransaction> {
-  return request.store(() => connect(request).prepare(toOperations(request), toOptions(request)));
+  // Preparing has no default time limit.
+  const options = { ...toOptions(request), timeoutMs: request.call.limitMs };
+  return request.store(() => connect(request).prepare(toOperations(request), options));
+}
+
+/** Reads the answer of a transaction that has succeeded. An approval succeeds also if it ends its request as void. */
+function readSuccess(result: unknown, waiting: unknown): Answer {
+  const { status, reason } = Object(result);
+  if (status === "void") return { told: "not done", why: reason, isOfApplication: true };
+  if ((status === "waiting") !== Boolean(waiting)) return { told: "other", why: "the result contradicts waiting" };
+  return { told: waiting ? "waiting" : "done", result: readResult(result) };
 }
 
 /** Shortens a result. That of an approval has the result of the approved operation inside. */
@@ -85,14 +125,14 @@ function readOutcome(outcome: Outcome | Unknown): Answer {
   switch (outcome.status) {
     case "irreversible": {
       const { height, receipt } = outcome;
+      if (receipt === undefined && outcome.waiting) return { id, height, told: "waiting" };
       // Without its receipt, a transaction may have failed.
       if (typeof receipt !== "object")
         return /already done/.test(warning ?? "")
           ? { told: "done", id, height, lacksResult: true }
           : { told: "unknown", id, why: "no receipt" };
       if (!receipt.ok) return readFailure(id, receipt.code!, receipt.message!, receipt.applicationCode);
-      const result = readResult(receipt.result ?? receipt.version);
-      return { told: Object(result).status === "waiting" ? "waiting" : "done", id, height, result, warning };
+      return { id, height, warning, ...readSuccess(receipt.result ?? receipt.version, outcome.waiting) };
     }
     case "invalid":
     case "rejected":
@@ -110,7 +150,7 @@ export function readError({ code, details, message, stack }: ClientError): Answe
   const { id, height, nodeCode = code, applicationCode } = { ...details };
   if (code === "ALREADY_DONE") return { told: "done", why: code, id, height, lacksResult: true };
   if (code === "NOT_DONE") return readFailure(id, nodeCode, message, applicationCode);
-  if (code === "OUTCOME_UNKNOWN") return { told: "unknown", id, why: code, message };
+  if (code === "OUTCOME_UNKNOWN" || code === "ABORTED") return { told: "unknown", id, why: code, message };
   const isUnsent = /^(?:UNREACHABLE|TIMEOUT|INVALID_ARGUMENT|REFUSED)$/.test(code);
   return { told: isUnsent ? "unsent" : "other", why: nodeCode, message: isUnsent ? message : stack };
 }

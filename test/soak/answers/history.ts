@@ -32,12 +32,20 @@ export interface Call extends Answer, Period {
   /** The part of the input in which two calls for one order can differ. */
   readonly size: number;
   readonly signer: string;
-  /** The place of the call's idempotency key. Calls for an order without one all send the same bytes. */
+  /** The place of the call's idempotency key. Calls for an order without one all have the same nonce and expiry. */
   readonly key: "none" | "signed" | "header";
   readonly limitMs: number;
+  /** Without `timeoutMs`, the client's default or the caller's signal ends the call after `limitMs`. */
+  readonly limitedBy?: "default" | "signal" | undefined;
+  /** True if the call has ended together with others, so that its outcome may be older than its end. */
+  readonly isInBatch?: boolean;
+  /** True if the call has asked its signer, and got no answer. */
+  readonly lacksSignature?: boolean;
+  /** The order for which the call opens a request. The call itself executes nothing. */
+  readonly opens?: string | undefined;
   /** The lifetime that the caller has chosen, if any. */
   readonly expiresInMs?: number | undefined;
-  /** True if the call sends the bytes that an earlier call has prepared. */
+  /** True if an earlier call may have sent the same transaction: its bytes are stored, or the caller has chosen its nonce. */
   readonly isResent?: boolean;
   /** True if the code in force may refuse the call before it is in a block. */
   readonly isRefusable?: boolean;
@@ -91,8 +99,10 @@ export interface History {
   readonly calls: Call[];
   readonly reads: Read[];
   readonly actions: Action[];
-  /** Periods in which this machine had too little CPU time for the callers or the nodes. */
+  /** Periods in which this machine did not run the callers. */
   readonly stalls: Period[];
+  /** Periods in which this machine had too little CPU time for the nodes and the commands. */
+  readonly shortages: Period[];
   /** The executions on the final chain, in order. */
   readonly executions: Execution[];
 }

@@ -1,7 +1,7 @@
 /** Notices when this machine is too busy for a time limit to say anything about the chain. */
 import { existsSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import type { Period } from "./history.ts";
+import type { History } from "./history.ts";
 
 const TICK_MS = 250;
 /** A timer that is this late shows that the machine did not run this process, ms. */
@@ -15,15 +15,16 @@ function countRunnable(): number {
   return existsSync(LOAD_FILE) ? Number.parseInt(readFileSync(LOAD_FILE, "utf8").split(" ")[3], 10) : 0;
 }
 
-/** Adds to `stalls` the periods in which this process or the nodes got too little CPU time. Returns a function that ends that. */
-export function watchMachine(stalls: Period[], now: () => number): () => void {
+/** Records the periods in which this process or the nodes got too little CPU time. Returns a function that ends that. */
+export function watchMachine({ stalls, shortages }: History, now: () => number): () => void {
   let tickedAt = now();
   let counts: number[] = [];
   const timer = setInterval(() => {
     counts = [...counts, countRunnable()].slice(-STARVED.ticks);
     const isStarved = counts.reduce((a, b) => a + b) > STARVED.threads * STARVED.ticks * availableParallelism();
     const period = { start: tickedAt, end: (tickedAt = now()) };
-    if (isStarved || period.end - period.start > STALL_MS) stalls.push(period);
+    if (period.end - period.start > STALL_MS) stalls.push(period);
+    else if (isStarved) shortages.push(period);
   }, TICK_MS);
   return () => clearInterval(timer);
 }
