@@ -14,8 +14,8 @@ const PAGES_MAX = 25;
 /** The reads that this file needs. They throw ClientError. */
 export interface RequestReader {
   /** Runs a linearizable query; undefined if the application lacks it. */
-  query(name: string, input: unknown): Promise<unknown>;
-  get(path: string): Promise<unknown>;
+  readonly query: (name: string, input: unknown) => Promise<unknown>;
+  readonly get: (path: string) => Promise<unknown>;
 }
 
 type Fields = Readonly<Record<string, unknown>>;
