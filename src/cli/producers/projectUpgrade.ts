@@ -48,7 +48,7 @@ async function tryPacking(entry: string): Promise<Packed | undefined> {
   try {
     return (await pack(findEntryFile(entry), true)).packed;
   } catch (error) {
-    if (!(error instanceof Failure) || error.kind !== "invalid") throw error;
+    if (!(error instanceof Failure)) throw error;
     printError(`warning: the sources cannot be proposed: ${error.message}`);
     return undefined;
   }
