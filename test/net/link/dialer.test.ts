@@ -66,6 +66,13 @@ describe("redialing", () => {
     expect(half.fail()).toBe(redialMinMs);
   });
 
+  test("A follower that waits for its admission dials within the half minute that its guide promises", () => {
+    const waiting = bench(0.999_999);
+    const delaysMs = Array.from({ length: 300 }, () => waiting.fail("notAdmitted") ?? Number.POSITIVE_INFINITY);
+    expect(delaysMs[0]).toBeLessThanOrEqual(departedRedialMs);
+    expect(Math.max(...delaysMs)).toBeLessThanOrEqual(30_000);
+  });
+
   test("The delay never exceeds its maximum, however many failures there were", () => {
     const patient = new Bench();
     patient.roll = 0.999_999;
