@@ -4,15 +4,15 @@
  *
  * The producer's earlier votes are unknown. So the new record forbids voting in all views found on its disk, and later
  * in the views that the other producers report [S13]. The other producers open a later view without this producer.
- * Where a quorum needs every producer, they only request that view [S18].
+ * Where a quorum needs this producer, they only request that view [S18].
  */
 import type { EngineName } from "../../chain/genesis.ts";
 import type { BlockRef } from "../../chain/block/header.ts";
 import {
+  changesEngine,
+  computeQuorumSize,
   listConfigurations,
   type ProducerSets,
-  computeQuorumSize,
-  needsEveryProducer,
 } from "../../chain/producers/producerSets.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { bftRecordMessage, createBftRecord } from "../bft/bftVoteRecord.ts";
@@ -36,7 +36,7 @@ export interface SurvivingData {
 
 export type LossRefusal =
   | { readonly code: "RECORD_IS_WHOLE" }
-  /** The producers are changing, and the others of one set cannot commit blocks without this one. */
+  /** The engine is changing, and the others of one set cannot commit blocks without this one. */
   | { readonly code: "OTHERS_ARE_TOO_FEW"; readonly producers: number }
   /** The stored chain lists no other producer, but it may lack the blocks that added producers. */
   | { readonly code: "SEEMS_ALONE"; readonly producers: number };
@@ -68,7 +68,7 @@ export function buildRecordAfterLoss(
     (each) => computeQuorumSize(engine, each) > each.producers.length - 1,
   );
   // VSR is exempt: the other replicas report the missing state, even if they are too few to open a view.
-  if (engine !== "vsr" && producers > 1 && areTooFew && !needsEveryProducer(engine, sets))
+  if (engine !== "vsr" && producers > 1 && areTooFew && changesEngine(sets))
     return err({ code: "OTHERS_ARE_TOO_FEW", producers });
   const view = Math.max(left.view, old?.view ?? 0);
   const record = encodeReplacementRecord(engine, { view, head, root: genesis }, producers === 1);

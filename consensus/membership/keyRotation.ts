@@ -33,9 +33,10 @@ const QUORUM_MESSAGE_KINDS: ReadonlySet<SignedContentKind> = new Set([
 
 /**
  * Whether a message is also signed with the second key of a rotation. Requests are not, because no reply can reach that
- * key.
+ * key. A campaign's pre-vote is, because a producer that has lost its record needs the head of every key [S18].
  */
 export function needsRotationKeySignature(message: SignedContent): boolean {
+  if (message.kind === "requestVote") return message.content.preVote && message.content.view > 0;
   return (
     QUORUM_MESSAGE_KINDS.has(message.kind) && (message.kind !== "summary" || message.content.question === undefined)
   );

@@ -187,35 +187,40 @@ export class StreamValidator {
     }
     if (certificate === undefined || decoded === undefined) return this.accept(message);
     const opened = this.#dropKnownCertificate(decoded);
-    if (opened === "drop") return this.#acceptWithoutCertificate(message, decoded.ok ? decoded.value : certificate);
+    if (opened === "drop") {
+      const check = this.#checkForForgottenVote(decoded.ok ? decoded.value : certificate);
+      if (check === undefined) return this.accept(message);
+      const take = (source: PeerKey): void => {
+        check.take();
+        this.#parts.sync.onMessage(source, message, undefined);
+      };
+      return { sync: message, claims: check.claims, take };
+    }
     if ("fault" in opened) return opened;
     return { ...this.accept(message, opened), claims: this.#parts.verified.filterUnverified(opened.claims) };
   }
 
   /**
-   * Accepts a hello whose certificate the chain has no use for. That certificate can still show a history that this
-   * producer has forgotten: far ahead, or under producers that it has replaced since it forgot [S17].
+   * Accepts a certificate that the chain has no use for, if it can show a history that this producer has forgotten: far
+   * ahead, or under producers that it has replaced since it forgot [S17].
    * @param dropped the bytes of the certificate, if its producers do not vote at its height on this chain
    */
-  #acceptWithoutCertificate(message: SyncMessage, dropped: Certificate | Uint8Array): StreamFrame {
-    const { ledger, sync, staleRecordDetector, verified, getEngineAdapter } = this.#parts;
+  #checkForForgottenVote(dropped: Certificate | Uint8Array): (StreamFrame & { take(): void }) | undefined {
+    const { ledger, staleRecordDetector, verified, getEngineAdapter } = this.#parts;
     const decoded =
       "claims" in dropped
         ? ok(dropped)
         : getEngineAdapter().decoderOf((hash) => ledger.producerSets.findKnownProducerSets(hash))(dropped);
-    if (!decoded.ok || !this.#mayShowForgottenVote(decoded.value)) return this.accept(message);
-    const take = (from: PeerKey): void => {
-      staleRecordDetector.onCertificate(decoded.value);
-      sync.onMessage(from, message, undefined);
-    };
-    return { sync: message, claims: verified.filterUnverified(decoded.value.claims), take };
+    if (!decoded.ok || !this.#mayShowForgottenVote(decoded.value)) return undefined;
+    const claims = verified.filterUnverified(decoded.value.claims);
+    return { claims, take: () => staleRecordDetector.onCertificate(decoded.value) };
   }
 
   #mayShowForgottenVote(certificate: Certificate): boolean {
     const { ledger, options } = this.#parts;
-    const { isFinal, height, claims, header } = certificate;
+    const { isFinal, height, id, claims } = certificate;
     if (!isFinal || !claims.some(({ key }) => key === options.self)) return false;
-    const isUnordered = height > ledger.committed.height && this.#isDatedAhead(header);
+    const isUnordered = height > ledger.committed.height && ledger.get(id) === undefined;
     return isUnordered || showsOtherOwnHistory(this.#parts, certificate);
   }
 
@@ -241,7 +246,8 @@ export class StreamValidator {
     // The bytes are copied: a view would keep the whole frame in memory.
     if (!decoded.ok && decoded.error.code === "PRODUCERS_UNKNOWN") this.#earlyCertificates.set(from, bytes.slice());
     const certificate = this.#dropKnownCertificate(decoded);
-    if (certificate === "drop" || "fault" in certificate) return certificate;
+    if (certificate === "drop") return this.#checkForForgottenVote(decoded.ok ? decoded.value : bytes) ?? "drop";
+    if ("fault" in certificate) return certificate;
     const take = (source: PeerKey): void => {
       if (this.#parts.blockIntake.certificates.apply(certificate) && certificate.isFinal)
         this.#parts.certificates.sendToPeers(encodeCertificatePayload(certificate.bytes), source);

@@ -186,13 +186,15 @@ describe("confirm-lost-record refuses", () => {
   test("confirm-lost-record does not replace an intact vote record", async () => {
     expect(await refusal(directory("raft", 3))).toBe("RECORD_IS_WHOLE");
   });
-  test("During a change, no new record is made if the others of one set cannot open a view alone", () => {
+  test("During a change of the engine, no new record is made if the others of one set cannot open a view alone", () => {
     const keys = ["1", "2", "3", "4"].map((digit) => digit.repeat(64));
     const set = (count: number) => makeConfiguration(keys.slice(0, count));
     const zero = { view: 0, height: 0, id: "0".repeat(64) };
     const left = { firstEngine: "raft", view: 3, head: zero, genesis: zero, old: undefined } as const;
     expect(buildRecordAfterLoss({ ...left, sets: makeJointSets(set(3), set(4), 5) }, false).ok).toBe(true);
-    expect(buildRecordAfterLoss({ ...left, sets: makeJointSets(set(3), set(2), 5) }, false)).toMatchObject({
+    expect(buildRecordAfterLoss({ ...left, sets: makeJointSets(set(3), set(2), 5) }, false).ok).toBe(true);
+    const underBft = { ...set(3), engine: "bft" } as const;
+    expect(buildRecordAfterLoss({ ...left, sets: makeJointSets(set(3), underBft, 5) }, false)).toMatchObject({
       error: { code: "OTHERS_ARE_TOO_FEW", producers: 3 },
     });
   });

@@ -39,7 +39,7 @@ function describeRefusal(refusal: LossRefusal): string {
       );
     case "OTHERS_ARE_TOO_FEW":
       return (
-        "the blocks in this directory end during a change of the producers, which the others cannot finish without " +
+        "the blocks in this directory end during a change of the engine, which the others cannot finish without " +
         "this one. Start the node, wait until `cairn status` says synced, stop it, and try again. If the change " +
         "does not end, create a new chain with cairn recover"
       );

@@ -139,7 +139,9 @@ export function explainWhyNotVoting(
     case "AWAITS_PRODUCERS":
       return {
         message: "it replaces a lost vote record, and needs an answer from every other producer",
-        action: `Start ${namesOf(abstention.producers)}, or repair the network.`,
+        action:
+          `Start ${namesOf(abstention.producers)}, or repair the network. ` +
+          'Remove a producer that is gone for good. If too few are left for that, follow "A lost majority" in recovery.md.',
       };
     case "AWAITS_QUORUM":
       return {
@@ -149,7 +151,10 @@ export function explainWhyNotVoting(
     case "AWAITS_VIEW":
       return {
         message: "it waits until the other producers have begun a new view",
-        action: "Wait. If that takes over a minute, see whether the other producers vote: cairn status --all.",
+        action:
+          "Wait. If that takes over a minute, see whether the other producers vote: cairn status --all. If all run " +
+          "and have caught up, and the chain still stands, they cannot replace its votes, as during a change of the " +
+          'engine: follow "A lost majority" in recovery.md.',
       };
     case "AWAITS_BLOCK":
       return {

@@ -1,7 +1,8 @@
 /**
  * A run of one to three producers whose disks are lost, or return to an older image. If another producer remembers, the
  * chain must go on under all oracles [S18]. If none does, it may fork, but never in silence [S17]. Before
- * that, all clocks may jump ahead and back, which leaves the chain ahead of them.
+ * that, all clocks may jump ahead and back, which leaves the chain ahead of them. The last loss may interrupt a change
+ * of the producers.
  */
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { CLOCK_SKEW_WARN_MS } from "../../../consensus/constants.ts";
@@ -11,7 +12,7 @@ import { awaitQuiescence, checkCommitAfterIdle, runAndCollectResult, type Simula
 import { Cluster } from "../scenarios/cluster.ts";
 import { CLOCK_SYNC_MS } from "../simulation.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
-import { ACCIDENT, type AccidentPlan, type ClockJump } from "./plan.ts";
+import { ACCIDENT, type AccidentPlan, type ClockJump, type ProducerChange } from "./plan.ts";
 
 export interface AccidentResult extends SimulationResult {
   /** `halted` counts the producers that have found two histories. */
@@ -21,8 +22,8 @@ export interface AccidentResult extends SimulationResult {
 /** Time within which a chain commits again after a restart or a confirmed loss, ms. */
 const RESUME_MS = 45_000;
 /**
- * The times that docs/guides/recovery.md promises, counted from the last start of a producer, ms: until a small chain
- * continues after a confirmed loss, and until a quorum of VSR producers has restored a record.
+ * The times that docs/guides/recovery.md promises, ms: from the last start of a producer until a small chain continues
+ * after a confirmed loss, and from when a VSR producer has caught up until a quorum has restored its record.
  */
 const PROMISED_MS = { continues: 60_000, restored: 10_000 };
 /** Time for which clients write to a chain that may have forked, before and after a restart of its producers, ms. */
@@ -53,7 +54,7 @@ class AccidentRun {
       engine,
       followers,
       rules: upgrades ? RULES_VERSION - 1 : RULES_VERSION,
-      ...(upgrades && { changes: "proposed" }),
+      ...((upgrades || plan.change !== undefined) && { changes: "proposed" }),
       faults: {
         ...NO_FAULTS,
         name: ACCIDENT,
@@ -70,7 +71,7 @@ class AccidentRun {
   runPhases(): void {
     const { cluster } = this;
     const { simulation } = cluster;
-    const { kind, forgottenMs, restarts, upgrades, clockJump } = this.#plan;
+    const { kind, forgottenMs, restarts, upgrades, clockJump, change } = this.#plan;
     cluster.startAll();
     simulation.beginWorkload();
     this.#awaitCommit();
@@ -93,7 +94,7 @@ class AccidentRun {
     if (kind === "oldImages") return this.#restoreAll(restore);
     this.#loseOne(simulation.random.pick(this.#producers), kind === "oldImage" ? restore : undefined);
     // The producer that has returned must be the witness for the next loss.
-    this.#loseOne(simulation.random.pick(this.#producers));
+    this.#loseOne(change?.loser ?? simulation.random.pick(this.#producers), undefined, change);
     simulation.endWorkload();
     simulation.run(awaitQuiescence(simulation));
     simulation.run(checkCommitAfterIdle(simulation, simulation.nodes));
@@ -158,7 +159,7 @@ class AccidentRun {
   }
 
   /** Lets a producer forget, and follows docs/guides/recovery.md until it votes again. */
-  #loseOne(index: number, restore?: (index: number) => void): void {
+  #loseOne(index: number, restore?: (index: number) => void, change?: ProducerChange): void {
     const { cluster } = this;
     const { simulation } = cluster;
     const { producers, engine, confirmsAtOnce, mishaps } = this.#plan;
@@ -169,6 +170,10 @@ class AccidentRun {
     }
     this.#setLoss(mishaps.loss);
     cluster.advance(simulation.random.between(0, 1_000));
+    if (change !== undefined) {
+      cluster.beginProducerChange(simulation.random.pick(this.#producers), change.producers);
+      cluster.advance(change.hops * this.#plan.latencyMs);
+    }
     cluster.crash(index, simulation.random.chance(0.5));
     if (restore !== undefined) restore(index);
     else cluster.damageDisk(index, confirmsAtOnce ? "replaced" : "disk");
@@ -178,7 +183,8 @@ class AccidentRun {
     if (survivors.length > 0) cluster.node(simulation.random.pick(survivors)).pause(mishaps.pauseMs);
     cluster.advance(mishaps.pauseMs + mishaps.longerMs);
     cluster.start(index);
-    if (engine === "vsr" && producers === 3) {
+    if (engine === "vsr" && producers === 3 && change === undefined) {
+      this.#awaitCatchUp(index);
       const isRestored = (): boolean => cluster.status(index).knowsPromises;
       cluster.runUntil("a quorum restores a record as soon as the guide promises", isRestored, PROMISED_MS.restored);
     } else this.#confirmLoss(index);
@@ -202,10 +208,14 @@ class AccidentRun {
     if (cluster.status(index).abstention?.code === "AWAITS_PRODUCERS") return;
     cluster.advance(5_000);
     if (cluster.status(index).abstention?.code !== "RECORD_LOST") return;
-    cluster.runUntil("it catches up", () => cluster.status(index).sync.state === "synced", RESUME_MS);
+    this.#awaitCatchUp(index);
     cluster.crash(index);
     cluster.damageDisk(index, "confirmed");
     cluster.start(index);
+  }
+
+  #awaitCatchUp(index: number): void {
+    this.cluster.runUntil("it catches up", () => this.cluster.status(index).sync.state === "synced", RESUME_MS);
   }
 
   #restartDuringRejoin(index: number): void {
@@ -218,7 +228,9 @@ class AccidentRun {
     };
     for (let i = 0; i < mishaps.restarts; i++) restartWithin(simulation.random.pick([500, 8_000]));
     if (!mishaps.restartsAtRejoin) return;
-    cluster.runUntil("the new record becomes complete", () => cluster.status(index).knowsPromises, RESUME_MS);
+    const isRemoved = (): boolean => !cluster.node(index).replica.ledger.isVoter(cluster.node(index).key);
+    const isDone = (): boolean => cluster.status(index).knowsPromises || isRemoved();
+    cluster.runUntil("the new record becomes complete", isDone, RESUME_MS);
     restartWithin(2 * latencyMs);
   }
 
@@ -240,6 +252,6 @@ function reportsLead(node: SimulatedNode): boolean {
   return Math.abs(node.replica.getStatus().chainAheadMs - leadMs) < CLOCK_SKEW_WARN_MS;
 }
 
-function makeImage({ disk, stateDisk }: SimulatedNode): Pick<SimulatedNode, "disk" | "stateDisk"> {
+export function makeImage({ disk, stateDisk }: SimulatedNode): Pick<SimulatedNode, "disk" | "stateDisk"> {
   return { disk: disk.copy(), stateDisk: stateDisk.copy() };
 }

@@ -32,6 +32,15 @@ export interface Mishaps {
   readonly restartsAtRejoin: boolean;
 }
 
+/** A change of the producers that is under way when the last disk is lost. */
+export interface ProducerChange {
+  /** The new set. A newcomer is the first follower. */
+  readonly producers: readonly number[];
+  readonly loser: number;
+  /** Time from the block that begins the change until the loss, in latencies of a link. */
+  readonly hops: number;
+}
+
 export interface AccidentPlan {
   readonly seed: number;
   readonly engine: EngineName;
@@ -53,6 +62,7 @@ export interface AccidentPlan {
   readonly upgradesApart: boolean;
   readonly clockJump: ClockJump | undefined;
   readonly mishaps: Mishaps;
+  readonly change: ProducerChange | undefined;
 }
 
 /** The chain catches up with the shortest jump during a run, and the next one outlasts every transaction. */
@@ -81,10 +91,22 @@ export function drawAccidentPlan(seed: number, engine: EngineName): AccidentPlan
     upgradesApart: random.chance(0.4) && kind === "oldImages",
     clockJump: random.chance(0.5) ? drawClockJump(random) : undefined,
     mishaps: drawMishaps(random),
+    change: producers > 1 && kind !== "oldImages" ? drawChange(seed, producers) : undefined,
   };
   // A jump or a long outage makes a run much longer, so its load is light.
   const isLong = plan.clockJump !== undefined || plan.mishaps.longerMs > 0;
   return isLong ? { ...plan, transactionsPerSecond: random.pick([2, 5]) } : plan;
+}
+
+function drawChange(seed: number, count: number): ProducerChange | undefined {
+  const random = SeededRandom.createNamedStream(seed, "change in an accident");
+  if (random.chance(0.5)) return undefined;
+  const old = Array.from({ length: count }, (_, index) => index);
+  const leaver = random.pick(old);
+  const staying = old.filter((index) => index !== leaver);
+  const producers = random.pick([[...old, count], [...staying, count], staying]);
+  // Nobody can vouch for a producer that the change leaves alone.
+  return { producers, loser: producers.length === 1 ? leaver : random.pick(old), hops: random.between(0, 6) };
 }
 
 function drawMishaps(random: SeededRandom): Mishaps {

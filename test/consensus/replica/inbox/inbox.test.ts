@@ -99,7 +99,7 @@ class Node {
     head: { setsAfter: { current: {}, members: [SELF, A, B] } },
     isProducer: (key) => genesis.configuration.producers.includes(key),
     get: (id) => (this.inLedger.has(id) ? {} : undefined),
-    producerSets: { findProducerSets: () => undefined },
+    producerSets: { findProducerSets: () => undefined, findKnownProducerSets: () => undefined },
     nextVersions: { rules: RULES_VERSION, application: 1 },
     findTransaction: () => undefined,
     isVoter: () => true,

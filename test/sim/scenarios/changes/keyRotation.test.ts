@@ -107,3 +107,18 @@ it("A producer does not confirm a change that would give it two seats", () => {
   cluster.advance(3_000);
   expect(cluster.head(0).setsAfter.members).toHaveLength(3);
 });
+
+it.each(["raft", "vsr", "bft"] as const)(
+  "Under %s, a pair survives the other's lost disk in a rotation [S18]",
+  (engine) => {
+    const cluster = open(engine, 2);
+    const [lost, rotating] = [cluster.leader, 1 - cluster.leader];
+    const rotation = rotate(cluster, rotating);
+    const { ledger } = cluster.node(lost).replica;
+    cluster.runUntil("the change is committed", () => ledger.committed.setsAfter.next !== undefined, 6_000);
+    cluster.crash(lost);
+    cluster.damageDisk(lost, "replaced");
+    cluster.start(lost);
+    expectToEnd(cluster, rotation, 60_000);
+  },
+);

@@ -4,8 +4,9 @@ import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engin
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
+import { SYNC_LIMITS } from "../../../../consensus/sync/constants.ts";
 import { encodeCertificatePayload } from "../../../../consensus/sync/messages.ts";
-import { runAccident } from "../../../../tools/sim/accident/accident.ts";
+import { makeImage, runAccident } from "../../../../tools/sim/accident/accident.ts";
 import { type AccidentPlan, drawAccidentPlan } from "../../../../tools/sim/accident/plan.ts";
 import { NO_FAULTS } from "../../../../tools/sim/faultProfiles.ts";
 import { decodeWireFrame } from "../../../../tools/sim/oracles/wireDecoders.ts";
@@ -16,7 +17,7 @@ const NO_MISHAPS = { loss: 0, pauseMs: 0, longerMs: 0, restarts: 0, restartsAtRe
 
 function run(engine: EngineName, given: Partial<AccidentPlan>) {
   const calm = { followers: 1, latencyMs: 5, transactionsPerSecond: 2, restarts: 0, upgrades: false, apartMs: 0 };
-  const plain = { upgradesApart: false, clockJump: undefined, mishaps: NO_MISHAPS };
+  const plain = { upgradesApart: false, clockJump: undefined, mishaps: NO_MISHAPS, change: undefined };
   const { violation, accident } = runAccident({ ...drawAccidentPlan(1, engine), ...calm, ...plain, ...given });
   expect(violation).toBeUndefined();
   return accident;
@@ -59,6 +60,65 @@ describe.each(ENGINE_NAMES)("Under %s, the only producer returns to an older ima
     cluster.submit(0);
     cluster.advance(5_000);
     expect([cluster.engineStatus(0).status, cluster.height(0)]).toEqual(["recovering", height]);
+  });
+});
+
+describe.each([
+  ["raft", 3],
+  ["vsr", 3],
+  ["bft", 4],
+] as const)("Under %s, all %i producers forget a history that is ahead of the clocks [S17]", (engine, count) => {
+  /** Returns the cluster in its second history, a signer of the first one, and a function that shows it that commit. */
+  function forget() {
+    const syncLimits = { ...SYNC_LIMITS, farBehindBlocks: 2 };
+    const cluster = Cluster.open(count, { engine, followers: 1, backsUp: true, syncLimits });
+    const producers = cluster.listOtherNodes(count);
+    cluster.commit(0);
+    const images = producers.map((index) => makeImage(cluster.node(index)));
+    for (const index of cluster.up) cluster.node(index).jumpClock(600_000);
+    for (let i = 0; i < 3; i++) cluster.simulation.restart(cluster.awaitLeader(undefined, 10_000));
+    cluster.awaitLeader(undefined, 10_000);
+    cluster.growChain(0, 30);
+    const signer = cluster.leader;
+    const certificate = cluster.node(signer).replica.newestCertificate?.bytes as Uint8Array;
+    for (const index of cluster.up) cluster.crash(index);
+    cluster.simulation.hasForgetfulQuorum = true;
+    for (const index of producers) {
+      Object.assign(cluster.node(index), images[index]).jumpClock(-600_000);
+      cluster.simulation.oracles.onDiskDamage(cluster.node(index), "backup");
+      cluster.start(index);
+    }
+    cluster.awaitLeader(undefined, 10_000);
+    // The follower shows nothing but the certificate, as one does that then halts.
+    const show = (): void => {
+      const follower = cluster.replaceWithScriptedPeer(count);
+      follower.connect(signer);
+      follower.unicast(signer, "urgent", encodeCertificatePayload(certificate));
+      cluster.advance(1_000);
+    };
+    return { cluster, producers, signer, show };
+  }
+
+  it("A signer that is shown it abstains, although the others report less", () => {
+    const { cluster, signer, show } = forget();
+    cluster.interceptFrames(signer, (lane, parts) =>
+      lane === "urgent" && ["certificate", "quorum"].includes(decodeWireFrame(lane, parts).kind) ? [] : [parts],
+    );
+    show();
+    cluster.advance(10_000);
+    expect(cluster.status(signer).abstention).toEqual({ code: "RECORD_LOST" });
+  });
+
+  it.each(["at once", "after a restart of the others"])("Nothing commits once one signer is shown it, %s", (when) => {
+    const { cluster, producers, signer, show } = forget();
+    if (when !== "at once") for (const index of producers) if (index !== signer) cluster.crash(index);
+    show();
+    cluster.startAll();
+    cluster.advance(5_000);
+    const heights = producers.map((index) => cluster.height(index));
+    for (const index of producers) cluster.submit(index);
+    cluster.advance(10_000);
+    expect(producers.map((index) => cluster.height(index))).toEqual(heights);
   });
 });
 
@@ -216,6 +276,85 @@ describe("A pair goes on after a disk is lost while the block that begins a chan
     const id = cluster.write(other, "order");
     cluster.runUntil("the chain goes on", () => cluster.findTransactionPosition(id) !== undefined, 30_000);
     expect(cluster.node(other).replica.evidence).toEqual([]);
+  });
+});
+
+/** Opens a chain with one follower, and runs until the change to these producers is committed at one node. */
+function beginChange(engine: EngineName, count: number, producers: readonly number[], next?: EngineName): Cluster {
+  const cluster = Cluster.open(count, { engine, followers: 1, faults: DISTANT, changes: "proposed" });
+  cluster.commit(0);
+  cluster.propose(0, producers, next);
+  const isCommitted = (index: number) => cluster.node(index).replica.ledger.committed.setsAfter.next !== undefined;
+  cluster.runUntil("the change is committed", () => cluster.up.some(isCommitted), 10_000);
+  return cluster;
+}
+
+describe.each(ENGINE_NAMES)("Under %s, a disk is lost during a change of the producers [S18]", (engine) => {
+  function loseDisk(cluster: Cluster, lost: number): void {
+    cluster.crash(lost);
+    cluster.loseDisk(lost);
+    cluster.start(lost);
+    cluster.advance(5_000);
+    if (cluster.status(lost).knowsPromises) return;
+    cluster.crash(lost);
+    cluster.damageDisk(lost, "confirmed");
+    cluster.start(lost);
+  }
+
+  it.each([
+    ["a pair grows", 2, [0, 1, 2]],
+    ["a pair replaces the other producer", 2, [0, 2]],
+    ["a pair replaces this producer", 2, [1, 2]],
+    ["a pair removes this producer", 2, [1]],
+    ["three become a pair", 3, [0, 1]],
+  ])("The change ends within a minute if %s", (_, count, producers) => {
+    const cluster = beginChange(engine, count, producers);
+    loseDisk(cluster, 0);
+    cluster.awaitProducerChangeDone(producers, 60_000);
+    cluster.commit(count);
+  });
+});
+
+describe.each(["raft", "vsr"] as const)("Under %s, one of a pair has missed the end of a change [S18]", (engine) => {
+  it("The other one does not rejoin without the blocks that it has committed with the newcomer", () => {
+    const cluster = Cluster.open(2, { engine, followers: 1, faults: DISTANT, changes: "proposed" });
+    cluster.propose(0, [0, 1, 2]);
+    const isEnding = (index: number): boolean => cluster.head(index).sets.next !== undefined;
+    const hasEnded = (index: number): boolean => isEnding(index) && cluster.head(index).setsAfter.next === undefined;
+    cluster.runUntil("a leader ends the change", () => cluster.up.some(hasEnded), 10_000);
+    const lost = cluster.up.find(hasEnded) as number;
+    const behind = 1 - lost;
+    cluster.crash(behind);
+    cluster.advance(200);
+    cluster.simulation.restart(lost);
+    const order = cluster.write(2, "order");
+    cluster.runUntil("the new set commits", () => cluster.findTransactionPosition(order) !== undefined, 10_000);
+    for (const index of [lost, 2]) cluster.crash(index);
+    cluster.damageDisk(lost, "replaced");
+    for (const index of [lost, behind]) cluster.start(index);
+    cluster.advance(10_000);
+    // The newcomer answers, but its blocks do not arrive.
+    for (const index of [lost, behind]) cluster.simulation.network.clog(index);
+    cluster.start(2);
+    cluster.advance(30_000);
+    expect(cluster.status(lost).knowsPromises).toBe(false);
+    for (const index of [lost, behind]) cluster.simulation.network.unclog(index);
+    const id = cluster.write(behind, "next");
+    cluster.runUntil("the chain goes on", () => cluster.findTransactionPosition(id) !== undefined, 60_000);
+  });
+});
+
+describe.each(["raft", "bft"] as const)("Under %s, nobody vouches for a lost disk [S18]", (engine) => {
+  it.each([
+    ["leaves its producer alone", [1], undefined],
+    ["replaces the engine", [0, 1], "vsr"],
+  ] as const)("The producer keeps waiting during a change that %s", (_, producers, next) => {
+    const cluster = beginChange(engine, 2, producers, next);
+    cluster.crash(1);
+    cluster.damageDisk(1, "replaced");
+    cluster.start(1);
+    cluster.advance(60_000);
+    expect(cluster.status(1).abstention?.code).toBe("AWAITS_VIEW");
   });
 });
 
