@@ -74,6 +74,17 @@ describe("Intake of blocks", () => {
     expect([ledger.best.height, ledger.sizes.orphans]).toEqual([kept, 0]);
   });
 
+  it("Under Raft and VSR, large blocks whose certificate the peer lacks have a bound in bytes", () => {
+    const { blockIntake, ledger, engine } = make();
+    engine.bft = undefined;
+    const signature = new Uint8Array(UNCERTIFIED_BYTES_MAX / 4);
+    for (let [parent, height] = [root, 1]; height <= 5; height++) {
+      parent = naiveChild(genesis, parent, { irreversibleHeight: height - 1 });
+      blockIntake.add(A, { ...parent.block, signature });
+    }
+    expect(ledger.best.height).toBe(4);
+  });
+
   it("Orphans count towards the quota when their parent arrives", () => {
     const { blockIntake, ledger } = make();
     const parent = naiveChild(genesis, root);

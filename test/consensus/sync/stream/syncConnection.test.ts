@@ -31,7 +31,14 @@ class Peer {
   readonly limits = { ...SYNC_LIMITS };
   /** Height of the newest certificate. Peers that are much lower count as far behind. */
   anchorHeight = 0;
-  readonly chain = new BestChain(this.ledger, this.#log(), () => this.anchorHeight, this.limits);
+  /** Height up to which the node has a certificate, while it pulls ranges. */
+  provableHeight = Number.POSITIVE_INFINITY;
+  readonly chain = new BestChain(this.ledger, this.#log(), () => this.anchorHeight, this.limits, {
+    getHighestPrepared: () => undefined,
+    isCertifiedFinal: true,
+    readPrepareQcFinalizedHeight: () => undefined,
+    getProvableHeight: () => this.provableHeight,
+  });
   readonly outgoing: Message[] = [];
   readonly blocksSent: string[] = [];
   /** Whether the link is active at this end. */
@@ -437,6 +444,22 @@ describe("finality", () => {
 });
 
 describe("a peer that is far behind", () => {
+  it("A node streams only a bounded number of irreversible blocks until it can prove them", () => {
+    const chain = grow(root, 30, 1);
+    const pair = pairOf([], chain);
+    const { right } = pair;
+    right.certify(chain[29].id);
+    right.limits.farBehindBlocks = 10;
+    right.provableHeight = 2;
+    pair.open();
+    pair.run();
+    expect(right.blocksSent).toHaveLength(12);
+    right.provableHeight = 30;
+    right.connection.onPullFinished(0);
+    pair.run();
+    pair.expectSame();
+  });
+
   it.each([
     ["", 0],
     [", also when it was nearer than it had told", 25],
