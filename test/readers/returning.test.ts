@@ -1,5 +1,5 @@
 /** A follower returns by a snapshot. Its only peer is a pruned follower, behind which the only producer runs. */
-import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { afterEach, beforeAll, expect, test, vi } from "vitest";
 import { writeNodeKey } from "../../src/directory/keys.ts";
 import type { NodeApi } from "../../src/node/apiTypes.ts";
@@ -57,6 +57,8 @@ async function returnWith(chain: string, name: string): Promise<NodeApi> {
   writeNodeKey(at(producer, "node.key"), ALL_KEYS[0]!);
   cpSync(at("restart-blocks.json"), at(producer, "restart-blocks.json"));
   await makeNode("chain", peer, peerAddress, [producerAddress]);
+  // The peer neither copies the returning follower's blocks nor, without new snapshots, prunes further ones.
+  appendFileSync(at(peer, "config.toml"), `[storage]\nkeepBlocks = ${BLOCKS - HELD}\nsnapshotSeconds = 0\n`);
   await makeNode(chain, name, "127.0.0.1:0", [peerAddress]);
   await start(producer);
   const { api } = await start(peer);
@@ -71,6 +73,7 @@ test("A follower keeps its own blocks, which no other node has, and is ready", a
   await reached("same", BLOCKS);
   await vi.waitUntil(() => readdirSync(at("same", "archive")).length === 0, 60_000);
   expect(api.status()).toMatchObject({ firstHeight: 0, firstReceiptHeight: 0, peers: 1 });
+  expect(running.get("same-peer")!.api.status().firstHeight).toBe(HELD + 1);
   await vi.waitUntil(() => api.notReadyBecause() === undefined, 60_000);
 });
 
