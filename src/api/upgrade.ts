@@ -92,6 +92,7 @@ const entryCheckSchema = z.object({
   unchecked: z.array(z.string()).describe("what else was left out, and why"),
   misfits: misfitsSchema.describe("the faults that make the trial fail"),
   earlierMisfits: misfitsSchema.describe("the faults that the code in force has, too"),
+  tolerated: misfitsSchema.optional().describe("the faults by schemas of Zod 3.23 or older, which fail no trial"),
   newerFields: misfitsSchema
     .optional()
     .describe("when the chain goes back to earlier code: entries with fields that it lacks"),

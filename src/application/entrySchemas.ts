@@ -5,11 +5,14 @@
 import type { StateView } from "../../chain/execution/application.ts";
 import { decodeKey } from "./key.ts";
 import { getEntrySchemas, type Parts } from "./parts.ts";
-import { type Schema, validate } from "./schema.ts";
+import { EARLY_ZOD, type Schema, validate } from "./schema.ts";
 import { parseValue, tryDecodeKey } from "./shortcuts.ts";
 
 /** The query that calls {@link findSchemaProblems} with a list of state keys. */
 export const SCHEMA_QUERY = "cairn.schema";
+
+/** Ends the problem of a schema that releases up to 0.7.0 do not check, so that it is no reason to refuse code. */
+export const EARLY_SCHEMA_MARK = ` (${EARLY_ZOD})`;
 
 const DISPLAY_LENGTH_MAX = 60;
 
@@ -22,10 +25,12 @@ export function findSchemaProblems(parts: Parts, state: StateView, keys: readonl
     if (!stored) return null;
     const encoded = place.slice(end + 1);
     const readKey = () => tryDecodeKey(encoded) ?? decodeKey(encoded);
+    const mark = schemas.value["~standard"].vendor === EARLY_ZOD ? EARLY_SCHEMA_MARK : "";
     if (!schemas.key && typeof readKey() !== "string")
-      return "its key is no string, and the collection has no keySchema";
+      return `its key is no string, and the collection has no keySchema${mark}`;
     const ofKey = schemas.key && findProblem(schemas.key, readKey);
-    return ofKey ? `its key does not fit: ${ofKey}` : (findProblem(schemas.value, () => parseValue(stored)) ?? null);
+    const problem = ofKey ? `its key does not fit: ${ofKey}` : findProblem(schemas.value, () => parseValue(stored));
+    return problem === undefined ? null : problem + mark;
   });
 }
 
@@ -54,7 +59,7 @@ function describeChange(stored: unknown, output: unknown, path: string): string 
     const after = Object.hasOwn(output, name) ? output[name] : undefined;
     const change = before === after ? undefined : describeChange(before, after, path ? `${path}.${name}` : name);
     if (change?.startsWith("the schema would drop")) dropped ??= change;
-    else if (change) return change;
+    else if (change) return dropped ? `${change}; ${dropped}` : change;
   }
   return dropped;
 }

@@ -68,6 +68,8 @@ interface EarlySchema {
   safeParse(value: unknown): { readonly data?: unknown; readonly error?: { readonly issues: readonly Issue[] } };
 }
 
+export const EARLY_ZOD = "Zod 3.23 or older";
+
 /** Wraps a schema of Zod 3.23 or older, which lacks Standard Schema; undefined for any other value. */
 export function adaptEarlySchema(value: unknown): Schema | undefined {
   if (isSchema(value) || typeof (value as Partial<EarlySchema> | undefined)?.safeParse !== "function") return undefined;
@@ -75,7 +77,7 @@ export function adaptEarlySchema(value: unknown): Schema | undefined {
     const { data, error } = (value as EarlySchema).safeParse(input);
     return error ? { issues: error.issues } : { value: data };
   };
-  return { "~standard": { version: 1, vendor: "zod", validate: check } };
+  return { "~standard": { version: 1, vendor: EARLY_ZOD, validate: check } };
 }
 
 /** Checks for a promise and swallows its rejection, because an unhandled rejection would crash the node. */

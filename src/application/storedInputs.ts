@@ -10,7 +10,7 @@ import {
 import { callAtTime } from "./running/fixedClock.ts";
 import { type Schema, validate, type ValidationResult } from "./schema.ts";
 import { tryValidate } from "./shortcuts.ts";
-import { stringifyOutput } from "./unknownFields.ts";
+import { listUncheckedFields, stringifyOutput } from "./unknownFields.ts";
 
 /**
  * Only isolated code makes and checks fingerprints, because its file contains this library. Trusted code runs with the
@@ -102,7 +102,8 @@ export function answerInputQuery(handler: Handler | undefined, stored: StoredInp
   const read = handler ? validate(handler.schema, JSON.parse(JSON.stringify(stored.input))) : { problem: departure };
   if ("problem" in read) return read;
   const [output] = JSON.parse(stringifyOutput(read.value) ?? "[]") as unknown[];
-  const declaration = getDeclaration((handler as Handler).schema);
+  const { schema } = handler as Handler;
+  const declaration = getDeclaration(schema);
   const found = findDifferences(stored.input, read.value);
   const added = Object.keys(found.added);
   return {
@@ -112,6 +113,8 @@ export function answerInputQuery(handler: Handler | undefined, stored: StoredInp
     lacksGuard: stored.kind === "request" && takesNoApprovals(handler?.guard),
     addsFields: added.length > 0,
     computesFields: added.some((path) => !declaration.optional.has(path)),
+    // The fingerprint has these fields only if a JSON Schema shows them.
+    ...(!schema["~standard"].jsonSchema && { unchecked: listUncheckedFields(schema, JSON.stringify(stored.input)) }),
     checks: library.isIsolated,
   };
 }

@@ -88,6 +88,28 @@ export function dropUnknownFields(schema: Schema, input: unknown, output: unknow
 }
 
 /**
+ * Lists the paths of the fields that a schema accepts with any value. It takes a validation for each, and tries a path only
+ * in the first element of a list that has it.
+ */
+export function listUncheckedFields(schema: Schema, json: string): string[] {
+  const [tried, unchecked] = [new Set<string>(), [] as string[]];
+  const visit = (value: unknown, steps: readonly string[], path: string): void => {
+    if (!isObject(value)) return;
+    for (const name of Object.keys(value)) {
+      const own = Array.isArray(value) ? path : `${path}${name}.`;
+      if (own !== path && !tried.has(own) && tried.add(own).size <= TRIALS_MAX) {
+        const input = JSON.parse(json) as Fields;
+        steps.reduce((holder, step) => holder[step] as Fields, input)[name] = PROBE_VALUE;
+        if ("value" in validate(schema, input)) unchecked.push(own.slice(0, -1));
+      }
+      visit(value[name], [...steps, name], own);
+    }
+  };
+  visit(JSON.parse(json), [], "");
+  return unchecked;
+}
+
+/**
  * Assigns a value to all the fields. Trailing undefined array elements are removed, because JSON would write them as
  * null.
  */

@@ -89,6 +89,11 @@ export function listTrialWarnings(subject: string, trials: readonly NodeTrialRes
       "Make sure that it does not convert them twice.",
     ),
     ...warn(
+      trial?.entryCheck?.tolerated,
+      "has a schema that # of the stored entries do not fit",
+      "Operations would compute with these values.",
+    ),
+    ...warn(
       trial?.entryCheck?.newerFields,
       "ran before, and lacks fields that # of the entries have got since",
       "The chain can go back to it. The fields stay, unless an operation replaces their entry.",

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { fromUtf8 } from "../../../base/bytes.ts";
 import type { EntryCheck } from "../../api/upgrade.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
+import { EARLY_SCHEMA_MARK } from "../../application/entrySchemas.ts";
 import { readStateNumber, toCountKey, toIndexPrefix } from "../../application/indexes.ts";
 import { MisfitList } from "./misfits.ts";
 import {
@@ -28,6 +29,8 @@ interface CheckOptions {
   readonly listsAll?: boolean | undefined;
   /** Whether the chain has run the proposed code before. It then tolerates the fields that later code has added. */
   readonly goesBack?: boolean | undefined;
+  /** Whether the misfits that releases up to 0.7.0 do not find are listed apart. */
+  readonly isTolerant?: boolean;
 }
 
 /** Matches the problem of an entry that has a field which its schema lacks. Packed code of every release words it so. */
@@ -63,18 +66,22 @@ class EntryChecker {
   readonly #earlierMisfits: MisfitList;
   /** Undefined unless the chain goes back to earlier code. */
   readonly #newerFields: MisfitList | undefined;
+  readonly #isTolerant: boolean;
+  readonly #tolerated: MisfitList;
   readonly #unchecked = new Set<string>();
 
   constructor(
     proposed: Subject,
     loadInForce: () => Subject | undefined,
-    { onChecked, listsAll, goesBack }: CheckOptions,
+    { onChecked, listsAll, goesBack, isTolerant = false }: CheckOptions,
   ) {
     this.#proposed = proposed;
     this.#loadInForce = loadInForce;
     this.#onChecked = onChecked ?? (() => undefined);
     this.#misfits = new MisfitList(listsAll);
     this.#earlierMisfits = new MisfitList(listsAll);
+    this.#isTolerant = isTolerant;
+    this.#tolerated = new MisfitList(listsAll);
     this.#newerFields = goesBack ? new MisfitList(listsAll) : undefined;
   }
 
@@ -102,6 +109,7 @@ class EntryChecker {
       unchecked: [...this.#unchecked],
       misfits: this.#misfits.found,
       earlierMisfits: this.#earlierMisfits.found,
+      ...(this.#tolerated.found.count > 0 && { tolerated: this.#tolerated.found }),
       ...(this.#newerFields?.found.count && { newerFields: this.#newerFields.found }),
     };
   }
@@ -159,8 +167,9 @@ class EntryChecker {
       const answer = problems?.[at] ?? null;
       if (answer === null) return [];
       const text = describeSchemaMisfit(prefix + key, answer);
-      if (!this.#newerFields || !SURPLUS_FIELD_PATTERN.test(answer)) return { key, answer, text };
-      this.#newerFields.add(text);
+      if (this.#newerFields && SURPLUS_FIELD_PATTERN.test(answer)) this.#newerFields.add(text);
+      else if (this.#isTolerant && answer.endsWith(EARLY_SCHEMA_MARK)) this.#tolerated.add(text);
+      else return { key, answer, text };
       return [];
     });
     this.#note(collection, findings, ask);
@@ -268,7 +277,10 @@ class EntryChecker {
         const value = subject?.state.get(toCollectionPrefix(collection) + key);
         return value && fromUtf8(value);
       };
-      this.#add(text, isDeepStrictEqual(answers?.[at], answer) && read(inForce) === read(this.#proposed));
+      // Code up to release 0.7.0 names only the first fault of an entry, which later code may name last.
+      const earlier = answers?.[at];
+      const endsAlike = typeof answer === "string" && typeof earlier === "string" && answer.endsWith(`; ${earlier}`);
+      this.#add(text, (endsAlike || isDeepStrictEqual(earlier, answer)) && read(inForce) === read(this.#proposed));
     }
   }
 

@@ -25,6 +25,7 @@ export const reviewSchema = z.object({
   lacksGuard: z.boolean().optional(),
   addsFields: z.boolean().optional(),
   computesFields: z.boolean().optional(),
+  unchecked: z.array(z.string()).optional(),
   checks: z.boolean().optional(),
 });
 export type Review = z.infer<typeof reviewSchema> & { readonly isEstimate?: true };

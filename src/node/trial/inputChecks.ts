@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { INPUT_QUERY, type StoredInput } from "../../application/storedInputs.ts";
+import { formatFieldNames } from "../../application/unknownFields.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { ask, askAboutEach, type Subject } from "./entryQueries.ts";
 import { estimateReviews, type Review, reviewSchema } from "./estimatedInputs.ts";
@@ -36,7 +37,10 @@ export function compareInputs(
     const hasUnknownFields = stored.kind === "job" ? review.addsFields : review.computesFields;
     const isInDoubt = before.isEstimate && stored.fingerprint === undefined && hasUnknownFields;
     const departure = review.departure ?? (isInDoubt ? "its input gets further fields" : undefined);
-    if (departure === undefined) return undefined;
+    if (departure === undefined) {
+      const unread = review.unchecked?.filter((path) => before.unchecked?.includes(path) === false) ?? [];
+      return unread.length === 0 ? undefined : { text: `its schema lacks ${formatFieldNames(unread)}`, ends: false };
+    }
     if (lacksGuard) return { text: departure, ends: true };
     const ends = checks === true && stored.fingerprint !== undefined;
     const isUnsure = !ends && (before.isEstimate ?? review.isEstimate);

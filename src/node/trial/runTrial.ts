@@ -170,7 +170,7 @@ export function runTrial(
       total: copy.countStoredKeys(toCollectionPrefix(collection)),
     });
   const goesBack = task.hasRun === true && from === version && packed !== configuration.code;
-  const entryCheck = checkEntries(proposed, findInForce, { onChecked, listsAll, goesBack });
+  const entryCheck = checkEntries(proposed, findInForce, { onChecked, listsAll, goesBack, isTolerant: true });
   const histories = application.describe?.(version).versioned?.map(toHistoryName) ?? [];
   const changedEntries = copy.listChangedEntries(histories);
   const vanishedFields = copy

@@ -232,6 +232,18 @@ describe("In isolated code", () => {
     expect(tryCode(first, define(after), chain).requestInputs).toMatchObject({ count: 1, changed: { count: 1 } });
   });
 
+  test("The trial names a field that a loose object without a JSON Schema stops reading", () => {
+    const hide = ({ "~standard": { validate } }: z.ZodType) =>
+      ({ "~standard": { version: 1, vendor: "v", validate } }) as never;
+    const { first, chain } = begin(hide(OPTIONAL.loose()), SURPLUS);
+    const findChanged = (schema: z.ZodObject) =>
+      tryCode(first, defineDesk(hide(schema.loose())), chain).requestInputs?.changed.examples;
+    expect(findChanged(withNote(OPTIONAL))).toEqual([]);
+    expect(findChanged(OPTIONAL.omit({ holdback: true }))).toEqual([
+      expect.stringContaining('lacks the field "holdback"'),
+    ]);
+  });
+
   test("A default that reads the clock lets all waiting work run", () => {
     const stamped = FIRST.extend({ at: z.number().default(() => Date.now()) });
     expect(finish(begin(stamped), defineDesk(withNote(stamped)))).toEqual(payAll(600));
@@ -303,11 +315,11 @@ describe("In isolated code", () => {
   test("A gateway calls a void request final only once earlier code cannot revive it", async () => {
     const { chain, request } = begin();
     const after = chain.upgrade(defineDesk(RENAMED), { finish: false });
-    const gateway = { query: async (name: string, input: unknown) => after.query[name](input) } as never;
+    const gateway = { query: async (name: string, input: unknown) => after.query[name]?.(input) } as never;
     const repeatCall = () => describeRequestNow(gateway, { request } as never, 0);
     expect(await repeatCall()).toMatchObject({ status: 202, body: { request, blockedBy: "INVALID_INPUT" } });
 
-    const caller = { mayCall: () => true } as never;
+    const caller = { mayCall: () => true, signer: {} } as never;
     const check = (input: object) =>
       requireExpectedRequest(gateway, { caller, request, expected: { operation: "settle", input } }, 0);
     await expect(check({ ...INPUT, amount: 1 })).rejects.toThrow("another operation or input");
@@ -434,6 +446,22 @@ describe("The trial of code that lacks a stored field", () => {
   test("New code fails, and the trial can name every entry", () => {
     const { works, entryCheck } = tryCode(newer, defineShop(older), foundState(newer), { listsAll: true });
     expect([works, entryCheck?.misfits.examples.length]).toEqual([false, 9]);
+  });
+
+  test("A schema of Zod 3.23 or older gets a warning", () => {
+    const trial = tryCode(
+      newer,
+      defineShop({ safeParse: (value: unknown) => older.safeParse(value) } as never),
+      foundState(newer),
+    );
+    expect(listTrialWarnings("it", [{ node: "a", trial }])).toEqual([
+      expect.stringContaining("9 of the stored entries"),
+    ]);
+  });
+
+  test("An entry with a surplus field and another fault holds up no fix of code that names only the first", () => {
+    const [first, next] = [defineShop(older), defineShop(older.extend({ fee: z.int().default(0) }))];
+    expect(tryCode(first, next, foundState(first))).toMatchObject({ works: true });
   });
 
   test("Code that ran before passes, unless the entries have another fault", () => {
