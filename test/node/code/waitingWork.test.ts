@@ -289,7 +289,7 @@ describe("In isolated code", () => {
       ["runs", approvedBy({ count: 2 }), "executed", 600],
     ])("%s at its approval, as the guard that the application wraps demands", (_, inner, status, paid) => {
       const { chain, request } = begin(FIRST, INPUT, inbox);
-      const own = { run: (...given: unknown[]) => Reflect.apply(inner.run, inner, given) };
+      const own = { run: (...given: unknown[]) => inner.run(...(given as [never, never, never, never])) };
       const after = chain.upgrade(defineDesk(FIRST, inbox, own), { finish: false });
       expect(after.as("bob").approve({ request }).result.status).toBe(status);
       expect([after.state.operationRequests.get(request)?.status, after.state.paid.get("request")]).toEqual([
