@@ -16,7 +16,7 @@ const LENIENT_FILES = {
     "application/{definition,documents,history,jobs,upgrading}/*.ts",
     "application/legacy/formCheck.ts",
     "runtime/{guest,isolation}/*.ts",
-    "application/{authorNames,definition/execution,displayJson,scheduling,shortcuts,storedInputs}.ts",
+    "application/{authorNames,definition/execution,displayJson,scheduling,shortcuts,storedInputs,unknownFields}.ts",
     "node/trial/{fieldChanges,pendingWorkChecks,trialState}.ts",
     "accounts/chains/verifier.ts",
     "client/submit/idempotencyKeys.ts",

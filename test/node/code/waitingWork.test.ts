@@ -315,7 +315,8 @@ describe("In isolated code", () => {
   test("A gateway calls a void request final only once earlier code cannot revive it", async () => {
     const { chain, request } = begin();
     const after = chain.upgrade(defineDesk(RENAMED), { finish: false });
-    const gateway = { query: async (name: string, input: unknown) => after.query[name]?.(input) } as never;
+    const query = async (name: string, input: never) => (name === "requestStatus" ? after.query[name](input) : null);
+    const gateway = { query } as never;
     const repeatCall = () => describeRequestNow(gateway, { request } as never, 0);
     expect(await repeatCall()).toMatchObject({ status: 202, body: { request, blockedBy: "INVALID_INPUT" } });
 
