@@ -198,7 +198,9 @@ async function prune({ chain }: Scene): Promise<ActionFacts> {
 async function restoreFollower(scene: Scene, kind: "snapshot" | "backup"): Promise<void> {
   const { chain } = scene;
   const [follower, file] = [chain.follower!, chain.nameFile(kind)];
-  await chain.run(kind, "create", chain.producers[0].url, ...(kind === "snapshot" ? ["--out"] : []), file);
+  // A backup of a recovered chain needs its first state, which lies beside the genesis.
+  const where = kind === "snapshot" ? ["--out", file] : [file, "--genesis", chain.genesis];
+  await chain.run(kind, "create", chain.producers[0].url, ...where);
   await follower.stop("SIGKILL");
   const restore = () => chain.run(kind, "restore", file, follower.node.name, "--genesis", chain.genesis);
   await chain.replaceDirectory(follower, restore);
