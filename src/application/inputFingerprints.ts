@@ -100,11 +100,14 @@ function hashDifferences({ added, changed }: Differences, paths: string[]): stri
 /** The part of a fingerprint that follows from the schema alone. */
 export interface Declaration extends DeclaredFields {
   readonly digits: string;
+  /** The optional fields within the values of records. */
+  readonly inRecords: readonly string[];
 }
 
 export function toDeclaration(json: unknown, keepsSurplus = false): Declaration {
   const fields = listDeclaredFields(Object(json) as JsonSchema, keepsSurplus);
-  return { ...fields, digits: Array.from(fields.optional, hashPath).join("") };
+  const inRecords = [...fields.optional].filter((path) => path.includes(".*."));
+  return { ...fields, digits: Array.from(fields.optional, hashPath).join(""), inRecords };
 }
 
 const declarations = new WeakMap<Schema, Declaration>();
@@ -142,11 +145,31 @@ function hasPath(fingerprint: string, path: string): boolean {
   return at >= 0;
 }
 
+/** Whether a path matches a declared one, in which `*` stands for the key of a record. A key may contain dots. */
+function matchesPath(declared: string, path: string): boolean {
+  const parts = declared.split(".*");
+  const last = parts.pop() as string;
+  let end = 0;
+  for (const part of parts) {
+    const at = path.indexOf(`${part}.`, end);
+    if (at < 0 || (end === 0 && at > 0)) return false;
+    end = at + part.length + 1;
+  }
+  return path.slice(end).endsWith(last);
+}
+
 /** Returns how a schema departs from the fingerprint of an input; undefined if it reads the input as before. */
-export function findDeparture({ loose }: Declaration, found: Differences, fingerprint: string): string | undefined {
+export function findDeparture(declaration: Declaration, found: Differences, fingerprint: string): string | undefined {
+  const { loose } = declaration;
   if (loose)
     for (const path of listUndeclaredFields(found.input, loose))
       if (!hasPath(fingerprint, `?${path}`)) return `would ignore the field ${JSON.stringify(path.slice(1, 81))} of`;
-  const paths = found.isEmpty ? undefined : keys(found.added).filter((path) => hasPath(fingerprint, path));
+  const paths = found.isEmpty
+    ? undefined
+    : keys(found.added).filter(
+        (path) =>
+          hasPath(fingerprint, path) ||
+          declaration.inRecords.some((each) => matchesPath(each, path) && hasPath(fingerprint, each)),
+      );
   return fingerprint.startsWith(paths ? hashDifferences(found, paths) : "0") ? undefined : "would change";
 }

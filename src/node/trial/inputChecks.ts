@@ -29,6 +29,7 @@ export function compareInputs(
     proposed,
     inputs.map((each, at) => ({ ...each, fingerprint: each.fingerprint ?? earlier[at]?.fingerprint })),
   );
+  const drifts = findDrifts(proposed, inputs, earlier, reviews);
   return inputs.map((stored, at) => {
     const [before, review] = [earlier[at] as Review, reviews[at] as Review];
     const { problem, lacksGuard, checks } = review;
@@ -39,7 +40,8 @@ export function compareInputs(
     const departure = review.departure ?? (isInDoubt ? "its input gets further fields" : undefined);
     if (departure === undefined) {
       const unread = review.unchecked?.filter((path) => before.unchecked?.includes(path) === false) ?? [];
-      return unread.length === 0 ? undefined : { text: `its schema lacks ${formatFieldNames(unread)}`, ends: false };
+      const text = unread.length === 0 ? drifts.get(at) : `its schema lacks ${formatFieldNames(unread)}`;
+      return text === undefined ? undefined : { text, ends: false };
     }
     if (lacksGuard) return { text: departure, ends: true };
     const ends = checks === true && stored.fingerprint !== undefined;
@@ -47,6 +49,39 @@ export function compareInputs(
     const proviso = isUnsure ? " (earlier code cannot say how it converts inputs)" : "";
     return { text: (describeChange(stored.input, before.output, review.output) ?? departure) + proviso, ends };
   });
+}
+
+/**
+ * Describes, by the index of their input, the changes that a stored fingerprint lets pass, because it does not know the
+ * field. An upgrade in between may have added that field, so the fingerprint of the code in force decides.
+ */
+function findDrifts(
+  proposed: Subject,
+  inputs: readonly StoredInput[],
+  earlier: readonly Review[],
+  reviews: readonly Review[],
+): Map<number, string> {
+  const suspects = inputs.flatMap((stored, at) => {
+    const [before, review] = [earlier[at] as Review, reviews[at] as Review];
+    const runs = [before, review].every((each) => (each.problem ?? each.departure ?? each.isEstimate) === undefined);
+    // If such a field only vanishes, the input is again the one that was approved.
+    const changes = runs ? [...listFieldChanges(before.output, review.output)].filter(({ after }) => after) : [];
+    const change = changes.find((each) => each.before !== undefined) ?? changes[0];
+    return change ? [{ at, before, change, asked: { ...stored, fingerprint: before.fingerprint } }] : [];
+  });
+  const drifts = new Map<number, string>();
+  if (suspects.length === 0) return drifts;
+  const answers = reviewInputs(
+    proposed,
+    suspects.map(({ asked }) => asked),
+  );
+  for (const [index, { at, before, change }] of suspects.entries()) {
+    const text = `its input changes: ${describeFieldChange(change)}`;
+    if (answers[index]?.departure !== undefined) drifts.set(at, text);
+    else if (before.unchecked && change.before === undefined)
+      drifts.set(at, `${text} (the earlier schema cannot say whether it had the field)`);
+  }
+  return drifts;
 }
 
 /** Names a field that differs. A new field comes last, because it may be a harmless one. */

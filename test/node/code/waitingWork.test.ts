@@ -69,6 +69,8 @@ const OPTIONAL = FIRST.extend({ holdback: z.int().optional() });
 const LINE = z.object({ cents: z.int(), fee: z.int().default(1) });
 const LISTED = FIRST.extend({ lines: z.array(LINE) });
 const LONG = { ...INPUT, lines: Array.from({ length: 100 }, (_, cents) => ({ cents, ...(cents < 99 && { fee: 5 }) })) };
+const withShares = (share: z.ZodType) => FIRST.extend({ shares: z.record(z.string(), share) });
+const SHARED = { ...INPUT, shares: { "south.example": { cents: 1 } } };
 const UNSENT = { id: "may", amount: 1_000 };
 const SURPLUS = { ...INPUT, memo: "m" };
 const withDefault = (holdback: number) => FIRST.extend({ holdback: z.int().default(holdback) });
@@ -87,6 +89,13 @@ const MISTAKES: readonly [string, z.ZodType, z.ZodType, object, string][] = [
   ["changes a default", withDefault(400), withDefault(0), UNSENT, "holdback: 400 becomes 0"],
   ["removes a default", withDefault(400), OPTIONAL, UNSENT, "holdback: 400 vanishes"],
   ["gives an optional field a default", OPTIONAL, withDefault(400), UNSENT, "holdback: 400 is new"],
+  [
+    "gives an optional field in a record a default",
+    withShares(LINE.extend({ fee: z.int().optional() })),
+    withShares(LINE),
+    SHARED,
+    "fee: 1 is new",
+  ],
   ["renames a field whose default applies", withDefault(400), RENAMED, UNSENT, "holdback: 400 vanishes"],
   [
     "renames a field of a loose object",
@@ -136,6 +145,12 @@ const HARMLESS: readonly [string, z.ZodType, z.ZodType, object][] = [
     FIRST.extend({ lines: z.array(LINE.extend({ tax: z.int().default(7) })) }),
     LONG,
   ],
+  [
+    "adds a default to the values of a record",
+    withShares(LINE.extend({ note: z.string().optional() })),
+    withShares(LINE.extend({ note: z.string().optional(), notes: z.int().default(7) })),
+    SHARED,
+  ],
   ["changes a default that does not apply", withDefault(0), withDefault(1), INPUT],
   ["removes an optional field that nobody has sent", withNote(FIRST), FIRST, INPUT],
   ["reorders the fields", FEES, z.object(Object.fromEntries(Object.entries(FEES.shape).reverse())), UNSENT],
@@ -158,6 +173,10 @@ function withoutQuery<A extends ReturnType<typeof defineDesk>>(code: A): A {
     ask: (...[name, ...rest]: Parameters<typeof ask>) => (name === INPUT_QUERY ? undefined : ask(name, ...rest)),
   });
 }
+
+/** Hides the JSON Schema, which Valibot lacks. */
+const hide = ({ "~standard": { validate } }: z.ZodType) =>
+  ({ "~standard": { version: 1, vendor: "v", validate } }) as never;
 
 const isRefused = (trial: ReturnType<typeof tryCode>) =>
   [...listTrialConcerns([{ node: "a", trial }], false)].some((each) => forbidsSigning(each, false));
@@ -233,8 +252,6 @@ describe("In isolated code", () => {
   });
 
   test("The trial names a field that a loose object without a JSON Schema stops reading", () => {
-    const hide = ({ "~standard": { validate } }: z.ZodType) =>
-      ({ "~standard": { version: 1, vendor: "v", validate } }) as never;
     const { first, chain } = begin(hide(OPTIONAL.loose()), SURPLUS);
     const findChanged = (schema: z.ZodObject) =>
       tryCode(first, defineDesk(hide(schema.loose())), chain).requestInputs?.changed.examples;
@@ -242,6 +259,42 @@ describe("In isolated code", () => {
     expect(findChanged(OPTIONAL.omit({ holdback: true }))).toEqual([
       expect.stringContaining('lacks the field "holdback"'),
     ]);
+  });
+
+  test("The trial names a default for a field that a schema without a JSON Schema may have had", () => {
+    const { first, chain } = begin(hide(OPTIONAL), UNSENT);
+    const trial = tryCode(first, defineDesk(hide(withDefault(400))), chain);
+    expect(trial.requestInputs?.changed.examples).toEqual([expect.stringContaining("holdback: 400 is new")]);
+    expect([trial.waitingCalls?.changed?.count, isRefused(trial)]).toEqual([3, false]);
+  });
+
+  describe("If a field is younger than the waiting work, the trial of a second fix", () => {
+    const withFee = (fee: z.ZodType) => FIRST.extend({ fee });
+    const one = withFee(z.int().default(1));
+    const listWarnings = (inForce: z.ZodType, next: z.ZodType) => {
+      const first = defineDesk(inForce);
+      const trial = tryCode(first, defineDesk(next), begin().chain.upgrade(first, { finish: false }));
+      expect(isRefused(trial)).toBe(false);
+      return listTrialWarnings("it", [{ node: "a", trial }]);
+    };
+
+    test.each([
+      ["another default", one, "fee: 1 becomes 300"],
+      ["a first default", withFee(z.int().optional()), "fee: 300 is new"],
+    ])("names %s", (_, inForce, text) => {
+      expect(listWarnings(inForce, withFee(z.int().default(300)))).toEqual([
+        expect.stringMatching(`would run 1 of the waiting requests[^]*${text}`),
+        expect.stringMatching(`would run 3 of the waiting calls and jobs[^]*${text}`),
+      ]);
+    });
+
+    test.each([
+      ["adds a further field", one, one.extend({ tax: z.int().default(7) })],
+      ["takes the field back", one, FIRST],
+      ["takes a renaming back", RENAMED, FIRST],
+    ])("names nothing if the fix %s", (_, inForce, next) => {
+      expect(listWarnings(inForce, next)).toEqual([]);
+    });
   });
 
   test("A default that reads the clock lets all waiting work run", () => {
