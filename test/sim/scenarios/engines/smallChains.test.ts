@@ -313,6 +313,27 @@ describe.each(ENGINE_NAMES)("Under %s, a disk is lost during a change of the pro
     cluster.awaitProducerChangeDone(producers, 60_000);
     cluster.commit(count);
   });
+
+  it("The change ends if the only producer adds a second one", () => {
+    const cluster = Cluster.open(1, { engine, followers: 1, faults: DISTANT, changes: "proposed" });
+    cluster.commit(0);
+    cluster.propose(0, [0, 1]);
+    const { ledger } = cluster.node(1).replica;
+    cluster.runUntil("the newcomer knows of it", () => ledger.committed.setsAfter.next !== undefined, 10_000);
+    loseDisk(cluster, 0);
+    cluster.awaitProducerChangeDone([0, 1], 60_000);
+  });
+
+  it("A change from three to four ends if the producer restarts just after the rejoin", () => {
+    const cluster = beginChange(engine, 3, [0, 1, 2, 3]);
+    const hasEnded = (): boolean => cluster.head(1).setsAfter.next === undefined && cluster.listProducers(1).length > 3;
+    cluster.runUntil("a leader ends the change", hasEnded, 10_000);
+    loseDisk(cluster, 0);
+    cluster.runUntil("its record is whole", () => cluster.status(0).knowsPromises, 30_000);
+    cluster.advance(10);
+    cluster.simulation.restart(0);
+    cluster.awaitProducerChangeDone([0, 1, 2, 3], 60_000);
+  });
 });
 
 describe.each(["raft", "vsr"] as const)("Under %s, one of a pair has missed the end of a change [S18]", (engine) => {
