@@ -314,6 +314,16 @@ describe.each(ENGINE_NAMES)("Under %s, a disk is lost during a change of the pro
     cluster.commit(count);
   });
 
+  it("The producer names a newcomer that is down, and the change ends when that is back", () => {
+    const cluster = beginChange(engine, 2, [0, 1, 2]);
+    cluster.crash(2);
+    loseDisk(cluster, 0);
+    cluster.advance(5_000);
+    expect(cluster.status(0).abstention).toEqual({ code: "AWAITS_PRODUCERS", producers: [cluster.node(2).key] });
+    cluster.start(2);
+    cluster.awaitProducerChangeDone([0, 1, 2], 60_000);
+  });
+
   it("The change ends if the only producer adds a second one", () => {
     const cluster = Cluster.open(1, { engine, followers: 1, faults: DISTANT, changes: "proposed" });
     cluster.commit(0);
