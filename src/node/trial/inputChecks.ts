@@ -18,11 +18,15 @@ interface InputFinding {
   readonly isRefused?: true;
 }
 
-/** Returns for each input how the proposed code refuses, shortens or changes it; undefined if it does none of that. */
+/**
+ * Returns for each input how the proposed code refuses, shortens or changes it; undefined if it does none of that.
+ * @param keepsCode whether the proposed code is the one in force, as in an upgrade of the rules
+ */
 export function compareInputs(
   proposed: Subject,
   loadInForce: () => Subject | undefined,
   inputs: readonly StoredInput[],
+  keepsCode = false,
 ): (InputFinding | undefined)[] {
   const earlier = reviewInputs(loadInForce(), inputs);
   const reviews = reviewInputs(
@@ -39,6 +43,8 @@ export function compareInputs(
     const isInDoubt = before.isEstimate && stored.fingerprint === undefined && hasUnknownFields;
     const departure = review.departure ?? (isInDoubt ? "its input gets further fields" : undefined);
     if (departure === undefined) {
+      if (review.isEstimate && stored.kind === "job" && !keepsCode && JSON.stringify(stored.input) !== "{}")
+        return { text: "its input may change (code up to release 0.7.0 cannot say how a job reads it)", ends: false };
       const unread = review.unchecked?.filter((path) => before.unchecked?.includes(path) === false) ?? [];
       const text = unread.length === 0 ? drifts.get(at) : `its schema lacks ${formatFieldNames(unread)}`;
       return text === undefined ? undefined : { text, ends: false };

@@ -47,6 +47,8 @@ export interface Comparison {
   /** The proposed code, with the state after its migration. */
   readonly proposed: Subject;
   readonly loadInForce: () => Subject | undefined;
+  /** Whether the proposed code is the one in force. */
+  readonly keepsCode?: boolean;
   /** The state before the migration. */
   readonly stored: StateView;
   readonly onProgress: (step: TrialStep) => void;
@@ -80,6 +82,7 @@ function validateCalls(calls: Iterable<Call>, count: number, comparison: Compari
       proposed,
       loadInForce,
       inputs.filter((each) => each !== undefined),
+      comparison.keepsCode,
     ).values();
     for (const [at, call] of batch.entries()) {
       onProgress({ phase: "calls", done: checked++, total: count });

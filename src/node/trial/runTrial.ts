@@ -169,7 +169,8 @@ export function runTrial(
       done,
       total: copy.countStoredKeys(toCollectionPrefix(collection)),
     });
-  const goesBack = task.hasRun === true && from === version && packed !== configuration.code;
+  const keepsCode = packed === configuration.code;
+  const goesBack = task.hasRun === true && from === version && !keepsCode;
   const entryCheck = checkEntries(proposed, findInForce, { onChecked, listsAll, goesBack, isTolerant: true });
   const histories = application.describe?.(version).versioned?.map(toHistoryName) ?? [];
   const changedEntries = copy.listChangedEntries(histories);
@@ -177,7 +178,7 @@ export function runTrial(
     .listChangedCollections()
     .filter((name) => !histories.includes(name))
     .flatMap((name) => countVanishedFields(name, [stored, state], (done) => onChecked(name, done)));
-  const comparison = { proposed, loadInForce: findInForce, stored, onProgress: reportProgress, listsAll };
+  const comparison = { proposed, loadInForce: findInForce, keepsCode, stored, onProgress: reportProgress, listsAll };
   const requestInputs = checkRequestInputs(comparison);
   const found = {
     entryCheck,

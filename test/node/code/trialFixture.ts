@@ -48,7 +48,7 @@ export function tryCode(
   inForce: Application & Pick<DefinedApplication<{}, {}, {}>, "openState">,
   application: Application,
   source: StateView | { readonly time: number; readonly state: object },
-  options: Pick<TrialPlan, "hasRun" | "listsAll"> = {},
+  options: Partial<Pick<TrialPlan, "hasRun" | "listsAll" | "packed">> = {},
 ): UpgradeTrial {
   const opened = vi.spyOn(inForce, "openState");
   if ("time" in source) (Object.values(source.state)[0] as Collection<unknown>).has("");

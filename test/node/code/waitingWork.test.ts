@@ -297,6 +297,15 @@ describe("In isolated code", () => {
     });
   });
 
+  test("The trial of another file of release 0.7.0 names a job, because it cannot know what becomes of its input", () => {
+    const { first, chain } = asEarlierCode(() => begin());
+    const [inForce, next] = [withoutQuery(first), withoutQuery(defineDesk(RENAMED))];
+    const trial = tryCode(inForce, next, chain);
+    expect(trial.waitingCalls?.changed?.examples).toContainEqual(expect.stringMatching(/^cairn.job.*may change/));
+    expect(isRefused(trial)).toBe(false);
+    expect(tryCode(inForce, inForce, chain, { packed: "1".repeat(64) }).waitingCalls?.changed).toBeUndefined();
+  });
+
   test("A default that reads the clock lets all waiting work run", () => {
     const stamped = FIRST.extend({ at: z.number().default(() => Date.now()) });
     expect(finish(begin(stamped), defineDesk(withNote(stamped)))).toEqual(payAll(600));
