@@ -14,7 +14,7 @@ function connect(reply: (count: number, chain: { id: string; continues?: object 
   const seen = { ids: [] as string[], digests: [] as string[], executed: new Set<string>() };
   const nodes = new VirtualNodes({
     a: ({ path, body }) => {
-      const headers = { "cairn-chain": chain.id };
+      const headers = { "cairn-chain": chain.id, "cairn-lifetime": "600000" };
       const application = { name: "notes", version: 1 };
       if (path === "/v1/genesis")
         return json({ ...genesisRoute.example, application, continues: chain.continues, time: START }, 200, headers);
@@ -84,4 +84,12 @@ test("A call with its caller's nonce keeps its id after any number of recoveries
   expect(seen.executed.size).toBe(2);
   Object.assign(chain, { id: "e".repeat(64), continues: { chainId: NEW }, olderChains: [OLD] });
   expect(await nodes.run(open().outcome(done))).toMatchObject({ id });
+});
+
+test("A call with its caller's nonce keeps its id after a reset of the time, however late it expires", async () => {
+  const { nodes, chain, open } = connect(() => "done");
+  const call = { operations: [{ add: {} }], nonce: "1".repeat(32), expiresAt: START + 86_400_000 };
+  const { id } = await nodes.run(open().outcome(call));
+  recover(chain);
+  expect(await nodes.run(open().outcome(call))).toMatchObject({ id });
 });

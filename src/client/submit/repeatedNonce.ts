@@ -5,6 +5,7 @@
 import type { ChainIdentity } from "../chainIdentity.ts";
 import type { ReadOptions } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
+import { readKeyedOperations } from "./keyedOperations.ts";
 import { signEncodedTransaction, type Signer } from "./signer.ts";
 import { attachTransactionId, type EncodedTransaction } from "./transactionEncoding.ts";
 import { findTransactionOnAnyNode } from "./transactionState.ts";
@@ -18,7 +19,11 @@ export async function signOnce(
   options: ReadOptions,
 ): Promise<Uint8Array> {
   const lastOldExpiry = time + (caller.lifetimeMaxMs ?? Number.POSITIVE_INFINITY);
-  const mayBeOld = isNew !== true && continues !== undefined && attachTransactionId(bytes).expiresAt <= lastOldExpiry;
+  // After a reset of the time, an old transaction can have any expiry. One with a key is recognised by that.
+  const mayBeOld =
+    isNew !== true &&
+    continues !== undefined &&
+    (attachTransactionId(bytes).expiresAt <= lastOldExpiry || readKeyedOperations(bytes) === undefined);
   const earlierChains = new Set(mayBeOld ? [continues] : []);
   for (const earlierChain of earlierChains) {
     const earlier = attachTransactionId(await signEncodedTransaction(bytes, signer, earlierChain));
