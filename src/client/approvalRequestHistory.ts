@@ -90,22 +90,24 @@ export async function fetchRequestHistory(
 
 /**
  * Fetches the receipt of the transaction that has ended a request; undefined if the node lacks it.
- * @param endHeight the field of `requestStatus`
+ * @param endHeight the field of `requestStatus`, which also counts the blocks of the chains before a recovery
  */
 export async function fetchEndingReceipt(
   request: string,
   endHeight: unknown,
+  genesis: Readonly<Record<string, unknown>>,
   get: (path: string) => Promise<unknown>,
 ): Promise<unknown> {
-  if (!isNonNegativeInteger(endHeight)) return undefined;
-  const page = await get(`/v1/transactions?request=${request}&limit=1&before=${endHeight + 1}`).catch(
-    (error: unknown) =>
-      error instanceof ClientError && error.details.nodeCode === "BLOCKS_GONE"
-        ? undefined
-        : Promise.reject(error as Error),
+  const { applicationHeight = 0 } = Object(genesis["continues"]) as { readonly applicationHeight?: number };
+  if (!isNonNegativeInteger(endHeight) || endHeight <= applicationHeight) return undefined;
+  const height = endHeight - applicationHeight;
+  const page = await get(`/v1/transactions?request=${request}&limit=1&before=${height + 1}`).catch((error: unknown) =>
+    error instanceof ClientError && error.details.nodeCode === "BLOCKS_GONE"
+      ? undefined
+      : Promise.reject(error as Error),
   );
   const [found] = (page as SearchAnswer | undefined)?.transactions ?? [];
-  return found?.height === endHeight ? found.receipt : undefined;
+  return found?.height === height ? found.receipt : undefined;
 }
 
 function approvesRequest(request: string, operation: unknown): boolean {

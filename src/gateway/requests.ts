@@ -87,8 +87,10 @@ async function fetchExecution(
   deadline: number,
 ): Promise<Ended | undefined> {
   if (status !== "executed") return undefined;
-  const get = (path: string) => client.get(path, { timeoutMs: Math.max(1, deadline - Date.now()) });
-  const steps = requestStepsOf(await fetchEndingReceipt(request, endHeight, get));
+  const withLimit = () => ({ timeoutMs: Math.max(1, deadline - Date.now()) });
+  const genesis = await client.genesis({ ...withLimit(), initialState: false });
+  const get = (path: string) => client.get(path, withLimit());
+  const steps = requestStepsOf(await fetchEndingReceipt(request, endHeight, genesis, get));
   return steps.find((step): step is Ended => step.request === request && "input" in step);
 }
 

@@ -15,6 +15,7 @@ const TWICE = [RUN, { ...RUN, id: "second" }];
 const refuse = (given: Partial<Call> = {}) => call(1_000, { told: "not done", isOfApplication: true, ...given });
 const UNKNOWN = call(1_000, { told: "unknown", end: 21_000 });
 const OPENING = { order: "request", opens: "a", id: "opening", height: 4 };
+const BARE = { ...OPENING, told: "done", lacksResult: true } as const;
 const STARVED = [{ start: 0, end: 30_000 }];
 /** Calls of other orders that fail in a block every two seconds. */
 const PROGRESS = Array.from({ length: 12 }, (_, n) =>
@@ -98,6 +99,24 @@ test.each<[string, Partial<History>, string?]>([
     "a request that waits after its approval",
     { calls: [DONE, call(200, { ...OPENING, told: "waiting" })], executions: [RUN] },
     "is told waiting, but its request was executed",
+  ],
+  [
+    "the stored bytes of a request that wait after its approval",
+    { calls: [DONE, call(200, { ...OPENING, told: "waiting", isResent: true })], executions: [RUN] },
+    "is told waiting, but its request was executed",
+  ],
+  [
+    "a request that lacks its result, although nothing has happened since it was opened",
+    { calls: [call(0, { ...OPENING, told: "waiting" }), DONE, call(200, BARE)], executions: [RUN] },
+    "is told done without its result",
+  ],
+  [
+    "a request that lacks its result after a recovery",
+    {
+      calls: [call(0, { ...OPENING, told: "waiting" }), DONE, call(200, BARE)],
+      executions: [RUN],
+      actions: recover(5),
+    },
   ],
   [
     "a request that is done after its approval",

@@ -5,18 +5,14 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { isHexId, isNonNegativeInteger, isObject, objectWith } from "../../../base/jsonGuards.ts";
-import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import {
   CONFLICTING_CALL,
   describeMissingSupport,
   IDEMPOTENCY_KEY,
-  isValidKey,
   type KeyUse,
   REPEATED_CALL,
-  splitKey,
   toCanonicalText,
 } from "../../application/idempotency/keyedCalls.ts";
-import { decodeJson, readOperations } from "../../application/json.ts";
 import { ClientError } from "../errors.ts";
 import { sendQuery } from "../query/query.ts";
 import type { QueryBatcher } from "../query/queryBatcher.ts";
@@ -24,12 +20,14 @@ import {
   createResponseParser,
   type ReadOptions,
   readWithFailover,
+  WITHOUT_INITIAL_STATE,
   type WithDeadline,
 } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
 import type { QueryOptions } from "../typedApplication.ts";
-import { type Outcome, type Placed, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
+import { readKeyedOperations } from "./keyedOperations.ts";
+import { hasOldRequests, type Outcome, type Placed, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
 import { findWaitingRequests, type RequestReader, updateRequests } from "./repeatedRequests.ts";
 import { findTransactionOnAnyNode } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
@@ -61,9 +59,10 @@ const isKeyUse = objectWith<KeyUse>({ id: isHexId, height: isNonNegativeInteger,
 /**
  * Whether an earlier transaction with the same key may have done what this one has not. No failure rules that out,
  * because a node's refusal, and code without keys, look at no key. Without its receipt, a transaction may have failed.
+ * The same bytes may also have opened a request long ago.
  */
 export function mayBeRepetition(outcome: Outcome): boolean {
-  if (outcome.status === "irreversible") return outcome.receipt === undefined;
+  if (outcome.status === "irreversible") return outcome.receipt === undefined || hasOldRequests(outcome);
   return outcome.status !== "accepted" && outcome.status !== "included";
 }
 
@@ -108,6 +107,14 @@ export class IdempotencyKeys {
       new ClientError("OUTCOME_UNKNOWN", `an earlier call may have used this idempotency key; call again. ${why}`, {
         id: outcome.id,
       });
+    const explain = (error: ClientError): never => {
+      if (error.code === "ABORTED" || error.code === "ALREADY_DONE") throw error;
+      throw unknown(`Its approvals are unknown: ${error.message}`);
+    };
+    if (outcome.status === "irreversible" && hasOldRequests(outcome)) {
+      const updated = await updateRequests(outcome, this.#createRequestReader(patience)).catch(explain);
+      if (updated !== undefined) return updated;
+    }
     const { applicationCode, message = "no node has the receipt" } = outcome as Partial<Refusal>;
     const isConflict = applicationCode === CONFLICTING_CALL;
     const use = await this.#awaitIrreversibleUse(keyed, minHeight, patience).catch((error: ClientError) => {
@@ -116,11 +123,7 @@ export class IdempotencyKeys {
       if (isUnknownQuery(error)) this.#isSupported = false;
       throw error.code === "ABORTED" ? error : unknown(isUnknownQuery(error) ? KEYLESS_TEXT : error.message);
     });
-    if (use?.hash === keyed.hash)
-      return this.#fetchOutcome(keyed, use, outcome, patience).catch((error: ClientError) => {
-        if (error.code === "ABORTED" || error.code === "ALREADY_DONE") throw error;
-        throw unknown(`Its approvals are unknown: ${error.message}`);
-      });
+    if (use?.hash === keyed.hash) return this.#fetchOutcome(keyed, use, outcome, patience).catch(explain);
     if (outcome.status === "irreversible" || applicationCode === REPEATED_CALL) throw unknown(message);
     return isConflict && use ? ({ ...outcome, usedBy: { id: use.id, height: use.height } } as Outcome) : outcome;
   }
@@ -167,10 +170,10 @@ export class IdempotencyKeys {
       const first =
         hasReceipt && (await updateRequests(toOutcomeIfStatusReached(state, "irreversible") as Placed, reader));
       if (first) return first;
-      const isOwn = !hasReceipt && own.id === id && own.status === "irreversible";
+      const isOwn = !hasReceipt && own.id === id && own.status === "irreversible" && own.receipt === undefined;
       const waiting = await findWaitingRequests(keyed, height, reader);
       if (waiting.length > 0) return { ...(isOwn ? own : { status: "irreversible", id, height, index: -1 }), waiting };
-      const message = `${DONE_TEXT} ${id} at height ${height}, whose result no node has returned. If it has opened a request, that may have ended without running`;
+      const message = `${DONE_TEXT} ${id} at height ${height}, whose result no node has returned. If it needed approvals, the operation may not have run`;
       if (isOwn) return { ...own, warning: message };
       throw new ClientError("ALREADY_DONE", message, { id, height });
     }
@@ -180,8 +183,11 @@ export class IdempotencyKeys {
     const caller = this.#caller;
     const how = { ...patience, onStale: () => undefined };
     const retry = <T>(read: () => Promise<T>): Promise<T> => retryUntil(patience, caller.platform, read);
+    const get = (path: string, more = {}) =>
+      retry(() => readWithFailover(path, { ...how, ...more }, caller, createResponseParser(isObject)));
     return {
-      get: (path) => retry(() => readWithFailover(path, how, caller, createResponseParser(isObject))),
+      get,
+      getGenesis: () => get("/v1/genesis", { accept: WITHOUT_INITIAL_STATE }),
       query: (name, input) =>
         retry(() => sendQuery({ name, input: JSON.stringify(input) }, { ...how, linearizable: true }, caller)).then(
           ({ result }) => result,
@@ -202,10 +208,6 @@ function isUnknownQuery(error: unknown): boolean {
 }
 
 function readKeyedCall(bytes: Uint8Array, author: string): KeyedCall | undefined {
-  const decoded = decodeTransaction(bytes);
-  const elements = readOperations(decoded.ok && author !== "" ? decodeJson(decoded.value.payload) : undefined);
-  const call = elements.ok ? splitKey(elements.value) : undefined;
-  if (call === undefined || !isValidKey(call.key)) return undefined;
-  const { key, operations } = call;
-  return { author, key, operations, hash: sha256Hex(utf8(toCanonicalText(operations))) };
+  const call = author === "" ? undefined : readKeyedOperations(bytes);
+  return call && { ...call, author, hash: sha256Hex(utf8(toCanonicalText(call.operations))) };
 }

@@ -16,6 +16,7 @@ export interface RequestReader {
   /** Runs a linearizable query; undefined if the application lacks it. */
   readonly query: (name: string, input: unknown) => Promise<unknown>;
   readonly get: (path: string) => Promise<unknown>;
+  readonly getGenesis: () => Promise<Fields>;
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -35,7 +36,8 @@ export async function updateRequests(first: Placed, reader: RequestReader): Prom
     const now = Object(await reader.query("requestStatus", { request })) as Fields;
     const { status = "waiting", blockedBy } = now;
     if (status === "executed") {
-      const ending = Object(await fetchEndingReceipt(request, now["endHeight"], reader.get)) as Fields;
+      const genesis = await reader.getGenesis();
+      const ending = Object(await fetchEndingReceipt(request, now["endHeight"], genesis, reader.get)) as Fields;
       const approval = findExecution(ending["result"], request);
       if (approval === undefined) return undefined;
       result = replaceApproval(result, request, approval);
@@ -66,7 +68,7 @@ function replaceApproval(result: unknown, request: string, approval: unknown): u
   return isObject(result) && result["request"] === request && result["status"] === "waiting" ? approval : result;
 }
 
-/** Finds the requests that a call without a receipt has opened at a height, and that still wait. */
+/** Finds the requests that a call without a receipt has opened or joined at a height, and that still wait. */
 export async function findWaitingRequests(
   { author, operations }: { readonly author: string; readonly operations: readonly Fields[] },
   height: number,
@@ -75,16 +77,22 @@ export async function findWaitingRequests(
   const account = await reader.query("accountOfKey", { key: author });
   if (!isObject(account) || account["organisation"] === undefined) return [];
   const calls = new Set(operations.map(({ name, value }) => stringifySorted([name, value])));
+  const { name: caller, organisation } = account;
+  // Only with the option `inbox` does a call join an identical request, and only then does the query take a limit.
+  const mayJoin = (await reader.query("pendingApprovals", { organisation, limit: 1 })) !== undefined;
+  const isOfCall = ({ requester, height: openedAt }: Fields): boolean =>
+    mayJoin
+      ? String(requester).split("/")[0] === organisation && Number(openedAt) <= height
+      : requester === caller && openedAt === height;
   const found: Waiting[] = [];
   for (let left = PAGES_MAX, after: unknown; left > 0; left--) {
-    const page = await reader.query("pendingApprovals", { organisation: account["organisation"], after });
+    const page = await reader.query("pendingApprovals", { organisation, after });
     const { requests = [], next } = Object(page) as {
       readonly requests?: (Waiting & Fields)[];
       readonly next?: string;
     };
     for (const { request, operation, missing, ...rest } of requests) {
-      const isOwn = rest["requester"] === account["name"] && rest["height"] === height;
-      if (isOwn && calls.has(stringifySorted([operation, rest["input"]])))
+      if (isOfCall(rest) && calls.has(stringifySorted([operation, rest["input"]])))
         found.push({ status: "waiting", request, operation, missing });
     }
     if ((after = next) === undefined) break;

@@ -15,6 +15,7 @@ import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
 import type { PooledNode } from "../request/nodePool.ts";
 import {
   EXPIRED_TEXT,
+  markAsOld,
   type Outcome,
   toOutcomeIfStatusReached,
   parseTransactionReplies,
@@ -391,8 +392,10 @@ export class Submission<T extends SubmissionItem> {
     const { id, expiresAt } = item.transaction;
     const state = await lookUpTransaction(id, node, this.#caller, { deadline, signal });
     const absentFrom = state?.status === "unknown" ? state.absentIfExpired?.from : undefined;
-    if (state !== undefined && "height" in state) item.settled = toOutcomeIfStatusReached(state, wait);
-    else if (state !== undefined && isProvablyAbsent(state, expiresAt)) this.#onExpired(item);
+    if (state !== undefined && "height" in state) {
+      markAsOld(state);
+      item.settled = toOutcomeIfStatusReached(state, wait);
+    } else if (state !== undefined && isProvablyAbsent(state, expiresAt)) this.#onExpired(item);
     else if (await this.#host.isFutile(item, expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY)))
       item.settled = { status: "invalid", id, ...((item.refusal ?? item.lateRefusal) as Refusal) };
     else if (state?.status === "pending") item.isPending = true;
@@ -410,6 +413,7 @@ export class Submission<T extends SubmissionItem> {
       if (node === asked || !node.tryAcquire()) continue;
       const state = await lookUpTransaction(item.transaction.id, node, this.#caller, { deadline, signal });
       if (state?.status !== "irreversible" || state.receipt === undefined) continue;
+      markAsOld(state);
       item.settled = toOutcomeIfStatusReached(state, wait);
       return;
     }

@@ -75,6 +75,31 @@ test("A repeated request that has been approved since is done, with the operatio
   expect(JSON.stringify(await answerOf([...words, "--url", node.url], root))).toContain("refund was executed");
 });
 
+test("The stored bytes of a keyed request are done too, once it has been approved", async () => {
+  const prepared = await connect().prepare({ refund: { to: "stored" } }, { idempotencyKey: "stored" });
+  const first = await node.client.submit(prepared);
+  expect(await node.client.submit(prepared)).toEqual(first);
+  const { result } = await connect(bob).submit.approve({ request: first.waiting[0].request });
+  for (const again of [await node.client.submit(prepared), ...(await node.client.submitMany([prepared]))]) {
+    expect(again).toMatchObject({ id: first.id, receipt: { result } });
+    expect(again).not.toHaveProperty("waiting");
+  }
+});
+
+test("A repeated request gets its result on a recovered chain, whose application counts other heights", async () => {
+  const recovered: Fetch = async (url, init) => {
+    const answer = await fetch(url, init);
+    if (!/genesis|requestStatus/.test(url)) return answer;
+    const json = await answer.json();
+    if (url.includes("genesis")) json.continues = { chainId: "a".repeat(64), applicationHeight: 1_000 };
+    else json.result.endHeight += 1_000;
+    return Response.json(json, { headers: { "cairn-chain": answer.headers.get("cairn-chain") } });
+  };
+  const refund = () => connect(ann, recovered).submit.refund({ to: "later" }, { idempotencyKey: "later" });
+  const { result } = await connect(bob).submit.approve({ request: (await refund()).waiting[0].request });
+  expect(await refund()).toMatchObject({ result });
+});
+
 test("A repeated request that has been withdrawn since is not done, and says why", async () => {
   const app = node.client.for(payments, { signer: ann, onWarning: () => undefined });
   const refund = () => app.submit.refund({ to: "withdrawn" }, { idempotencyKey: "withdrawn" });
@@ -86,9 +111,12 @@ test("A repeated request that has been withdrawn since is not done, and says why
 test("A repeated request whose receipt no node has is done only when it has stopped waiting", async () => {
   const bare: Fetch = async (url, init) =>
     /transactions\/\w{64}$/.test(url) ? answerError(404, "TRANSACTION_NOT_FOUND") : fetch(url, init);
-  const refund = (through?: Fetch) => connect(ann, through).submit.refund({ to: "gone" }, { idempotencyKey: "gone" });
+  const refund = (through?: Fetch, idempotencyKey = "gone") =>
+    connect(ann, through).submit.refund({ to: "gone" }, { idempotencyKey });
   const { id, waiting } = await refund();
   expect(await refund(bare)).toMatchObject({ id, waiting, result: { status: "waiting" } });
+  const joined = await refund(undefined, "joined");
+  expect(await refund(bare, "joined")).toMatchObject({ id: joined.id, waiting });
   await connect(bob).submit.approve({ request: waiting[0].request });
   await expect(refund(bare)).rejects.toMatchObject({ code: "ALREADY_DONE" });
 });

@@ -69,9 +69,15 @@ function toOwnEffect(call: Call): Call {
   return call.opens !== undefined && call.told === "done" ? { ...call, told: "waiting" } : call;
 }
 
-/** Judges what the opener of a request is told of its order. The outcome of stored bytes speaks only of their transaction. */
-function judgeRequest(call: Call, order: Order | undefined, { actions }: History): string | undefined {
-  if (call.told === "done" && call.lacksResult) return undefined;
+/** Judges what the opener of a request is told of its order. */
+function judgeRequest(call: Call, order: Order | undefined, { actions, calls }: History): string | undefined {
+  if (call.told === "done" && call.lacksResult) {
+    const openedAt = Math.min(...calls.filter((each) => each.order === call.order).map(({ start }) => start));
+    const mayBeGone = actions.some(
+      ({ start, end, hasPruned }) => start < call.end && (hasPruned || end + SETTLING_MS > openedAt),
+    );
+    return mayBeGone ? undefined : "is told done without its result";
+  }
   if (call.told === "done") {
     if (actions.some(({ recovery }) => call.start < (recovery?.stoppedAt ?? 0)) && !order?.kept.length)
       return undefined;
@@ -80,7 +86,7 @@ function judgeRequest(call: Call, order: Order | undefined, { actions }: History
   }
   const approval = order?.kept.find(({ told, end }) => told === "done" && end < call.start);
   // After its key has ended, the call opens another request.
-  const isStale = call.told === "waiting" && !call.isResent && (call.height ?? Infinity) < (approval?.height ?? 0);
+  const isStale = call.told === "waiting" && (call.height ?? Infinity) < (approval?.height ?? 0);
   return isStale ? "is told waiting, but its request was executed" : undefined;
 }
 
