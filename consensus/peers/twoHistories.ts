@@ -6,6 +6,7 @@ import type { PeerKey } from "../../base/key.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
 import { findAncestorAt } from "../../chain/blockNode.ts";
 import type { Genesis } from "../../chain/genesis.ts";
+import type { Configuration } from "../../chain/producers/configuration.ts";
 import { countToleratedByzantine, listConfigurations } from "../../chain/producers/producerSets.ts";
 import type { Certificate } from "../certificate.ts";
 import type { Core } from "../protocol/context.ts";
@@ -51,19 +52,22 @@ export type ReportedRestarts = readonly (readonly [
 /**
  * Whether producers, at least one of them honest, have restarted on a history that fits a newer block, and lacks this
  * node's committed one. Their reports also reach a node whose peers have pruned every block that could prove it.
+ * @param set the producers of the newer block. This node's own set can have keys that were stolen since, or tolerate
+ * fewer faults than the chain does by now
  */
 export function haveProducersForgotten(
   { ledger, options }: OwnHistory,
   reports: ReportedRestarts,
   newer: Place,
+  set: Configuration,
 ): boolean {
-  const { block, setsAfter } = ledger.committed;
+  const { block } = ledger.committed;
   const contradicts = (each: Place): boolean => areOutOfOrder(each, block.header) && !areOutOfOrder(each, newer);
   const witnesses = reports.filter(
-    ([key, { restarts }]) => setsAfter.current.producers.includes(key) && restarts?.blocks.some(contradicts) === true,
+    ([key, { restarts }]) => set.producers.includes(key) && restarts?.blocks.some(contradicts) === true,
   );
   if (witnesses.length === 0 || block.header.height === 0) return false;
-  return witnesses.length > countToleratedByzantine(options.genesis.engine, setsAfter.current);
+  return witnesses.length > countToleratedByzantine(options.genesis.engine, set);
 }
 
 /**

@@ -7,6 +7,7 @@ import { HASH_BYTES, sha256Hex } from "../../base/hash.ts";
 import { ok, type Result } from "../../base/result.ts";
 import { HEADER_MAX_BYTES } from "../../chain/constants.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
+import type { Configuration } from "../../chain/producers/configuration.ts";
 import { makeSingleSet } from "../../chain/producers/producerSets.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import { SNAPSHOT_PARTS_MAX } from "../../chain/snapshot.ts";
@@ -60,6 +61,8 @@ export const snapshotOfferMessage = message("SnapshotOffer", {
 /** A snapshot offer that is valid except for its signatures, which are checked separately. */
 export interface SnapshotOffer {
   readonly signed: SignedRoot;
+  /** The producers of whom a quorum has signed. */
+  readonly producerSet: Configuration;
   readonly header: Header;
   readonly firstHeight: number;
   /** Changes of the producers up to the snapshot's block. */
@@ -114,6 +117,7 @@ export function decodeOffer(
   return ok({
     offer: {
       signed,
+      producerSet: set,
       header: header.value,
       firstHeight,
       chain: { ends: [...(base?.ends ?? []), ...proven.value.ends], newest },

@@ -413,13 +413,13 @@ export class SnapshotSync {
     this.#rangePull.abort();
   }
 
-  #install({ header, signed }: SnapshotOffer): void {
+  #install({ header, signed, producerSet }: SnapshotOffer): void {
     const { height } = header;
     const { ledger, finality, effects } = this.#core;
     if (this.#selector.dispute !== undefined) return this.#abort();
     // Abort if the replay that ran in parallel with the download has already reached the snapshot's height.
     if (ledger.committed.height >= height) return this.#abort();
-    if (haveProducersForgotten(this.#core, this.#listReports(), header))
+    if (haveProducersForgotten(this.#core, this.#listReports(), header, producerSet))
       return effects.halt({ code: "FINALITY_CONFLICT", own: ledger.committed.id, other: signed.root.id });
     // Installing discards local blocks that this node may have acknowledged. That is safe only if a committed block
     // ranks above them all: each is then an ancestor of that block, or can never be committed [T4].

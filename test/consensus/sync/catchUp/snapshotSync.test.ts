@@ -26,8 +26,10 @@ const PART = Uint8Array.of(1, 2, 3);
 const { id, block } = chain[20];
 const { view } = block.header;
 const root = computeSnapshotRoot(20, id, hashSnapshotPart(PART));
+const PRODUCERS = { engine: "bft", producers: ["a", "b", "c", "d"] };
 const offerOf = (firstHeight) => ({
   signed: { root, signatures: [] },
+  producerSet: PRODUCERS,
   header: block.header,
   firstHeight,
   chain: { ends: [], newest: { height: 20, id } },
@@ -155,15 +157,19 @@ it.each([
 
 const FORGETTING = { ...chain[4].block.header, height: 3 };
 const LATER_THAN_SNAPSHOT = { ...FORGETTING, time: block.header.time + 1 };
+const UNDER_RAFT = { ...PRODUCERS, engine: "raft" };
+const WITH_OLD_KEY = { ...PRODUCERS, producers: ["a", "b", "c", "stolen"] };
 it.each([
-  ["two of four producers contradict its block", ["a", "b"], FORGETTING, true],
-  ["one producer and a follower contradict its block", ["a", "follower"], FORGETTING, false],
-  ["two producers agree with its block", ["a", "b"], chain[2].block.header, false],
-  ["two producers contradict the snapshot, too", ["a", "b"], LATER_THAN_SNAPSHOT, false],
+  ["two of four producers contradict its block", ["a", "b"], FORGETTING, PRODUCERS, true],
+  ["one producer and a follower contradict its block", ["a", "follower"], FORGETTING, PRODUCERS, false],
+  ["two producers agree with its block", ["a", "b"], chain[2].block.header, PRODUCERS, false],
+  ["two producers contradict the snapshot, too", ["a", "b"], LATER_THAN_SNAPSHOT, PRODUCERS, false],
+  ["one producer contradicts its block, which is from before BFT", ["a"], FORGETTING, UNDER_RAFT, false],
+  ["one producer and a replaced key contradict its block", ["a", "stolen"], FORGETTING, WITH_OLD_KEY, false],
 ])(
   "A node halts for reported restarts only if an honest one separates it from the snapshot: %s",
-  (_, keys, first, halts) => {
-    const setsAfter = { current: { engine: "bft", producers: ["a", "b", "c", "d"] } };
+  (_, keys, first, current, halts) => {
+    const setsAfter = { current };
     const node = begin({
       own: { ...OWN, committed: { id: chain[3].id, height: 3, block: chain[3].block, setsAfter } },
       deniedMs: BLOCKS_UNAVAILABLE_MS,
