@@ -85,3 +85,19 @@ test("A follower of a history that the producer has forgotten halts, and keeps i
   expect(api.status()).toMatchObject({ irreversible: { height: HELD }, peers: 1 });
   expect(existsSync(at("other", "archive"))).toBe(false);
 });
+
+test("A follower that has halted for a conflict takes no snapshot after a restart, when no producer reports", async () => {
+  const hasEnded = (): boolean => {
+    const { problems, irreversible } = running.get("again")!.api.status();
+    return problems.some(({ code }) => code === "HALTED") || irreversible.height > HELD;
+  };
+  await returnWith("forgotten", "again");
+  await vi.waitUntil(hasEnded, 60_000);
+  await stop("again", "again-peer", "again-producer");
+  await start("again-peer");
+  await startJoining("again");
+  await vi.waitUntil(hasEnded, 60_000);
+  const { api } = running.get("again")!;
+  expect(api.status().irreversible.height).toBe(HELD);
+  expect(api.notReadyBecause()).toContain("FINALITY_CONFLICT");
+});

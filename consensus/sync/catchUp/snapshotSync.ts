@@ -413,13 +413,16 @@ export class SnapshotSync {
     this.#rangePull.abort();
   }
 
-  #install({ header, signed, producerSet }: SnapshotOffer): void {
+  #install({ header, signed, producerSet, firstHeight }: SnapshotOffer): void {
     const { height } = header;
-    const { ledger, finality, effects } = this.#core;
+    const { ledger, finality, effects, options } = this.#core;
     if (this.#selector.dispute !== undefined) return this.#abort();
     // Abort if the replay that ran in parallel with the download has already reached the snapshot's height.
     if (ledger.committed.height >= height) return this.#abort();
-    if (haveProducersForgotten(this.#core, this.#listReports(), header, producerSet))
+    // Blocks that reach down to the committed one have shown that the snapshot is of this node's history.
+    const hadConflict =
+      firstHeight > ledger.committed.height + 1 && options.findConflictingBlock?.() === ledger.committed.id;
+    if (hadConflict || haveProducersForgotten(this.#core, this.#listReports(), header, producerSet))
       return effects.halt({ code: "FINALITY_CONFLICT", own: ledger.committed.id, other: signed.root.id });
     // Installing discards local blocks that this node may have acknowledged. That is safe only if a committed block
     // ranks above them all: each is then an ancestor of that block, or can never be committed [T4].

@@ -35,7 +35,7 @@ const offerOf = (firstHeight) => ({
   chain: { ends: [], newest: { height: 20, id } },
 });
 
-const blockAt = (height, time = 0) => ({ height, block: { header: { time } } });
+const blockAt = (height, time = 0) => ({ id: `own ${height}`, height, block: { header: { time } } });
 const OWN = { committed: blockAt(3), greatest: { view, height: 3 } };
 
 /** Makes a node that has got an offer, the hashes of all parts and the answer of its disk. */
@@ -50,6 +50,7 @@ function begin({
   kept,
   isStarved = false,
   reports = [],
+  conflicting,
   /** Takes the place of the offer and all that follows it. */
   instead,
 } = {}) {
@@ -60,6 +61,7 @@ function begin({
     options: {
       genesis: { time: -5 * 365 * 86_400_000, limits: { expiryAheadMs: EXPIRY_AHEAD_MS } },
       snapshots: { joinBlocks, everyMs, kept },
+      findConflictingBlock: () => conflicting,
     },
     syncLimits: SYNC_LIMITS,
     now: () => clock.now,
@@ -180,6 +182,21 @@ it.each([
     expect(node.effects.at(-1)).toBe(halts ? "FINALITY_CONFLICT" : "install");
   },
 );
+
+it.each([
+  ["it is still at that block", 3, 3, true],
+  ["it has gone on since", 2, 3, false],
+  ["the snapshot's blocks go on from that block", 14, 14, false],
+])("A node that has halted for a conflict takes no snapshot across a gap: %s", (_, then, height, halts) => {
+  const node = begin({
+    own: { ...OWN, committed: { id: chain[height].id, height, block: chain[height].block } },
+    deniedMs: BLOCKS_UNAVAILABLE_MS,
+    conflicting: chain[then].id,
+  });
+  giveBlocks(node);
+  givePart(node);
+  expect(node.effects.at(-1)).toBe(halts ? "FINALITY_CONFLICT" : "install");
+});
 
 it.each([
   ["of its view and not below it", { view, height: 20 }, undefined, false],
