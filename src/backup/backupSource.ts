@@ -10,7 +10,7 @@ import { readHistoryBelow } from "../snapshot/makeSnapshot.ts";
 import { openNewestSignedSnapshot } from "../snapshot/snapshotFolder.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
 import type { SnapshotRecord } from "../snapshot/snapshotFile.ts";
-import { readSignedOrCurrentSnapshot } from "../snapshot/takeSnapshot.ts";
+import { readLocalSnapshot } from "../snapshot/takeSnapshot.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { STORE_EVERY_MS } from "../storage/chain/chainStore.ts";
 import { listJournalFiles } from "../storage/chain/journal.ts";
@@ -122,7 +122,7 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
           reader.close();
         }
       },
-      readSnapshot: () => readSignedOrCurrentSnapshot(dir),
+      readSnapshot: () => readLocalSnapshot(dir),
       findPackedCode: async (hash) => findCode(dir, hash),
       close() {
         for (const reader of [chain, state, archive]) reader?.close();

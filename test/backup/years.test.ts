@@ -175,6 +175,14 @@ describe("The snapshot of a backup", () => {
     expect(await listChecks(`backup verify ${folder}`)).toBe("executed 1-28, snapshot 12-12");
   });
 
+  test("A damaged file of the node does not replace it, and the blocks are still saved", async () => {
+    const node = copy("node28");
+    flipByte(join(node, "snapshots"), "28.snapshot");
+    const folder = copy("first");
+    expect(await cairn(`backup create ${node} ${folder}`)).toMatchObject(failure(/was not saved: part 0 is damaged/));
+    expect(await listChecks(`backup verify ${folder}`)).toBe("executed 1-28, snapshot 12-12");
+  });
+
   test("A restore executes while receipts are missing, until a run adds them", { tags: ["release"] }, async () => {
     const bare = copy("node28");
     rmSync(at(bare, "state.db"));
