@@ -93,3 +93,12 @@ test("A call with its caller's nonce keeps its id after a reset of the time, how
   recover(chain);
   expect(await nodes.run(open().outcome(call))).toMatchObject({ id });
 });
+
+test("A client that has missed a recovery signs a call with its caller's nonce for the new chain", async () => {
+  const { nodes, seen, open } = connect((count, chain) => (count === 1 ? (recover(chain), "refused") : "done"));
+  const call = { operations: [{ add: {} }], nonce: "1".repeat(32), expiresAt: START + 20_000 };
+  const outcome = await nodes.run(open().outcome(call));
+  expect(outcome).toMatchObject({ status: "irreversible" });
+  expect(await nodes.run(open().outcome(call))).toMatchObject({ id: outcome.id });
+  expect(seen.executed.size).toBe(1);
+});

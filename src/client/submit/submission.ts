@@ -345,8 +345,10 @@ export class Submission<T extends SubmissionItem> {
       case "invalid": {
         const { refusal } = reply;
         const isOutOfTime = EXPIRY_ERROR_CODES.has(refusal.code);
-        if ((item.mayBeAccepted || item.wasKnown) && !PERMANENT_ERROR_CODES.has(refusal.code)) item.refusal = refusal;
-        else if (refusal.code === BAD_SIGNATURE_CODE && this.#host.requeueForOtherChain(item)) item.owner = undefined;
+        const maySignAgain = refusal.code === BAD_SIGNATURE_CODE && !item.mayBeAccepted;
+        if (maySignAgain && this.#host.requeueForOtherChain(item)) item.owner = undefined;
+        else if ((item.mayBeAccepted || item.wasKnown) && !PERMANENT_ERROR_CODES.has(refusal.code))
+          item.refusal = refusal;
         else if (!isOutOfTime) item.settled = { status: reply.kind, id, ...refusal };
         else if (this.#renewExpiry(item)) return;
         else if (this.#isOnlyEarly(item, refusal)) item.refusal = refusal;

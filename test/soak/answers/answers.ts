@@ -44,6 +44,8 @@ export async function checkAnswers({ seed, times, parallel, checkout, dir, note 
         return wrong.length === 0 ? wrong : [...wrong, ...(await chain.describeHealth())];
       });
       note(`  seed ${next} ${found.length === 0 ? "passed" : "FAILED"}: ${describePlan(plan)}`);
+      // A sweep takes many minutes, so its faults are shown before its report.
+      if (times > 1) for (const each of found) if (each.startsWith("A call")) note(`    ${each}`);
       const repeat = `npm run soak answers -- --seed ${next} --times 1${checkout && ` --checkout ${checkout}`}`;
       if (found.length > 0) faults.push([repeat, ...found].join("\n    "));
       if (dir !== "") writeFileSync(join(dir, `${next}.json`), JSON.stringify({ plan, found, ...history }));
