@@ -19,7 +19,7 @@ const LENIENT_FILES = {
     "application/{authorNames,definition/execution,displayJson,scheduling,shortcuts,storedInputs,unknownFields}.ts",
     "node/trial/{fieldChanges,pendingWorkChecks,trialState}.ts",
     "accounts/chains/verifier.ts",
-    "client/submit/idempotencyKeys.ts",
+    "client/submit/keyedOperations.ts",
     "directory/genesisFile.ts",
     "node/reads/dryRun.ts",
   ],
