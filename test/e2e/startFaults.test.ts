@@ -193,7 +193,7 @@ describe("a running node", () => {
     await network.awaitLeader();
     const original = network.nodes[1] as NodeProcess;
     const dir = join(root, "copiedKey");
-    cpSync(original.node.dir, dir, { recursive: true, filter: (file) => !/\/lock/.test(file) });
+    cpSync(original.node.dir, dir, { recursive: true, filter: (file) => !/\/lock|\.cairn-new$/.test(file) });
     const { status, stderr } = start(dir, [
       "--listen",
       `127.0.0.1:${BASE_PORT + 50}`,

@@ -188,8 +188,8 @@ test("all metrics of the alarm rules, the dashboard and the manual exist", async
   const there = registries.flatMap((registry) => registry.getMetricsAsArray()).map(({ name }) => name);
   const queries = [...alertQueries(), ...dashboardQueries()];
   expect(queries.length).toBeGreaterThan(20);
-  const manual = findFiles("docs/{.,guides,design}/*.md").flatMap(
-    (page) => readFileSync(page, "utf8").match(/cairn_(?!position|outcomes|calls|collections)\w+/g) ?? [], // these are names in SQL
+  const manual = findFiles("docs/{.,guides,design,reference}/*.md").flatMap(
+    (page) => readFileSync(page, "utf8").match(/cairn_(?!position|outcomes|calls|collections)\w+(?<!_)\b/g) ?? [], // these are names in SQL
   );
   expect(manual.length).toBeGreaterThan(10);
   const asked = [...queries.flatMap(({ query }) => query.match(/cairn_\w+/g) ?? []), ...manual];
