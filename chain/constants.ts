@@ -22,12 +22,15 @@ export const HARD_LIMITS = {
   transactionBytes: 1024 * 1024,
 } as const;
 
+/** Highest value of the limit `expiryAheadMs`. */
+export const EXPIRY_AHEAD_MAX_MS = 24 * 60 * 60 * 1000;
+
 /** Allowed minimum and maximum of each numeric chain limit. */
 export const LIMIT_RANGES = {
   blockBytes: [1, HARD_LIMITS.blockBytes],
   blockTransactions: [1, HARD_LIMITS.blockTransactions],
   transactionBytes: [1, HARD_LIMITS.transactionBytes],
-  expiryAheadMs: [1, 24 * 60 * 60 * 1000],
+  expiryAheadMs: [1, EXPIRY_AHEAD_MAX_MS],
   duplicateWindowCount: [1, 64_000_000],
   clockToleranceMs: [0, 60_000],
   executionOperations: [1, 10_000_000],

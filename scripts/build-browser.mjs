@@ -42,6 +42,8 @@ const DECLARATIONS = [
   "orNull",
   "orAbsent",
 ];
+/** These only allocate a buffer or a table. */
+const ALLOCATIONS = ["WireWriter", "SlabAllocator", "ScratchBuffer", "Uint8Array.from"];
 
 const lightApart = {
   name: "light-apart",
@@ -58,7 +60,11 @@ for (const [name, input] of Object.entries(ENTRIES)) {
     input: join(root, input),
     platform: "browser",
     plugins: [lightApart, forBrowsers, recordPackages],
-    treeshake: { moduleSideEffects: false, manualPureFunctions: DECLARATIONS },
+    treeshake: {
+      moduleSideEffects: false,
+      propertyReadSideEffects: false,
+      manualPureFunctions: [...DECLARATIONS, ...ALLOCATIONS],
+    },
     tsconfig: false,
   });
   await bundle.write({ file: out, format: "esm", ...SMALL, sourcemap: true });

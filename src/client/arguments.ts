@@ -4,7 +4,7 @@
  */
 import { fromBase64Url } from "../../base/base64url.ts";
 import { isValidKey, KEY_RULE } from "../application/idempotency/keyedCalls.ts";
-import { ClientError } from "./errors.ts";
+import { createArgumentError } from "./errors.ts";
 import { createOneTimeWarner } from "./warnings.ts";
 import { isHexId, isObject, isText } from "../../base/jsonGuards.ts";
 
@@ -89,7 +89,7 @@ const MISNAMED_START_OPTIONS =
   /^(?:from|after|start|since|last)?_?(?:cursor|height|block|position|offset|eventId|at)?$/i;
 
 export function throwInvalidArgument(name: string, expected: string): never {
-  throw new ClientError("INVALID_ARGUMENT", `${name}: must be ${expected}`);
+  throw createArgumentError(`${name}: must be ${expected}`);
 }
 
 /**
@@ -133,7 +133,7 @@ function hasKey(options: { readonly idempotencyKey?: string }): boolean {
 export function checkUnkeyedOptions<T extends object>(options: T): T {
   const checked = checkKeyedOptions(options);
   if (!hasKey(checked)) return checked;
-  throw new ClientError("INVALID_ARGUMENT", `idempotencyKey: ${KEY_PLACES}. Nothing was sent`);
+  throw createArgumentError(`idempotencyKey: ${KEY_PLACES}. Nothing was sent`);
 }
 
 /**
@@ -147,7 +147,7 @@ export function checkStreamOptions<T extends { readonly after?: unknown; readonl
     (name) => name !== "from" && name !== "after" && MISNAMED_START_OPTIONS.test(name),
   );
   if (unknown !== undefined && options.after === undefined && options.from === undefined)
-    throw new ClientError("INVALID_ARGUMENT", `${unknown}: a stream has no such option; its start is ${start}`);
+    throw createArgumentError(`${unknown}: a stream has no such option; its start is ${start}`);
   return checkOptions(options, STREAM_RULES);
 }
 

@@ -1,7 +1,7 @@
 /**
  * Keys that a browser keeps in IndexedDB, for the origin of the page. Scripts can sign with such a key, and cannot read it.
  */
-import { ClientError, formatShortMessage } from "./errors.ts";
+import { ClientError, createArgumentError, formatShortMessage } from "./errors.ts";
 import {
   explainKeyError,
   type KeyPair,
@@ -44,7 +44,7 @@ export async function browserSigner(name = DEFAULT_NAME, { keyFile }: BrowserSig
   const signer = await signerOf(kept ?? offered);
   if (keyFile === undefined || signer.publicKey === (await signerOf(offered)).publicKey) return signer;
   const remedy = "choose another name, or delete that key with forgetBrowserSigner";
-  throw new ClientError("INVALID_ARGUMENT", `this browser has another key named ${JSON.stringify(name)}; ${remedy}`);
+  throw createArgumentError(`this browser has another key named ${JSON.stringify(name)}; ${remedy}`);
 }
 
 /** Whether the browser has a key of this name. */
@@ -76,16 +76,13 @@ export async function importPkcs8KeyPair(bytes: Uint8Array<ArrayBuffer>): Promis
 async function importKeyFile(text: string): Promise<KeyPair> {
   requireSubtleCrypto();
   if (text.includes("ENCRYPTED PRIVATE KEY"))
-    throw new ClientError(
-      "INVALID_ARGUMENT",
-      "this key file is encrypted; `openssl pkey -in FILE` prints the plain key",
-    );
+    throw createArgumentError("this key file is encrypted; `openssl pkey -in FILE` prints the plain key");
   try {
     const base64 = text.replaceAll(/-----[A-Z ]{1,30}-----|\s/g, "");
     return await importPkcs8KeyPair(Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0)));
   } catch (error) {
     if (error instanceof Error && error.name === "NotSupportedError") explainKeyError(error);
-    throw new ClientError("INVALID_ARGUMENT", "this is not a key file; `cairn keys generate FILE` makes a key file");
+    throw createArgumentError("this is not a key file; `cairn keys generate FILE` makes a key file");
   }
 }
 

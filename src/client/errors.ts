@@ -75,6 +75,10 @@ export class ClientError extends Error {
 }
 shareErrorClass(ClientError, "ClientError");
 
+export function createArgumentError(message: string, details?: ClientErrorDetails): ClientError {
+  return new ClientError("INVALID_ARGUMENT", message, details);
+}
+
 /** Returns the Node.js error code behind a failed `fetch`, if there is one. */
 export function findSystemErrorCode(error: unknown): string | undefined {
   const code = isError(error) ? (error.cause as { readonly code?: unknown } | undefined)?.code : undefined;

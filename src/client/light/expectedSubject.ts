@@ -2,7 +2,7 @@
 import { equalBytes, toBinaryString } from "../../../base/bytes.ts";
 import type { StateRange } from "../../../consensus/proofs/stateProof.ts";
 import type { Key } from "../../application/key.ts";
-import { ClientError } from "../errors.ts";
+import { createArgumentError } from "../errors.ts";
 import { isText } from "../../../base/jsonGuards.ts";
 import type { Proven } from "./readableFields.ts";
 import { computePrefixEnd, isSingleKeyRange, formatKey, describeKeyRange, toReadableKey } from "./readableState.ts";
@@ -79,7 +79,7 @@ function findMismatchedField(
 
 function matchesExpectedKeyRange(proven: StateRange, { key, collection, prefix }: Question): boolean {
   if (key !== undefined && prefix !== undefined)
-    throw new ClientError("INVALID_ARGUMENT", "a question has a key or a prefix, not both");
+    throw createArgumentError("a question has a key or a prefix, not both");
   if (key !== undefined) return isSingleKeyRange(proven) && equalBytes(proven.start, encodeStartKey(key, collection));
   const end = proven.end && toBinaryString(proven.end);
   if (collection === undefined) {
@@ -95,7 +95,7 @@ function matchesExpectedKeyRange(proven: StateRange, { key, collection, prefix }
 function encodeStartKey(key: Key | Uint8Array, collection: string | undefined): Uint8Array {
   if (collection !== undefined) return toEntryRange(collection, key as Key).start;
   if (isText(key) || key instanceof Uint8Array) return toSingleKeyRange(key).start;
-  throw new ClientError("INVALID_ARGUMENT", "a key without a collection is a string or bytes");
+  throw createArgumentError("a key without a collection is a string or bytes");
 }
 
 function describeProofSubject({ kind, proven }: Proven, application: string | undefined): string {

@@ -3,7 +3,7 @@ import { isListOf, isNonNegativeInteger, isObject } from "../../../base/jsonGuar
 import { encodeEntriesPrefix, type EntriesOptions } from "./verifiedStateReads.ts";
 import { encodeKey, type Key } from "../../application/key.ts";
 import type { ApplicationClient } from "../application.ts";
-import { ClientError } from "../errors.ts";
+import { ClientError, createArgumentError } from "../errors.ts";
 import type { Refusal } from "../submit/outcome.ts";
 import type { TypedApplication } from "../typedApplication.ts";
 import { AcceptedFacts, type FactHeights, hashFact, summarizeValue, type ValueSummary } from "./acceptedFacts.ts";
@@ -168,10 +168,7 @@ export class Relay<A extends TypedApplication> {
     const { chainId, members } = await this.#findRegistration();
     const predecessor = readPredecessor(genesis);
     if (predecessor?.chainId !== chainId)
-      throw new ClientError(
-        "INVALID_ARGUMENT",
-        `this genesis does not continue ${chain}; give the one of cairn recover`,
-      );
+      throw createArgumentError(`this genesis does not continue ${chain}; give the one of cairn recover`);
     const ids = events.length === 0 ? [] : await this.#listUncarriedTransactions(events, from, predecessor.height);
     if (ids.length === 0) return (await this.#to.submit.registerChain({ chain, genesis, members })).result.request;
     const problem = `transactions of ${chain} whose events could never count after the registration: ${ids.length}`;
@@ -181,7 +178,7 @@ export class Relay<A extends TypedApplication> {
 
   /** @param to a height up to which the node must have the blocks, even if it has no certificate of them */
   async #listUncarriedTransactions(events: readonly string[], from: number, to = 0): Promise<string[]> {
-    if (!isNonNegativeInteger(from)) throw new ClientError("INVALID_ARGUMENT", "from must be the height of a block");
+    if (!isNonNegativeInteger(from)) throw createArgumentError("from must be the height of a block");
     await this.#from.sync();
     const heights = await this.#accepted.readHeights();
     const unseen = new Set(events);
@@ -202,7 +199,7 @@ export class Relay<A extends TypedApplication> {
     const unknown = names && [...unseen].find((name) => !names.includes(name));
     if (unknown === undefined) return [...ids];
     const problem = `${this.#chain} has no event ${unknown}; it has ${names?.join(", ") || "none"}`;
-    throw new ClientError("INVALID_ARGUMENT", problem);
+    throw createArgumentError(problem);
   }
 
   async *#readEntries(
@@ -266,7 +263,7 @@ export class Relay<A extends TypedApplication> {
     });
     if (!trial.ok) return trial.error;
     if (trial.waiting !== undefined)
-      throw new ClientError("INVALID_ARGUMENT", `${this.#operation} needs approvals, which a relay cannot give`);
+      throw createArgumentError(`${this.#operation} needs approvals, which a relay cannot give`);
     const outcome = await this.#to.outcome(operation);
     if (outcome.status === "irreversible") {
       this.#accepted.record(proof);
@@ -296,7 +293,7 @@ export class Relay<A extends TypedApplication> {
       known === null
         ? "check the name, or call registerChain"
         : `that is chain ${known.chainId}, so open the light client with its genesis, or call registerChain`;
-    throw new ClientError("INVALID_ARGUMENT", `chain ${chainId} is not registered as ${chain}; ${remedy}`);
+    throw createArgumentError(`chain ${chainId} is not registered as ${chain}; ${remedy}`);
   }
 }
 

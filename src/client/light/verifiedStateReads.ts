@@ -15,7 +15,7 @@ import { encodeKeyPrefix, toCollectionPrefix } from "../../application/collectio
 import { decodeKey, encodeKey, type Key } from "../../application/key.ts";
 import { toDisplayValue } from "../../application/displayJson.ts";
 import { decodeKvValue } from "../../kv/kvPayload.ts";
-import { ClientError } from "../errors.ts";
+import { createArgumentError } from "../errors.ts";
 
 /**
  * Proof fields of every verified answer. Saved as JSON, the answer can be verified by anyone with the genesis
@@ -91,8 +91,7 @@ export function findFreshnessError(
 /** Refuses a bound such as NaN, which every block would meet. @throws ClientError INVALID_ARGUMENT */
 export function validateFreshnessOptions({ minHeight, maxAgeMs }: Freshness): void {
   for (const [name, bound = 0] of Object.entries({ minHeight, maxAgeMs }))
-    if (typeof bound !== "number" || !(bound >= 0))
-      throw new ClientError("INVALID_ARGUMENT", `${name} must be a number, 0 or more`);
+    if (typeof bound !== "number" || !(bound >= 0)) throw createArgumentError(`${name} must be a number, 0 or more`);
 }
 
 /** Options that select entries of a collection. */
@@ -146,7 +145,7 @@ export function endsAtLastEntry({ end, entries }: StateRange): boolean {
  */
 export function encodeKeyText(text: string): Uint8Array {
   if (text.isWellFormed()) return utf8(text);
-  throw new ClientError("INVALID_ARGUMENT", "a key is not well-formed Unicode");
+  throw createArgumentError("a key is not well-formed Unicode");
 }
 
 /**
@@ -157,7 +156,7 @@ function encodeCollectionKey<T>(encode: (key: T) => string, key: T): string {
   try {
     return encode(key);
   } catch (error) {
-    throw new ClientError("INVALID_ARGUMENT", (error as Error).message);
+    throw createArgumentError((error as Error).message);
   }
 }
 
@@ -174,7 +173,7 @@ export function toEntryRange(collection: string, key: Key): KeyRange {
 /** @throws ClientError INVALID_ARGUMENT */
 export function encodeEntriesPrefix(prefix: NonNullable<EntriesOptions["prefix"]>): string {
   if (typeof prefix !== "string" && !Array.isArray(prefix))
-    throw new ClientError("INVALID_ARGUMENT", "prefix: must be text, or a list such as [2040]");
+    throw createArgumentError("prefix: must be text, or a list such as [2040]");
   return prefix === "" ? "" : encodeCollectionKey(encodeKeyPrefix, prefix);
 }
 

@@ -1,6 +1,6 @@
 /** The client's pool of nodes, which selects the node for each request. */
 import { CircuitBreaker } from "./circuitBreaker.ts";
-import { ClientError } from "../errors.ts";
+import { createArgumentError } from "../errors.ts";
 import type { Platform } from "./platform.ts";
 
 /** Polling interval while a node's circuit breaker is half-open. */
@@ -25,7 +25,7 @@ export class PooledNode {
 
   constructor(url: string, token: string | undefined, platform: Platform) {
     if (token !== undefined && !isValidToken(token))
-      throw new ClientError("INVALID_ARGUMENT", "the token has a character that is not valid in an HTTP header");
+      throw createArgumentError("the token has a character that is not valid in an HTTP header");
     this.url = url;
     this.token = token?.trim() || undefined;
     this.breaker = new CircuitBreaker(platform);
@@ -60,7 +60,7 @@ export class NodePool {
 
   /** @throws ClientError INVALID_ARGUMENT if there is no URL, or a URL or a token is not valid */
   constructor(urls: readonly string[], tokens: Tokens | undefined, platform: Platform) {
-    if (urls.length === 0) throw new ClientError("INVALID_ARGUMENT", "a client needs the URL of at least one node");
+    if (urls.length === 0) throw createArgumentError("a client needs the URL of at least one node");
     this.all = [...new Set(urls.map(normalizeBaseUrl))].map(
       (url) => new PooledNode(url, findToken(tokens, url), platform),
     );
@@ -173,12 +173,9 @@ export function normalizeBaseUrl(given: string): string {
   const url = /^[^/]+:\d+$/.test(text) ? `http://${text}` : text;
   // Reject credentials in the URL up front, because the error message of `fetch` would leak the password.
   if (/^(?:\w+:\/\/)?[^/?#@]*@/.test(url))
-    throw new ClientError("INVALID_ARGUMENT", "a node's URL takes no user or password; give the secret as its token");
+    throw createArgumentError("a node's URL takes no user or password; give the secret as its token");
   if (!URL.canParse(url) || !/^https?:$/.test(new URL(url).protocol)) {
-    throw new ClientError(
-      "INVALID_ARGUMENT",
-      `${text}: must be a URL such as http://127.0.0.1:26601${formatUrlHint(text)}`,
-    );
+    throw createArgumentError(`${text}: must be a URL such as http://127.0.0.1:26601${formatUrlHint(text)}`);
   }
   return url.replace(/[?#].*/s, "").replace(/(?<!\/)\/+$/, "");
 }

@@ -3,7 +3,7 @@
  * `812@20861894ca94f1d0` points after block 812, and equals the event id that a node's stream sends there.
  * `812.3.0@20861894ca94f1d0` points into that block, after the first event or change of the transaction with index 3.
  */
-import { ClientError } from "../errors.ts";
+import { createArgumentError } from "../errors.ts";
 
 const CHAIN_DIGITS = 16;
 
@@ -27,7 +27,7 @@ export function parseCursor(cursor: string): Position {
   const [, height, index, item, chainId] = /^(\d{1,15})(?:\.(\d{1,9})\.(\d{1,9}))?@([\da-f]{16})?$/.exec(cursor) ?? [];
   if (height === undefined) {
     const message = `after: ${JSON.stringify(cursor)} is not a cursor; pass the unchanged cursor of a block, event or change`;
-    throw new ClientError("INVALID_ARGUMENT", message);
+    throw createArgumentError(message);
   }
   return { chainId, height: Number(height), within: index === undefined ? undefined : [Number(index), Number(item)] };
 }

@@ -1,5 +1,5 @@
 /** Shared logic of block, event and change streams: start position, cursors and progress reports. */
-import { ClientError } from "../errors.ts";
+import { createArgumentError } from "../errors.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { createDroppedBlocksError } from "./successorChains.ts";
 import { formatCursor, isSameChain, type Position, parseCursor, type PositionInBlock } from "./cursor.ts";
@@ -44,7 +44,7 @@ export function parseStartPosition({ after, from, chainId }: StreamOptions): Pos
   if (after !== undefined) return parseCursor(after);
   if (from === undefined) return undefined;
   if (Number.isSafeInteger(from) && from >= 0) return { chainId, height: from - 1 };
-  throw new ClientError("INVALID_ARGUMENT", `from: ${String(from)} is not a height; pass a cursor as after`);
+  throw createArgumentError(`from: ${String(from)} is not a height; pass a cursor as after`);
 }
 
 /** Streams the blocks, events or key changes after `start`, each with a cursor for resuming. */

@@ -3,7 +3,7 @@ import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { isBytes } from "../../kv/kvJson.ts";
 import type { BlockAnswer } from "../responseGuards.ts";
-import { ClientError } from "../errors.ts";
+import { ClientError, createArgumentError } from "../errors.ts";
 import type { Receipt } from "../submit/outcome.ts";
 import { isObject, isText } from "../../../base/jsonGuards.ts";
 import type { PositionInBlock } from "./cursor.ts";
@@ -128,11 +128,10 @@ export function isBytesJson(value: unknown): value is BytesJson {
 export function toBytes(value: Bytes): Uint8Array {
   if (typeof value === "string") return utf8(value);
   if (isBytes(value)) return Uint8Array.from(value);
-  if (!isBytesJson(value))
-    throw new ClientError("INVALID_ARGUMENT", 'a key is a string, a Uint8Array or {"base64url": "..."}');
+  if (!isBytesJson(value)) throw createArgumentError('a key is a string, a Uint8Array or {"base64url": "..."}');
   const bytes = fromBase64Url(value.base64url);
   if (bytes !== undefined) return bytes;
-  throw new ClientError("INVALID_ARGUMENT", `${JSON.stringify(value.base64url)} is not unpadded base64url`);
+  throw createArgumentError(`${JSON.stringify(value.base64url)} is not unpadded base64url`);
 }
 
 function hasPrefix(value: BytesJson, prefix: Uint8Array): boolean {

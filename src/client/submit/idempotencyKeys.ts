@@ -13,7 +13,7 @@ import {
   REPEATED_CALL,
   toCanonicalText,
 } from "../../application/idempotency/keyedCalls.ts";
-import { ClientError } from "../errors.ts";
+import { ClientError, createArgumentError } from "../errors.ts";
 import { sendQuery } from "../query/query.ts";
 import type { QueryBatcher } from "../query/queryBatcher.ts";
 import {
@@ -84,7 +84,7 @@ export class IdempotencyKeys {
       this.#isSupported = true;
     } catch (error) {
       if (!isUnknownQuery(error)) throw error;
-      throw new ClientError("INVALID_ARGUMENT", `${describeMissingSupport(application)}. Nothing was sent`);
+      throw createArgumentError(`${describeMissingSupport(application)}. Nothing was sent`);
     }
   }
 

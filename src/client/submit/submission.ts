@@ -8,7 +8,7 @@
  * is found in it, or an irreversible block later than `expiresAt`, a used idempotency key or a recovery proves that it
  * never will be.
  */
-import { LIMIT_RANGES } from "../../../chain/constants.ts";
+import { EXPIRY_AHEAD_MAX_MS } from "../../../chain/constants.ts";
 import { NOT_ADMITTED } from "../../application/failureCode.ts";
 import type { NodeResponse, HttpCaller, NoResponse } from "../request/httpRequest.ts";
 import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
@@ -443,7 +443,7 @@ export class Submission<T extends SubmissionItem> {
     const { timeoutMs = 0 } = this.#target;
     const { lifetimeMaxMs = Number.POSITIVE_INFINITY } = this.#caller;
     if (!hasChosenExpiry || timeoutMs <= lifetimeMaxMs) return undefined;
-    const wantedMs = Math.min(Math.ceil(timeoutMs), LIMIT_RANGES.expiryAheadMs[1]);
+    const wantedMs = Math.min(Math.ceil(timeoutMs), EXPIRY_AHEAD_MAX_MS);
     const message =
       `${EXPIRED_TEXT}, because the chain allows a lifetime of only ${lifetimeMaxMs / 1000} s. ` +
       "The producers can raise that, which lowers the chain's highest rate for good: " +

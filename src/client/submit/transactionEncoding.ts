@@ -7,7 +7,7 @@ import { toHex } from "../../../base/bytes.ts";
 import type { JsonForm } from "../../../chain/execution/application.ts";
 import { transactionFromJson } from "../../application/transactionJson.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
-import { ClientError } from "../errors.ts";
+import { createArgumentError } from "../errors.ts";
 import { isObject, isText } from "../../../base/jsonGuards.ts";
 
 /** Bytes in JSON: a string for UTF-8 text, or `{ base64url }` for arbitrary bytes. */
@@ -99,7 +99,7 @@ export function encodeTransactionInput(
   const encoded = transactionFromJson(input, encode, newNonce, expiresAt);
   if (encoded.ok) return { bytes: encoded.value, isNew };
   const { code, message } = encoded.error;
-  throw new ClientError("INVALID_ARGUMENT", message, { nodeCode: code });
+  throw createArgumentError(message, { nodeCode: code });
 }
 
 /**
@@ -120,7 +120,7 @@ export function toPreparedTransaction(
 /** @throws ClientError INVALID_ARGUMENT */
 export function attachTransactionId(bytes: Uint8Array): PreparedTransaction {
   const decoded = decodeTransaction(bytes);
-  if (!decoded.ok) throw new ClientError("INVALID_ARGUMENT", "these bytes are not an encoded transaction");
+  if (!decoded.ok) throw createArgumentError("these bytes are not an encoded transaction");
   return { id: toHex(computeTransactionId(bytes)), bytes, expiresAt: decoded.value.expiresAt };
 }
 
@@ -136,7 +136,7 @@ export function readPreparedTransaction(stored: {
   const bytes = readStoredBytes(stored.bytes);
   const prepared = bytes && attachTransactionId(bytes);
   if (prepared !== undefined && prepared.id === stored.id) return prepared;
-  throw new ClientError("INVALID_ARGUMENT", "this prepared transaction is damaged: its bytes do not match its id");
+  throw createArgumentError("this prepared transaction is damaged: its bytes do not match its id");
 }
 
 /**

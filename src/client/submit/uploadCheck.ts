@@ -1,7 +1,7 @@
 /** Keeps a call from attaching a private document that nobody could ever open, because its upload is gone. */
 import { isObject, isText, listOf, objectWith, parseJson } from "../../../base/jsonGuards.ts";
 import { UPLOAD_CHECK_FILES_MAX } from "../../../chain/documents/records.ts";
-import { ClientError } from "../errors.ts";
+import { createArgumentError } from "../errors.ts";
 import type { ReadOptions } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { TimeLimit } from "../request/timeLimit.ts";
@@ -67,7 +67,7 @@ export async function requireUploads(
       if (gone === undefined) continue;
       if (await isRepeated({ timeoutMs: stepMs, signal }).catch(() => true)) return;
       const message = `the upload of ${gone.id} has expired or was discarded; upload the file again. Nothing was sent`;
-      throw new ClientError("INVALID_ARGUMENT", message, { nodeCode: "DOCUMENT_MISSING" });
+      throw createArgumentError(message, { nodeCode: "DOCUMENT_MISSING" });
     }
   } finally {
     limit.end();
