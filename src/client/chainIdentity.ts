@@ -3,7 +3,7 @@
  * bound to a chain.
  */
 import { ClientError } from "./errors.ts";
-import type { HttpCaller } from "./request/httpRequest.ts";
+import { type HttpCaller, TIME_ERROR_MS } from "./request/httpRequest.ts";
 import { type WithDeadline, type ReadOptions, TIMEOUT_MS } from "./request/failoverReads.ts";
 import type { Outage } from "./request/retryUntil.ts";
 import { TimeLimit } from "./request/timeLimit.ts";
@@ -49,14 +49,16 @@ export class ChainIdentityCache {
 
   /**
    * Returns the cached identity, or fetches it if there is none or the nodes have changed chains. Throws ClientError.
+   * The answer also has the chain's time, so a client that is unsure of that asks again, but only briefly.
    */
   async read({ timeoutMs = TIMEOUT_MS, deadline, signal }: ReadOptions & WithDeadline = {}): Promise<ChainIdentity> {
     const { platform, nodes } = this.#caller;
     const until = deadline ?? platform.now() + timeoutMs;
     for (;;) {
       const { chainId } = this.#caller;
-      if (this.#known !== undefined && (chainId ?? this.#known.chainId) === this.#known.chainId) return this.#known;
-      const left = Math.max(0, until - platform.now());
+      const known = (chainId ?? this.#known?.chainId) === this.#known?.chainId ? this.#known : undefined;
+      if (known && !this.#caller.mayOverestimateTime) return known;
+      const left = Math.max(0, Math.min(until - platform.now(), known ? TIME_ERROR_MS : Number.POSITIVE_INFINITY));
       const question = (this.#question ??= this.#startRequest(left));
       question.waiting++;
       const limit = new TimeLimit(left, signal, platform);
@@ -64,6 +66,7 @@ export class ChainIdentityCache {
         return (this.#known = await limit.race(question.answer));
       } catch (error) {
         if (signal?.aborted) throw new ClientError("ABORTED", "aborted before a node told its chain; nothing was sent");
+        if (known) return known;
         // Retry if the shared request timed out only because another call had an earlier deadline.
         const isEarly = error instanceof ClientError && error.code === "TIMEOUT" && platform.now() < until;
         if (!limit.isOver && !isEarly) throw error;

@@ -10,7 +10,7 @@
  */
 import { EXPIRY_AHEAD_MAX_MS } from "../../../chain/constants.ts";
 import { NOT_ADMITTED } from "../../application/failureCode.ts";
-import type { NodeResponse, HttpCaller, NoResponse } from "../request/httpRequest.ts";
+import { type NodeResponse, type HttpCaller, type NoResponse, TIME_ERROR_MS } from "../request/httpRequest.ts";
 import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
 import type { PooledNode } from "../request/nodePool.ts";
 import {
@@ -469,7 +469,7 @@ export class Submission<T extends SubmissionItem> {
     const { aheadMs, platform, lifetimeMaxMs = Number.POSITIVE_INFINITY } = this.#caller;
     const lifetimeMs = expiresAt - platform.now();
     const seemsValid = lifetimeMs > 0 && lifetimeMs <= lifetimeMaxMs;
-    if (!EXPIRY_ERROR_CODES.has(code) || !seemsValid || Math.abs(aheadMs) < 1000) return refusal;
+    if (!EXPIRY_ERROR_CODES.has(code) || !seemsValid || Math.abs(aheadMs) < TIME_ERROR_MS) return refusal;
     const [mine, nodes] = [platform.now(), platform.now() + aheadMs].map((ms) => new Date(ms).toISOString());
     const apart = `${Math.round(Math.abs(aheadMs) / 1000)} s ${aheadMs > 0 ? "behind" : "ahead"}`;
     return { code, message: `${message}. This machine's clock shows ${mine}, ${apart}: the node's time is ${nodes}` };

@@ -128,6 +128,14 @@ describe("Submitted transactions", () => {
     expect(mempool.count).toBe(0);
   });
 
+  it("A chain that is ahead of the clocks refuses an expiry that its time would never allow", () => {
+    const { core, submissions } = makeNode();
+    const time = START_TIME + 86_400_000;
+    core.getCommonTime = () => time;
+    const [last, late] = submissions.submit([put(1, time + 60_000), put(2, time + 60_001)]);
+    expect([last.status, late.code]).toEqual(["accepted", "EXPIRES_TOO_LATE"]);
+  });
+
   it("A refused expiry is explained by the chain's time and limit, and says how to raise that limit", () => {
     const answers = makeNode().submissions.submit([put(1, START_TIME - 2_000), put(1, START_TIME + 90_000)]);
     expect(answers.map(({ detail }) => detail.replaceAll(/\d{6,}/g, "T"))).toEqual([
