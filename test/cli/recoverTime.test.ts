@@ -3,8 +3,8 @@ import fs, { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { utf8 } from "../../base/bytes.ts";
-import { encodeTransaction, prepareForSigning } from "../../chain/block/transaction.ts";
+import { toHex, utf8 } from "../../base/bytes.ts";
+import { computeTransactionId, encodeTransaction, prepareForSigning } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { CairnClient } from "../../src/client/client.ts";
 import { readGenesisFile, toGenesis } from "../../src/directory/genesisFile.ts";
@@ -214,7 +214,8 @@ test("A chain that is a year ahead says so, and --reset-time brings it back with
   expect(await cairn("init", "new", "--genesis", "ahead/out/genesis.json", ...flags, ...ports)).toMatchObject({
     status: 0,
   });
-  const { api } = await start("new");
+  const node = await start("new");
+  const { api } = node;
   await expect.poll(() => api.status().irreversible.height).toBeGreaterThan(0);
   const { chainId } = readDirectory("ahead/node0").genesis;
   expect(
@@ -227,6 +228,15 @@ test("A chain that is a year ahead says so, and --reset-time brings it back with
   expect(api.read(utf8("2.0"), "irreversible")).toBeDefined();
   expect(api.status().irreversible.time).toBeLessThan(Date.now() + 1_000);
   expect(api.status().problems).not.toContainEqual(expect.objectContaining({ code: "CHAIN_TIME_AHEAD" }));
+
+  // A node that is restored from a snapshot knows the old transactions, too, or its operator is warned.
+  await node.stop();
+  expect(await cairn("snapshot", "create", "new", "--out", "new.snapshot")).toMatchObject({ status: 0 });
+  const restore = (dir: string, ...more: string[]) => cairn("snapshot", "restore", "new.snapshot", dir, ...more);
+  expect(await restore("bare")).toMatchObject({ status: 0, err: expect.stringContaining("copy genesis.state") });
+  expect(await restore("restored", "--genesis", "ahead/out/genesis.json", ...ports)).toMatchObject({ status: 0 });
+  const restored = await start("restored");
+  expect(await restored.api.transaction(toHex(computeTransactionId(old[0]!)))).toMatchObject({ chainId });
 });
 
 test("The preview announces the halt of the producer, and a rehearsal on a copy leaves it alone", async () => {

@@ -15,6 +15,12 @@ import { exportIsolatedCode } from "./replayCode.ts";
 import { normalizeBaseUrl, findToken } from "../../client/request/nodePool.ts";
 import { hasBeenPrivate } from "../../../chain/producers/chainTerms.ts";
 import { type GenesisFile, parseGenesis, readGenesisFile, isPrivateGenesis } from "../../directory/genesisFile.ts";
+import {
+  checkGenesisState,
+  copyGenesisState,
+  FIRST_STATE_FILE,
+  getGenesisStatePath,
+} from "../../directory/genesisStateFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { joinIntoChunks } from "../../inspect/exportChain.ts";
 import { type SnapshotVerifier, createSnapshotVerifier, installSnapshot } from "../../snapshot/installSnapshot.ts";
@@ -212,6 +218,7 @@ export async function snapshotRestoreCommand(
 ): Promise<ExitStatus> {
   return withSnapshotErrors(from, async () => {
     const check = await installFrom(from, dir, flags);
+    copyEarlierTransactions(check.genesis, flags.genesis, dir);
     if (!(check instanceof SignedSnapshotVerifier)) {
       printError(
         `keep ${from}: nobody has signed it, so it is the only source from which this node's state.db can be ` +
@@ -221,6 +228,23 @@ export async function snapshotRestoreCommand(
     printError(describeAvailableProofs(check));
     return printReport(check, flags, `made ${dir}: a follower; next: cairn start ${dir}`);
   });
+}
+
+/** A snapshot of a recovered chain lacks the record of what the chain before it has executed, which is in the first state. */
+function copyEarlierTransactions({ continues, firstState }: GenesisFile, given: string | undefined, dir: string): void {
+  if (continues === undefined || firstState === undefined) return;
+  if (given !== undefined)
+    try {
+      const file = getGenesisStatePath(given);
+      checkGenesisState(file, firstState, undefined);
+      return copyGenesisState(file, dir, firstState, undefined);
+    } catch (error) {
+      printError(`warning: ${getErrorMessage(error)}`);
+    }
+  printError(
+    `warning: copy ${FIRST_STATE_FILE} from another node into ${dir}, or restore with a --genesis that has it beside it. ` +
+      "Without it, this node can let a call run again that was executed before the chain's recovery",
+  );
 }
 
 /** Makes a node's directory from a snapshot file, without a report. */
