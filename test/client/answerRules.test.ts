@@ -106,6 +106,19 @@ test.each<[string, Partial<History>, string?]>([
     "is told waiting, but its request was executed",
   ],
   [
+    "a request that waits after its approval and a recovery",
+    {
+      calls: [call(0, { ...OPENING, told: "waiting" }), DONE, call(200, { ...OPENING, told: "waiting" })],
+      executions: [RUN],
+      actions: recover(5),
+    },
+    "is told waiting, but its request was executed",
+  ],
+  [
+    "a new request in an early block of a recovered chain",
+    { calls: [DONE, call(200, { ...OPENING, id: "new", told: "waiting" })], executions: [RUN], actions: recover(5) },
+  ],
+  [
     "a request that lacks its result, although nothing has happened since it was opened",
     { calls: [call(0, { ...OPENING, told: "waiting" }), DONE, call(200, BARE)], executions: [RUN] },
     "is told done without its result",

@@ -85,8 +85,11 @@ function judgeRequest(call: Call, order: Order | undefined, { actions, calls }: 
     return isRun ? undefined : "is told done, but its request was not executed with that result";
   }
   const approval = order?.kept.find(({ told, end }) => told === "done" && end < call.start);
-  // After its key has ended, the call opens another request.
-  const isStale = call.told === "waiting" && (call.height ?? Infinity) < (approval?.height ?? 0);
+  if (call.told !== "waiting" || approval === undefined) return undefined;
+  // After its key has ended, the call opens another request. A recovery begins the heights again, so ids must tell then.
+  const isStale = actions.some(({ recovery, end }) => recovery && approval.start < end)
+    ? calls.some(({ id, start }) => id === call.id && start < approval.end)
+    : (call.height ?? Infinity) < (approval.height ?? 0);
   return isStale ? "is told waiting, but its request was executed" : undefined;
 }
 

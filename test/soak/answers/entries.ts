@@ -151,7 +151,7 @@ export function readError({ code, details, message, stack }: ClientError): Answe
   if (code === "ALREADY_DONE") return { told: "done", why: code, id, height, lacksResult: true };
   if (code === "NOT_DONE") return readFailure(id, nodeCode, message, applicationCode);
   if (code === "OUTCOME_UNKNOWN" || code === "ABORTED") return { told: "unknown", id, why: code, message };
-  const isUnsent = /^(?:UNREACHABLE|TIMEOUT|INVALID_ARGUMENT|REFUSED)$/.test(code);
+  const isUnsent = /^(?:UNREACHABLE|BEHIND|TIMEOUT|INVALID_ARGUMENT|REFUSED)$/.test(code);
   return { told: isUnsent ? "unsent" : "other", why: nodeCode, message: isUnsent ? message : stack };
 }
 
