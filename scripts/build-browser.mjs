@@ -43,7 +43,7 @@ const DECLARATIONS = [
   "orAbsent",
 ];
 /** These only allocate a buffer or a table. */
-const ALLOCATIONS = ["WireWriter", "SlabAllocator", "ScratchBuffer", "Uint8Array.from"];
+const ALLOCATIONS = ["WireWriter", "SlabAllocator", "ScratchBuffer", "Uint8Array.from", "TextDecoder"];
 
 const lightApart = {
   name: "light-apart",
@@ -60,6 +60,8 @@ for (const [name, input] of Object.entries(ENTRIES)) {
     input: join(root, input),
     platform: "browser",
     plugins: [lightApart, forBrowsers, recordPackages],
+    // Browsers have no Buffer, so the faster paths that use it are left out.
+    transform: { define: { "typeof Buffer": '"undefined"' } },
     treeshake: {
       moduleSideEffects: false,
       propertyReadSideEffects: false,
