@@ -233,10 +233,21 @@ test("A chain that is a year ahead says so, and --reset-time brings it back with
   await node.stop();
   expect(await cairn("snapshot", "create", "new", "--out", "new.snapshot")).toMatchObject({ status: 0 });
   const restore = (dir: string, ...more: string[]) => cairn("snapshot", "restore", "new.snapshot", dir, ...more);
-  expect(await restore("bare")).toMatchObject({ status: 0, err: expect.stringContaining("copy genesis.state") });
+  expect(await restore("bare", ...ports)).toMatchObject({
+    status: 0,
+    err: expect.stringContaining("copy genesis.state"),
+  });
+  const oldId = toHex(computeTransactionId(old[0]!));
+  const bare = await start("bare");
+  const { config, genesis } = readDirectory("bare");
+  const http = await startHttp(bare.api, { ...config.http, transactionBytes: config.transactionBytes, log: SILENT });
+  const { unrecordedBefore } = await new CairnClient(http.url).transaction(oldId);
+  expect(unrecordedBefore).toBeGreaterThan(genesis.time);
+  await http.close();
+  await bare.stop();
   expect(await restore("restored", "--genesis", "ahead/out/genesis.json", ...ports)).toMatchObject({ status: 0 });
   const restored = await start("restored");
-  expect(await restored.api.transaction(toHex(computeTransactionId(old[0]!)))).toMatchObject({ chainId });
+  expect(await restored.api.transaction(oldId)).toMatchObject({ chainId });
 });
 
 test("The preview announces the halt of the producer, and a rehearsal on a copy leaves it alone", async () => {

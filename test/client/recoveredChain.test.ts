@@ -12,20 +12,21 @@ const [OLD, NEW] = ["a".repeat(64), "b".repeat(64)];
 function connect(reply: (count: number, chain: { id: string; continues?: object }) => "lost" | "done" | "refused") {
   const chain = { id: OLD, continues: undefined, olderChains: undefined };
   const seen = { ids: [] as string[], digests: [] as string[], executed: new Set<string>() };
-  const nodes = new VirtualNodes({
-    a: ({ path, body }) => {
+  const createNode =
+    (unrecordedBefore?: number) =>
+    ({ path, body }) => {
       const headers = { "cairn-chain": chain.id, "cairn-lifetime": "600000" };
       const application = { name: "notes", version: 1 };
       if (path === "/v1/genesis")
         return json({ ...genesisRoute.example, application, continues: chain.continues, time: START }, 200, headers);
       const asked = path.split("/").at(-1);
-      if (seen.executed.has(asked))
+      if (seen.executed.has(asked) && unrecordedBefore === undefined)
         return json({ id: asked, status: "irreversible", height: 1, index: 0, chainId: OLD }, 200, headers);
       if (!path.endsWith("/batch"))
         return failure(
           404,
           "TRANSACTION_NOT_FOUND",
-          { absentIfExpired: { from: 0, to: 1 }, olderChains: chain.olderChains },
+          { absentIfExpired: { from: 0, to: unrecordedBefore ?? 1 }, olderChains: chain.olderChains, unrecordedBefore },
           headers,
         );
       const id = toHex(computeTransactionId([...parseBinaryBatch(Buffer.from(body))][0] as Uint8Array));
@@ -35,10 +36,13 @@ function connect(reply: (count: number, chain: { id: string; continues?: object 
         return json({ id, status: "invalid", error: { code: "SIGNATURE_INVALID", message: "no" } });
       seen.executed.add(id);
       return json({ id, status: "irreversible", height: 1, index: 0, receipt: { ok: true } });
-    },
-  });
+    };
+  const nodes = new VirtualNodes({ a: createNode(), bare: createNode(START + 30_000) });
   const sign = (digest: Uint8Array) => (seen.digests.push(toHex(digest)), Uint8Array.of(...digest, ...digest));
-  const open = () => nodes.client().for("notes", { signer: { publicKey: "c".repeat(64), sign } });
+  const open = (names = ["a"]) =>
+    nodes
+      .client({ urls: names.map((name) => `http://${name}`) })
+      .for("notes", { signer: { publicKey: "c".repeat(64), sign } });
   const app = open();
   return { nodes, seen, chain, open, call: () => nodes.run(app.outcome({ add: {} }, { timeoutMs: 20_000 })) };
 }
@@ -101,4 +105,23 @@ test("A client that has missed a recovery signs a call with its caller's nonce f
   expect(outcome).toMatchObject({ status: "irreversible" });
   expect(await nodes.run(open().outcome(call))).toMatchObject({ id: outcome.id });
   expect(seen.executed.size).toBe(1);
+});
+
+test("A call with its caller's nonce is not signed again on the word of a node that lacks the earlier transactions", async () => {
+  const { nodes, seen, chain, open } = connect(() => "done");
+  const call = (digit: string, ms: number) => ({
+    operations: [{ add: {} }],
+    nonce: digit.repeat(32),
+    expiresAt: START + ms,
+  });
+  const { id } = await nodes.run(open().outcome(call("1", 20_000)));
+  recover(chain);
+  await expect(nodes.run(open(["bare"]).outcome(call("1", 20_000)))).rejects.toMatchObject({
+    code: "OUTCOME_UNKNOWN",
+    details: { id },
+  });
+  expect(seen.executed.size).toBe(1);
+  await nodes.run(open(["bare", "a"]).outcome(call("2", 20_000)));
+  await nodes.run(open(["bare"]).outcome(call("3", 30_000)));
+  expect(seen.executed.size).toBe(3);
 });

@@ -1,5 +1,7 @@
 /** `cairn snapshot`: writes the state of a chain to a file, checks such a file, and makes a node that begins with it. */
 import { once } from "node:events";
+import { rmSync } from "node:fs";
+import { join } from "node:path";
 import { Readable } from "node:stream";
 import { decodeBlock } from "../../../chain/block/block.ts";
 import { snapshotOfferMessage } from "../../../consensus/sync/snapshotMessages.ts";
@@ -15,12 +17,7 @@ import { exportIsolatedCode } from "./replayCode.ts";
 import { normalizeBaseUrl, findToken } from "../../client/request/nodePool.ts";
 import { hasBeenPrivate } from "../../../chain/producers/chainTerms.ts";
 import { type GenesisFile, parseGenesis, readGenesisFile, isPrivateGenesis } from "../../directory/genesisFile.ts";
-import {
-  checkGenesisState,
-  copyGenesisState,
-  FIRST_STATE_FILE,
-  getGenesisStatePath,
-} from "../../directory/genesisStateFile.ts";
+import { copyGenesisState, FIRST_STATE_FILE, getGenesisStatePath } from "../../directory/genesisStateFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { joinIntoChunks } from "../../inspect/exportChain.ts";
 import { type SnapshotVerifier, createSnapshotVerifier, installSnapshot } from "../../snapshot/installSnapshot.ts";
@@ -235,15 +232,14 @@ function copyEarlierTransactions({ continues, firstState }: GenesisFile, given: 
   if (continues === undefined || firstState === undefined) return;
   if (given !== undefined)
     try {
-      const file = getGenesisStatePath(given);
-      checkGenesisState(file, firstState, undefined);
-      return copyGenesisState(file, dir, firstState, undefined);
+      return copyGenesisState(getGenesisStatePath(given), dir, firstState, undefined);
     } catch (error) {
+      rmSync(join(dir, FIRST_STATE_FILE), { force: true });
       printError(`warning: ${getErrorMessage(error)}`);
     }
   printError(
     `warning: copy ${FIRST_STATE_FILE} from another node into ${dir}, or restore with a --genesis that has it beside it. ` +
-      "Without it, this node can let a call run again that was executed before the chain's recovery",
+      "Without it, this node does not know which calls were executed before the chain's recovery",
   );
 }
 

@@ -3,6 +3,7 @@
  * after a recovery a new one would give an executed transaction a second id, under which it would run again.
  */
 import type { ChainIdentity } from "../chainIdentity.ts";
+import { ClientError } from "../errors.ts";
 import type { ReadOptions } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { readKeyedOperations } from "./keyedOperations.ts";
@@ -18,20 +19,23 @@ export async function signOnce(
   caller: HttpCaller,
   options: ReadOptions,
 ): Promise<Uint8Array> {
-  const lastOldExpiry = time + (caller.lifetimeMaxMs ?? Number.POSITIVE_INFINITY);
+  if (isNew === true || continues === undefined) return signEncodedTransaction(bytes, signer, chainId);
+  const { expiresAt } = attachTransactionId(bytes);
+  const isKeyless = readKeyedOperations(bytes) === undefined;
   // After a reset of the time, an old transaction can have any expiry. One with a key is recognised by that.
-  const mayBeOld =
-    isNew !== true &&
-    continues !== undefined &&
-    (attachTransactionId(bytes).expiresAt <= lastOldExpiry || readKeyedOperations(bytes) === undefined);
+  const mayBeOld = isKeyless || expiresAt <= time + (caller.lifetimeMaxMs ?? Number.POSITIVE_INFINITY);
   const earlierChains = new Set(mayBeOld ? [continues] : []);
   for (const earlierChain of earlierChains) {
-    const earlier = attachTransactionId(await signEncodedTransaction(bytes, signer, earlierChain));
-    const state = await findTransactionOnAnyNode(earlier.id, options, caller);
-    if (state.status === "irreversible") return earlier.bytes;
+    const { id, bytes: earlier } = attachTransactionId(await signEncodedTransaction(bytes, signer, earlierChain));
+    const state = await findTransactionOnAnyNode(id, options, caller);
+    if (state.status === "irreversible") return earlier;
+    if (state.status !== "unknown") continue;
+    if (isKeyless && expiresAt < (state.unrecordedBefore ?? 0)) {
+      const message = `transaction ${id} may have run before the chain's recovery; ask a node whose genesis.state tells`;
+      throw new ClientError("OUTCOME_UNKNOWN", message, { id });
+    }
     // The genesis names only the last of several recoveries.
-    if (state.status === "unknown" && earlierChain === continues)
-      for (const older of state.olderChains ?? []) earlierChains.add(older);
+    if (earlierChain === continues) for (const older of state.olderChains ?? []) earlierChains.add(older);
   }
   return signEncodedTransaction(bytes, signer, chainId);
 }

@@ -198,8 +198,7 @@ export class ChainQueryService extends ChainReads {
     const { indexedFrom = 0, queuedHeight } = this.#derived;
     const isIndexing =
       indexedFrom > Math.max(1, first) || (this.#derived.getIndexedHeight() ?? Infinity) < queuedHeight;
-    const { olderChains = [] } = this.#predecessors ?? {};
-    const missing = { status: "unknown", ...(olderChains.length > 0 && { olderChains }) } as const;
+    const missing = { status: "unknown", ...this.#predecessors?.scope } as const;
     const unknown = { ...missing, ...(isIndexing && { isIndexing }) };
     const places = [...(await this.#derived.lookupTransaction(id)), ...this.archive.lookupTransaction(id)];
     for (const place of places) {

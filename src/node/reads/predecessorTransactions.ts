@@ -53,6 +53,14 @@ export interface EarlierTransaction {
   readonly receipt: Uint8Array | undefined;
 }
 
+/** Which transactions of the chains before this one a node knows. */
+export interface PredecessorScope {
+  /** After several recoveries, the chains before the one that this chain continues. */
+  readonly olderChains?: readonly string[];
+  /** The node may not know a transaction of an earlier chain that expires before this time, ms. */
+  readonly unrecordedBefore?: number;
+}
+
 /** Collects transaction outcomes, newest block first, until the size limit is reached. */
 export class PredecessorOutcomeCollector {
   readonly #chains: string[];
@@ -284,10 +292,16 @@ export class PredecessorChains {
    * 0 covers every expiry time.
    */
   readonly absentFrom: number;
+  /** What a lookup that finds nothing tells a client, which may be about to sign the transaction for this chain. */
+  readonly scope: PredecessorScope;
 
-  private constructor(transactions: PredecessorTransactions | undefined, absentFrom: number) {
+  private constructor(transactions: PredecessorTransactions | undefined, absentFrom: number, genesis: Genesis) {
     this.#transactions = transactions;
     this.absentFrom = absentFrom;
+    const olderChains = transactions?.chains.slice(1) ?? [];
+    // After a reset of the time, `absentFrom` can be years ahead, and would keep new transactions from being signed.
+    const unrecordedBefore = Math.min(absentFrom, genesis.time + 1 + genesis.limits.expiryAheadMs);
+    this.scope = { ...(olderChains.length > 0 && { olderChains }), ...(unrecordedBefore > 0 && { unrecordedBefore }) };
   }
 
   /**
@@ -301,19 +315,14 @@ export class PredecessorChains {
     const unknown = time + 1;
     try {
       const transactions = PredecessorTransactions.open(dir, continues);
-      if (transactions === undefined) return new PredecessorChains(undefined, unknown);
+      if (transactions === undefined) return new PredecessorChains(undefined, unknown, genesis);
       const { since } = transactions;
-      return new PredecessorChains(transactions, since === 0 ? 0 : since + limits.expiryAheadMs);
+      return new PredecessorChains(transactions, since === 0 ? 0 : since + limits.expiryAheadMs, genesis);
     } catch (error) {
       failed(getErrorMessage(error));
       // A signed transaction in the table can outlive the genesis time.
-      return new PredecessorChains(undefined, unknown + limits.expiryAheadMs);
+      return new PredecessorChains(undefined, unknown + limits.expiryAheadMs, genesis);
     }
-  }
-
-  /** Ids of the chains before the one that this chain continues, as far as their transactions are recorded. */
-  get olderChains(): readonly string[] {
-    return this.#transactions?.chains.slice(1) ?? [];
   }
 
   /** Finds a transaction in the earlier chains. Throws a system error. */
