@@ -96,17 +96,14 @@ export class IdempotencyKeys {
 
   /**
    * Replaces the outcome of a transaction that has not succeeded by that of an earlier one with its key and operations.
+   * A transaction that was sent again, with a key or without, gets the present state of its requests.
    * @throws ClientError ALREADY_DONE if no node has that outcome, OUTCOME_UNKNOWN if no node tells in time whether there is one
    */
   async findFirstOutcome(outcome: Outcome, draft: Draft, patience: Patience): Promise<Outcome> {
     const keyed = readKeyedCall(draft.transaction.bytes, draft.author);
-    if (keyed === undefined) return outcome;
-    const isInBlock = "height" in outcome;
-    const minHeight = isInBlock && outcome.chainId === undefined ? outcome.height : 0;
+    if (keyed === undefined && draft.isNew) return outcome;
     const unknown = (why: string) =>
-      new ClientError("OUTCOME_UNKNOWN", `an earlier call may have used this idempotency key; call again. ${why}`, {
-        id: outcome.id,
-      });
+      new ClientError("OUTCOME_UNKNOWN", `an earlier call may have done this; call again. ${why}`, { id: outcome.id });
     const explain = (error: ClientError): never => {
       if (error.code === "ABORTED" || error.code === "ALREADY_DONE") throw error;
       throw unknown(`Its approvals are unknown: ${error.message}`);
@@ -114,7 +111,10 @@ export class IdempotencyKeys {
     if (outcome.status === "irreversible" && hasOldRequests(outcome)) {
       const updated = await updateRequests(outcome, this.#createRequestReader(patience)).catch(explain);
       if (updated !== undefined) return updated;
+      if (keyed === undefined) throw createAlreadyDoneError(outcome);
     }
+    if (keyed === undefined) return outcome;
+    const minHeight = "height" in outcome && outcome.chainId === undefined ? outcome.height : 0;
     const { applicationCode, message = "no node has the receipt" } = outcome as Partial<Refusal>;
     const isConflict = applicationCode === CONFLICTING_CALL;
     const use = await this.#awaitIrreversibleUse(keyed, minHeight, patience).catch((error: ClientError) => {
@@ -173,9 +173,9 @@ export class IdempotencyKeys {
       const isOwn = !hasReceipt && own.id === id && own.status === "irreversible" && own.receipt === undefined;
       const waiting = await findWaitingRequests(keyed, height, reader);
       if (waiting.length > 0) return { ...(isOwn ? own : { status: "irreversible", id, height, index: -1 }), waiting };
-      const message = `${DONE_TEXT} ${id} at height ${height}, whose result no node has returned. If it needed approvals, the operation may not have run`;
-      if (isOwn) return { ...own, warning: message };
-      throw new ClientError("ALREADY_DONE", message, { id, height });
+      const error = createAlreadyDoneError({ id, height });
+      if (isOwn) return { ...own, warning: error.message };
+      throw error;
     }
   }
 
@@ -201,6 +201,11 @@ export class IdempotencyKeys {
 /** Whether a transaction without a receipt has succeeded, as its idempotency key shows. */
 export function isDoneByKey({ warning }: Outcome): boolean {
   return warning?.startsWith(DONE_TEXT) === true;
+}
+
+function createAlreadyDoneError({ id, height }: Pick<KeyUse, "id" | "height">): ClientError {
+  const message = `${DONE_TEXT} ${id} at height ${height}, whose result no node has returned. If it needed approvals, the operation may not have run`;
+  return new ClientError("ALREADY_DONE", message, { id, height });
 }
 
 function isUnknownQuery(error: unknown): boolean {

@@ -75,16 +75,19 @@ test("A repeated request that has been approved since is done, with the operatio
   expect(JSON.stringify(await answerOf([...words, "--url", node.url], root))).toContain("refund was executed");
 });
 
-test("The stored bytes of a keyed request are done too, once it has been approved", async () => {
-  const prepared = await connect().prepare({ refund: { to: "stored" } }, { idempotencyKey: "stored" });
-  const first = await node.client.submit(prepared);
-  expect(await node.client.submit(prepared)).toEqual(first);
-  const { result } = await connect(bob).submit.approve({ request: first.waiting[0].request });
-  for (const again of [await node.client.submit(prepared), ...(await node.client.submitMany([prepared]))]) {
-    expect(again).toMatchObject({ id: first.id, receipt: { result } });
-    expect(again).not.toHaveProperty("waiting");
-  }
-});
+test.each(["stored", undefined])(
+  "The stored bytes of a request with the key %s are done once it is approved",
+  async (key) => {
+    const prepared = await connect().prepare({ refund: { to: `${key}` } }, { idempotencyKey: key });
+    const first = await node.client.submit(prepared);
+    expect(await node.client.submit(prepared)).toEqual(first);
+    const { result } = await connect(bob).submit.approve({ request: first.waiting[0].request });
+    for (const again of [await node.client.submit(prepared), ...(await node.client.submitMany([prepared]))]) {
+      expect(again).toMatchObject({ id: first.id, receipt: { result } });
+      expect(again).not.toHaveProperty("waiting");
+    }
+  },
+);
 
 test("A repeated request gets its result on a recovered chain, whose application counts other heights", async () => {
   const recovered: Fetch = async (url, init) => {

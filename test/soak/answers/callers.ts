@@ -235,15 +235,20 @@ export class Callers {
     return { ...order, size: order.size + 1, input: { ...order.input, size: order.size + 1 } };
   }
 
-  /** Ann opens a request, and Bob approves it. The approval is the call that executes the order. */
+  /**
+   * Ann opens a request, with a key or from stored bytes. Bob approves it, which is the call that executes the order, or
+   * else he declines it.
+   */
   async #requestAndApprove(): Promise<void> {
     const approval = this.#createOrder({ signer: "bob", key: "none" }, "grant");
     const opens = approval.name;
-    const opening = { ...approval, name: `request for ${opens}`, opens, signer: "ann", key: "signed" } as const;
+    const key = this.#random.chance(0.7) ? "signed" : "none";
+    const opening = { ...approval, name: `request for ${opens}`, opens, signer: "ann", key } as const;
     this.#orders.push(opening);
-    const { told, result } = await this.#call("approval", opening);
+    const { told, result } = await this.#call(key === "signed" ? "approval" : "prepare", opening);
     if (told !== "waiting" || result === undefined) return;
     const input = { request: (result as { readonly request: string }).request };
+    if (this.#random.chance(0.15)) return this.#callAndRead("approval", { ...approval, operation: "decline", input });
     this.#orders.push({ ...approval, operation: "approve", input, key: "signed" });
     await this.#callAndRead("approval", this.#orders.at(-1)!);
   }

@@ -102,7 +102,7 @@ function prepare(request: Request): Promise<PreparedTransaction> {
 /** Reads the answer of a transaction that has succeeded. An approval succeeds also if it ends its request as void. */
 function readSuccess(result: unknown, waiting: unknown): Answer {
   const { status, reason } = Object(result);
-  if (status === "void") return { told: "not done", why: reason, isOfApplication: true };
+  if (status === "void" || status === "declined") return { told: "not done", why: reason, isOfApplication: true };
   if ((status === "waiting") !== Boolean(waiting)) return { told: "other", why: "the result contradicts waiting" };
   return { told: waiting ? "waiting" : "done", result: readResult(result) };
 }
