@@ -14,6 +14,8 @@ const DONE = call(0, { told: "done", id: "first", result: 1, height: 5 });
 const TWICE = [RUN, { ...RUN, id: "second" }];
 const refuse = (given: Partial<Call> = {}) => call(1_000, { told: "not done", isOfApplication: true, ...given });
 const UNKNOWN = call(1_000, { told: "unknown", end: 21_000 });
+const PENDING = { ...UNKNOWN, message: "still pending" };
+const JUMP = { name: "clock", jumpedTo: DAY_MS };
 const OPENING = { order: "request", opens: "a", id: "opening", height: 4 };
 const BARE = { ...OPENING, told: "done", lacksResult: true } as const;
 const STARVED = [{ start: 0, end: 30_000 }];
@@ -143,6 +145,15 @@ test.each<[string, Partial<History>, string?]>([
   [
     "a refusal of a put that is signed again after a recovery",
     { calls: [refuse({ id: "old" }), { ...DONE, start: 2_000, end: 2_100 }], executions: [{ ...RUN, id: undefined }] },
+  ],
+  [
+    "a call that waits for a time from before the clocks were set back",
+    { calls: [PENDING], actions: [act(950, JUMP)] },
+  ],
+  [
+    "a call that waits, although the clocks were right when it began",
+    { calls: [PENDING], actions: [act(0, JUMP)] },
+    "ends unknown without a fault",
   ],
   ["a read beside the call", { calls: [DONE], reads: [read(50, "absent")], executions: [RUN] }],
   ["a stale read", { calls: [DONE], reads: [read(200, "absent")], executions: [RUN] }, "misses an order that was done"],

@@ -55,6 +55,7 @@ export type ActionName = keyof typeof ACTIONS;
 export const getAction = (name: ActionName): ActionRow => ACTIONS[name];
 
 const waitAWhile = ({ random }: Scene): Promise<void> => sleep(random.pick([500, 2_000, 5_000]));
+const isDaysAhead = (time: number): boolean => time > Date.now() + DAY_MS;
 
 async function restart(scene: Scene, signal: "SIGKILL" | "SIGTERM"): Promise<ActionFacts> {
   const node = scene.random.pick(scene.chain.nodes);
@@ -154,7 +155,7 @@ async function rotateKey(scene: Scene): Promise<ActionFacts> {
   return { detail: node.name };
 }
 
-/** Sets all clocks ahead until a block has that time, and then corrects them. */
+/** Sets all clocks ahead until a block has that time, corrects them, and waits until all nodes know that. */
 async function jumpAhead({ chain, random }: Scene): Promise<ActionFacts> {
   const [first] = chain.producers;
   const days = random.pick([2, 6, 9, 20]);
@@ -164,14 +165,18 @@ async function jumpAhead({ chain, random }: Scene): Promise<ActionFacts> {
   await poll("a block with the false time", STEP_MS, hasJumped, 500);
   await sleep(1_000);
   chain.setClocks(0);
-  chain.isAhead = true;
+  chain.aheadUntil = jumpedTo;
+  // A node keeps the other producers' false clock readings for some seconds.
+  const hasNoticed = async (node: NodeProcess) =>
+    (await node.fetchStatus()).problems.some(({ code }) => code === "CHAIN_TIME_AHEAD") || undefined;
+  for (const node of chain.nodes) await poll("the corrected clocks", STEP_MS, () => hasNoticed(node), 500);
   return { jumpedTo: Date.now() + days * DAY_MS, detail: `${days} days` };
 }
 
 /** Lets all nodes delete the blocks so far. They keep 512 in any case, so each block gets one transaction. */
 async function prune({ chain }: Scene): Promise<ActionFacts> {
   // Blocks leave the duplicate window only as the chain's time passes.
-  if (chain.isAhead) return { detail: "nothing can be pruned" };
+  if (chain.aheadUntil > Date.now()) return { detail: "nothing can be pruned" };
   await chain.stopAll();
   chain.settings = ["storage.keepBlocks=2", "storage.snapshotSeconds=10", "production.blockTransactions=1"];
   await Promise.all(chain.nodes.map((node) => chain.start(node)));
@@ -236,9 +241,8 @@ function loseMajority(scene: Scene): Promise<ActionFacts> {
 
 async function resetTime(scene: Scene): Promise<ActionFacts> {
   const { chain } = scene;
-  const jump = chain.isAhead ? {} : await jumpAhead(scene);
+  const jump = isDaysAhead(chain.aheadUntil) ? {} : await jumpAhead(scene);
   await sleep(4_000);
-  chain.isAhead = false;
   return { ...jump, ...(await recover(scene, chain.producers[0], true)) };
 }
 
@@ -259,8 +263,8 @@ async function recover({ chain, now }: Scene, survivor: NodeProcess, resetsTime:
   await chain.joinAndStart("--vote-record", "first");
   const { continues, time } = JSON.parse(report);
   // The new chain's time stands still until the unsigned transactions of the old one have expired.
-  const lead = time > Date.now() && !chain.isAhead && { jumpedTo: time };
-  chain.isAhead ||= time > Date.now();
+  const lead = time > Date.now() && !isDaysAhead(time) && { jumpedTo: time };
+  chain.aheadUntil = time;
   return {
     ...lead,
     recovery: { stoppedAt, lastBlock: continues.height, ...(resetsTime && { resetTo: time }) },

@@ -51,7 +51,8 @@ export class Chain extends NetworkProcesses {
   codes: readonly Code[] = [{ variant: "plain", version: 1 }];
   genesis = "genesis.json";
   settings: readonly string[] = [];
-  isAhead = false;
+  /** The time to which the chain has last jumped, ms. It is ahead of the clocks until then. */
+  aheadUntil = 0;
   #files = 0;
 
   constructor(plan: ChainPlan, dir: string, checkout: string, basePort: number) {

@@ -241,6 +241,9 @@ function judgeProgress(call: Call, order: Order, history: Judged): string | unde
 
 /** Whether a node may have refused a transaction that another one holds, so that only its expiry decides. */
 function isOpenUntilExpiry(call: Call, order: Order, history: Judged): boolean {
+  // A node can accept an expiry by a clock that is then set back. The transaction waits for that time, which comes.
+  const metJump = history.actions.some((action) => action.name === "clock" && overlaps(action, call));
+  if (metJump && /still pending/.test(call.message ?? "") && isTimeStopped(call.end, history)) return true;
   // A new client learns the chain's limit from its first answer, which a fault can lose.
   const isEarly = /EXPIRES_TOO_LATE/.test(call.message ?? "") && isDisturbed(call, call.signer, history);
   const isRefusable = call.isRefusable || call.isResent || isEarly || isPreparedBeforeRecovery(call, history);
