@@ -8,6 +8,8 @@ export interface TimeSpan {
   /** The first millisecond that is not before that moment, and the first one after the unit. */
   readonly from: number;
   readonly end: number;
+  /** Whether the unit is a day, or the last of its day, hour or minute, as in 23:59:59. */
+  readonly isLast: boolean;
 }
 
 const DATE = String.raw`(\d{4})(?:-(\d\d)-(\d\d)|(\d\d)(\d\d)(?=T))`;
@@ -32,7 +34,10 @@ export function parseIsoTime(text: string): TimeSpan | undefined {
   const at = midnight + sinceMidnight - (sign === "-" ? -1 : 1) * (zoneH * UNIT_MS.h + zoneM * UNIT_MS.m);
   const from = /[1-9]/.test(fraction.slice(3)) ? at + 1 : at;
   // The time 24:00 is the end of its day, and no unit of the next one.
-  if (h === 24) return { at, from, end: at + 1 };
-  if (second !== undefined) return { at, from, end: at + 10 ** Math.max(0, 3 - fraction.length) };
-  return { at, from, end: at + UNIT_MS[hour === undefined ? "d" : minute === undefined ? "h" : "m"] };
+  if (h === 24) return { at, from, end: at + 1, isLast: false };
+  if (hour === undefined) return { at, from, end: at + UNIT_MS.d, isLast: true };
+  if (minute === undefined) return { at, from, end: at + UNIT_MS.h, isLast: h === 23 };
+  if (second === undefined) return { at, from, end: at + UNIT_MS.m, isLast: m === 59 };
+  const end = at + 10 ** Math.max(0, 3 - fraction.length);
+  return { at, from, end, isLast: end % UNIT_MS.m === 0 };
 }

@@ -135,14 +135,17 @@ describe.each(["stopped", "crashed", "running", "asked over HTTP"])("A node that
     expect(await inspect(where(), "export", ...empty)).toMatchObject({ status: 0, out: "" });
   });
 
-  test("Two periods that adjoin at a second together have every transaction", async () => {
-    const count = async (...range) =>
-      (await json(where(), "transactions", "--limit", "99", ...range)).transactions.length;
-    const [before, after] = [
-      await count("--to", "2026-01-01 01:00:01+0100"),
-      await count("--from", "2026-01-01T00:00:02Z"),
-    ];
-    expect([before, before + after]).toEqual([await count("--to", "19"), await count()]);
+  test("A period ends at its time, so that the next can begin there, but a last minute counts whole", async () => {
+    const list = async (...range) => {
+      const { out, err } = await inspect(where(), "transactions", "--json", "--limit", "99", ...range);
+      return { count: JSON.parse(out).transactions.length, err };
+    };
+    expect(await list("--to", "2026-01-01T00:00Z")).toEqual({ count: 0, err: expect.not.stringContaining("note:") });
+    expect(await list("--to", "2026-01-01 01:00:01+0100")).toEqual({
+      count: (await list("--to", "10")).count,
+      err: expect.stringContaining("write --to 2026-01-01T00:00:01.999Z"),
+    });
+    expect((await list("--to", "2025-12-31T23:59-00:01")).count).toBe((await list()).count);
   });
 
   test.each([

@@ -21,6 +21,12 @@ test.each([
   expect(parseIsoTime(text)).toMatchObject({ from, end: from + count });
 });
 
+test("Only a date, and the last unit of a day, hour or minute, close a period", () => {
+  const last = ["", "T23Z", "T18:59+05:30", "T18:14:59Z", "T23:59:60Z", "T18:14:59.9Z"];
+  const others = ["T18Z", "T18:00Z", "T18:30Z", "T18:59:00Z", "T18:30:15Z", "T18:14:59.5Z", "T24:00Z"];
+  expect([...last, ...others].filter((time) => parseIsoTime(`2040-01-31${time}`)?.isLast)).toEqual(last);
+});
+
 test.each(["20400131", "2040-02-30", "2040-01-31T18:30", "2040-01-31T24:01Z", "2040-01-31T18:60Z", "2040-01-31T18+25"])(
   "The text %s is no time",
   (text) => expect(parseIsoTime(text)).toBeUndefined(),

@@ -3,6 +3,7 @@ import { findFirstBlockSince, type TimedBlocks } from "../../client/blockTimes.t
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { createNoSuchBlockError } from "../../inspect/source/missingHistoryMessages.ts";
 import { formatUtcTime } from "../../system/displayText.ts";
+import { UNIT_MS } from "../../system/duration.ts";
 import { parseIsoTime, type TimeSpan } from "../../system/isoTime.ts";
 import { Failure } from "../../system/failure.ts";
 import { parseTimeSpan } from "../input.ts";
@@ -14,9 +15,9 @@ interface Heights {
 }
 
 /**
- * Finds the heights for those flags that are times. Each end includes the whole unit that was typed, such as a day in
- * UTC or a second. If the node lacks the blocks at an end, the range includes them, so that the command reports them as
- * missing.
+ * Finds the heights for those flags that are times. A period that ends with a date or with 23:59:59 includes that day
+ * or second. Any other time is a moment, because the next period may begin with it. If the node lacks the blocks at an
+ * end, the range includes them, so that the command reports them as missing.
  */
 export async function resolveTimeFlags(
   source: ChainSource,
@@ -24,7 +25,8 @@ export async function resolveTimeFlags(
   top: "head" | "irreversible",
 ): Promise<Heights> {
   const since = parseTimeFlag("--from", flags.from);
-  const [first, end] = [since?.from, parseTimeFlag("--to", flags.to)?.end];
+  const until = parseTimeFlag("--to", flags.to);
+  const [first, end] = [since?.from, until && (until.isLast ? until.end : until.at + 1)];
   for (const name of ["from", "to"] as const) await warnOfTimeAsNumber(source, `--${name}`, flags[name]);
   if (first === undefined && end === undefined) return {};
   if (since !== undefined && end !== undefined && end <= since.at)
@@ -39,12 +41,15 @@ export async function resolveTimeFlags(
     },
   };
   const from = first === undefined ? undefined : (await findFirstBlockSince(first, blocks)).from;
-  if (end === undefined) return { from };
+  if (until === undefined || end === undefined) return { from };
   const to = (await findFirstBlockSince(end, blocks)).to - 1;
   if (to < 0)
     throw new Failure("refused", `--to ${flags.to}: the chain begins at ${formatUtcTime(await blocks.readTime(0))}`);
   if (newest.time + 1 < end)
     printError(`note: the blocks here end at ${formatUtcTime(newest.time)}, so more may follow before --to`);
+  const mayMeanSecond = end < until.end && until.at % UNIT_MS.m !== 0;
+  if (mayMeanSecond && (await findFirstBlockSince(until.end, blocks)).from > to + 1)
+    printError(`note: more blocks follow in the same second; for those, write --to ${formatUtcTime(until.end - 1)}`);
   return { from, to };
 }
 
