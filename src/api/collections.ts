@@ -267,6 +267,10 @@ const changesSchema = z.object({
     .record(z.string(), z.record(z.string(), z.string()))
     .optional()
     .describe("for each collection with a schema, its fields and their types: string, number, boolean or json"),
+  mixedFields: z
+    .record(z.string(), z.array(z.string()))
+    .optional()
+    .describe("for each collection, those in fields for which its schema names several types"),
   partlyDescribed: z
     .array(z.string())
     .optional()

@@ -1,6 +1,6 @@
 /**
- * Gives a table, after other code has come into force, the columns and types that a new copy would have. A column stays
- * unless a description of the collection's type lacks its field, so that only an outdated report fails.
+ * Gives a table, after other code has come into force, the columns that a new copy would have. A column stays unless a
+ * description of the collection's type lacks its field, so that only an outdated report fails.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { sha256Hex } from "../../base/hash.ts";
@@ -48,6 +48,11 @@ export function listColumnReviews(tables: Iterable<CollectionTable>, forms: Stor
     if (!isConverted && schema === (earlierSchema ?? "")) return [];
     const optional = isConverted ? pick(forms.optionalFields, collection) : undefined;
 
+    // Reports and indexes rely on jsonb, even while all values happen to have one type.
+    const staysJson = ({ of, type, isGuessed }: Column): boolean =>
+      type === "jsonb" &&
+      ((!isConverted && !isGuessed) || pick(forms.mixedFields, collection)?.includes(of as string) === true);
+
     const plan: ColumnReview["plan"] = (found, ofNull) => {
       const types = new Map<Column["of"], ColumnType | undefined>();
       for (const [of, type] of found) types.set(of, widenColumnType(types.get(of), type));
@@ -62,11 +67,12 @@ export function listColumnReviews(tables: Iterable<CollectionTable>, forms: Stor
           : isKnown && !Object.hasOwn(fields, of) && !optional?.includes(of));
       const kept = columns
         .filter((each) => !isRemoved(each))
-        .map(({ isGuessed: _, ...column }): Column => {
+        .map((each): Column => {
+          const { isGuessed: _, ...column } = each;
           const declared = typeof column.of === "string" ? pick(fields, column.of) : undefined;
           const guess =
             declared === undefined ? (types.has(column.of) && ofNull) || column.type : toColumnType(declared);
-          const type = types.get(column.of);
+          const type = staysJson(each) ? "jsonb" : types.get(column.of);
           // An empty table shows nothing of a conversion, so its review is repeated.
           return {
             ...column,

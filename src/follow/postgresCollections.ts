@@ -157,8 +157,8 @@ class PostgresCollections implements CollectionTables {
     const columns: Column[] = [];
     for (const column of table.columns) {
       const before = review.table.columns.find(({ of }) => of === column.of) as Column;
-      // A column that a view uses keeps its type, which holds all its values.
-      const stays = before.type === column.type || (await this.#isColumnUsedByView(table.name, before.name));
+      // A column that is in use keeps its type, which holds all its values.
+      const stays = before.type === column.type || (await this.#isColumnInUse(table.name, before.name));
       columns.push(stays ? { ...column, type: before.type } : column);
       if (!stays)
         statements.push(
@@ -240,10 +240,10 @@ class PostgresCollections implements CollectionTables {
       const before = table.columns.find((each) => each.name === name);
       const json = toJson(column);
       const isSame = before?.type === column.type && !this.#widenedKeys.has(`${table.name} ${name}`);
-      // Leave a column that holds any value as it is if a view uses it, because PostgreSQL cannot change its type.
+      // Leave a column that holds any value as it is if it is in use, because PostgreSQL cannot change its type.
       const holdsAll =
         before?.type === "text" || (before?.type === "jsonb" && !this.#widenedKeys.has(`${table.name} ${name}`));
-      if (before !== undefined && (isSame || (holdsAll && (await this.#isColumnUsedByView(table.name, name))))) {
+      if (before !== undefined && (isSame || (holdsAll && (await this.#isColumnInUse(table.name, name))))) {
         columns.push({ ...column, type: before.type });
         continue;
       }
@@ -258,13 +258,15 @@ class PostgresCollections implements CollectionTables {
     return { table: { ...table, columns }, statements };
   }
 
-  async #isColumnUsedByView(table: string, column: string): Promise<boolean> {
-    const views = await this.#query(
+  /** Whether a view uses a column, or an index uses it as `jsonb`, which may work with no other type. */
+  async #isColumnInUse(table: string, column: string): Promise<boolean> {
+    const users = await this.#query(
       `SELECT FROM pg_depend JOIN pg_attribute ON attrelid = refobjid AND attnum = refobjsubid
-       WHERE classid = 'pg_rewrite'::regclass AND refobjid = $1::regclass AND attname = $2`,
+       WHERE (classid = 'pg_rewrite'::regclass OR classid = 'pg_class'::regclass AND atttypid = 'jsonb'::regtype)
+       AND refobjid = $1::regclass AND attname = $2`,
       [`"${table}"`, column],
     );
-    return views.length > 0;
+    return users.length > 0;
   }
 
   /** Returns the column type that fits all values of a JSON expression; undefined if all are null. */

@@ -106,17 +106,26 @@ export class StateCopier {
   }
 
   async #writePage(page: ChangesAnswer, isFirst: boolean): Promise<void> {
-    const { entries, convertedBy = {}, optionalFields = {}, fields = {}, partlyDescribed = [] } = page;
+    const {
+      entries,
+      convertedBy = {},
+      optionalFields = {},
+      fields = {},
+      mixedFields = {},
+      partlyDescribed = [],
+    } = page;
     const hasNewFields = !isDeepStrictEqual(fields, this.#forms.fields);
     const isConverted = !isDeepStrictEqual(convertedBy, this.#forms.convertedBy ?? {});
     const { size } = this.#knownCollections;
     for (const { collection } of entries) this.#knownCollections.add(collection);
     if (this.#knownCollections.size > size || isConverted) this.#keyNames = await this.#askKeyNames();
-    this.#forms = { convertedBy, optionalFields, fields, partlyDescribed, keyNames: this.#keyNames };
+    this.#forms = { convertedBy, optionalFields, fields, mixedFields, partlyDescribed, keyNames: this.#keyNames };
     if (!this.#isOpen) await this.#tables.begin();
     this.#isOpen = true;
     if (isFirst) await this.#tables.clear();
-    await this.#tables.put(addDeclaredFields(groupByCollection(entries, this.#keyNames ?? {}), fields, hasNewFields));
+    await this.#tables.put(
+      addDeclaredFields(groupByCollection(entries, this.#keyNames ?? {}), this.#forms, hasNewFields),
+    );
     this.#onEntries(entries.length);
   }
 

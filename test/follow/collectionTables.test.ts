@@ -15,6 +15,7 @@ import {
   groupByCollection,
   computeColumns,
   defineTable,
+  type StoredForms,
 } from "../../src/follow/collectionTables.ts";
 import { openPostgres } from "../../src/follow/postgres.ts";
 import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
@@ -172,7 +173,7 @@ const KINDS = {
   flag: { schema: z.boolean(), value: true, type: "boolean" },
   list: { schema: z.array(z.int()), value: [1], type: "jsonb" },
   converted: { schema: z.coerce.date().transform((date) => date.getTime()), value: 9, type: "numeric" },
-  either: { schema: z.union([z.int(), z.string()]), value: "7", type: "text" },
+  either: { schema: z.union([z.int(), z.string()]).transform(String), value: "7", type: "text" },
 } as const;
 
 /** A version of a collection. Each of its `rows` lists the fields that the entry has, if the version has them. */
@@ -276,7 +277,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       const tables = await target.openCollections();
       const copy = async (lots: Record<string, string>, ...entries: readonly Entry[]) => {
         await tables.begin();
-        await tables.put(addDeclaredFields(groupByCollection(entries, {}), { lots }, true));
+        await tables.put(addDeclaredFields(groupByCollection(entries, {}), { fields: { lots } }, true));
         await tables.commit((tables.height ?? -1) + 1, { convertedBy: { lots: 2 }, fields: { lots } });
       };
       await copy({ note: "string", size: "number" }, { collection: "lots", key: "a", value: { size: 1 } });
@@ -294,10 +295,10 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     const keyNames = { lots: form.keyNames };
     const entries = [...listEntries(earlier).map(({ value: _, ...entry }) => entry), ...listEntries(form)];
     const schemas = form.schema === "none" ? undefined : { lots: toJsonSchema(toSchema(form), "output") ?? {} };
-    const { fields = {}, partlyDescribed = [] } = listSchemaFields(schemas);
+    const described = listSchemaFields(schemas);
     await tables.begin();
-    await tables.put(addDeclaredFields(groupByCollection(entries, keyNames), fields, true));
-    await tables.commit(version, { convertedBy: { lots: version }, fields, partlyDescribed, keyNames });
+    await tables.put(addDeclaredFields(groupByCollection(entries, keyNames), described, true));
+    await tables.commit(version, { convertedBy: { lots: version }, ...described, keyNames });
     await target.close();
     const [{ columns } = {}] = await databases.query(file, "SELECT columns FROM cairn_collections");
     const rows = await databases.query(file, "SELECT * FROM lots ORDER BY key_bytes");
@@ -544,6 +545,37 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       await databases.query("texts", "CREATE VIEW sizes AS SELECT size FROM items");
       await write("texts", item({ size: 2 }));
       expect(await databases.query("texts", "SELECT size FROM sizes")).toEqual([{ size: "2" }]);
+    });
+
+    async function copyDescribed(name: string, forms: StoredForms, value: object): Promise<void> {
+      const target = await databases.open(name);
+      const tables = await target.openCollections();
+      await tables.begin();
+      await tables.put(addDeclaredFields(groupByCollection([item(value)], {}), forms, true));
+      await tables.commit((tables.height ?? -1) + 1, forms);
+      await target.close();
+    }
+
+    test("A field that the schema gives several types is jsonb, whichever values come first", async () => {
+      const schema = z.object({ ref: z.union([z.int(), z.string()]), note: z.string().transform(String) });
+      const forms = listSchemaFields({ items: toJsonSchema(schema, "output") });
+      await copyDescribed("unions", forms, { ref: 1, note: "a" });
+      await databases.query("unions", "CREATE VIEW report AS SELECT ref #>> '{}' AS ref, upper(note) FROM items");
+      await copyDescribed("unions", { ...forms, convertedBy: { items: 2 } }, { ref: 2, note: "a" });
+      await copyDescribed("unions", forms, { ref: "A-1", note: "a" });
+      expect(await databases.query("unions", "SELECT * FROM report")).toEqual([{ ref: "A-1", upper: "A" }]);
+    });
+
+    test.each([
+      ["no conversion has happened", "unconverted", {}, "SELECT"],
+      ["its field has several types", "mixed", { convertedBy: { items: 2 }, mixedFields: { items: ["to"] } }, "SELECT"],
+      ["an index uses it", "indexed", { convertedBy: { items: 2 } }, 'CREATE INDEX ON items USING gin ("to")'],
+    ])("A jsonb column whose values are all text keeps its type if %s", async (_, name, forms, statement) => {
+      await write(name, item({ to: { iban: "1" } }));
+      await databases.query(name, statement);
+      for (const to of ["ann", "ben"])
+        await copyDescribed(name, { ...forms, fields: { items: { to: "json" } } }, { to });
+      expect(await databases.query(name, `SELECT "to" ->> 'iban' AS iban FROM items`)).toEqual([{ iban: null }]);
     });
 
     test("If a view keeps another column from changing its type, the error says what to do", async () => {

@@ -8,7 +8,7 @@ type JsonSchema = Readonly<Record<string, unknown>>;
 const VISITS_MAX = 10_000;
 const DEPTH_MAX = 16;
 
-type Described = Pick<ChangesAnswer, "fields" | "partlyDescribed">;
+type Described = Pick<ChangesAnswer, "fields" | "mixedFields" | "partlyDescribed">;
 
 const listed = new WeakMap<object, Described>();
 
@@ -24,13 +24,15 @@ function describeCollections(schemas: Readonly<Record<string, unknown>>): Descri
     .map(([name, each]) => ({ name, ...listFields(each) }))
     .filter(({ fields }) => Object.keys(fields).length > 0);
   const partlyDescribed = all.flatMap(({ name, isOpen }) => (isOpen ? name : []));
+  const mixedFields = all.flatMap(({ name, mixed }) => (mixed.length > 0 ? [[name, mixed] as const] : []));
   return {
     fields: Object.fromEntries(all.map(({ name, fields }) => [name, fields])),
+    ...(mixedFields.length > 0 && { mixedFields: Object.fromEntries(mixedFields) }),
     ...(partlyDescribed.length > 0 && { partlyDescribed }),
   };
 }
 
-function listFields(root: unknown): { readonly fields: Record<string, string>; readonly isOpen: boolean } {
+function listFields(root: unknown): { fields: Record<string, string>; mixed: string[]; isOpen: boolean } {
   let visits = 0;
   const listVariants = (schema: unknown, depth = 0): JsonSchema[] => {
     if (!isObject(schema) || depth > DEPTH_MAX || ++visits > VISITS_MAX) return [{}];
@@ -49,7 +51,9 @@ function listFields(root: unknown): { readonly fields: Record<string, string>; r
     ({ type = "object", properties, additionalProperties, patternProperties }) =>
       type === "object" && (!isObject(properties) || Boolean(additionalProperties) || Boolean(patternProperties)),
   );
-  return { fields: Object.fromEntries(Array.from(types, ([name, all]) => [name, toFieldType(all)])), isOpen };
+  // A variant that converts its input names no type, so it does not count.
+  const mixed = [...types].flatMap(([name, all]) => ([...all].filter(Boolean).length > 1 ? name : []));
+  return { fields: Object.fromEntries(Array.from(types, ([name, all]) => [name, toFieldType(all)])), mixed, isOpen };
 }
 
 /** Follows a reference such as `#/$defs/line`. */
