@@ -10,6 +10,7 @@ import { readWaitingRequests } from "../application/approvalRequestSteps.ts";
 import { NOT_ADMITTED } from "../application/failureCode.ts";
 import { CONFLICTING_CALL } from "../application/idempotency/keyedCalls.ts";
 import { stringifySorted } from "../application/json.ts";
+import { parseStrictJson } from "../application/parseJson.ts";
 import {
   type ApplicationClient,
   type CairnClient,
@@ -21,6 +22,7 @@ import {
   type Refusal,
 } from "../client/index.ts";
 import { markUnsent } from "../client/submit/transactionEncoding.ts";
+import { unwrapOrFail } from "../system/failure.ts";
 import { type Answer, INPUT_FAULTS, Problem, STATUS } from "./answers.ts";
 import type { Caller } from "./callers.ts";
 import { type GatewayChain, TIME_LIMIT_MS } from "./chain.ts";
@@ -56,7 +58,9 @@ export class CallSubmitter {
   }
 
   /** Throws a Problem or ClientError unless the call is done, or waits for approvals. */
-  async submit(call: Call): Promise<Answer> {
+  async submit(given: Call): Promise<Answer> {
+    // A repetition may list its fields in another order, and must still be the same transaction.
+    const call = { ...given, input: unwrapOrFail(parseStrictJson(stringifySorted(given.input))) };
     const text = stringifySorted([call.caller.signer.publicKey, call.key, call.operation, call.input]);
     const digest = createHash("sha256").update(text).digest();
     const { begunAt, endsAt } = this.#findPeriod(digest.readUInt32BE(NONCE_BYTES), call.deadline - TIME_LIMIT_MS);

@@ -33,8 +33,8 @@ test("A request whose key is under way is told to come again", async () => {
 });
 
 test("After a final refusal, the copy that an earlier request has left behind cannot run", async () => {
-  const pay = (gateway) => gateway.ask("ann", "/calls/pay", { to: "c", cents: 7 }, "order 3");
-  const gateway = await start();
+  const { ask } = await start();
+  const pay = (input) => ask("ann", "/calls/pay", input, "order 3");
   // The node keeps the first copy to itself, as one that is cut off would.
   const copies: Uint8Array[] = [];
   const cut = vi.spyOn(CairnClient.prototype, "submit").mockImplementationOnce(async ({ bytes }) => {
@@ -42,9 +42,10 @@ test("After a final refusal, the copy that an earlier request has left behind ca
     throw new ClientError("OUTCOME_UNKNOWN", "the node does not answer");
   });
   onTestFinished(() => cut.mockRestore());
-  expect(await pay(gateway)).toMatchObject({ http: 503 });
+  expect(await pay({ to: "c", cents: 7 })).toMatchObject({ http: 503 });
   await app.submit.freeze({ to: "c", on: true });
-  expect(await pay(gateway)).toMatchObject({ http: 400, code: "FROZEN", detail: "c takes no payments" });
+  // The maps of many languages list their fields in another order after a restart.
+  expect(await pay({ cents: 7, to: "c" })).toMatchObject({ http: 400, code: "FROZEN", detail: "c takes no payments" });
   await app.submit.freeze({ to: "c", on: false });
   await node.client.submit(copies[0]);
   expect(await balanceOf("c")).toBe(0);
