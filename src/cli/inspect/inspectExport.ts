@@ -39,8 +39,8 @@ export async function inspectExport(source: ChainSource, flags: Flags["exportBlo
         { isPrivate },
       ),
     ).catch((error: unknown) => throwWriteError(out, error));
-    // Export the application code only if the export starts at the first block, as no other export can be imported.
-    if (from <= 1) await exportIsolatedCode(source, codes, out);
+    // An earlier export cannot have the code of an upgrade that came after it.
+    if (from <= 1 || codes.size > 0) await exportIsolatedCode(source, codes, out);
     if (json)
       printJson({ file: out, format, blocks, from, to: blocks === 0 ? null : to, more: isCut, ...(next && { next }) });
     else printError(`${blocks} blocks in ${out}`);

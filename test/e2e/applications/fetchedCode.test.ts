@@ -179,3 +179,18 @@ test("a node fetches the trusted code of its genesis, and does not run it withou
   await cairn(`code install b ${trusted.code}`);
   await reaches(await start(join(root, "b")), await write(a));
 });
+
+test("exports of consecutive periods have the code of an upgrade in a later one", { tags: ["release"] }, async () => {
+  const files = { one: isolatedToy(1, 1), two: isolatedToy(2, 2) };
+  const { root, cairn, places, installedIn } = await folderWith(files);
+  await cairn(`init a --application files/one ${places(0)}`);
+  cpSync(join(root, "a", "genesis.json"), join(root, "genesis.json"));
+  const a = await start(join(root, "a"));
+  const height = await write(a);
+  await cairn(`inspect ${a.url} export --to ${height} --out january`);
+  await cairn("producers propose a --application files/two");
+  await write(a);
+  await cairn(`inspect ${a.url} export --from ${height + 1} --out february`);
+  await cairn("import january february imported --genesis genesis.json");
+  expect(installedIn("imported").sort()).toEqual([files.one.code, files.two.code].sort());
+});
