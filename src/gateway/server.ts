@@ -126,7 +126,11 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
 
   serve("POST", "/calls/:name", async ({ request, caller, name: operation, deadline }) => {
     requirePermission(caller, operation);
-    return submit({ caller, operation, key: readKey(request), input: readInput(request.body), deadline });
+    const answer = await submit({ caller, operation, key: readKey(request), input: readInput(request.body), deadline });
+    const { result } = answer.body;
+    // An approval guard wraps the operation's result if the call needs no further approval.
+    if (!isObject(result) || result["missing"] !== 0 || !Array.isArray(result["approvedBy"])) return answer;
+    return ok({ ...answer.body, request: result["request"], result: result["result"] });
   });
   serve("POST", "/requests/:name/approve", async ({ request, caller, name, deadline }) => {
     const key = readKey(request);

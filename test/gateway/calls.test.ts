@@ -101,6 +101,14 @@ test("A call that needs approvals waits, and its repetition tells what has becom
   expect(await grant("grant 2", "e")).toMatchObject({ http: 400, code: "REQUEST_DECLINED" });
 });
 
+test("A call that completes its approvals has the operation's own result, as an approval has", async () => {
+  const { ask } = await start();
+  const grant = (caller: string) => ask(caller, "/calls/grant", { to: "both", cents: 4 }, "both");
+  const { request } = await grant("ann");
+  const done = { http: 200, status: "done", request, result: 4 };
+  expect([await grant("bob"), await grant("bob")]).toMatchObject([done, done]);
+});
+
 test("A second key for an input that waits already is refused, since only one payment follows", async () => {
   const { ask } = await start();
   const grant = (key: string) => ask("ann", "/calls/grant", { to: "twin", cents: 2 }, key);
