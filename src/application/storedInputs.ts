@@ -96,6 +96,12 @@ export function findReasonToEnd(handler: Handler | undefined, stored: StoredInpu
   return library.isIsolated ? findEnd(handler, stored) : undefined;
 }
 
+/** A request stores its input as it was sent, so a schema that may change its argument gets a copy in isolated code. */
+export function validateRequestInput(schema: Schema, sent: unknown): ValidationResult {
+  if (!library.isIsolated) return validate(schema, sent);
+  return tryValidate(schema, sent) ?? validate(schema, JSON.parse(JSON.stringify(sent)));
+}
+
 /** Says how the code reads a stored input, and whether it departs from the given fingerprint. */
 export function answerInputQuery(handler: Handler | undefined, stored: StoredInput, time: number): object {
   const departure = findEnd(handler, stored);

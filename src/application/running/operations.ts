@@ -1,12 +1,13 @@
 /** Runs an operation with its schema, its guard and its context. */
 import { type ExecutionContext, type ScreenContext, TransactionFailed } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
-import type { AdmissionContext, CallContext, Guard, Principal } from "../guard.ts";
+import { type AdmissionContext, type CallContext, type Guard, type Principal, takesNoApprovals } from "../guard.ts";
 import type { HistoryRecorder } from "../history/historyRecorder.ts";
 import type { NamedValue } from "../json.ts";
 import type { Parts } from "../parts.ts";
 import { isUnreservedScheduleKey, scheduleCall } from "../scheduling.ts";
 import { isPromise, type Schema, validate, type ValidationResult } from "../schema.ts";
+import { validateRequestInput } from "../storedInputs.ts";
 
 export interface Operation {
   readonly schema: Schema;
@@ -83,8 +84,10 @@ export function preallocateOperationCall(
     isAlone,
     principal: outer,
   };
+  const mayOpenRequest = guard && !nesting && !takesNoApprovals(guard);
   return (sent, known) => {
-    const read = known ?? validate(operation.schema, sent);
+    const check = mayOpenRequest && !scope.context.isScheduled ? validateRequestInput : validate;
+    const read = known ?? check(operation.schema, sent);
     input = "value" in read ? read.value : failInvalidInput(scope, name);
     if (!call) return next();
     call.input = input;

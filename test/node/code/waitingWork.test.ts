@@ -185,6 +185,14 @@ describe("In isolated code", () => {
   beforeEach(() => void (library.isIsolated = true));
   afterEach(() => void (library.isIsolated = false));
 
+  test("a schema that converts its argument in place converts the input of waiting work once", () => {
+    const double = (input: typeof INPUT) => Object.assign(input, { amount: 2 * input.amount });
+    const schema = z.preprocess(double, FIRST);
+    const begun = begin(schema);
+    expect(begun.chain.query.requestStatus({ request: begun.request })?.input).toEqual(INPUT);
+    expect(finish(begun, defineDesk(schema))).toEqual(payAll(1_600));
+  });
+
   describe.each(["fix", "new version"])("A %s", (kind) => {
     const tryAndFinish = (before: z.ZodType, after: z.ZodType, input: object) => {
       const begun = begin(before, input);
