@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { computeBackoffMs } from "../../base/backoff.ts";
-import { formatShortMessage } from "../client/errors.ts";
+import { ClientError, formatShortMessage } from "../client/errors.ts";
 import { formatCursor, parseCursor } from "../client/stream/cursor.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { Failure } from "../system/failure.ts";
@@ -106,12 +106,19 @@ export class Webhook {
         if (signal.aborted) return;
         if (this.trouble === undefined) attempt = 0;
         this.failures++;
-        this.#report(formatShortMessage(error));
+        this.#report(this.#describeError(error));
         await sleep(computeBackoffMs(FIRST_PAUSE_MS, PAUSE_MAX_MS, attempt), undefined, { signal }).catch(
           () => undefined,
         );
       }
     }
+  }
+
+  /** A stream's advice is for a client, which can read two chains at once and has the option `after`. */
+  #describeError(error: unknown): string {
+    if (!(error instanceof ClientError && error.code === "STREAM_OTHER_CHAIN")) return formatShortMessage(error);
+    const deliver = "To deliver events of the cursor's chain, set chain to its id, and list only its nodes";
+    return `${error.message.split(". ")[0]}. ${deliver}. To go on without them, delete ${this.#file}, and set from = 1`;
   }
 
   async #post({ name, cursor: _, time, ...event }: ChainEvent, signal: AbortSignal): Promise<void> {

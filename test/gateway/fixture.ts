@@ -55,9 +55,9 @@ export async function openBank(code = defineBank()) {
   const callers = toCaller("ann", ["pay", "grant", "bonus", "audit"]) + toCaller("bob", ["grant", "decline"]);
 
   /** Starts a gateway, which ends with the test. */
-  async function start(settings = head + callers) {
+  async function start(settings = head + callers, log = SILENT) {
     writeFileSync(join(dir, "gateway.toml"), settings);
-    const gateway = await startGateway(readGatewaySettings(join(dir, "gateway.toml")), SILENT);
+    const gateway = await startGateway(readGatewaySettings(join(dir, "gateway.toml")), log);
     let stopped: Promise<void> | undefined;
     const stop = () => (stopped ??= gateway.stop());
     onTestFinished(stop);

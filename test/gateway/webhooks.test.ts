@@ -1,11 +1,12 @@
 /** Webhooks, as a receiver with the package `standardwebhooks` gets them. */
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { Webhook } from "standardwebhooks";
 import { expect, onTestFinished, test } from "vitest";
+import { SILENT } from "../../src/system/logging.ts";
 import { openBank } from "./fixture.ts";
 
 const SECRET = `whsec_${Buffer.alloc(32, 7).toString("base64")}`;
@@ -39,7 +40,7 @@ test("Chosen events arrive singly and in order, and a restart goes on after the 
   await expect.poll(listCents).toEqual([1, 2, 3]);
   expect(taken[0]).toMatchObject({ type: "paid", data: { to: "Müller" }, timestamp: expect.stringMatching(/Z$/) });
   expect(new Set(taken.map(({ id }) => id)).size).toBe(3);
-  await expect.poll(() => readFileSync(join(dir, "cursors/first.txt"), "utf8")).toMatch(`${taken[2].height}`);
+  await expect.poll(() => readFileSync(join(dir, "cursors/first.txt"), "utf8")).toMatch(`${taken[2].height}@`);
   await gateway.stop();
   await pay(4);
   await start(head + settings);
@@ -63,6 +64,15 @@ test("A receiver that fails holds up only its own events, shows in health and me
   isDown = false;
   await expect.poll(failing.listCents).toEqual([5, 6, 7]);
   await expect.poll(() => read("/health")).toBe('{"hasNode":true,"heldUp":[]}');
+});
+
+test("A webhook whose cursor is on another chain is held up, and its log says what a gateway's operator can do", async () => {
+  const { settings } = await receive("other");
+  mkdirSync(join(dir, "cursors"), { recursive: true });
+  writeFileSync(join(dir, "cursors/other.txt"), "5@0123456789abcdef\n");
+  const lines: string[] = [];
+  await start(head + settings, { ...SILENT, write: (_level, _part, message) => void lines.push(message) });
+  await expect.poll(() => lines.join()).toMatch(/held up: .*set chain to its id, and list only its nodes.*other\.txt/);
 });
 
 test("A webhook can begin at an earlier block, and a damaged or shared cursor stops the start", async () => {
