@@ -37,7 +37,8 @@ export interface NewCollection<
   S extends boolean = boolean,
 > extends CollectionPart<V, K, I> {
   readonly isVersioned: H;
-  readonly hasSchema: S;
+  /** Exists only in the type. As a method's parameter, `S` keeps collections with and without a schema assignable. */
+  hasSchema?(has: S): void;
   /**
    * Adds an index for lookups with `by`. `of` returns an entry's index key, a `Set` of several keys, or null for none.
    */
@@ -123,7 +124,6 @@ function createCollectionPart(
     keyNames,
     schemas,
     isVersioned,
-    hasSchema: schemas !== undefined,
     index: (name: string, of: (value: never, key: never) => Indexed) => {
       requireValidName("index", name);
       if (Object.hasOwn(kept.indexes, name)) throw new TypeError(`index ${name}: it is defined twice`);

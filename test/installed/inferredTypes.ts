@@ -16,8 +16,6 @@ const shop = application("shop", {
   .operation("open", z.string(), (text) => text);
 true satisfies Equal<typeof shop.name, "shop">;
 true satisfies Equal<NonNullable<typeof shop.types>["codes"], "NO" | "NEVER">;
-for (const keyed of [shop.idempotencyKeys(), application("shop", {}).idempotencyKeys().failures("NO", "NEVER")])
-  true satisfies Equal<NonNullable<typeof keyed.types>["codes"], "NO" | "NEVER" | "IDEMPOTENCY_KEY_CONFLICT">;
 
 const keys = testChain(shop).state.parcels.by("weight").keys();
 true satisfies Equal<typeof keys, IterableIterator<readonly [number, number]>>;

@@ -142,4 +142,21 @@ true satisfies Equal<typeof result, string | undefined>;
 declare const counting: Guard<unknown, unknown, {}, { result: number }>;
 const counted = testChain(shop.operation("a", id, counting, () => text)).as().a({ id: "a" }).result;
 true satisfies Equal<typeof counted, { result: number }>;
+
+export const withRules = <A extends DefinedApplication<any, any, any, any, any>>(app: A): A => app.strict().idempotencyKeys();
+let keyed = application("keyed", {}).failures("POOR").operation("pay", id, () => 1);
+if (text) keyed = keyed.idempotencyKeys();
+if (request && "input" in request) request.missing satisfies number;
+let [checked, unchecked] = [collection(z.number()), collection<number>()];
+[checked, unchecked] = [unchecked, checked];
+const payers = [
+  new CairnClient("").for(application("a", {}).failures("POOR").idempotencyKeys().operation("pay", id, () => 1)),
+  new CairnClient("").for(application("a", {}).idempotencyKeys().failures("POOR").operation("pay", id, () => 1)),
+] as const;
+true satisfies Equal<ReturnType<(typeof payers)[0]["codeOf"]>, "POOR" | "IDEMPOTENCY_KEY_CONFLICT" | undefined>;
+true satisfies Equal<ReturnType<(typeof payers)[1]["codeOf"]>, "POOR" | "IDEMPOTENCY_KEY_CONFLICT" | undefined>;
+const paid = testChain(keyed.idempotencyKeys()).as().pay({ id: "a" }).result;
+true satisfies Equal<typeof paid, number>;
+const payer = testChain(keyed).as("ann");
+export const pay: typeof payer.pay = (...given) => payer.pay(...given);
 `;

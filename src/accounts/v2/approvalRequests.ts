@@ -87,13 +87,9 @@ export interface WaitingRequest extends Pick<
 /** A request as queries show it. `endHeight` is absent if no transaction has recorded the end. */
 export type RequestView =
   | WaitingRequest
-  | (Omit<EndedRequest, "endHeight"> & {
-      readonly request: string;
-      readonly endHeight?: number;
-      /** Present, with `input`, if the request is void only under the present code. Earlier code would revive it. */
-      readonly blockedBy?: string;
-      readonly input?: unknown;
-    });
+  | (Omit<EndedRequest, "endHeight"> & { readonly request: string; readonly endHeight?: number })
+  /** A request that is void only under the present code has `blockedBy`. Earlier code would revive it. */
+  | (Omit<WaitingRequest, "status"> & { readonly status: "void"; readonly endHeight?: never });
 
 /** Whether a request is unexpired at a moment: before its `expiresAt`, and preserved by every upgrade up to then. */
 export function isBeforeExpiry(request: OpenRequest, moment: Moment | undefined, state: View): boolean {
@@ -381,23 +377,15 @@ export function toRequestView(
   if (request.status !== "waiting") return { request: id, ...request };
   const { operation, requester, height, expiresAt, parties } = request;
   const status = computeStatus(request, state, now);
-  const ended = () => ({ operation, requester, height, ...(hasInbox(state) && listSignerNames(request)) });
-  if (status !== "waiting") return { request: id, status, ...ended() };
+  if (status !== "waiting")
+    return { request: id, status, operation, requester, height, ...(hasInbox(state) && listSignerNames(request)) };
   const change = findCodeChange?.(request);
-  if (change !== undefined)
-    return {
-      request: id,
-      status: "void",
-      ...ended(),
-      input: state.requestInputs.get(id)?.input,
-      blockedBy: change,
-    };
-  const blockedBy = findObstacle?.(id, request, state, now);
+  const blockedBy = change ?? findObstacle?.(id, request, state, now);
   const left = listRemainingParties(request, state);
   const approvals = listValidApprovals(request, left, state);
   return {
     request: id,
-    status,
+    status: change === undefined ? status : "void",
     operation,
     requester,
     height,

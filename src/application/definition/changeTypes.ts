@@ -36,13 +36,15 @@ type Widened<T, Depth extends readonly unknown[] = []> = T extends string
             ? { [F in keyof T as Exclude<F, symbol>]: Widened<T[F], [...Depth, 0]> }
             : T;
 
+type HasSchema<Part> = Part extends { hasSchema?(has: infer Has extends boolean): void } ? Has : false;
+
 /** A narrower value needs no conversion in a collection with a schema, because the trial checks its entries. */
 type NeedsChange<Old, New> =
   Old extends CollectionPart<infer W, infer L, infer _J>
     ? New extends CollectionPart<infer V, infer K, infer _I>
       ? [Fits<W, V>, L] extends [true, K]
         ? false
-        : New extends { readonly hasSchema: true }
+        : [HasSchema<New>] extends [true]
           ? [Fits<Widened<W>, Widened<V>>, Widened<L>] extends [true, Widened<K>]
             ? false
             : true

@@ -292,7 +292,7 @@ export class PredecessorChains {
    * 0 covers every expiry time.
    */
   readonly absentFrom: number;
-  /** What a lookup that finds nothing tells a client, which may be about to sign the transaction for this chain. */
+  /** A lookup that finds nothing reports this, because a client may be about to sign the transaction again. */
   readonly scope: PredecessorScope;
 
   private constructor(transactions: PredecessorTransactions | undefined, absentFrom: number, genesis: Genesis) {
