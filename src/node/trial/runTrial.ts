@@ -28,6 +28,7 @@ import {
   checkScheduledCalls,
   listWaitingCalls,
 } from "./pendingWorkChecks.ts";
+import { listTurnedBack } from "./revisitWatcher.ts";
 import { findMigrationMismatch, findMissingStoredVersion } from "./storageFormatChecks.ts";
 import { TrialChain } from "./trialChain.ts";
 import type { CollectionChange, TrialState } from "./trialState.ts";
@@ -102,6 +103,13 @@ export function runTrial(
     findMigrationMismatch(stored, () => [continueWith(loadInForce()), continueWith(application)], reportProgress);
   if (misfit !== undefined) return { state: "fails", height, because: misfit, corrupts: true };
 
+  const tryLoadInForce = (): Application | undefined => {
+    try {
+      return loadInForce();
+    } catch {
+      return undefined;
+    }
+  };
   let because: string | undefined;
   const unprepared = (error: unknown): void => {
     const isMissing = (Object(error) as { readonly code?: unknown }).code === MIGRATION_MISSING;
@@ -110,15 +118,19 @@ export function runTrial(
       : `its migration threw ${formatErrorWithLocation(error)}`;
   };
   const chain = new TrialChain({ ...setting, application, unprepared }, copy, place);
-  const { written, durationMs, longestStepMs, endMs, revisits, turnsBack } = state.watch(stored, () =>
-    chain.runUpgrade(),
-  );
+  const { written, durationMs, longestStepMs, endMs, revisits } = state.watch(stored, () => chain.runUpgrade());
   const continuesMigration = tried.application === decided.application && readMigrationProgress(stored) !== undefined;
   const revisited = new MisfitList(listsAll);
-  for (const key of revisits.keys()) revisited.add(describeMisfit(key, "is added by a loop, which then meets it"));
-  if (turnsBack) {
+  for (const key of revisits.met) revisited.add(describeMisfit(key, "is added by a loop, which then meets it"));
+  const turnedBack = new MisfitList(listsAll);
+  if (revisits.restored.size > 0) {
+    const before = tryLoadInForce()?.describe?.(decided.application).keyNames;
+    for (const key of listTurnedBack(revisits, state, before, application.describe?.(tried.application).keyNames))
+      turnedBack.add(describeMisfit(key, "has its old key again"));
+  }
+  if (turnedBack.found.count > 0) {
     const remedy = "Read the old entries before you write, as in: for (const [key, value] of [...totals.entries()])";
-    const why = `its migration meets entries that it has just written, and turns them back:${describeMisfits(revisited.found)}`;
+    const why = `its migration meets entries that it has just written, and turns them back:${describeMisfits(turnedBack.found)}`;
     return { state: "fails", height, because: `${why}\n${remedy}`, corrupts: true };
   }
   if (because !== undefined) return { state: "fails", height, because, ...(continuesMigration && { stalls: true }) };
@@ -141,7 +153,7 @@ export function runTrial(
     longestStepMs: Math.ceil(longestStepMs),
     collections: copy.countChanges(written.keys()),
     stopMs: Math.ceil(durationMs + COMMIT_TIME_FACTOR * endMs),
-    ...(revisits.size > 0 && { revisited: revisited.found }),
+    ...(revisits.met.size > 0 && { revisited: revisited.found }),
     ...(lateRepetitions.length > 0 && { lateRepetitions }),
     ...(requests && { requests }),
   };
@@ -155,11 +167,8 @@ export function runTrial(
   }
 
   const findInForce = () => {
-    try {
-      return { application: loadInForce(), state: stored, context: { ...context, version: from } };
-    } catch {
-      return undefined;
-    }
+    const inForce = tryLoadInForce();
+    return inForce && { application: inForce, state: stored, context: { ...context, version: from } };
   };
   const proposed = { application, state, context };
   const onChecked = (collection: string, done: number): void =>

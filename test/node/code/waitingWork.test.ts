@@ -426,12 +426,13 @@ test("Trusted code keeps its results, and the trial names the work that it would
 });
 
 describe("The trial of a migration", () => {
-  const totals = collection<number, [string, string]>();
+  const totals = collection<number, [string, string]>({ key: ["month", "name"] });
+  const swapped = collection<number, [string, string]>({ key: ["name", "month"] });
   const first = application("books", { totals }).genesis(z.null(), (_, state) => {
     for (const month of ["2026-04", "2026-05"]) for (const name of ["1st", "north"]) state.totals.set([month, name], 1);
   });
-  const swapKeys = (isCopied: boolean) =>
-    application("books", { totals }).upgradeFrom(
+  const swapKeys = (isCopied: boolean, declared = swapped) =>
+    application("books", { totals: declared }).upgradeFrom(
       first,
       { totals: "migrated" },
       {
@@ -446,10 +447,33 @@ describe("The trial of a migration", () => {
       },
     );
 
-  test("A loop that turns back its own entries fails, unlike a later loop that deletes one", () => {
+  test("A loop that turns entries back against their declared key fails, unlike a later loop that deletes one", () => {
     const because = expect.stringMatching(/meets entries that it has just written[^]*\["north","2026-04"\]/);
     expect(tryCode(first, swapKeys(false), foundState(first))).toMatchObject({ works: false, because });
     expect(tryCode(first, swapKeys(true), foundState(first))).toMatchObject({ works: true });
+  });
+
+  test("A loop that turns entries back passes with a warning if the declaration cannot show a mistake", () => {
+    const trial = tryCode(first, swapKeys(false, collection<number, [string, string]>()), foundState(first));
+    expect(trial).toMatchObject({ works: true, revisited: { count: 2 } });
+  });
+
+  test("A loop that restores the entries which it has put aside passes with a warning", () => {
+    const next = application("books", { totals }).upgradeFrom(
+      first,
+      { totals: "migrated" },
+      {
+        *migrate(state) {
+          for (const [[month, name], cents] of state.totals.entries()) {
+            state.totals.delete([month, name]);
+            if (!month.startsWith("aside ")) state.totals.set([`aside ${month}`, name], cents);
+            else state.totals.set([month.slice("aside ".length), name.replace("1st", "first")], cents);
+            yield;
+          }
+        },
+      },
+    );
+    expect(tryCode(first, next, foundState(first))).toMatchObject({ works: true, revisited: { count: 4 } });
   });
 
   test("A loop that works off its own entries passes with a warning", () => {
