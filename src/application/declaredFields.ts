@@ -17,18 +17,21 @@ export interface JsonSchema {
   readonly $defs?: Readonly<Record<string, JsonSchema>>;
   readonly const?: unknown;
   readonly default?: unknown;
+  readonly readOnly?: boolean;
 }
 
 export interface DeclaredFields {
   readonly optional: ReadonlySet<string>;
-  /** Undefined if the schema has no loose object. */
-  readonly loose: Level | undefined;
+  /** Undefined if the schema has no loose object and no record. */
+  readonly top: Level | undefined;
   /** Whether the schema gives every value a type, so that it passes none on unread. */
   readonly isClosed: boolean;
+  /** Whether the schema may freeze a part of its argument. */
+  readonly mayFreeze: boolean;
 }
 
 /** The fields at one path, in all variants of a union. */
-interface Level {
+export interface Level {
   readonly fields: Record<string, Level>;
   /** The values of a record. */
   rest?: Level;
@@ -47,7 +50,7 @@ export function resolveReference({ $ref }: JsonSchema, root: JsonSchema): JsonSc
 /** @param keepsSurplus whether an object is loose unless it says otherwise, as in ArkType */
 export function listDeclaredFields(root: JsonSchema, keepsSurplus: boolean): DeclaredFields {
   const [optional, top, open] = [new Set<string>(), makeLevel(), new Set([root])];
-  let [references, hasLoose, isClosed] = [0, false, true];
+  let [references, hasLoose, hasRecord, isClosed, hasReadOnly] = [0, false, false, true, false];
   const add = (json: JsonSchema | boolean | undefined, level: Level, path: string): void => {
     if (typeof json !== "object" || !json) return;
     const { properties, required = [], additionalProperties: rest = keepsSurplus } = json;
@@ -57,10 +60,12 @@ export function listDeclaredFields(root: JsonSchema, keepsSurplus: boolean): Dec
     }
     if (properties && rest) hasLoose = level.isLoose = true;
     else if (typeof rest === "object") add(rest, (level.rest ??= makeLevel()), `${path}.*`);
+    if (level.rest) hasRecord = true;
     add(json.items, level, path);
     const variants = json.anyOf ?? json.oneOf ?? json.allOf;
     for (const each of variants ?? json.prefixItems ?? []) add(each, level, path);
     if (!json.type && !variants) isClosed = false;
+    if (json.readOnly) hasReadOnly = true;
     const target = resolveReference(json, root);
     if (target === undefined || open.has(target) || references++ >= REFERENCES_MAX) return;
     open.add(target);
@@ -68,7 +73,8 @@ export function listDeclaredFields(root: JsonSchema, keepsSurplus: boolean): Dec
     open.delete(target);
   };
   add(root, top, "");
-  return { optional, loose: hasLoose ? top : undefined, isClosed: isClosed && !hasLoose };
+  isClosed &&= !hasLoose;
+  return { optional, top: hasLoose || hasRecord ? top : undefined, isClosed, mayFreeze: hasReadOnly && !isClosed };
 }
 
 /** Lists the paths of the fields that a loose object does not declare. */

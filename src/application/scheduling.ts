@@ -9,7 +9,7 @@ import {
 import { MISSED_RUN_RULES, PIECE_RULES } from "../../chain/versions.ts";
 import { findNonJsonValue } from "./json.ts";
 import { type Schema, validate } from "./schema.ts";
-import { library, makeFingerprint, toWhitespace } from "./storedInputs.ts";
+import { library, makeFingerprint } from "./storedInputs.ts";
 
 /** The `source` property by which the `repeating` guard is recognized. */
 export const REPEATING_GUARD_SOURCE = "cairn/repeating";
@@ -50,7 +50,7 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
   if (operation === undefined) failInvalidSchedule(`a scheduled call: there is no operation ${name}`);
   const repeats = operation.guard?.source === REPEATING_GUARD_SOURCE;
   if (repeats) requireValidRepeatingCall(call, rules);
-  const { json, fingerprint } = toStoredInput(name, operation.schema, input, context.time);
+  const { json, fingerprint } = toStoredInput(name, operation.schema, input, context);
   const payload = `{"${name}":${json}}`;
   if (repeats && rules >= MISSED_RUN_RULES) tryTimeFunction(operation, Math.max(Math.ceil(at), context.time), input);
   const hasKinds = rules >= PIECE_RULES;
@@ -73,7 +73,7 @@ export function scheduleWithFingerprint(
   terms: CallTerms,
 ): ReturnType<Scheduler["schedule"]> {
   if (fingerprint === undefined) return scheduler.schedule(key, at, payload, terms);
-  const refusal = scheduler.schedule(key, at, payload + toWhitespace(fingerprint), terms);
+  const refusal = scheduler.schedule(key, at, payload + fingerprint, terms);
   return refusal?.code === "INVALID_SCHEDULE" ? scheduler.schedule(key, at, payload, terms) : refusal;
 }
 
@@ -87,10 +87,10 @@ export function toStoredInput(
   name: string,
   schema: Schema,
   input: unknown,
-  time: number,
+  context: Pick<ExecutionContext, "time" | "version">,
 ): { readonly json: string; readonly fingerprint?: string } {
   const json = library.isIsolated ? tryStringify(input) : undefined;
-  const fingerprint = json && makeFingerprint(schema, input, json, time);
+  const fingerprint = json && makeFingerprint(schema, input, json, context);
   return fingerprint ? { json: json as string, fingerprint } : { json: stringifyInput(name, schema, input) };
 }
 

@@ -1,22 +1,59 @@
 /** Stores and checks the fingerprints (`inputFingerprints.ts`) of waiting work: approval requests, scheduled calls and jobs. */
 import { type Guard, takesNoApprovals } from "./guard.ts";
+import { type Differences, findDifferences } from "./inputDifferences.ts";
 import {
+  type Declaration,
   findDeparture,
-  findDifferences,
   getDeclaration,
   readFingerprintTime,
+  toDigits,
   toFingerprint,
 } from "./inputFingerprints.ts";
 import { callAtTime } from "./running/fixedClock.ts";
 import { type Schema, validate, type ValidationResult } from "./schema.ts";
-import { tryValidate } from "./shortcuts.ts";
+import { tryPreview, tryValidate } from "./shortcuts.ts";
 import { listUncheckedFields, stringifyOutput } from "./unknownFields.ts";
 
 /**
  * Only isolated code makes and checks fingerprints, because its file contains this library. Trusted code runs with the
  * library of each node, so it must compute the same results as earlier releases.
  */
-export const library = { isIsolated: false };
+export const library = {
+  isIsolated: false,
+  /** Gives the number by which the running file names itself (`runtime/loading/codeNumber.ts`), if all nodes run that file. */
+  readCodeNumber: (): number | undefined => undefined,
+};
+
+/** A stamp has the length of two paths, so a fingerprint's readers need not tell it from those. */
+const STAMP_DIGITS = 24;
+/** The stamp of code without a number, whose work is always checked. */
+const NO_STAMP = " ".repeat(STAMP_DIGITS);
+
+let latestStamp = { number: undefined as number | undefined, version: 0, stamp: NO_STAMP };
+
+/** Returns the end of the fingerprints that a version of the running file stores. */
+export function makeStamp(version: number): string {
+  const number = library.readCodeNumber();
+  if (number === undefined) return NO_STAMP;
+  if (number !== latestStamp.number || version !== latestStamp.version)
+    latestStamp = { number, version, stamp: toDigits(number >>> 8) + toDigits((number << 16) ^ version) };
+  return latestStamp.stamp;
+}
+
+/** Whether the running code has stored a fingerprint, or a payload that ends with one. It then reads the input as before. */
+export function hasOwnStamp(fingerprint: string, version: number): boolean {
+  const stamp = makeStamp(version);
+  return stamp !== NO_STAMP && fingerprint.endsWith(stamp);
+}
+
+export function replaceStamp(fingerprint: string, version: number): string {
+  return fingerprint.slice(0, -STAMP_DIGITS) + makeStamp(version);
+}
+
+interface Moment {
+  readonly time: number;
+  readonly version: number;
+}
 
 /** The query by which the trial of an upgrade calls {@link answerInputQuery} for a list of {@link StoredInput}. */
 export const INPUT_QUERY = "cairn.inputs";
@@ -39,22 +76,25 @@ interface Handler {
  * Returns the fingerprint of new work; undefined if the schema refuses its input, or JSON cannot represent that.
  * @param json the input as text, because a schema may change its argument
  */
-export function makeFingerprint(schema: Schema, input: unknown, json: string, time: number): string | undefined {
+export function makeFingerprint(schema: Schema, input: unknown, json: string, now: Moment): string | undefined {
   const declaration = getDeclaration(schema);
   // A compiled schema leaves its argument alone, and the steps of the saved copy pay for the comparison.
-  const compiled = declaration.isClosed ? tryValidate(schema, input) : undefined;
-  let found = compiled && findDifferences(input, compiled.value);
-  // JSON writes an undefined element as null, which the schema may read differently.
-  if (!found || (Object.keys(found.changed).length > 0 && json.includes("null"))) {
-    const read = validate(schema, JSON.parse(json));
-    found = "value" in read ? findDifferences(input, read.value) : undefined;
-  }
-  return found?.isJson ? toFingerprint(declaration, found, time) : undefined;
+  const compiled = declaration.mayFreeze ? undefined : tryValidate(schema, input);
+  let found = compiled && findDifferences(input, compiled.value, declaration.top, !declaration.isClosed);
+  found ??= compareWithCopy(schema, declaration, input, json);
+  // JSON has null for an undefined element, or nothing, which the schema may read differently.
+  if (found?.isJson && found.hasGap) found = compareWithCopy(schema, declaration, JSON.parse(json), json);
+  return found?.isJson ? toFingerprint(declaration, found, now.time) + makeStamp(now.version) : undefined;
+}
+
+function compareWithCopy(schema: Schema, { top }: Declaration, input: unknown, json: string): Differences | undefined {
+  const read = tryPreview(schema, json) ?? validate(schema, JSON.parse(json));
+  return "value" in read ? findDifferences(input, read.value, top) : undefined;
 }
 
 /** Returns the member to store beside the input of a request; none in trusted code. */
-export function makeRequestFingerprint({ schema }: Handler, input: unknown, time: number): { fingerprint?: string } {
-  const fingerprint = library.isIsolated && makeFingerprint(schema, input, JSON.stringify(input), time);
+export function makeRequestFingerprint({ schema }: Handler, input: unknown, now: Moment): { fingerprint?: string } {
+  const fingerprint = library.isIsolated && makeFingerprint(schema, input, JSON.stringify(input), now);
   return fingerprint ? { fingerprint } : {};
 }
 
@@ -73,13 +113,14 @@ export function readWaitingInput(
   if (!read || "problem" in read) return { problem: "the present code refuses its input" };
   if (fingerprint === undefined) return read;
   const declaration = getDeclaration(schema as Schema);
-  const departure = findDeparture(declaration, findDifferences(input, read.value), fingerprint);
+  const check = (output: unknown) =>
+    findDeparture(declaration, findDifferences(input, output, declaration.top), fingerprint);
+  const departure = check(read.value);
   if (departure === undefined) return read;
   // A schema that reads the clock is the same as before if it gives the same output at the same time.
   const time = readFingerprintTime(fingerprint);
   const then = time === undefined ? undefined : callAtTime(time, () => validate(schema as Schema, copy()));
-  if (then && "value" in then && !findDeparture(declaration, findDifferences(input, then.value), fingerprint))
-    return read;
+  if (then && "value" in then && !check(then.value)) return read;
   return { problem: `the present code ${departure} its input` };
 }
 
@@ -110,8 +151,8 @@ export function answerInputQuery(handler: Handler | undefined, stored: StoredInp
   const [output] = JSON.parse(stringifyOutput(read.value) ?? "[]") as unknown[];
   const { schema } = handler as Handler;
   const declaration = getDeclaration(schema);
-  const found = findDifferences(stored.input, read.value);
-  const added = Object.keys(found.added);
+  const found = findDifferences(stored.input, read.value, declaration.top);
+  const added = Object.keys(found.added ?? {});
   return {
     output,
     fingerprint: toFingerprint(declaration, found, time),
@@ -125,17 +166,7 @@ export function answerInputQuery(handler: Handler | undefined, stored: StoredInp
   };
 }
 
-/**
- * Returns a fingerprint as the end of a call's payload. The chain keeps nothing else for an application, so the digits
- * follow the JSON as whitespace, which all readers and the code of earlier releases skip.
- */
-export function toWhitespace(fingerprint: string): string {
-  if (fingerprint === "0") return " ";
-  return fingerprint.replaceAll("0", " ").replaceAll("1", "\t").replaceAll("2", "\n").replaceAll("3", "\r");
-}
-
+/** Returns the fingerprint with which the payload of a call ends. */
 export function readCallFingerprint(payload: string): string | undefined {
-  const end = payload.slice(payload.lastIndexOf("}") + 1);
-  if (end.length < 2) return end === "" ? undefined : "0";
-  return end.replaceAll(" ", "0").replaceAll("\t", "1").replaceAll("\n", "2").replaceAll("\r", "3");
+  return payload.slice(payload.lastIndexOf("}") + 1) || undefined;
 }

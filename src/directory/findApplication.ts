@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { APPLICATION_NAMES, applicationByName } from "../runtime/loading/applicationByName.ts";
-import { noteFirstFile, noteReplacedFile } from "../runtime/isolation/earlierFiles.ts";
+import { noteFirstFile, noteReplacedFile } from "../runtime/isolation/replacedFiles.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { listCodeHashesByAge, findFetchableGenesisCode, findCode } from "./codeFiles.ts";
 import type { GenesisFile } from "./genesisFile.ts";

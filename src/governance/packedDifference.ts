@@ -4,6 +4,7 @@
  */
 import { posix } from "node:path";
 import type { AnyNode } from "acorn";
+import { computeCodeNumber, readCodeNumber, replaceCodeNumber } from "../runtime/loading/codeNumber.ts";
 import type { PackedContent, PackedModule } from "../runtime/loading/packedFile.ts";
 import { toJavaScript } from "../runtime/packing/guestLibrary.ts";
 import { getFrozenVersion, toFrozenPath, TYPES_MODULE } from "../runtime/packing/reviewLayout.ts";
@@ -50,7 +51,7 @@ export function summarizeDifference(current: PackedContent, proposed: PackedCont
 
 /** Lists the files that differ, without the frozen copies that equal the chain's code for their version. */
 export function diffFiles(current: PackedContent, proposed: PackedContent): FileDifference[] {
-  const [before, after] = [listFiles(current), listFiles(proposed)];
+  const [before, after] = [listFiles(hideCodeNumber(current)), listFiles(hideCodeNumber(proposed))];
   const originals = new Map([...before.values()].map((each) => [toPathOnceFrozen(current, each.path), each]));
   const pairs = [...after.values()].map((to) => {
     const from = before.get(to.path) ?? originals.get(toPathOnceFrozen(current, to.path));
@@ -64,6 +65,13 @@ export function diffFiles(current: PackedContent, proposed: PackedContent): File
     const lines = diffLines(formatFile(current, from), formatFile(proposed, to));
     return from && to && lines.every(([mark]) => mark === " ") ? [] : { from: from?.path, to: to?.path, lines };
   });
+}
+
+/** The number of a file follows from its code, so a reviewer needs to see only a false one. */
+function hideCodeNumber(packed: PackedContent): PackedContent {
+  const number = readCodeNumber(packed);
+  const isTrue = number !== undefined && number === computeCodeNumber(packed, TYPES_MODULE);
+  return isTrue ? replaceCodeNumber(packed, "<the number of this code>") : packed;
 }
 
 /** Lists the files in which a frozen copy differs; undefined if the code in force lacks that version. */

@@ -449,7 +449,7 @@ export function accounts<
       .query("requestStatus", object({ request }), (input, state, { now, version }) => {
         const stored = state.operationRequests.get(input.request);
         const findChange = ({ operation }: { readonly operation: string }) =>
-          findCodeChange(input.request, currentCall.operations?.get(operation), state);
+          findCodeChange(input.request, currentCall.operations?.get(operation), state, version);
         return stored === undefined
           ? null
           : toRequestView(input.request, stored, state, { time: now, version }, findObstacle, findChange);

@@ -20,7 +20,13 @@ import {
 } from "../../application/running/operations.ts";
 import { prepareRollback, toItemFailure } from "../../application/running/runBatchItems.ts";
 import { validate } from "../../application/schema.ts";
-import { findReasonToEnd, library, makeRequestFingerprint, readWaitingInput } from "../../application/storedInputs.ts";
+import {
+  findReasonToEnd,
+  hasOwnStamp,
+  library,
+  makeRequestFingerprint,
+  readWaitingInput,
+} from "../../application/storedInputs.ts";
 import { dropUnknownFields } from "../../application/unknownFields.ts";
 import type { RoleOf } from "../v1/guards.ts";
 import { getAccount, toCaller, getNextChangeNumber, requireSigner } from "./members.ts";
@@ -389,7 +395,7 @@ export function findPostUpgradeRejection(
 
 export function storeRequestInput(id: string, name: string, input: unknown, state: State, context: CallContext): void {
   const operation = findOperation(context, name) as Operation;
-  state.requestInputs.set(id, { input, ...makeRequestFingerprint(operation, input, context.time) });
+  state.requestInputs.set(id, { input, ...makeRequestFingerprint(operation, input, context) });
 }
 
 /** Returns a failure code if isolated code has no operation that takes a request's approvals. */
@@ -398,9 +404,15 @@ export function findLostOperation(operation: Operation | undefined): string | un
 }
 
 /** Returns a failure code if isolated code cannot run a request, or only with another input than the approved one. */
-export function findCodeChange(id: string, operation: Operation | undefined, state: View): string | undefined {
+export function findCodeChange(
+  id: string,
+  operation: Operation | undefined,
+  state: View,
+  version: number,
+): string | undefined {
   if (!library.isIsolated) return undefined;
   const stored = { kind: "request", name: id, input: null, ...state.requestInputs.get(id) } as const;
+  if (hasOwnStamp(stored.fingerprint ?? "", version)) return undefined;
   return findLostOperation(operation) ?? (findReasonToEnd(operation, stored) && "INVALID_INPUT");
 }
 
@@ -426,7 +438,7 @@ export function findRequestBlocker(
   try {
     const { input, fingerprint } = state.requestInputs.get(id) ?? {};
     const read =
-      fingerprint && library.isIsolated
+      fingerprint && library.isIsolated && !hasOwnStamp(fingerprint, now.version)
         ? readWaitingInput(operation.schema, input, fingerprint)
         : validate(operation.schema, input);
     if ("problem" in read) return "INVALID_INPUT";
@@ -553,7 +565,7 @@ export function runWithApprovals(
   mayUndo = false,
 ): Approval | Voided {
   const operation = findOperation(context, request.operation);
-  const reason = findCodeChange(id, operation, state);
+  const reason = findCodeChange(id, operation, state, context.version);
   if (reason !== undefined) return { status: "void", request: id, reason };
   // Only running an application's own guard shows whether it wraps one that takes approvals.
   const savepoint = mayUndo && !("rule" in (operation?.guard ?? {})) && getExecutionContext(context).savepoint;

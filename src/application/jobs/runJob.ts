@@ -16,7 +16,7 @@ import {
   type TransactionScope,
 } from "../running/operations.ts";
 import { validate } from "../schema.ts";
-import { library, readWaitingInput } from "../storedInputs.ts";
+import { hasOwnStamp, library, readWaitingInput } from "../storedInputs.ts";
 import { convertTotal, findJob } from "./definition.ts";
 import { startTrackingMovedEntries, readMovedKeys } from "./movedEntries.ts";
 import { Piece } from "./pieces.ts";
@@ -105,7 +105,7 @@ function runJobPiece({ scope, parts, access, events }: PieceEnvironment, record:
     parts,
     scope.state,
     record,
-    library.isIsolated,
+    library.isIsolated && !hasOwnStamp(record.fingerprint ?? "", version),
   );
   // Restart from the beginning, because a new version may order the index differently. The visited set prevents
   // repeats.

@@ -66,7 +66,7 @@ export class StoredJob implements Job<unknown, unknown> {
         "INVALID_SCHEDULE",
         `job ${name}: start takes an id as text of at most ${ID_MAX_BYTES} bytes, and an input`,
       );
-    const { json, ...fingerprint } = toStoredInput(name, this.#job.schema, given, context.time);
+    const { json, ...fingerprint } = toStoredInput(name, this.#job.schema, given, context);
     const input: unknown = JSON.parse(json);
     if (this.#readRecord(id) !== undefined)
       failTransaction(

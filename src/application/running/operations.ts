@@ -27,8 +27,8 @@ export interface TransactionScope {
   readonly context: ExecutionContext;
   /** The identity as which the running operation acts, if a guard has set one in place of the signer. */
   principal: Principal | undefined;
-  /** The payload of the running scheduled call, if it has a fingerprint. */
-  checkedPayload?: string;
+  /** The payload of the running scheduled call, in isolated code. */
+  callPayload?: string;
 }
 
 /** The values that `context.call` passes to a nested operation. */

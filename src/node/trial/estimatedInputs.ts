@@ -4,13 +4,8 @@
  */
 import { z } from "zod";
 import { type JsonSchema, resolveReference } from "../../application/declaredFields.ts";
-import {
-  type Declaration,
-  findDeparture,
-  findDifferences,
-  toDeclaration,
-  toFingerprint,
-} from "../../application/inputFingerprints.ts";
+import { findDifferences } from "../../application/inputDifferences.ts";
+import { type Declaration, findDeparture, toDeclaration, toFingerprint } from "../../application/inputFingerprints.ts";
 import { NO_STATE } from "../../application/jobs/jobRecords.ts";
 import { DEPTH_MAX, encodePayload } from "../../application/json.ts";
 import type { StoredInput } from "../../application/storedInputs.ts";
@@ -44,7 +39,7 @@ export function estimateReviews(subject: Subject | undefined, inputs: readonly S
     if (problem !== undefined) return { problem };
     const { json = {}, declaration = toDeclaration({}) } = (isDescribed && operations?.get(name)) || {};
     const output = tolerate(() => applySchema(json, input, ignoresFields), input);
-    const found = findDifferences(input, output);
+    const found = findDifferences(input, output, declaration.top, true);
     const departure = fingerprint && findDeparture(declaration, found, fingerprint);
     return {
       output,

@@ -21,8 +21,11 @@ interface ZodSchema {
 }
 
 /** Zod's definition of a schema. It has only the members of its type. */
-interface ZodDefinition extends Readonly<Record<"element" | "keyType" | "valueType" | "innerType", ZodSchema>> {
+interface ZodDefinition extends Readonly<
+  Record<"element" | "keyType" | "valueType" | "innerType" | "in" | "out", ZodSchema>
+> {
   readonly type: string;
+  readonly check?: string;
   readonly checks?: readonly ZodSchema[];
   readonly shape: Readonly<Record<string, ZodSchema>>;
   readonly catchall?: ZodSchema;
@@ -33,10 +36,14 @@ interface ZodDefinition extends Readonly<Record<"element" | "keyType" | "valueTy
 
 const INVALID = Symbol.for("zod.compile.invalid");
 const parsers = new WeakMap<Schema, Parser>();
+/** The parsers of schemas with refinements or conversions. No operation gets their output (see {@link tryPreview}). */
+const previewParsers = new WeakMap<Schema, Parser>();
 
 /** The remaining budget for compiling. Each nested schema costs one unit. */
 interface CompileBudget {
   left: number;
+  /** Whether the schemas are compiled for {@link tryPreview}. */
+  isPreview?: boolean;
 }
 
 export function compileSchema(schema: Schema, libraries: readonly Zod[], budget: CompileBudget): void {
@@ -46,7 +53,8 @@ export function compileSchema(schema: Schema, libraries: readonly Zod[], budget:
   // Skip a schema whose `validate` the application has replaced, because compiled code would bypass the replacement.
   if (String(schema["~standard"].validate) !== String(zod.string()["~standard"].validate)) return;
   try {
-    if (isDeclarativeSchema(schema as never, [], budget)) parsers.set(schema, zod.core.compileFn(schema));
+    if (isDeclarativeSchema(schema as never, [], budget))
+      (budget.isPreview ? previewParsers : parsers).set(schema, zod.core.compileFn(schema));
   } catch {
     // Some schemas cannot be compiled, such as those that coerce.
   }
@@ -62,13 +70,21 @@ const DEPTH_MAX = 16;
 function isDeclarativeSchema(schema: ZodSchema, outer: readonly ZodSchema[], budget: CompileBudget): boolean {
   if (--budget.left < 0 || outer.length === DEPTH_MAX || outer.includes(schema)) return false;
   const { def } = schema._zod;
-  if (def.checks?.length && !TYPES_WITH_CHECKS.test(def.type)) return false;
-  const checks = [def, ...(def.checks ?? []).map((check) => check._zod.def)];
+  // Zod also calls the functions of a variant that it rejects, and compiled code does not.
+  const mayCall =
+    budget.isPreview && outer.every(({ _zod }) => _zod.def.type !== "union" || "discriminator" in _zod.def);
+  const isBuiltIn = (check: ZodDefinition): boolean => !mayCall || check.check !== "custom";
+  const checks = [def, ...(def.checks ?? []).map((check) => check._zod.def).filter(isBuiltIn)];
+  if (checks.length > 1 && !TYPES_WITH_CHECKS.test(def.type)) return false;
   if (checks.some((check) => hasCustomValidator(check, def.type) || isMiscompiledCheck(check))) return false;
   // Zod also freezes the input of a variant that it rejects, and compiled code does not.
   if (def.type === "readonly" && outer.some((each) => each._zod.def.type === "union")) return false;
   const path = [...outer, schema];
-  return listInnerSchemas(def)?.every((inner) => isDeclarativeSchema(inner, path, budget)) === true;
+  const converted = def.type === "pipe" ? [def.in, def.out] : def.type === "transform" ? [] : undefined;
+  return (
+    ((mayCall && converted) || listInnerSchemas(def))?.every((inner) => isDeclarativeSchema(inner, path, budget)) ===
+    true
+  );
 }
 
 function hasCustomValidator(definition: object, type: string): boolean {
@@ -109,8 +125,22 @@ function listInnerSchemas(def: ZodDefinition): readonly ZodSchema[] | undefined 
   return LEAF_TYPES.test(def.type) ? [] : undefined;
 }
 
-export function tryValidate(schema: Schema, input: unknown): { readonly value: unknown } | undefined {
-  const parse = parsers.get(schema);
+/**
+ * Validates the input of new waiting work with a compiled schema that runs the application's functions. The saved steps pay
+ * for the fingerprint. The work itself gets its input from the original schema, which also judges what this one rejects.
+ */
+export function tryPreview(schema: Schema, json: string): { readonly value: unknown } | undefined {
+  return previewParsers.has(schema) ? tryValidate(schema, JSON.parse(json), previewParsers) : undefined;
+}
+
+export const isCompiled = (schema: Schema): boolean => parsers.has(schema);
+
+export function tryValidate(
+  schema: Schema,
+  input: unknown,
+  from?: typeof parsers,
+): { readonly value: unknown } | undefined {
+  const parse = (from ?? parsers).get(schema);
   if (!parse) return undefined;
   try {
     const value = parse(input);

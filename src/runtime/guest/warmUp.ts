@@ -4,7 +4,7 @@
  */
 import { getDeclaration } from "../../application/inputFingerprints.ts";
 import { toJsonSchema, type Schema, validate } from "../../application/schema.ts";
-import { compileSchema, type Zod } from "./compiledSchemas.ts";
+import { compileSchema, isCompiled, type Zod } from "./compiledSchemas.ts";
 
 /** Maximum number of union variants, and maximum nesting depth, for which sample inputs are generated. */
 const VARIANTS_MAX = 8;
@@ -50,7 +50,7 @@ function estimateWarmUpCost(json: unknown): number {
   return text.split('":').length / 2 + text.length / 500;
 }
 
-type Schemas = Readonly<Record<"operations" | "queries", readonly Schema[]>>;
+type Schemas = Readonly<Record<"operations" | "queries" | "jobs", readonly Schema[]>>;
 
 /**
  * Validates sample inputs with every operation schema of the newest version, and initializes the built-ins. Other schemas
@@ -58,7 +58,7 @@ type Schemas = Readonly<Record<"operations" | "queries", readonly Schema[]>>;
  * @param previous those of the version before, which serves while a migration builds
  */
 export function warmUp(newest: Schemas, previous: Schemas | undefined, zods: readonly Zod[]): void {
-  const budget = { left: WORK_MAX };
+  const budget = { left: WORK_MAX, isPreview: false };
   const prepare = (schemas: readonly Schema[], required: number): void => {
     for (const [index, schema] of schemas.entries()) {
       const json = toJsonSchema(schema) ?? {};
@@ -76,6 +76,14 @@ export function warmUp(newest: Schemas, previous: Schemas | undefined, zods: rea
       [...previous.operations, ...previous.queries].filter((schema) => !own.has(schema)),
       0,
     );
+  if (budget.left > 0)
+    prepare(
+      newest.jobs.filter((schema) => !own.has(schema)),
+      0,
+    );
+  budget.isPreview = true;
+  for (const schema of new Set([...newest.operations, ...newest.jobs]))
+    if (budget.left > 0 && !isCompiled(schema)) compileSchema(schema, zods, budget);
   for (const name of Object.getOwnPropertyNames(globalThis)) {
     const builtIn = Object(Reflect.get(globalThis, name)) as { readonly prototype?: object };
     for (const each of [builtIn, builtIn.prototype ?? {}]) Object.getOwnPropertyDescriptors(each);

@@ -25,7 +25,7 @@ import { createHostFunctions, type CallCapabilities } from "./hostFunctions.ts";
 import type { RuntimeCallCache, Meter } from "./runtimeCallCache.ts";
 import { loadProgram } from "./largeStackLoading.ts";
 import { initializeWithoutClock } from "./genesisClockCheck.ts";
-import { isEarlierFile } from "./earlierFiles.ts";
+import { findReplacedNumber } from "./replacedFiles.ts";
 import { parseGuestResponse, requireSuccessReceipt, unwrapGuestResponse } from "./guestResponses.ts";
 import { memoizeOnDisk, type IsolatedCode, getMachine } from "./loadMachine.ts";
 import type { Host, Machine } from "./machine.ts";
@@ -219,7 +219,7 @@ class IsolatedApplication implements IsolatedCallHandle {
             rules,
             ...(place ? [place.height, place.time] : []),
             ...(place?.code ? [place.code] : []),
-            ...(place?.code && this.#standsForEarlierFile(place.code) ? [true] : []),
+            ...(place?.code && findReplacedNumber(place.code, code) === true ? [true] : []),
           ],
           {
             rules,
@@ -300,10 +300,6 @@ class IsolatedApplication implements IsolatedCallHandle {
     }
   }
 
-  #standsForEarlierFile(named: string | undefined): boolean {
-    return isEarlierFile(named) && !isEarlierFile(this.#isolated.code);
-  }
-
   #executeTransaction(...[payload, state, context]: Parameters<Application["execute"]>): Uint8Array {
     const { version, height, time, author, view, rules, isScheduled = false, scheduler, transactionId } = context;
     const operations = this.#watcher && readOperations(decodeJson(payload));
@@ -314,7 +310,8 @@ class IsolatedApplication implements IsolatedCallHandle {
       const facts = [version, height, time, author, view, rules, isScheduled];
       // A further fact takes steps, which old blocks must keep.
       if (context.isCodeUnnamed && rules >= INHERITANCE_RULES) facts.push(true);
-      if (this.#standsForEarlierFile(context.producers.code)) facts[8] = true;
+      const replaced = findReplacedNumber(context.producers.code, this.#isolated.code);
+      if (replaced !== undefined) facts[8] = replaced;
       const proposeProducers = this.#isolated.changesProducers ? context.proposeProducers.bind(context) : undefined;
       const reach = {
         read: state,

@@ -11,11 +11,13 @@ import type {
   StateAccess,
   StateView,
 } from "../../../chain/execution/application.ts";
+import { INHERITANCE_RULES } from "../../../chain/versions.ts";
 import { library } from "../../application/storedInputs.ts";
-import { isEarlierFile } from "../isolation/earlierFiles.ts";
-import { ISOLATE } from "../isolation/isolatedApplication.ts";
+import { findIsolatedCallHandle, ISOLATE } from "../isolation/isolatedApplication.ts";
+import { findReplacedNumber } from "../isolation/replacedFiles.ts";
 import { STOP_CODES, Stopped } from "../isolation/runtimeErrors.ts";
 import { CallRecording } from "./callRecording.ts";
+import { readCodeNumber } from "./codeNumber.ts";
 
 /** Maximum length of a result that is quoted in a warning. */
 const DISPLAY_LENGTH_MAX = 200;
@@ -40,6 +42,7 @@ function captureAsIsolated<T>(run: () => T): Outcome<T> {
   library.isIsolated = true;
   const outcome = captureOutcome(run);
   library.isIsolated = false;
+  library.readCodeNumber = () => undefined;
   return outcome;
 }
 
@@ -116,7 +119,7 @@ class QuickJsAndNodeRunner {
             set: (steps) => once([{ savepoint: true }], () => context.savepoint?.set(steps) === true),
             rollBack: () => once([{ rollBack: true }], () => context.savepoint?.rollBack()),
           };
-          if (isEarlierFile(context.producers.code)) library.isIsolated = false;
+          if (each !== isolated) this.#imitateFile(context);
           return each.execute(payload, taped, { ...context, proposeProducers, scheduler, piece, savepoint });
         }),
       ask: (name, input, state, context) =>
@@ -124,6 +127,14 @@ class QuickJsAndNodeRunner {
           (each.ask as NonNullable<Application["ask"]>)(name, input, taped, context),
         ),
     };
+  }
+
+  /** Makes the library in Node.js store the fingerprints that it stores in the runtime. */
+  #imitateFile({ producers, rules, isCodeUnnamed }: ExecutionContext): void {
+    const file = findIsolatedCallHandle(this.#isolated)?.code;
+    const number = file && (findReplacedNumber(producers.code, file.code) ?? readCodeNumber(file));
+    if (number === true) library.isIsolated = false;
+    else if (rules >= INHERITANCE_RULES ? !isCodeUnnamed : producers.code) library.readCodeNumber = () => number;
   }
 
   #runInBothRuntimes<T>(

@@ -8,6 +8,7 @@ import type { InputOptions, Plugin } from "rolldown";
 import { toPackagePath } from "../isolation/guestModules.ts";
 import { getPackageRelease } from "./sourceFiles.ts";
 import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
+import { addCodeNumber, BLANK_CODE_NUMBER } from "../loading/codeNumber.ts";
 import { createStableIdPlugin } from "./stableModuleIds.ts";
 import { toScript } from "./simplifySource.ts";
 import { memoizeResult } from "./packCache.ts";
@@ -105,10 +106,10 @@ export async function buildIsolatedContent(
     `import { serve } from "${SERVE_MODULE.name}";`,
     `import { ${JSON.stringify(exported)} as application } from "application";`,
     ...zods.map((path, index) => `import * as zod${index} from ${JSON.stringify(`../../${path}`)};`),
-    `serve(application, [${zods.map((_, index) => `zod${index}`).join(", ")}]);`,
+    `serve(application, [${zods.map((_, index) => `zod${index}`).join(", ")}], ${BLANK_CODE_NUMBER});`,
   ]);
   const changesProducers = content.modules.some(({ text }) => text.includes("proposeProducers")) || undefined;
-  return { ...content, ...program, isIsolated: true, changesProducers };
+  return { ...content, ...addCodeNumber(program), isIsolated: true, changesProducers };
 }
 
 /** Finds the paths of the modules that the code imports as Zod, whose compiler the library uses. */

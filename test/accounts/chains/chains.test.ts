@@ -58,6 +58,8 @@ class CommonChain {
           ...BLOCK,
           author: keyOf(by),
           rules: this.rules,
+          // The fingerprints then lack the number of the packed file.
+          isCodeUnnamed: true,
         });
         this.states[index] = state;
         return fromUtf8(receipt)!;

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import * as z from "zod";
-import { compileSchema, tryValidate } from "../../../src/runtime/guest/compiledSchemas.ts";
+import { compileSchema, tryPreview, tryValidate } from "../../../src/runtime/guest/compiledSchemas.ts";
 import { type Schema, validate } from "../../../src/application/schema.ts";
 
 function compile(schema: Schema, library: object = z): Schema {
@@ -85,6 +85,23 @@ it("A compiled schema accepts only what the schema accepts, and gives the same o
     }
   }
   expect(accepted).toBeGreaterThan(3_000);
+});
+
+it("A preview accepts only what the schema accepts, and gives the same output", { tags: ["release"] }, () => {
+  const inputs = fc.sample(generated.json, { numRuns: 150 }).map((input) => JSON.stringify(input));
+  let accepted = 0;
+  for (const inner of fc.sample(generated.schema, { numRuns: 500 })) {
+    const schema = inner.refine((value) => value !== 1).transform((value) => ({ value }));
+    compileSchema(schema, [z as never], { left: 1_000, isPreview: true });
+    for (const json of inputs) {
+      const read = tryPreview(schema, json);
+      if (read === undefined) continue;
+      accepted++;
+      expect(read, json).toStrictEqual(validate(schema, JSON.parse(json)));
+      expect(tryValidate(schema, JSON.parse(json))).toBeUndefined();
+    }
+  }
+  expect(accepted).toBeGreaterThan(1_500);
 });
 
 const toCents = (price: { amount: number }) => Object.assign(price, { amount: 100 * price.amount });

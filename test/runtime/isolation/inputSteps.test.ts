@@ -1,16 +1,20 @@
 /** The check of a scheduled call's input counts towards the call's steps, so it must leave room for the operation. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
+import type { Application, ExecutionContext } from "../../../chain/execution/application.ts";
+import { diffFiles } from "../../../src/governance/packedDifference.ts";
+import { noteReplacedFile } from "../../../src/runtime/isolation/replacedFiles.ts";
+import { replaceCodeNumber } from "../../../src/runtime/loading/codeNumber.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { BLOCK, newState, packSource } from "./guests.ts";
 
 const LINES = 200;
-/** The fingerprint of an input that the schema returns as it is. */
-const FINGERPRINT = " ";
+/** The fingerprint that other code has given an input which its schema returns as it is. */
+const FINGERPRINT = " ".repeat(25);
 
 test.each([
-  ["copies its input", "lines.map((line) => ({ ...line }))", 1_500],
-  ["fills in defaults", "lines.map((line) => ({ ...line, fee: 0 }))", 3_000],
+  ["copies its input", "lines.map((line) => ({ ...line }))", 1_100],
+  ["fills in defaults", "lines.map((line) => ({ ...line, fee: 0 }))", 1_300],
 ])("The check of a list takes few steps for each element if the schema %s", async (_, output, stepsMax) => {
   const source = `const schema = { "~standard": { version: 1, vendor: "none", validate: (lines) => ({ value: ${output} }) } };
 export default application("odd", {}).operation("pay", schema, () => {});`;
@@ -44,13 +48,13 @@ async function schedule(input: string, bytesMax = Infinity): Promise<string | un
       payload.length > bytesMax ? { code: "INVALID_SCHEDULE", message: "too long" } : void (stored = payload),
   } as never;
   const application = loadIsolatedApplication(await packSource(source));
-  application.execute(utf8('{"plan":1}'), newState(), { ...BLOCK, version: 1, scheduler });
+  application.execute(utf8('{"plan":1}'), newState(), { ...BLOCK, version: 1, scheduler, isCodeUnnamed: true });
   return stored;
 }
 
 test("A call gets a fingerprint at any length, unless only the call itself fits into the limit", async () => {
   const call = `{"pay":"${"x".repeat(16_000)}"}`;
-  expect(await schedule('"x".repeat(16000)', call.length + 1)).toBe(call + FINGERPRINT);
+  expect(await schedule('"x".repeat(16000)', call.length + FINGERPRINT.length)).toBe(call + FINGERPRINT);
   expect(await schedule('"x".repeat(16000)', call.length)).toBe(call);
 });
 
@@ -67,4 +71,67 @@ test.each([
 test("Undefined values and objects without a prototype count as their JSON", async () => {
   const input = "{ a: undefined, b: [undefined], c: Object.create(null), constructor: 1 }";
   expect(await schedule(input)).toBe(`{"pay":{"b":[null],"c":{},"constructor":1}}${FINGERPRINT}`);
+});
+
+describe("Waiting work has the stamp of its code", () => {
+  /** The schema fills in the fee. Its source is the same for every fee, and each version can have another. */
+  const pack = (fee: number, comment = "") =>
+    packSource(`${comment}import { repeating } from "cairn-ledger/application";
+const fee = ${fee};
+const schema = { "~standard": { version: 1, vendor: "none", validate: (lines) => ({ value: lines.map((line) => ({ ...line, fee })) }) } };
+export default application("odd", {}).operation("pay", schema, () => {}).operation("again", schema, repeating(1000), () => {})
+  .operation("plan", any, (name, _, { schedule }) => schedule("key", 9, name, Array.from({ length: ${LINES} }, (_, cents) => ({ cents }))));`);
+  const load = async (fee: number, comment?: string) => loadIsolatedApplication(await pack(fee, comment));
+
+  function run(application: Application, payload: string, given: Partial<ExecutionContext> = {}) {
+    let stored = "";
+    const scheduler = { schedule: (_: string, __: number, call: string) => void (stored = call) } as never;
+    const runningCall = { key: "key", steps: 1e6, plannedAt: BLOCK.time } as never;
+    const context = { ...BLOCK, version: 1, scheduler, runningCall, isScheduled: !payload.includes("plan"), ...given };
+    const before = application.usedSteps?.() ?? 0;
+    application.execute(utf8(payload), newState(), context);
+    return { stored, steps: (application.usedSteps?.() ?? 0) - before };
+  }
+  const plan = (application: Application, name = "pay", given?: Partial<ExecutionContext>) =>
+    run(application, JSON.stringify({ plan: name }), given).stored;
+  /** Returns the context of a block that the code with this hash has executed. */
+  const under = (code: string) => ({ producers: { ...BLOCK.producers, code } });
+  const EARLIER = "7".repeat(64);
+  noteReplacedFile({ code: EARLIER, entry: "", modules: [] });
+
+  test.each(["pay", "again"])("Its own code runs %s in fewer steps than code without fingerprints", async (name) => {
+    const first = await load(1);
+    const call = plan(first, name);
+    expect(run(first, call).steps).toBeLessThan(run(first, call.trimEnd(), under(EARLIER)).steps);
+  });
+
+  test("Another file checks it, and so does another version of the same file", async () => {
+    const first = await load(1);
+    const call = plan(first);
+    await expect(async () => run(await load(2), call)).rejects.toThrow("would change its input");
+    expect(run(first, call, { version: 2 }).steps).toBeGreaterThan(run(first, call).steps + 100 * LINES);
+  });
+
+  test("A repeating call takes the stamp of the file that has checked it, and keeps its protection", async () => {
+    const [first, fixed] = [await load(1), await load(1, "/* a fix */")];
+    const call = plan(first, "again");
+    for (const waiting of [call, call.trimEnd()]) expect(run(fixed, waiting).stored).toBe(plan(fixed, "again"));
+    await expect(async () => run(await load(2), run(fixed, call).stored)).rejects.toThrow("would change its input");
+  });
+
+  test("Files store the same if the chain names no code, or one stands in for the other", async () => {
+    const [first, fixed, file] = [await load(1), await load(1, "/* a fix */"), await pack(1)];
+    expect(plan(fixed)).not.toBe(plan(first));
+    for (const unnamed of [{ isCodeUnnamed: true }, { rules: 7 }])
+      expect(plan(fixed, "pay", unnamed)).toBe(plan(first, "pay", unnamed));
+    noteReplacedFile(file);
+    expect(plan(fixed, "pay", under(file.code))).toBe(plan(first));
+  });
+
+  test("A reviewer sees the number of a file only if it is false", async () => {
+    const [first, next] = [await pack(1), await pack(2)];
+    const listChanged = (proposed: typeof next) => diffFiles(first, proposed).map(({ to }) => to);
+    expect(listChanged(next)).toEqual(["main.ts"]);
+    expect(listChanged(replaceCodeNumber(next, "0x12345678"))).toEqual(["main.ts", next.entry]);
+  });
 });

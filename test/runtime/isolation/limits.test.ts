@@ -212,8 +212,8 @@ export default application("odd", {}).operation("run", any, guard, (count, _, { 
       isolated.execute(encodePayload({ run: 1e5 }), newState(), { ...BLOCK, scheduler: scheduler(noted), stepsMax });
     expect(() => run(1_000_000)).toThrow("more than 1000000 steps");
     run(50_000_000);
-    const fingerprint = " ";
-    expect(noted).toEqual([["key", 9, `{"run":1}${fingerprint}`, { steps: 200_000, party: "north" }]]);
+    const withFingerprint = expect.stringMatching(/^{"run":1}\s+$/);
+    expect(noted).toEqual([["key", 9, withFingerprint, { steps: 200_000, party: "north" }]]);
   });
 
   it.each(['{"at":"9"}', '{"at":9,"steps":"1"}', '{"at":9,"party":{}}', "9 "])(

@@ -1,0 +1,46 @@
+/** A fingerprint must tell every two outputs of one input apart, and must not depend on how the input was compared. */
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { findDifferences } from "../../src/application/inputDifferences.ts";
+import { toDeclaration, toFingerprint } from "../../src/application/inputFingerprints.ts";
+import { stringifySorted } from "../../src/application/json.ts";
+import { makeFingerprint } from "../../src/application/storedInputs.ts";
+
+const leaf = fc.constantFrom<unknown>("", "a", "1", "true", 0, 1, 4, -1, 1.5, 2 ** 40, true, null, [], {});
+const line = fc.dictionary(fc.constantFrom("a", "b", "constructor"), leaf, { noNullPrototype: true });
+const lines = fc.array(line, { minLength: 3, maxLength: 3 });
+const RECORD = { type: "object", additionalProperties: { type: "object" } };
+
+test.each([
+  ["list", {}, (each: object[]) => each],
+  ["list of nested objects", {}, (each: object[]) => each.map((inner) => ({ inner }))],
+  ["record", RECORD, (each: object[]) => ({ ...each })],
+])("Another value in one element of a %s gives another fingerprint", (_, json, wrap) => {
+  const declaration = toDeclaration(json);
+  const toPrint = (input: object[], output: object[], isShared = false) =>
+    toFingerprint(declaration, findDifferences(wrap(input), wrap(output), declaration.top, isShared), 0);
+  const property = fc.property(
+    lines,
+    lines,
+    fc.nat(2),
+    fc.constantFrom("a", "b"),
+    leaf,
+    (input, output, at, name, value) => {
+      const other = output.with(at, { ...output[at], [name]: value });
+      const isSame = stringifySorted(output) === stringifySorted(other);
+      expect(toPrint(input, other) === toPrint(input, output)).toBe(isSame);
+      expect(toPrint(input, output, true)).toBe(toPrint(input, structuredClone(output)));
+    },
+  );
+  fc.assert(property, { numRuns: 500 });
+});
+
+test("An input with undefined elements has the fingerprint of its JSON", () => {
+  const share = z.object({ fee: z.int().default(1) }).nullish();
+  const schema = z.object({ list: z.array(share), record: z.record(z.string(), share) });
+  const toPrint = (input: unknown) => makeFingerprint(schema, input, JSON.stringify(input), { time: 0, version: 1 });
+  const input = { list: [undefined, {}], record: { a: undefined, b: {} } };
+  expect(toPrint(input)).toEqual(expect.any(String));
+  expect(toPrint(input)).toBe(toPrint(JSON.parse(JSON.stringify(input))));
+});
