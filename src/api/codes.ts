@@ -287,7 +287,7 @@ const CLIENT_CODES = {
   NOT_DONE:
     "An operation of an application was refused, failed or expired, and changed nothing. `nodeCode` is the application's own code.",
   ALREADY_DONE:
-    "Transaction `id` at `height` has made the same call with this idempotency key, but no node has returned its result. Approvals may be missing.",
+    "Transaction `id` at `height` has made this call. No node gave its result, and approvals may be missing.",
   REFUSED: "A node refused the request with `httpStatus` and its own code, `nodeCode`.",
   ANSWER_INVALID: "An answer is too large, or is not what a Cairn node sends.",
   BEHIND: "All nodes are below the required height.",

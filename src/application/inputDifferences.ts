@@ -234,6 +234,6 @@ function addValue(digest: Digest, place: number, value: unknown): void {
 function toText(value: unknown): string {
   if (typeof value === "function" || value === "") return typeof value;
   if (typeof value !== "object" || !value) return typeof value === "bigint" ? `${value}n` : String(value);
-  if (typeof (value as Date).getTime === "function") return `@${(value as Date).getTime()}`;
+  if ("getTime" in value && typeof value.getTime === "function") return `@${value.getTime() as number}`;
   return isArray(value) && value.length === 0 ? "[]" : (stringifyOutput(value) ?? "?");
 }

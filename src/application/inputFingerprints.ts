@@ -24,7 +24,6 @@ const TIME_END = HASH_END + 24;
 const LONG_TEXT = 100;
 
 const { keys } = Object;
-const { imul } = Math;
 
 /** The four digits of each byte. */
 const BYTES = Array.from({ length: 256 }, (_, byte) => [6, 4, 2, 0].map((bit) => DIGITS[(byte >> bit) & 3]).join(""));
@@ -37,7 +36,7 @@ export const toDigits = (bits: number): string =>
 function hashText(text: string): number {
   if (text.length >= LONG_TEXT) return Number.parseInt(sha256(text.toWellFormed()).slice(0, 8), 16);
   let hash = 0x81_1c_9d_c5;
-  for (let at = text.length; at--;) hash = imul(hash ^ text.charCodeAt(at), 0x01_00_01_93);
+  for (let at = text.length; at--;) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01_00_01_93);
   return hash;
 }
 

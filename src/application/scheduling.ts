@@ -90,7 +90,7 @@ export function toStoredInput(
   context: Pick<ExecutionContext, "time" | "version">,
 ): { readonly json: string; readonly fingerprint?: string } {
   const json = library.isIsolated ? tryStringify(input) : undefined;
-  const fingerprint = json && makeFingerprint(schema, input, json, context);
+  const fingerprint = json && makeFingerprint(schema, input, context, json);
   return fingerprint ? { json: json as string, fingerprint } : { json: stringifyInput(name, schema, input) };
 }
 

@@ -20,7 +20,7 @@ import { listUncheckedFields, stringifyOutput } from "./unknownFields.ts";
  */
 export const library = {
   isIsolated: false,
-  /** Gives the number by which the running file names itself (`runtime/loading/codeNumber.ts`), if all nodes run that file. */
+  /** Gives the number by which the running file names itself (`runtime/isolation/codeNumber.ts`), if all nodes run that file. */
   readCodeNumber: (): number | undefined => undefined,
 };
 
@@ -74,19 +74,23 @@ interface Handler {
 
 /**
  * Returns the fingerprint of new work; undefined if the schema refuses its input, or JSON cannot represent that.
- * @param json the input as text, because a schema may change its argument
+ * @param text the input as JSON, if the caller has it
  */
-export function makeFingerprint(schema: Schema, input: unknown, json: string, now: Moment): string | undefined {
+export function makeFingerprint(schema: Schema, input: unknown, now: Moment, text?: string): string | undefined {
   const declaration = getDeclaration(schema);
   // A compiled schema leaves its argument alone, and the steps of the saved copy pay for the comparison.
   const compiled = declaration.mayFreeze ? undefined : tryValidate(schema, input);
   let found = compiled && findDifferences(input, compiled.value, declaration.top, !declaration.isClosed);
-  found ??= compareWithCopy(schema, declaration, input, json);
+  found ??= compareWithCopy(schema, declaration, input, text ?? JSON.stringify(input));
   // JSON has null for an undefined element, or nothing, which the schema may read differently.
-  if (found?.isJson && found.hasGap) found = compareWithCopy(schema, declaration, JSON.parse(json), json);
+  if (found?.isJson && found.hasGap) {
+    const json = text ?? JSON.stringify(input);
+    found = compareWithCopy(schema, declaration, JSON.parse(json), json);
+  }
   return found?.isJson ? toFingerprint(declaration, found, now.time) + makeStamp(now.version) : undefined;
 }
 
+/** Validates a copy of the input, because a schema may change its argument. */
 function compareWithCopy(schema: Schema, { top }: Declaration, input: unknown, json: string): Differences | undefined {
   const read = tryPreview(schema, json) ?? validate(schema, JSON.parse(json));
   return "value" in read ? findDifferences(input, read.value, top) : undefined;
@@ -94,7 +98,7 @@ function compareWithCopy(schema: Schema, { top }: Declaration, input: unknown, j
 
 /** Returns the member to store beside the input of a request; none in trusted code. */
 export function makeRequestFingerprint({ schema }: Handler, input: unknown, now: Moment): { fingerprint?: string } {
-  const fingerprint = library.isIsolated && makeFingerprint(schema, input, JSON.stringify(input), now);
+  const fingerprint = library.isIsolated && makeFingerprint(schema, input, now);
   return fingerprint ? { fingerprint } : {};
 }
 

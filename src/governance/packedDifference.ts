@@ -4,7 +4,7 @@
  */
 import { posix } from "node:path";
 import type { AnyNode } from "acorn";
-import { computeCodeNumber, readCodeNumber, replaceCodeNumber } from "../runtime/loading/codeNumber.ts";
+import { computeCodeNumber, readCodeNumber, replaceCodeNumber } from "../runtime/isolation/codeNumber.ts";
 import type { PackedContent, PackedModule } from "../runtime/loading/packedFile.ts";
 import { toJavaScript } from "../runtime/packing/guestLibrary.ts";
 import { getFrozenVersion, toFrozenPath, TYPES_MODULE } from "../runtime/packing/reviewLayout.ts";

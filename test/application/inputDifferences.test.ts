@@ -15,7 +15,7 @@ const RECORD = { type: "object", additionalProperties: { type: "object" } };
 test.each([
   ["list", {}, (each: object[]) => each],
   ["list of nested objects", {}, (each: object[]) => each.map((inner) => ({ inner }))],
-  ["record", RECORD, (each: object[]) => ({ ...each })],
+  ["record", RECORD, (each: object[]) => Object.fromEntries(each.entries())],
 ])("Another value in one element of a %s gives another fingerprint", (_, json, wrap) => {
   const declaration = toDeclaration(json);
   const toPrint = (input: object[], output: object[], isShared = false) =>
@@ -39,7 +39,7 @@ test.each([
 test("An input with undefined elements has the fingerprint of its JSON", () => {
   const share = z.object({ fee: z.int().default(1) }).nullish();
   const schema = z.object({ list: z.array(share), record: z.record(z.string(), share) });
-  const toPrint = (input: unknown) => makeFingerprint(schema, input, JSON.stringify(input), { time: 0, version: 1 });
+  const toPrint = (input: unknown) => makeFingerprint(schema, input, { time: 0, version: 1 });
   const input = { list: [undefined, {}], record: { a: undefined, b: {} } };
   expect(toPrint(input)).toEqual(expect.any(String));
   expect(toPrint(input)).toBe(toPrint(JSON.parse(JSON.stringify(input))));

@@ -2,14 +2,14 @@
  * Lets source files stand in for a packed file, as in a replay for debugging. In the blocks of that file, they must store the
  * same fingerprints of inputs: with that file's number, or none if release 0.7.0 or an earlier one has packed it.
  */
-import { readCodeNumber } from "../loading/codeNumber.ts";
-import type { Packed } from "../loading/packedFile.ts";
+import { readCodeNumber } from "./codeNumber.ts";
+import type { IsolatedCode } from "./loadMachine.ts";
 
 /** The number of each file by its hash, or `true` for a file without one. */
 const replacedFiles = new Map<string | undefined, number | true | undefined>();
 
 /** Takes note of a packed file whose blocks source files may execute. */
-export function noteReplacedFile(file: Pick<Packed, "code" | "entry" | "modules">): void {
+export function noteReplacedFile(file: Pick<IsolatedCode, "code" | "entry" | "modules">): void {
   replacedFiles.set(file.code, readCodeNumber(file) ?? true);
 }
 

@@ -13,11 +13,11 @@ import type {
 } from "../../../chain/execution/application.ts";
 import { INHERITANCE_RULES } from "../../../chain/versions.ts";
 import { library } from "../../application/storedInputs.ts";
+import { readCodeNumber } from "../isolation/codeNumber.ts";
 import { findIsolatedCallHandle, ISOLATE } from "../isolation/isolatedApplication.ts";
 import { findReplacedNumber } from "../isolation/replacedFiles.ts";
 import { STOP_CODES, Stopped } from "../isolation/runtimeErrors.ts";
 import { CallRecording } from "./callRecording.ts";
-import { readCodeNumber } from "./codeNumber.ts";
 
 /** Maximum length of a result that is quoted in a warning. */
 const DISPLAY_LENGTH_MAX = 200;

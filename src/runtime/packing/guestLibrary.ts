@@ -7,8 +7,8 @@ import { fileURLToPath } from "node:url";
 import type { InputOptions, Plugin } from "rolldown";
 import { toPackagePath } from "../isolation/guestModules.ts";
 import { getPackageRelease } from "./sourceFiles.ts";
-import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
-import { addCodeNumber, BLANK_CODE_NUMBER } from "../loading/codeNumber.ts";
+import { normalizeText, type PackedContent, type PackedModule } from "../loading/packedFile.ts";
+import { addCodeNumber, BLANK_CODE_NUMBER } from "../isolation/codeNumber.ts";
 import { createStableIdPlugin } from "./stableModuleIds.ts";
 import { toScript } from "./simplifySource.ts";
 import { memoizeResult } from "./packCache.ts";
@@ -109,7 +109,8 @@ export async function buildIsolatedContent(
     `serve(application, [${zods.map((_, index) => `zod${index}`).join(", ")}], ${BLANK_CODE_NUMBER});`,
   ]);
   const changesProducers = content.modules.some(({ text }) => text.includes("proposeProducers")) || undefined;
-  return { ...content, ...addCodeNumber(program), isIsolated: true, changesProducers };
+  const modules = program.modules.map((each) => ({ ...each, text: normalizeText(each.text) }));
+  return { ...content, ...addCodeNumber({ ...program, modules }), isIsolated: true, changesProducers };
 }
 
 /** Finds the paths of the modules that the code imports as Zod, whose compiler the library uses. */

@@ -4,7 +4,7 @@ import { utf8 } from "../../../base/bytes.ts";
 import type { Application, ExecutionContext } from "../../../chain/execution/application.ts";
 import { diffFiles } from "../../../src/governance/packedDifference.ts";
 import { noteReplacedFile } from "../../../src/runtime/isolation/replacedFiles.ts";
-import { replaceCodeNumber } from "../../../src/runtime/loading/codeNumber.ts";
+import { replaceCodeNumber } from "../../../src/runtime/isolation/codeNumber.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { BLOCK, newState, packSource } from "./guests.ts";
 

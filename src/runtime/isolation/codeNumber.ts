@@ -3,9 +3,9 @@
  * code its hash, so the last argument in the main module is a hash of all that runs.
  */
 import { sha256Hex } from "../../../base/hash.ts";
-import { normalizeText, type PackedContent } from "./packedFile.ts";
+import type { IsolatedCode } from "./loadMachine.ts";
 
-type Program = Pick<PackedContent, "entry" | "modules">;
+type Program = Pick<IsolatedCode, "entry" | "modules">;
 
 export const BLANK_CODE_NUMBER = "0x00000000";
 const NUMBER_PATTERN = /(?<=, )0x[\da-f]{8}(?=\);\n?$)/;
@@ -20,11 +20,12 @@ export function readCodeNumber({ entry, modules }: Program): number | undefined 
 export function computeCodeNumber(program: Program, unused?: string): number {
   const modules = replaceCodeNumber(program, BLANK_CODE_NUMBER)
     .modules.filter(({ path }) => path.split("/").at(-1) !== unused)
-    .map(({ path, imports, text }) => JSON.stringify([path, imports, normalizeText(text)]));
+    .map(({ path, imports, text }) => JSON.stringify([path, imports, text]));
   return Number.parseInt(sha256Hex(Buffer.from(modules.sort().join())).slice(0, 8), 16);
 }
 
-export function addCodeNumber(program: Program): Program {
+/** @param program its modules must have the text that they have in the packed file */
+export function addCodeNumber<P extends Program>(program: P): P {
   return replaceCodeNumber(program, `0x${computeCodeNumber(program).toString(16).padStart(8, "0")}`);
 }
 
