@@ -1,5 +1,5 @@
 /** Stores and checks the fingerprints (`inputFingerprints.ts`) of waiting work: approval requests, scheduled calls and jobs. */
-import { type Guard, takesNoApprovals } from "./guard.ts";
+import { type Guard, type GuardedCall, takesNoApprovals } from "./guard.ts";
 import { type Differences, findDifferences } from "./inputDifferences.ts";
 import {
   type Declaration,
@@ -11,7 +11,7 @@ import {
 } from "./inputFingerprints.ts";
 import { callAtTime } from "./running/fixedClock.ts";
 import { type Schema, validate, type ValidationResult } from "./schema.ts";
-import { tryPreview, tryValidate } from "./shortcuts.ts";
+import { isCompiled, tryPreview, tryValidate } from "./shortcuts.ts";
 import { listUncheckedFields, stringifyOutput } from "./unknownFields.ts";
 
 /**
@@ -94,6 +94,16 @@ export function makeFingerprint(schema: Schema, input: unknown, now: Moment, tex
 function compareWithCopy(schema: Schema, { top }: Declaration, input: unknown, json: string): Differences | undefined {
   const read = tryPreview(schema, json) ?? validate(schema, JSON.parse(json));
   return "value" in read ? findDifferences(input, read.value, top) : undefined;
+}
+
+/** Returns the fingerprint of a running call that has none. */
+export function makeLateFingerprint(schema: Schema, call: GuardedCall<unknown>, payload: string, now: Moment): string {
+  const declaration = getDeclaration(schema);
+  // Only a compiled schema surely leaves its argument alone.
+  const sent = isCompiled(schema) ? call.sent : (JSON.parse(payload) as Record<string, unknown>)[call.name];
+  return (
+    toFingerprint(declaration, findDifferences(sent, call.input, declaration.top), now.time) + makeStamp(now.version)
+  );
 }
 
 /** Returns the member to store beside the input of a request; none in trusted code. */

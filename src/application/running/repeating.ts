@@ -1,12 +1,9 @@
 /** The guard (middleware) that makes a scheduled operation recur. */
 import type { Scheduler } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
-import { type CallContext, type Guard, type GuardedCall, markAsPlain, onlyScheduled } from "../guard.ts";
-import { findDifferences } from "../inputDifferences.ts";
-import { getDeclaration, toFingerprint } from "../inputFingerprints.ts";
+import { type Guard, markAsPlain, onlyScheduled } from "../guard.ts";
 import { REPEATING_GUARD_SOURCE, scheduleWithFingerprint } from "../scheduling.ts";
-import { isCompiled } from "../shortcuts.ts";
-import { makeStamp, replaceStamp } from "../storedInputs.ts";
+import { makeLateFingerprint, replaceStamp } from "../storedInputs.ts";
 import { getExecutionContext, failTransaction, findOperation, findScope, type Operation } from "./operations.ts";
 
 const INTERVAL_MIN_MS = 1_000;
@@ -59,12 +56,15 @@ export function repeating<Input = unknown>(
         const at = hasRepeated ? null : findNextTime(plannedAt, skipMissed ? context.time : scheduledAt, call.input);
         if (at !== null) {
           const { callPayload } = findScope(context);
+          const { schema } = findOperation(context, call.name) as Operation;
           const isStored = callPayload !== undefined && !callPayload.endsWith("}");
           const payload = isStored
             ? replaceStamp(callPayload, context.version)
             : (callPayload ?? JSON.stringify({ [call.name]: call.sent }));
           // A call that an earlier file has scheduled gets its fingerprint with the next run.
-          const fingerprint = isStored ? undefined : callPayload && makeLateFingerprint(call, callPayload, context);
+          const fingerprint = isStored
+            ? undefined
+            : callPayload && makeLateFingerprint(schema, call, callPayload, context);
           const terms = { steps, kind: "flexible", repeats: true } as const;
           const refusal = scheduleWithFingerprint(
             execution.scheduler as Scheduler,
@@ -79,19 +79,6 @@ export function repeating<Input = unknown>(
         return next({ scheduledFor: plannedAt });
       }),
   });
-}
-
-function makeLateFingerprint(
-  { name, sent, input }: GuardedCall<unknown>,
-  payload: string,
-  context: CallContext,
-): string {
-  const { schema } = findOperation(context, name) as Operation;
-  const declaration = getDeclaration(schema);
-  // Only a compiled schema surely leaves its argument alone.
-  const given = isCompiled(schema) ? sent : (JSON.parse(payload) as Record<string, unknown>)[name];
-  const found = findDifferences(given, input, declaration.top);
-  return toFingerprint(declaration, found, context.time) + makeStamp(context.version);
 }
 
 function requireLater(next: number | null, after: number): number | null {
