@@ -1,6 +1,6 @@
 /** The HTTP routes of a gateway. docs/guides/gateway.md describes them. */
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
-import { isObject } from "../../base/jsonGuards.ts";
+import { isHexId, isObject } from "../../base/jsonGuards.ts";
 import { NODE_TRANSACTION_BYTES } from "../application/transactionSize.ts";
 import { ClientError } from "../client/index.ts";
 import type { Certificate } from "../http/tlsCertificate.ts";
@@ -129,8 +129,9 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
     const answer = await submit({ caller, operation, key: readKey(request), input: readInput(request.body), deadline });
     const { result } = answer.body;
     // An approval guard wraps the operation's result if the call needs no further approval.
-    if (!isObject(result) || result["missing"] !== 0 || !Array.isArray(result["approvedBy"])) return answer;
-    return ok({ ...answer.body, request: result["request"], result: result["result"] });
+    const { status: _, request: id, approvedBy, missing, result: own, ...others } = isObject(result) ? result : {};
+    if (missing !== 0 || !Array.isArray(approvedBy) || !isHexId(id) || Object.keys(others).length > 0) return answer;
+    return ok({ ...answer.body, request: id, result: own });
   });
   serve("POST", "/requests/:name/approve", async ({ request, caller, name, deadline }) => {
     const key = readKey(request);

@@ -109,6 +109,11 @@ test("A call that completes its approvals has the operation's own result, as an 
   expect([await grant("bob"), await grant("bob")]).toMatchObject([done, done]);
 });
 
+test("A result that only resembles an approval stays whole", async () => {
+  const { ask } = await start(head + callers.replace('"audit"', '"count"'));
+  expect((await ask("ann", "/calls/count", {}, "count")).result).toEqual({ approvedBy: ["ann"], missing: 0, cents: 9 });
+});
+
 test("A second key for an input that waits already is refused, since only one payment follows", async () => {
   const { ask } = await start();
   const grant = (key: string) => ask("ann", "/calls/grant", { to: "twin", cents: 2 }, key);
