@@ -10,11 +10,12 @@ const [OLD, NEW] = ["a".repeat(64), "b".repeat(64)];
 
 /** A node whose answers to submissions do not name its chain, as on a stream. `reply` gets the number of the submission. */
 function connect(reply: (count: number, chain: { id: string; continues?: object }) => "lost" | "done" | "refused") {
-  const chain = { id: OLD, continues: undefined, olderChains: undefined };
+  const chain = { id: OLD, continues: undefined, olderChains: undefined, downUntil: 0 };
   const seen = { ids: [] as string[], digests: [] as string[], executed: new Set<string>() };
   const createNode =
     (unrecordedBefore?: number) =>
     ({ path, body }) => {
+      if (nodes.time.now < chain.downUntil) return "down";
       const headers = { "cairn-chain": chain.id, "cairn-lifetime": "600000" };
       const application = { name: "notes", version: 1 };
       if (path === "/v1/genesis")
@@ -26,7 +27,11 @@ function connect(reply: (count: number, chain: { id: string; continues?: object 
         return failure(
           404,
           "TRANSACTION_NOT_FOUND",
-          { absentIfExpired: { from: 0, to: unrecordedBefore ?? 1 }, olderChains: chain.olderChains, unrecordedBefore },
+          {
+            absentIfExpired: { from: 0, to: unrecordedBefore ?? START + 1 },
+            olderChains: chain.olderChains,
+            unrecordedBefore,
+          },
           headers,
         );
       const id = toHex(computeTransactionId([...parseBinaryBatch(Buffer.from(body))][0] as Uint8Array));
@@ -124,4 +129,33 @@ test("A call with its caller's nonce is not signed again on the word of a node t
   await nodes.run(open(["bare", "a"]).outcome(call("2", 20_000)));
   await nodes.run(open(["bare"]).outcome(call("3", 30_000)));
   expect(seen.executed.size).toBe(3);
+});
+
+test.each([
+  ["before", 20_000],
+  ["after", 0],
+])(
+  "A client that has missed a recovery and loses an answer finds a call that another has made, %s its expiry",
+  async (_, ms) => {
+    const { nodes, seen, chain, open } = connect(
+      (count) => (["done", "done", "lost", "refused"] as const)[count - 1] ?? "done",
+    );
+    const call = { operations: [{ add: {} }], nonce: "1".repeat(32), expiresAt: START + ms };
+    const idle = open();
+    await nodes.run(idle.outcome({ add: {} }));
+    recover(chain);
+    const { id } = await nodes.run(open().outcome(call));
+    expect(await nodes.run(idle.outcome(call))).toMatchObject({ status: "irreversible", id });
+    expect(seen.executed.size).toBe(2);
+  },
+);
+
+test("On a recovered chain too, a call with its caller's nonce waits for a node that restarts", async () => {
+  const { nodes, chain, open } = connect(() => "done");
+  const app = open();
+  recover(chain);
+  await nodes.run(app.outcome({ add: {} }));
+  chain.downUntil = nodes.time.now + 5_000;
+  const call = { operations: [{ add: {} }], nonce: "1".repeat(32), expiresAt: START + 20_000 };
+  expect(await nodes.run(app.outcome(call))).toMatchObject({ status: "irreversible" });
 });

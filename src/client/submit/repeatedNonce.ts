@@ -4,8 +4,9 @@
  */
 import type { ChainIdentity } from "../chainIdentity.ts";
 import { ClientError } from "../errors.ts";
-import type { ReadOptions } from "../request/failoverReads.ts";
+import type { ReadOptions, WithDeadline } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
+import { retryUntil } from "../request/retryUntil.ts";
 import { readKeyedOperations } from "./keyedOperations.ts";
 import { signEncodedTransaction, type Signer } from "./signer.ts";
 import { attachTransactionId, type EncodedTransaction } from "./transactionEncoding.ts";
@@ -17,7 +18,7 @@ export async function signOnce(
   signer: Signer,
   { chainId, continues, time }: ChainIdentity,
   caller: HttpCaller,
-  options: ReadOptions,
+  options: ReadOptions & WithDeadline,
 ): Promise<Uint8Array> {
   if (isNew === true || continues === undefined) return signEncodedTransaction(bytes, signer, chainId);
   const { expiresAt } = attachTransactionId(bytes);
@@ -27,7 +28,9 @@ export async function signOnce(
   const earlierChains = new Set(mayBeOld ? [continues] : []);
   for (const earlierChain of earlierChains) {
     const { id, bytes: earlier } = attachTransactionId(await signEncodedTransaction(bytes, signer, earlierChain));
-    const state = await findTransactionOnAnyNode(id, options, caller);
+    const state = await retryUntil({ deadline: 0, ...options }, caller.platform, () =>
+      findTransactionOnAnyNode(id, options, caller),
+    );
     if (state.status === "irreversible") return earlier;
     if (state.status !== "unknown") continue;
     if (isKeyless && expiresAt < (state.unrecordedBefore ?? 0)) {

@@ -127,7 +127,7 @@ interface SubmissionCallbacks<T> {
    * change.
    */
   requeueWithNewExpiry(item: T): boolean;
-  /** Requeues a transaction whose signature the first node has refused, if it can be signed for another chain. */
+  /** Requeues a transaction with a refused signature that no node will execute, if it can be signed for another chain. */
   requeueForOtherChain(item: T): boolean;
   /**
    * Whether a refused transaction can never be executed, whichever node has it.
@@ -394,13 +394,17 @@ export class Submission<T extends SubmissionItem> {
     const { id, expiresAt } = item.transaction;
     const state = await lookUpTransaction(id, node, this.#caller, { deadline, signal });
     const absentFrom = state?.status === "unknown" ? state.absentIfExpired?.from : undefined;
+    const hasExpired = state !== undefined && isProvablyAbsent(state, expiresAt);
     if (state !== undefined && "height" in state) {
       markAsOld(state);
       item.settled = toOutcomeIfStatusReached(state, wait);
-    } else if (state !== undefined && isProvablyAbsent(state, expiresAt)) this.#onExpired(item);
-    else if (await this.#host.isFutile(item, expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY)))
-      item.settled = { status: "invalid", id, ...((item.refusal ?? item.lateRefusal) as Refusal) };
-    else if (state?.status === "pending") item.isPending = true;
+    } else if (hasExpired || (await this.#host.isFutile(item, expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY)))) {
+      // These bytes cannot run, but another client may have signed the caller's nonce for the recovered chain.
+      const maySignAgain = item.wasKnown && item.refusal?.code === BAD_SIGNATURE_CODE;
+      if (maySignAgain && this.#host.requeueForOtherChain(item)) item.owner = undefined;
+      else if (hasExpired) this.#onExpired(item);
+      else item.settled = { status: "invalid", id, ...((item.refusal ?? item.lateRefusal) as Refusal) };
+    } else if (state?.status === "pending") item.isPending = true;
     else if (item.refusal !== undefined && absentFrom !== undefined && expiresAt < absentFrom) {
       const from = new Date(absentFrom).toJSON() ?? `${absentFrom} ms`;
       const message = `it expired before ${from}, and ${node.url} lacks blocks of that time: it may have been executed. Ask a node that has all blocks`;

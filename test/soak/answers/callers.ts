@@ -11,12 +11,14 @@ import { ENTRIES, type EntryName, type OwnFields, readError, type ReadName, READ
 import type { Answer, Call, History, Read } from "./history.ts";
 import { type Code, VARIANTS } from "./orders.ts";
 import { listEntries } from "./plan.ts";
+import { Relay } from "./relay.ts";
 
 /** One limit ends within most faults, and the other outlasts them. */
 const [SHORT_LIMIT_MS, LONG_LIMIT_MS] = [3_000, 2.5 * PATIENCE_MS];
 /** Number of calls that a back end makes while their signer hangs. They are more than a client has in flight at first. */
 const BACKLOG = 70;
 const RETRY_MS = 1_000;
+const BREAK_MS = 100;
 /** The default time limit on a chain whose transactions live for at most a minute, ms. No run waits for a longer one. */
 const DEFAULT_LIMIT_MS = 60_000;
 const BATCH_SIZES = [1, 2, 4, 8];
@@ -63,6 +65,8 @@ export class Callers {
   /** Clients that live as long as the run, by their URLs. */
   readonly #connections = new Map<string, Connection>();
   #idleConnection: Connection | undefined;
+  #idleRepeater: Connection | undefined;
+  #idleRelay: Relay | undefined;
   readonly #signingDelays = new Map<SignerName, number>();
   readonly #underWay = new Set<Promise<unknown>>();
 
@@ -98,13 +102,33 @@ export class Callers {
   }
 
   /** Makes a call of a back end that keeps its client, and is idle during all actions. */
-  makeRareCall(): Promise<unknown> {
+  async makeRareCall(): Promise<unknown> {
+    await this.#repeatOverBrokenConnection();
     const urls = this.#chain.nodes.map(({ url }) => url);
     this.#idleConnection ??= this.#connect(urls, true);
     return this.#call("submit", this.#createOrder({}, "place"), {
       connection: this.#idleConnection,
       limitMs: LONG_LIMIT_MS,
     });
+  }
+
+  /** Another idle back end repeats a call with its own nonce that a new client has made, and its first attempt breaks. */
+  async #repeatOverBrokenConnection(): Promise<void> {
+    const { url } = this.#chain.nodes[0];
+    const relay = (this.#idleRelay ??= await Relay.open(url));
+    this.#idleRepeater ??= this.#connect([relay.url], true);
+    const order = this.#createOrder(this.#chooseNonce(), "place");
+    await this.#call("nonce", order, { connection: this.#connect([url], true), limitMs: LONG_LIMIT_MS });
+    relay.fault = "breaks at requests";
+    await Promise.all([
+      this.#call("nonce", order, { connection: this.#idleRepeater, limitMs: LONG_LIMIT_MS }),
+      sleep(BREAK_MS).then(() => relay.mend()),
+    ]);
+  }
+
+  #chooseNonce(): Partial<Order> {
+    const [nonce, expiresAt] = [randomBytes(16).toString("hex"), Date.now() + 0.8 * this.#expiryAheadMs];
+    return { key: "none", own: { nonce, expiresAt, informedAt: this.#now() } };
   }
 
   /** Lets callers work at each producer in turn, without a pause. Each reads at once what it has written, and goes on meanwhile. */
@@ -127,6 +151,8 @@ export class Callers {
 
   async awaitAnswers(): Promise<void> {
     while (this.#underWay.size > 0) await Promise.all(this.#underWay);
+    this.#idleRelay?.close();
+    this.#idleRelay = undefined;
   }
 
   /** Lets a signer answer late for a while, during which a back end needs it for many calls. Returns when the last of them may end. */
@@ -222,9 +248,7 @@ export class Callers {
     if (repeatable.length === 0 || random.chance(0.5)) {
       const misplaced = entry === "http" && random.chance(0.2) && ({ key: "header" } as const);
       const required = entry === "gateway" && ({ key: "signed" } as const);
-      const [nonce, expiresAt] = [randomBytes(16).toString("hex"), Date.now() + 0.8 * this.#expiryAheadMs];
-      const chosen =
-        entry === "nonce" && ({ key: "none", own: { nonce, expiresAt, informedAt: this.#now() } } as const);
+      const chosen = entry === "nonce" && this.#chooseNonce();
       return this.#createOrder(
         { ...misplaced, ...required, ...chosen },
         random.pick(["place", "place", "place", "rush"]),
