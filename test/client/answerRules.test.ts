@@ -34,6 +34,28 @@ test.each<[string, Partial<History>, string?]>([
     "is executed twice",
   ],
   ["two after a jump of 7 days", { calls: [DONE], executions: TWICE, actions: [act(0, { jumpedTo: 7 * DAY_MS })] }],
+  [
+    "a gateway's refusal of a done call whose key has ended",
+    {
+      calls: [{ ...DONE, entry: "gateway" }, refuse({ entry: "gateway", isRefusable: true })],
+      executions: [RUN],
+      actions: [act(200, { jumpedTo: 20 * DAY_MS })],
+    },
+  ],
+  [
+    "the same while the key lasts",
+    { calls: [{ ...DONE, entry: "gateway" }, refuse({ entry: "gateway", isRefusable: true })], executions: [RUN] },
+    "is told not done, but its key was done",
+  ],
+  [
+    "an execution after a gateway's refusal",
+    {
+      calls: [call(0, { entry: "gateway", told: "unknown" }), refuse({ entry: "gateway", isRefusable: true })],
+      executions: [RUN],
+      actions: [act(0)],
+    },
+    "is executed after a gateway has refused it for good",
+  ],
   ["a success without an execution", { calls: [DONE] }, "is told done, but was never executed"],
   ["a success that a recovery has dropped", { calls: [DONE], actions: recover(4) }],
   [

@@ -119,6 +119,8 @@ export class Callers {
     this.#idleRepeater ??= this.#connect([relay.url], true);
     const order = this.#createOrder(this.#chooseNonce(), "place");
     await this.#call("nonce", order, { connection: this.#connect([url], true), limitMs: LONG_LIMIT_MS });
+    // The record must show that the first answer came before the repetition.
+    await sleep(BREAK_MS);
     relay.fault = "breaks at requests";
     await Promise.all([
       this.#call("nonce", order, { connection: this.#idleRepeater, limitMs: LONG_LIMIT_MS }),

@@ -165,7 +165,11 @@ function judgeTruth(call: Call, order: Order, history: History): string | undefi
         ? "opens a second request"
         : undefined;
     case "not done":
-      if (runs.some(({ size }) => size === call.size) && isFinalRefusal(call, order))
+      // An execution that an earlier call was told of came before the refusal, so its key decides below.
+      if (
+        runs.some(({ id, size }) => size === call.size && !kept.some((each) => each.id === id)) &&
+        isFinalRefusal(call, order)
+      )
         return "is executed after a gateway has refused it for good";
       // An execution without an id may be that of the same call, signed again after a recovery.
       if (named.some(({ id }) => id === undefined) && order.calls.some(({ id }) => (id ?? call.id) !== call.id))
