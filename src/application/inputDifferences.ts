@@ -4,12 +4,18 @@
  */
 import { type Level, listUndeclaredFields } from "./declaredFields.ts";
 import { DEPTH_MAX, findNonJsonValueAt, isPlainObject } from "./json.ts";
+import { sha256 } from "./saltedHash.ts";
 import { isSurelyJson } from "./shortcuts.ts";
 import { stringifyOutput } from "./unknownFields.ts";
 
 /** The odd factor of the running sums. Its product with a sum of 32 bits is exact. */
 const FACTOR = 1_000_003;
 const PLACE_FACTOR = 65_599;
+
+/** The most paths within one added value. A path takes thousands of steps, so a table or a cycle counts as one text. */
+const ADDED_PATHS_MAX = 64;
+/** From this length on, the text of an added object is replaced by its hash. */
+const LONG_TEXT = 200;
 
 const { isArray } = Array;
 const { create, hasOwn, keys, values } = Object;
@@ -26,6 +32,8 @@ export interface Digest {
   /** The latest added value, and how often a value has repeated the one before, as defaults do. */
   last: unknown;
   repeats: number;
+  /** The latest added object that counts as one text, which saves the work for a table in each element. */
+  whole?: { readonly value: object; readonly text: string };
 }
 
 type Columns = Record<string, Readonly<Record<"sent" | "read", never[]>>>;
@@ -139,7 +147,7 @@ function compareLists(
           inspect(found, given, `${path}.${name}`, depth + 1, level?.fields[name] ?? level?.rest);
       } else if (given === undefined) {
         if ((digest = added[name]) && digest.last === value) digest.repeats++;
-        else if ((digest = noteAddition(found, value, `${path}.${name}`, depth, digest)) && index)
+        else if ((digest = noteAddition(found, value, `${path}.${name}`, digest)) && index)
           (added === NONE ? (added = create(null)) : added)[name] = digest;
       } else if (isFinite(given) || typeof given === "string") {
         unseen--;
@@ -148,7 +156,7 @@ function compareLists(
           if (index) (changed === NONE ? (changed = create(null)) : changed)[name] = digest;
         }
         addValue(digest, first + index, value);
-      } else if (!hasOwn(sent, name)) noteAddition(found, value, `${path}.${name}`, depth);
+      } else if (!hasOwn(sent, name)) noteAddition(found, value, `${path}.${name}`);
       else if ((unseen--, isMany && typeof given === "object" && given)) {
         column = (columns ??= create(null) as Columns)[name] ??= { sent: [], read: [] };
         column.sent.push(given as never);
@@ -205,23 +213,38 @@ function findDigest(digests: Digests, path: string): Digest {
   return (digests[path] ??= { sum: 1, text: "", last: NONE, repeats: 0 });
 }
 
+/** @param room the number of paths that the value's fields may have */
 function noteAddition(
   found: Differences,
   value: unknown,
   path: string,
-  depth: number,
   known?: Digest,
+  room = ADDED_PATHS_MAX,
 ): Digest | undefined {
   if (value === undefined) return undefined;
   const digest = known ?? findDigest((found.added ??= {}), path);
   if (typeof value === "object" && value !== null) {
-    const hasFields = depth < DEPTH_MAX && isRecord(value);
-    addValue(digest, digest.repeats, hasFields ? undefined : value);
-    if (hasFields) for (const name in value) noteAddition(found, value[name], `${path}.${name}`, depth + 1);
+    const count = digest.whole?.value !== value && isRecord(value) ? keys(value).length : Infinity;
+    if (count > room) addWhole(digest, value);
+    else {
+      addValue(digest, digest.repeats, undefined);
+      for (const name in value)
+        noteAddition(found, value[name as never], `${path}.${name}`, undefined, room / count / 2);
+    }
     digest.last = NONE;
   } else if (digest.last === value) digest.repeats++;
   else addValue(digest, digest.repeats, (digest.last = value));
   return digest;
+}
+
+function addWhole(digest: Digest, value: object): void {
+  if (isArray(value) && value.length === 0) return addValue(digest, digest.repeats, value);
+  if (digest.whole?.value !== value) {
+    const text = toText(value);
+    digest.whole = { value, text: text.length < LONG_TEXT ? text : sha256(text) };
+  }
+  addValue(digest, digest.repeats, undefined);
+  digest.text += digest.whole.text;
 }
 
 function addValue(digest: Digest, place: number, value: unknown): void {
@@ -235,5 +258,6 @@ function toText(value: unknown): string {
   if (typeof value === "function" || value === "") return typeof value;
   if (typeof value !== "object" || !value) return typeof value === "bigint" ? `${value}n` : String(value);
   if ("getTime" in value && typeof value.getTime === "function") return `@${value.getTime() as number}`;
-  return isArray(value) && value.length === 0 ? "[]" : (stringifyOutput(value) ?? "?");
+  if (isArray(value) && value.length === 0) return "[]";
+  return stringifyOutput(value) ?? stringifyOutput(value, new Map()) ?? "?";
 }

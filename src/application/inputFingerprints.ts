@@ -3,8 +3,8 @@
  * field that the earlier schema did not have, and that nobody has sent. The earlier schema is gone by then, so the work
  * stores a fingerprint of that value. The input is stored anyway, so the fingerprint covers only the differences from it.
  *
- *     0 PATH... STAMP             the schema has returned the input as it is
- *     1 HASH TIME PATH... STAMP   the hash of the differences, and the time at which the schema has run
+ *     0 PATH... STAMP             the schema has returned the input as it is, without reading the clock
+ *     1 HASH TIME PATH... STAMP   the hash of the differences, and the time that the schema has read plus 1, or else 0
  *
  * Each PATH is the hash of a field that the schema fills in, leaves optional or passes on unread. STAMP names the code that
  * has stored the work, which runs it without a check (`storedInputs.ts`). The digits are the four kinds of whitespace,
@@ -60,7 +60,6 @@ const joinDifferences = ({ added, changed }: Differences, paths: string[]): stri
   `${added ? joinDigests(added, paths) : ""}|${changed ? joinDigests(changed, keys(changed)) : ""}`;
 
 function hashDifferences(joined: string): string {
-  if (joined === "|") return UNCHANGED;
   const hash = hashText(joined);
   return `${CHANGED}${BYTES[hash >>> 24]}${toDigits(hash)}`;
 }
@@ -93,10 +92,14 @@ export function getDeclaration(schema: Schema, json?: unknown): Declaration {
 /** The latest start of a fingerprint. A loop that schedules calls often gives each the same defaults. */
 const latest = { optional: undefined as unknown, joined: "", time: 0, start: "" };
 
-/** Returns a fingerprint without its stamp. */
-export function toFingerprint({ optional, digits }: Declaration, found: Differences, time: number): string {
+/**
+ * Returns a fingerprint without its stamp.
+ * @param readTime the time, if the schema has read the clock
+ */
+export function toFingerprint({ optional, digits }: Declaration, found: Differences, readTime?: number): string {
   let fingerprint = UNCHANGED;
-  if (found.added ?? found.changed) {
+  if (found.added ?? found.changed ?? readTime !== undefined) {
+    const time = (readTime ?? -1) + 1;
     const paths = found.added ? keys(found.added) : [];
     const joined = joinDifferences(found, paths);
     if (joined !== latest.joined || optional !== latest.optional || time !== latest.time) {
@@ -114,10 +117,14 @@ export function toFingerprint({ optional, digits }: Declaration, found: Differen
   return fingerprint + digits;
 }
 
-/** Returns the time at which the schema has run; undefined if it has changed nothing. */
+/** Returns the time that the schema has read; undefined if it has read none. */
 export function readFingerprintTime(fingerprint: string): number | undefined {
   if (!fingerprint.startsWith(CHANGED)) return undefined;
-  return Array.from(fingerprint.slice(HASH_END, TIME_END)).reduce((time, each) => 4 * time + DIGITS.indexOf(each), 0);
+  const time = Array.from(fingerprint.slice(HASH_END, TIME_END)).reduce(
+    (sum, each) => 4 * sum + DIGITS.indexOf(each),
+    0,
+  );
+  return time > 0 ? time - 1 : undefined;
 }
 
 function hasPath(fingerprint: string, path: string): boolean {
@@ -147,6 +154,7 @@ export function findDeparture(declaration: Declaration, found: Differences, fing
   const isKnown = (path: string): boolean =>
     hasPath(fingerprint, path) ||
     declaration.inRecords.some((each) => matchesPath(each, path) && hasPath(fingerprint, each));
-  const start = hashDifferences(joinDifferences(found, keys(found.added ?? {}).filter(isKnown)));
-  return fingerprint.startsWith(start) ? undefined : "would change";
+  const joined = joinDifferences(found, keys(found.added ?? {}).filter(isKnown));
+  const isSame = fingerprint.startsWith(UNCHANGED) ? joined === "|" : fingerprint.startsWith(hashDifferences(joined));
+  return isSame ? undefined : "would change";
 }

@@ -9,7 +9,7 @@ import {
   toDigits,
   toFingerprint,
 } from "./inputFingerprints.ts";
-import { callAtTime } from "./running/fixedClock.ts";
+import { callAtTime, takeClockRead } from "./running/fixedClock.ts";
 import { type Schema, validate, type ValidationResult } from "./schema.ts";
 import { isCompiled, tryPreview, tryValidate } from "./shortcuts.ts";
 import { listUncheckedFields, stringifyOutput } from "./unknownFields.ts";
@@ -78,6 +78,7 @@ interface Handler {
  */
 export function makeFingerprint(schema: Schema, input: unknown, now: Moment, text?: string): string | undefined {
   const declaration = getDeclaration(schema);
+  takeClockRead();
   // A compiled schema leaves its argument alone, and the steps of the saved copy pay for the comparison.
   const compiled = declaration.mayFreeze ? undefined : tryValidate(schema, input);
   let found = compiled && findDifferences(input, compiled.value, declaration.top, !declaration.isClosed);
@@ -87,7 +88,8 @@ export function makeFingerprint(schema: Schema, input: unknown, now: Moment, tex
     const json = text ?? JSON.stringify(input);
     found = compareWithCopy(schema, declaration, JSON.parse(json), json);
   }
-  return found?.isJson ? toFingerprint(declaration, found, now.time) + makeStamp(now.version) : undefined;
+  if (!found?.isJson) return undefined;
+  return toFingerprint(declaration, found, takeClockRead() ? now.time : undefined) + makeStamp(now.version);
 }
 
 /** Validates a copy of the input, because a schema may change its argument. */
@@ -96,14 +98,13 @@ function compareWithCopy(schema: Schema, { top }: Declaration, input: unknown, j
   return "value" in read ? findDifferences(input, read.value, top) : undefined;
 }
 
-/** Returns the fingerprint of a running call that has none. */
+/** Returns the fingerprint of a running call that has none. The clock counts as read if the call has read it so far. */
 export function makeLateFingerprint(schema: Schema, call: GuardedCall<unknown>, payload: string, now: Moment): string {
   const declaration = getDeclaration(schema);
   // Only a compiled schema surely leaves its argument alone.
   const sent = isCompiled(schema) ? call.sent : (JSON.parse(payload) as Record<string, unknown>)[call.name];
-  return (
-    toFingerprint(declaration, findDifferences(sent, call.input, declaration.top), now.time) + makeStamp(now.version)
-  );
+  const found = findDifferences(sent, call.input, declaration.top);
+  return toFingerprint(declaration, found, takeClockRead() ? now.time : undefined) + makeStamp(now.version);
 }
 
 /** Returns the member to store beside the input of a request; none in trusted code. */
@@ -160,6 +161,7 @@ export function validateRequestInput(schema: Schema, sent: unknown): ValidationR
 /** Says how the code reads a stored input, and whether it departs from the given fingerprint. */
 export function answerInputQuery(handler: Handler | undefined, stored: StoredInput, time: number): object {
   const departure = findEnd(handler, stored);
+  takeClockRead();
   const read = handler ? validate(handler.schema, JSON.parse(JSON.stringify(stored.input))) : { problem: departure };
   if ("problem" in read) return read;
   const [output] = JSON.parse(stringifyOutput(read.value) ?? "[]") as unknown[];
@@ -169,7 +171,7 @@ export function answerInputQuery(handler: Handler | undefined, stored: StoredInp
   const added = Object.keys(found.added ?? {});
   return {
     output,
-    fingerprint: toFingerprint(declaration, found, time),
+    fingerprint: toFingerprint(declaration, found, takeClockRead() ? time : undefined),
     departure,
     lacksGuard: stored.kind === "request" && takesNoApprovals(handler?.guard),
     addsFields: added.length > 0,

@@ -128,13 +128,21 @@ function internText(text: string, numbers: Map<string, number>): number {
   return numbers.get(text) as number;
 }
 
-/** Serializes a schema's output for comparison; undefined if the output is circular. */
-export function stringifyOutput(output: unknown): string | undefined {
+/**
+ * Serializes a schema's output for comparison; undefined if the output is circular.
+ * @param seen allows a circular output, by giving each object a number that stands for its repetitions
+ */
+export function stringifyOutput(output: unknown, seen?: Map<object, number>): string | undefined {
+  const replace = (_: string, value: unknown): unknown => {
+    if (typeof value === "bigint" || typeof value === "symbol") return value.toString();
+    return value instanceof Map || value instanceof Set ? [...(value as Iterable<unknown>)] : value;
+  };
+  const replaceOnce = (name: string, value: unknown): unknown => {
+    if (!seen || !isObject(value)) return replace(name, value);
+    return seen.has(value) ? `@${seen.get(value)}` : (seen.set(value, seen.size), replace(name, value));
+  };
   try {
-    return JSON.stringify([output], (_, value: unknown) => {
-      if (typeof value === "bigint" || typeof value === "symbol") return value.toString();
-      return value instanceof Map || value instanceof Set ? [...(value as Iterable<unknown>)] : value;
-    });
+    return JSON.stringify([output], seen ? replaceOnce : replace);
   } catch {
     return undefined;
   }

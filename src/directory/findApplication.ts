@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { APPLICATION_NAMES, applicationByName } from "../runtime/loading/applicationByName.ts";
-import { noteFirstFile, noteReplacedFile } from "../runtime/isolation/replacedFiles.ts";
+import { noteDevelopmentChain, noteFirstFile, noteReplacedFile } from "../runtime/isolation/replacedFiles.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { listCodeHashesByAge, findFetchableGenesisCode, findCode } from "./codeFiles.ts";
 import type { GenesisFile } from "./genesisFile.ts";
@@ -71,8 +71,10 @@ export function findApplication(
   }
   const application = loadApplication(module, dir, kind);
   // A chain of `cairn dev` cannot name code that changes with each edit, but its producers all run the same.
-  if (application.ok && application.value.usedSteps !== undefined && readSourceTrustMode(chainDir) === "isolated")
+  if (application.ok && application.value.usedSteps !== undefined && readSourceTrustMode(chainDir) === "isolated") {
     Object.assign(application.value, { standsForIsolated: true });
+    noteDevelopmentChain();
+  }
   if (!application.ok || application.value.name === name) return application;
   const found = JSON.stringify(application.value.name);
   const asked = JSON.stringify(name);

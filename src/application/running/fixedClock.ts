@@ -41,6 +41,13 @@ export function callWithFixedClock<V, K, R>(run: (value: V, key: K) => R, value:
   throw new TransactionFailed("NOT_DETERMINISTIC", why);
 }
 
+/** Whether the clock was read since the previous call of this function. */
+export function takeClockRead(): boolean {
+  const wasRead = wasClockRead;
+  wasClockRead = false;
+  return wasRead;
+}
+
 /** Calls a function for which the clock shows another time. */
 export function callAtTime<R>(time: number, run: () => R): R {
   fixedTime = time;

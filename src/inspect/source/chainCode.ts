@@ -5,6 +5,7 @@
 import { err, type Result, ok } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import type { Application } from "../../../chain/execution/application.ts";
+import { noteReplacedFile } from "../../runtime/isolation/replacedFiles.ts";
 import type { Packed } from "../../runtime/loading/packedFile.ts";
 import { findFetchableGenesisCode, writeCodeToFolder } from "../../directory/codeFiles.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
@@ -36,17 +37,23 @@ export async function loadChainCode(
   const installed = new InstalledCode(genesis.application.name, createFileCodeSource({ advice: () => ADVICE }), () =>
     err(ADVICE),
   );
-  const fetch = async (hash: string | undefined): Promise<Packed | undefined> =>
-    hash === undefined ? undefined : installed.fetch(hash, () => source.findPackedCode(hash));
+  const fetch = async (hash: string | undefined): Promise<Packed | undefined> => {
+    const packed = hash === undefined ? undefined : await installed.fetch(hash, () => source.findPackedCode(hash));
+    // Code that the user names may execute the blocks of this file.
+    if (packed !== undefined) noteReplacedFile(packed);
+    return packed;
+  };
   const fetchCodeForBlock: ChainCode["fetchCodeForBlock"] = async ({ nextConfiguration }) =>
     void (await fetch(nextConfiguration?.code));
   const { code } = genesis.terms;
+  const first = await fetch(findFetchableGenesisCode(genesis));
   if (module !== undefined) {
     const given = unwrapOrFail(findApplicationFromArgument(genesis, module));
-    if (given.withCode !== undefined || (code !== undefined && code !== given.code)) return ok({ application: given });
+    if (given.withCode !== undefined) return ok({ application: given });
+    if (code !== undefined && code !== given.code) return ok({ application: given, fetchCodeForBlock });
     return ok({ application: installed.withFallback(given), fetchCodeForBlock });
   }
-  if ((await fetch(findFetchableGenesisCode(genesis))) === undefined) {
+  if (first === undefined) {
     const local = findApplicationFromArgument(genesis, undefined);
     return local.ok ? ok({ application: local.value }) : local;
   }

@@ -43,7 +43,7 @@ export function estimateReviews(subject: Subject | undefined, inputs: readonly S
     const departure = fingerprint && findDeparture(declaration, found, fingerprint);
     return {
       output,
-      fingerprint: toFingerprint(declaration, found, 0),
+      fingerprint: toFingerprint(declaration, found),
       ...(departure && { departure: `the present code ${departure} its input` }),
       isEstimate: true,
     };

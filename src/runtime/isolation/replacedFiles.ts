@@ -18,6 +18,11 @@ export function noteFirstFile(code: string): void {
   replacedFiles.set(undefined, replacedFiles.get(code));
 }
 
+/** Gives all code of a development chain one number. `cairn dev` replays the chain after an edit, so nothing needs a check. */
+export function noteDevelopmentChain(): void {
+  replacedFiles.set(undefined, 1);
+}
+
 /**
  * Returns the number of the file for which code stands in, or `true` if that has none; undefined if it runs as itself.
  * @param named the hash in the producer set

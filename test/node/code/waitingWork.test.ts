@@ -319,6 +319,39 @@ describe("In isolated code", () => {
     expect(finish(begin(stamped), defineDesk(withNote(stamped)))).toEqual(payAll(600));
   });
 
+  describe("A conversion that reads the clock, and changes the input only later,", () => {
+    const at = Date.UTC(2026, 0) + HOUR + 1;
+    const clamp = (schema: z.ZodObject) =>
+      schema.extend({ at: z.int().transform((time) => Math.max(time, Date.now())) });
+
+    test("lets all waiting work run if it stays", () => {
+      const begun = begin(clamp(FIRST), { ...INPUT, at });
+      begun.chain.time += 2;
+      expect(finish(begun, defineDesk(withNote(clamp(FIRST))))).toEqual(payAll(600));
+    });
+
+    test.each([INPUT, UNSENT])("ends waiting work if it is new, for %o", (input) => {
+      const begun = begin(FIRST.extend({ at: z.int() }), { ...input, at });
+      // The job ends meanwhile.
+      begun.chain.time += 2;
+      expect(finish(begun, defineDesk(clamp(FIRST)))).toEqual({ status: "void", paid: { job: expect.any(Number) } });
+    });
+  });
+
+  describe.each([
+    [
+      "a table",
+      (cents: number) => Object.fromEntries(Array.from({ length: 100 }, (_, at) => [at, { cents: at || cents }])),
+    ],
+    ["a cycle", (cents: number) => [[{ cents }] as unknown[]].map((list) => (list.push(list), list))],
+  ])("A schema that attaches %s", (_, make) => {
+    const attach = (cents: number) => FIRST.transform((input) => ({ ...input, prices: make(cents) }));
+    test("lets waiting work run only if that stays the same", () => {
+      expect(finish(begin(attach(1)), defineDesk(attach(1)))).toEqual(payAll(600));
+      expect(finish(begin(attach(1)), defineDesk(attach(2)))).toEqual({ status: "void", paid: {} });
+    });
+  });
+
   test("A fix that refuses the input of waiting calls is refused", () => {
     const [begun, next] = [begin(), defineDesk(FIRST.extend({ reason: z.string() }))];
     const trial = tryCode(begun.first, next, begun.chain);

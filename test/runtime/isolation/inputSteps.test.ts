@@ -1,13 +1,21 @@
 /** The check of a scheduled call's input counts towards the call's steps, so it must leave room for the operation. */
-import { describe, expect, test } from "vitest";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, describe, expect, test } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application, ExecutionContext } from "../../../chain/execution/application.ts";
+import { findApplication, writeSourceTrustMode } from "../../../src/directory/findApplication.ts";
 import { diffFiles } from "../../../src/governance/packedDifference.ts";
-import { noteReplacedFile } from "../../../src/runtime/isolation/replacedFiles.ts";
+import { loadChainCode } from "../../../src/inspect/source/chainCode.ts";
+import { noteFirstFile, noteReplacedFile } from "../../../src/runtime/isolation/replacedFiles.ts";
 import { replaceCodeNumber } from "../../../src/runtime/isolation/codeNumber.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
+import type { Packed } from "../../../src/runtime/loading/packedFile.ts";
+import { unwrapOrFail } from "../../../src/system/failure.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 import { BLOCK, newState, packSource } from "./guests.ts";
 
+const dir = scratchDirectory();
 const LINES = 200;
 /** The fingerprint that other code has given an input which its schema returns as it is. */
 const FINGERPRINT = " ".repeat(25);
@@ -98,6 +106,7 @@ export default application("odd", {}).operation("pay", schema, () => {}).operati
   const under = (code: string) => ({ producers: { ...BLOCK.producers, code } });
   const EARLIER = "7".repeat(64);
   noteReplacedFile({ code: EARLIER, entry: "", modules: [] });
+  afterEach(() => noteFirstFile(""));
 
   test.each(["pay", "again"])("Its own code runs %s in fewer steps than code without fingerprints", async (name) => {
     const first = await load(1);
@@ -110,6 +119,19 @@ export default application("odd", {}).operation("pay", schema, () => {}).operati
     const call = plan(first);
     await expect(async () => run(await load(2), call)).rejects.toThrow("would change its input");
     expect(run(first, call, { version: 2 }).steps).toBeGreaterThan(run(first, call).steps + 100 * LINES);
+  });
+
+  test.each([
+    ["a table", "({ ...input, table })"],
+    ["a table to each line", "input.map((line) => ({ ...line, table }))"],
+    ["itself", "Object.assign(copy, { self: copy, other: copy })"],
+  ])("The check fits into a call's steps if the schema attaches %s", async (_, output) => {
+    const source = `const table = Object.fromEntries(Array.from({ length: 300 }, (_, cents) => ["zone" + cents, { cents }]));
+const schema = { "~standard": { version: 1, vendor: "none", validate: (input, copy = { ...input }) => ({ value: ${output} }) } };
+export default application("odd", {}).operation("pay", schema, () => {})
+  .operation("plan", any, (_, __, { schedule }) => schedule("key", 9, "pay", ${output.includes("map") ? "Array(50).fill({})" : "{}"}));`;
+    const application = loadIsolatedApplication(await packSource(source));
+    expect(run(application, plan(application), { version: 2 }).steps).toBeLessThan(500_000);
   });
 
   test("A repeating call takes the stamp of the file that has checked it, and keeps its protection", async () => {
@@ -126,6 +148,31 @@ export default application("odd", {}).operation("pay", schema, () => {}).operati
       expect(plan(fixed, "pay", unnamed)).toBe(plan(first, "pay", unnamed));
     noteReplacedFile(file);
     expect(plan(fixed, "pay", under(file.code))).toBe(plan(first));
+  });
+
+  test("A fix stands in for the files of a chain that a command reads from a URL", async () => {
+    const [files, fixed] = [[await pack(3), await pack(4)], await pack(3, "/* a fix */")];
+    const [first, second] = files as [Packed, Packed];
+    const path = join(dir, "fixed.cairn");
+    writeFileSync(path, fixed.bytes);
+    const source = { findPackedCode: async (hash: string) => files.find(({ code }) => code === hash) } as never;
+    const genesis = { application: { name: "odd" }, rules: BLOCK.rules, terms: { code: first.code } } as never;
+    const { application, fetchCodeForBlock } = unwrapOrFail(await loadChainCode(source, genesis, path));
+    await fetchCodeForBlock?.({ nextConfiguration: { code: second.code } as never });
+    const getStamp = (code: Application, given?: object) => plan(code, "pay", given).slice(-24);
+    expect(getStamp(application)).toBe(getStamp(loadIsolatedApplication(first), under(first.code)));
+    expect(getStamp(application, under(second.code))).toBe(
+      getStamp(loadIsolatedApplication(second), under(second.code)),
+    );
+  });
+
+  test("An edit does not change what a chain of cairn dev stores", async () => {
+    writeSourceTrustMode(dir, "isolated");
+    const planWith = async (comment: string) => {
+      writeFileSync(join(dir, "edited.cairn"), (await pack(1, comment)).bytes);
+      return plan(unwrapOrFail(findApplication("odd", "./edited.cairn", dir)));
+    };
+    expect(await planWith("/* an edit */")).toBe(await planWith(""));
   });
 
   test("A reviewer sees the number of a file only if it is false", async () => {

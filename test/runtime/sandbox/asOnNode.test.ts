@@ -90,6 +90,24 @@ it("An application that the test defines itself has the time of its chain, and n
   expect(Date.now() + Math.random()).toBeGreaterThan(0);
 });
 
+it(
+  "testChain spends no steps on a check of the calls that its own code has scheduled",
+  { tags: ["slow"] },
+  async () => {
+    const head = `const rates = Object.fromEntries(Array.from({ length: 1000 }, (_, at) => ["rate of zone " + at, at]));
+const rated = { "~standard": { version: 1, vendor: "none", validate: () => ({ value: rates }) } };`;
+    const source = sourceWith("", head).replace(
+      /;$/,
+      `.operation("pay", rated, () => {})
+    .operation("plan", any, (_, __, { schedule, time }) => schedule("key", time, "pay", {}));`,
+    );
+    const chain = testChain(await imported({ "main.js": source }));
+    chain.submit({ plan: {} } as never);
+    chain.time += 1;
+    expect(chain.ran).toMatchObject([{ ok: true }]);
+  },
+);
+
 it("A simulation fails if an operation draws a random number", { tags: ["slow"] }, async () => {
   const drawing = await imported({ "main.js": sourceWith("Math.random()") });
   const options = { seeds: 1, durationMs: 300, diagram: null, next: () => ({ it: {} }) };
