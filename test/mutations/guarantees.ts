@@ -26,7 +26,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     file: "consensus/production/blockProducer.ts",
     find: "mempool.scheduler.countUnthrottled()",
     replace: "mempool.pendingCount",
-    tests: ["test/sim/scenarios/guarantees/floods.test.ts"],
+    tests: ["test/sim/scenarios/guarantees/overload.test.ts"],
   },
   {
     tag: "B15",

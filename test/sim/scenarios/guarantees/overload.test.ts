@@ -45,14 +45,14 @@ function open({ slowness = 1, expiryAheadMs = ISOLATED_EXPIRY_AHEAD_MS, settings
     call();
     return waitsMs;
   };
-  /** Begins calls of so many authors at the first node. @returns the time until all are irreversible, ms */
-  const runBurst = (work: Work, count: number, authors = 1): number => {
+  /** Begins calls of so many authors at one node. @returns the time until all are irreversible, ms */
+  const runBurst = (work: Work, count: number, authors = 1, index = 0): number => {
     let left = count;
     for (let n = 0; n < count; n++)
-      calls.begin(cluster.node(0), encodeCostPayload(work), 1 + (n % authors), { onIrreversible: () => left-- });
+      calls.begin(cluster.node(index), encodeCostPayload(work), 1 + (n % authors), { onIrreversible: () => left-- });
     return cluster.runUntil("all calls end", () => left === 0, 2 * computeDefaultTimeoutMs(expiryAheadMs));
   };
-  return { cluster, keepCalling, runBurst };
+  return { cluster, calls, keepCalling, runBurst };
 }
 
 it("A dear call waits for a long round of turns until its member leads, and succeeds", { tags: ["release"] }, () => {
@@ -84,6 +84,18 @@ it("A crowd of programs on slow machines loses no call, and holds up no other me
   const waitsMs = keepCalling(1, 1_000);
   expect(runBurst(computeStepCosts(30), 150, 150)).toBeGreaterThan(SHORT_LIFETIME_MS);
   expect(Math.max(...waitsMs)).toBeLessThan(INCLUSION_MAX_MS);
+});
+
+it("A member's burst fills several blocks, which execute in parallel, also beside another member's backlog", () => {
+  const { cluster, calls, keepCalling, runBurst } = open();
+  keepCalling(2, 0);
+  const heavy = encodeCostPayload({ ...ORDINARY, execute: 4e6 });
+  for (let n = 0; n < 600; n++) calls.begin(cluster.node(0), heavy, 1, {});
+  cluster.advance(1_000);
+  const sizes: number[] = [];
+  cluster.simulation.listeners.push({ onCommit: ({ transactions }) => void sizes.push(transactions.count) });
+  for (let burst = 0; burst < 3; burst++) runBurst(ORDINARY, 90, 1, 2);
+  expect(Math.max(...sizes)).toBeLessThan(90 / 2);
 });
 
 it.each([
