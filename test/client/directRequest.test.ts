@@ -6,7 +6,8 @@ import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
 import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { HttpCaller, type HttpRequest } from "../../src/client/request/httpRequest.ts";
 import { NodePool } from "../../src/client/request/nodePool.ts";
-import { canBypassFetch, type Platform, WEB_PLATFORM } from "../../src/client/request/platform.ts";
+import { canBypassFetch } from "../../src/client/request/directRequest.ts";
+import { type Platform, WEB_PLATFORM } from "../../src/client/request/platform.ts";
 
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 

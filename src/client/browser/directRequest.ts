@@ -1,4 +1,8 @@
-/** Browser replacement for directRequest.ts. Always returns undefined, so that every request uses `fetch`. */
+/** Browser replacement for directRequest.ts, by which every request uses `fetch`. */
 export function sendDirectly(): undefined {
   return undefined;
+}
+
+export function canBypassFetch(): boolean {
+  return false;
 }

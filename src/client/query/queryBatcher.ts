@@ -4,7 +4,7 @@
  */
 import type { NodeResponse, HttpCaller, HttpRequest, NoResponse } from "../request/httpRequest.ts";
 import type { PooledNode } from "../request/nodePool.ts";
-import { canBypassFetch } from "../request/platform.ts";
+import { canBypassFetch } from "../request/directRequest.ts";
 
 /** Minimum and maximum number of queries in a batch. */
 const BATCH_MIN = 4;

@@ -2,7 +2,7 @@
  * Sends a request directly through undici, the HTTP client behind Node.js's `fetch`. This skips the web streams and
  * signals of `fetch`, which dominate the time of a short request. Connections and errors are the same.
  */
-import { canBypassFetch, type Platform, TIMER_MAX_MS, WEB_PLATFORM } from "./platform.ts";
+import { type Platform, TIMER_MAX_MS, WEB_PLATFORM } from "./platform.ts";
 
 /** Global key under which every undici release stores its version 1 dispatcher after the first `fetch`. */
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
@@ -163,4 +163,29 @@ class ResponseCollector {
     clearTimeout(this.#timer);
     this.#limits.signal?.removeEventListener("abort", this.#cancel);
   }
+}
+
+/**
+ * Whether `fetch` is Node.js's unmodified default and may be bypassed. Bypassing it would ignore a replaced `fetch`, a
+ * proxy or custom connection options.
+ */
+export function canBypassFetch(platform: Pick<Platform, "fetch">): boolean {
+  if (platform.fetch !== WEB_PLATFORM.fetch || typeof fetch !== "function") return false;
+  // Use `Function.prototype.toString`, because a wrapper's own `toString` may return the original's source.
+  if (!Function.prototype.toString.call(fetch).includes("internal/deps/undici")) return false;
+  return DISPATCHERS.every((name) => isDefaultUndiciAgent(Reflect.get(globalThis, name) as object | undefined));
+}
+
+/**
+ * Global keys under which undici and Node.js store the dispatcher of `fetch`. Older releases set only the first key.
+ */
+const DISPATCHERS = [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
+
+function isDefaultUndiciAgent(dispatcher: object | undefined): boolean {
+  // undici's `Dispatcher1Wrapper` only forwards to the version 2 dispatcher, which is checked separately.
+  if (dispatcher === undefined || dispatcher.constructor.name.endsWith("Dispatcher1Wrapper")) return true;
+  const isComposed = Reflect.get(dispatcher, "dispatch") !== Reflect.get(Object.getPrototypeOf(dispatcher), "dispatch");
+  const options = Object.getOwnPropertySymbols(dispatcher).find(({ description }) => description === "options");
+  const { connect } = (options && Reflect.get(dispatcher, options)) ?? {};
+  return /^_?Agent$/.test(dispatcher.constructor.name) && !isComposed && connect === undefined;
 }
