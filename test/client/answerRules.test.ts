@@ -14,6 +14,7 @@ const DONE = call(0, { told: "done", id: "first", result: 1, height: 5 });
 const TWICE = [RUN, { ...RUN, id: "second" }];
 const refuse = (given: Partial<Call> = {}) => call(1_000, { told: "not done", isOfApplication: true, ...given });
 const UNKNOWN = call(1_000, { told: "unknown", end: 21_000 });
+const RESENT = { ...DONE, end: 2_000, isResent: true };
 const PENDING = { ...UNKNOWN, message: "still pending" };
 const JUMP = { name: "clock", jumpedTo: DAY_MS };
 const OPENING = { order: "request", opens: "a", id: "opening", height: 4 };
@@ -176,6 +177,12 @@ test.each<[string, Partial<History>, string?]>([
     "a call that waits, although the clocks were right when it began",
     { calls: [PENDING], actions: [act(0, JUMP)] },
     "ends unknown without a fault",
+  ],
+  ["refused bytes that are sent again and executed", { calls: [refuse({ id: "first" }), RESENT], executions: [RUN] }],
+  [
+    "expired bytes whose copy was executed",
+    { calls: [refuse({ id: "first", why: "TRANSACTION_EXPIRED" }), RESENT], executions: [RUN] },
+    "is told not done, but was executed",
   ],
   ["a read beside the call", { calls: [DONE], reads: [read(50, "absent")], executions: [RUN] }],
   ["a stale read", { calls: [DONE], reads: [read(200, "absent")], executions: [RUN] }, "misses an order that was done"],

@@ -28,6 +28,7 @@ import { backoffMs } from "../request/platform.ts";
 import { classifyFailure } from "../request/requestFailures.ts";
 import { markUnsent, type PreparedTransaction } from "./transactionEncoding.ts";
 import { isProvablyAbsent, lookUpTransaction } from "./transactionState.ts";
+import type { Draft } from "./unsentTransaction.ts";
 
 /** Part of the time limit that is reserved for the transfer of the node's last response. */
 const RESPONSE_MARGIN_MS = 500;
@@ -85,6 +86,7 @@ const EXPIRY_ERROR_CODES = new Set([EXPIRED_CODE, "EXPIRES_TOO_LATE"]);
 
 export interface SubmissionItem {
   transaction: PreparedTransaction;
+  readonly draft: Pick<Draft, "isNew">;
   /** The submission that owns the transaction. A requeued transaction can pass to another submission. */
   owner: object | undefined;
   /** True if the expiry may still be renewed, which happens at most once, and never for a signed transaction. */
@@ -351,13 +353,10 @@ export class Submission<T extends SubmissionItem> {
           item.refusal = refusal;
         else if (!isOutOfTime) item.settled = { status: reply.kind, id, ...refusal };
         else if (this.#renewExpiry(item)) return;
-        else if (this.#isOnlyEarly(item, refusal)) item.refusal = refusal;
-        else
-          item.settled = {
-            status: reply.kind,
-            id,
-            ...(this.#explainLimit(item, refusal) ?? this.#addClockSkewHint(refusal, item.transaction)),
-          };
+        // Another process may have sent a stored copy of a prepared transaction, which nodes refuse too once it has expired.
+        else if (this.#isOnlyEarly(item, refusal) || (refusal.code === EXPIRED_CODE && !item.draft.isNew))
+          item.refusal = refusal;
+        else item.settled = { status: reply.kind, id, ...this.#explainExpiry(item, refusal)! };
         return;
       }
       case "noLeader":
@@ -394,11 +393,14 @@ export class Submission<T extends SubmissionItem> {
     const { id, expiresAt } = item.transaction;
     const state = await lookUpTransaction(id, node, this.#caller, { deadline, signal });
     const absentFrom = state?.status === "unknown" ? state.absentIfExpired?.from : undefined;
+    const isAbsent = expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY);
     const hasExpired = state !== undefined && isProvablyAbsent(state, expiresAt);
     if (state !== undefined && "height" in state) {
       markAsOld(state);
       item.settled = toOutcomeIfStatusReached(state, wait);
-    } else if (hasExpired || (await this.#host.isFutile(item, expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY)))) {
+    } else if (isAbsent && !item.mayBeAccepted && !item.wasKnown && item.refusal?.code === EXPIRED_CODE)
+      item.settled = { status: "invalid", id, ...this.#explainExpiry(item, item.refusal)! };
+    else if (hasExpired || (await this.#host.isFutile(item, isAbsent))) {
       // These bytes cannot run, but another client may have signed the caller's nonce for the recovered chain.
       const maySignAgain = item.wasKnown && item.refusal?.code === BAD_SIGNATURE_CODE;
       if (maySignAgain && this.#host.requeueForOtherChain(item)) item.owner = undefined;
@@ -437,8 +439,12 @@ export class Submission<T extends SubmissionItem> {
     const why =
       lateRefusal && (refusal === undefined || refusal.code === EXPIRED_CODE)
         ? { ...lateRefusal, code: EXPIRED_CODE, message: `${EXPIRED_TEXT}, ${describeLateRefusal(lateRefusal)}` }
-        : (this.#explainLimit(item, refusal) ?? (refusal && this.#addClockSkewHint(refusal, transaction)));
+        : this.#explainExpiry(item, refusal);
     item.settled = { status: "expired", id: transaction.id, ...(why && { refusal: why }) };
+  }
+
+  #explainExpiry(item: T, refusal: Refusal | undefined): Refusal | undefined {
+    return this.#explainLimit(item, refusal) ?? (refusal && this.#addClockSkewHint(refusal, item.transaction));
   }
 
   /** Says how to raise the chain's limit, if that has ended a transaction before the `timeoutMs` of its caller. */

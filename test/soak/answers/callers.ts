@@ -346,6 +346,7 @@ export class Callers {
     this.#history.calls.push({
       ...call,
       ...answer,
+      preparedAt: calledAt,
       start,
       end: this.#now(),
       informedAt: Math.min(informedAt, order.own?.informedAt ?? Infinity),

@@ -148,6 +148,13 @@ function isFinalRefusal(call: Call, { calls }: Order): boolean {
   );
 }
 
+/** Whether another call can execute bytes that their first node has refused. Only a reset of the time revives expired ones. */
+function mayRunLater(call: Call, { calls }: Order, { actions }: History): boolean {
+  const isRevived = actions.some(({ end, recovery }) => recovery?.resetTo !== undefined && end > call.end);
+  if (call.isResent || (/expired/i.test(call.why ?? "") && !isRevived)) return false;
+  return calls.some(({ isResent, id }) => isResent && id === call.id);
+}
+
 function judgeTruth(call: Call, order: Order, history: History): string | undefined {
   const { runs, kept } = order;
   const named = runs.filter(({ id }) => id === undefined || id === call.id);
@@ -174,9 +181,7 @@ function judgeTruth(call: Call, order: Order, history: History): string | undefi
       // An execution without an id may be that of the same call, signed again after a recovery.
       if (named.some(({ id }) => id === undefined) && order.calls.some(({ id }) => (id ?? call.id) !== call.id))
         return wasDone(call, order, history) ? "is told not done, but its key was done" : undefined;
-      // Bytes that their first node has refused can still be executed by a later call that sends them again.
-      if (named.length > 0 && (call.isResent || !order.calls.some(({ isResent, id }) => isResent && id === call.id)))
-        return "is told not done, but was executed";
+      if (named.length > 0 && !mayRunLater(call, order, history)) return "is told not done, but was executed";
       return wasDone(call, order, history) ? "is told not done, but its key was done" : undefined;
     case "conflict":
       return order.calls.some(({ size }) => size !== call.size) && named.length === 0
@@ -235,7 +240,7 @@ function judgeProgress(call: Call, order: Order, history: Judged): string | unde
   if (start < call.start || isDisturbed(period, call.signer, history)) return undefined;
   // Without a key, only its block can tell of a transaction. A recovery keeps its place, but only a short receipt.
   const losesIt = ({ hasPruned, recovery }: Action) =>
-    hasPruned || (recovery !== undefined && call.why === "no receipt" && call.size > 0);
+    hasPruned || (recovery !== undefined && call.why === "no receipt" && (call.size > 0 || call.opens !== undefined));
   if (call.told === "unknown" && call.isResent && call.key === "none")
     if (listUnseenActions(call, history).some(losesIt)) return undefined;
   if (call.told === "unknown")
@@ -250,6 +255,8 @@ function isOpenUntilExpiry(call: Call, order: Order, history: Judged): boolean {
   if (metJump && /still pending/.test(call.message ?? "") && isTimeStopped(call.end, history)) return true;
   // A new client learns the chain's limit from its first answer, which a fault can lose.
   const isEarly = /EXPIRES_TOO_LATE/.test(call.message ?? "") && isDisturbed(call, call.signer, history);
+  // An expiry by a time that has been reset since is days away, and a lost request may have delivered it.
+  if (isEarly && listUnseenActions(call, history).some(changesTime)) return true;
   const isRefusable = call.isRefusable || call.isResent || isEarly || isPreparedBeforeRecovery(call, history);
   if (!isRefusable || wasDone(call, order, history)) return false;
   return (call.expiresInMs ?? Infinity) + PATIENCE_MS > call.limitMs || isTimeStopped(call.end, history);
@@ -270,6 +277,8 @@ function hasOwnReason(call: Call, history: History): boolean {
   const { isOfApplication, isResent, isRefusable, expiresInMs, why, message = "" } = call;
   if (isOfApplication || (/recover/.test(message) && isPreparedBeforeRecovery(call, history))) return true;
   if (!/expir/i.test(`${why} ${message}`)) return false;
+  // A batch waits for its slowest signer, while its other transactions grow old.
+  if (call.isInBatch && (call.preparedAt ?? call.start) < call.start - SETTLING_MS) return true;
   return isResent || isRefusable || expiresInMs !== undefined || listUnseenActions(call, history).some(changesTime);
 }
 

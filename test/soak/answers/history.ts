@@ -39,6 +39,8 @@ export interface Call extends Answer, Period {
   readonly limitedBy?: "default" | "signal" | undefined;
   /** True if the call has ended together with others, so that its outcome may be older than its end. */
   readonly isInBatch?: boolean;
+  /** The time at which the program began to prepare the transaction, if that was a call of its own. */
+  readonly preparedAt?: number;
   /** True if the call has asked its signer, and got no answer. */
   readonly lacksSignature?: boolean;
   /** The order for which the call opens a request. The call itself executes nothing. */
