@@ -512,6 +512,21 @@ describe("A Byzantine producer that was removed when BFT gave way to VSR [P3]", 
     until("the others go on", () => cluster.findTransactionPosition(written) !== undefined);
   });
 
+  it("cannot raise the view", () => {
+    const { cluster, until } = withByzantine((at, to) => {
+      const { view } = at.status(to).engine;
+      const [head, primary] = [toBlockRef(at.head(to)), at.node(to).key];
+      return {
+        kind: "doViewChange",
+        content: { view: view + 2, head, incarnations: [], primary, config: at.head(to).setsAfter.hash },
+      };
+    });
+    const listViews = (): number[] => HONEST.map((index) => cluster.status(index).engine.view);
+    const [before, endsAt] = [listViews(), cluster.simulation.nowMs + 200];
+    until("the time is over", () => cluster.simulation.nowMs > endsAt);
+    expect(listViews()).toEqual(before);
+  });
+
   it("cannot tell a replica that has lost its record what it has promised", () => {
     let nonce = 2 ** 50;
     const { cluster, byzantine, until } = withByzantine((at, to) => {
