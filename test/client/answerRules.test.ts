@@ -16,6 +16,7 @@ const refuse = (given: Partial<Call> = {}) => call(1_000, { told: "not done", is
 const UNKNOWN = call(1_000, { told: "unknown", end: 21_000 });
 const RESENT = { ...DONE, end: 2_000, isResent: true };
 const PENDING = { ...UNKNOWN, message: "still pending" };
+const UNINFORMED = { calls: [{ ...PENDING, informedAt: PENDING.start }], actions: [act(950)] };
 const JUMP = { name: "clock", jumpedTo: DAY_MS };
 const OPENING = { order: "request", opens: "a", id: "opening", height: 4 };
 const BARE = { ...OPENING, told: "done", lacksResult: true } as const;
@@ -184,6 +185,8 @@ test.each<[string, Partial<History>, string?]>([
     { calls: [refuse({ id: "first", why: "TRANSACTION_EXPIRED" }), RESENT], executions: [RUN] },
     "is told not done, but was executed",
   ],
+  ["a new client that has lost the answer with a short limit", { ...UNINFORMED, hasShortExpiry: true }],
+  ["a new client that has lost an answer, and then waits for a block", UNINFORMED, "ends unknown without a fault"],
   ["a read beside the call", { calls: [DONE], reads: [read(50, "absent")], executions: [RUN] }],
   ["a stale read", { calls: [DONE], reads: [read(200, "absent")], executions: [RUN] }, "misses an order that was done"],
 ])("The checker judges %s", (_, given, rule) => {

@@ -34,7 +34,16 @@ export async function checkAnswers({ seed, times, parallel, checkout, dir, note 
     const port = await reservePorts();
     for (let next = seeds.shift(); next !== undefined; next = seeds.shift()) {
       const plan = drawPlan(next);
-      const history: History = { calls: [], reads: [], actions: [], stalls: [], shortages: [], executions: [] };
+      const { hasShortExpiry } = plan;
+      const history: History = {
+        hasShortExpiry,
+        calls: [],
+        reads: [],
+        actions: [],
+        stalls: [],
+        shortages: [],
+        executions: [],
+      };
       const create = (dir: string) => new Chain(plan, dir, resolve(checkout || PACKAGE), port);
       const found = await withCustomNetwork(create, async (chain) => {
         const wrong = await play(chain, plan, next, history).then(

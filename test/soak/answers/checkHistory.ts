@@ -250,11 +250,15 @@ function judgeProgress(call: Call, order: Order, history: Judged): string | unde
 
 /** Whether a node may have refused a transaction that another one holds, so that only its expiry decides. */
 function isOpenUntilExpiry(call: Call, order: Order, history: Judged): boolean {
+  const isPending = /still pending/.test(call.message ?? "");
   // A node can accept an expiry by a clock that is then set back. The transaction waits for that time, which comes.
   const metJump = history.actions.some((action) => action.name === "clock" && overlaps(action, call));
-  if (metJump && /still pending/.test(call.message ?? "") && isTimeStopped(call.end, history)) return true;
-  // A new client learns the chain's limit from its first answer, which a fault can lose.
-  const isEarly = /EXPIRES_TOO_LATE/.test(call.message ?? "") && isDisturbed(call, call.signer, history);
+  if (metJump && isPending && isTimeStopped(call.end, history)) return true;
+  // A new client learns the chain's limit from its first answer, which a fault can lose. A node takes such a
+  // transaction a second before a block can.
+  const mayBeJustValid = history.hasShortExpiry === true && call.informedAt >= call.start && isPending;
+  const isEarly =
+    (mayBeJustValid || /EXPIRES_TOO_LATE/.test(call.message ?? "")) && isDisturbed(call, call.signer, history);
   // An expiry by a time that has been reset since is days away, and a lost request may have delivered it.
   if (isEarly && listUnseenActions(call, history).some(changesTime)) return true;
   const isRefusable = call.isRefusable || call.isResent || isEarly || isPreparedBeforeRecovery(call, history);

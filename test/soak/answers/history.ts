@@ -98,6 +98,8 @@ export interface Execution {
 }
 
 export interface History {
+  /** True if the chain allows a shorter lifetime than a new client assumes. */
+  readonly hasShortExpiry?: boolean;
   readonly calls: Call[];
   readonly reads: Read[];
   readonly actions: Action[];
