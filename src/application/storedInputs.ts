@@ -152,10 +152,14 @@ export function findReasonToEnd(handler: Handler | undefined, stored: StoredInpu
   return library.isIsolated ? findEnd(handler, stored) : undefined;
 }
 
-/** A request stores its input as it was sent, so a schema that may change its argument gets a copy in isolated code. */
+/**
+ * A request stores its input as it was sent. So isolated code validates a copy if the schema may change its argument, or
+ * passes a part of it on to the policy, which may change that.
+ */
 export function validateRequestInput(schema: Schema, sent: unknown): ValidationResult {
   if (!library.isIsolated) return validate(schema, sent);
-  return tryValidate(schema, sent) ?? validate(schema, JSON.parse(JSON.stringify(sent)));
+  const own = isCompiled(schema) && getDeclaration(schema).isClosed ? sent : JSON.parse(JSON.stringify(sent));
+  return tryValidate(schema, own) ?? validate(schema, own);
 }
 
 /** Says how the code reads a stored input, and whether it departs from the given fingerprint. */

@@ -177,3 +177,18 @@ it("Collections, operations and versions that a call does not use add no steps",
   expect(many).toHaveLength(3);
   for (const [index, steps] of many.entries()) expect(steps).toBeLessThan(1.1 * (few[index] as number));
 });
+
+it("A policy that changes a part of the input which a compiled schema passes on leaves the request as it was sent", async () => {
+  const source = `import { accounts, approvedBy } from "cairn-ledger/accounts/v2";
+import { application } from "cairn-ledger/application";
+import { z } from "zod";
+const policy = ({ terms }) => ((terms.cents *= 100), { role: "admin", count: 2 });
+export default application("odd", {}).use(accounts())
+  .operation("pay", z.object({ terms: z.any() }), approvedBy(policy), ({ terms }) => terms.cents);`;
+  const [application, state] = [loadIsolatedApplication(await pack("odd", 1, { "main.ts": source })), newState()];
+  application.initialize({ organisations }, state, 1);
+  const call = (signer: string, json: object) =>
+    decodeJson(application.execute(encodePayload(json), state, { ...BLOCK, version: 1, author: sha256(signer) }));
+  const { request } = call("ann", { pay: { terms: { cents: 7 } } }).result;
+  expect(call("bob", { approve: { request } }).result).toMatchObject({ status: "executed", result: 700 });
+});
