@@ -77,7 +77,8 @@ export function listColumnReviews(tables: Iterable<CollectionTable>, forms: Stor
           return {
             ...column,
             type: type ?? guess,
-            ...(!type && { isGuessed: true }),
+            // A key's column changes its type only by way of jsonb, because `value` cannot fill it.
+            ...(!type && typeof column.of === "string" && { isGuessed: true }),
             ...(hasRows && { keptBy: version }),
             schema,
           };

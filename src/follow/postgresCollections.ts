@@ -247,7 +247,11 @@ class PostgresCollections implements CollectionTables {
         columns.push({ ...column, type: before.type });
         continue;
       }
-      const type = (await this.#queryColumnType(table.name, json)) ?? before?.type ?? column.type;
+      // The values so far may show only one of the types that the schema gives a new field.
+      const isNewJson = before === undefined && column.type === "jsonb";
+      const type = isNewJson
+        ? "jsonb"
+        : ((await this.#queryColumnType(table.name, json)) ?? before?.type ?? column.type);
       const value = castJson(json, type);
       columns.push({ ...column, type });
       if (before === undefined) statements.push(`${alter} ADD COLUMN "${name}" ${type}`);
@@ -258,11 +262,11 @@ class PostgresCollections implements CollectionTables {
     return { table: { ...table, columns }, statements };
   }
 
-  /** Whether a view uses a column, or an index uses it as `jsonb`, which may work with no other type. */
+  /** Whether a view uses a column, or anything, such as an index or a policy, uses it as `jsonb`. */
   async #isColumnInUse(table: string, column: string): Promise<boolean> {
     const users = await this.#query(
       `SELECT FROM pg_depend JOIN pg_attribute ON attrelid = refobjid AND attnum = refobjsubid
-       WHERE (classid = 'pg_rewrite'::regclass OR classid = 'pg_class'::regclass AND atttypid = 'jsonb'::regtype)
+       WHERE (classid = 'pg_rewrite'::regclass OR atttypid = 'jsonb'::regtype)
        AND refobjid = $1::regclass AND attname = $2`,
       [`"${table}"`, column],
     );

@@ -467,6 +467,13 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     );
   });
 
+  test.skipIf(!isThere)("An upgrade may change the type of a key while its table is empty", async () => {
+    await write("rekeyed", { collection: "items", key: 1, value: 1 });
+    await writeConverted("rekeyed", { items: 2 }, { collection: "items", key: 1 });
+    await writeConverted("rekeyed", { items: 2 }, { collection: "items", key: "D-2", value: 2 });
+    expect(await databases.query("rekeyed", "SELECT key FROM items WHERE key LIKE 'D%'")).toEqual([{ key: "D-2" }]);
+  });
+
   test.skipIf(!isThere)("A column is dropped when an upgrade removes its field, and at no other time", async () => {
     const query = (text: string) => databases.query("removed", text);
     const put = (version: number, value?: object) =>
@@ -566,10 +573,17 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       expect(await databases.query("unions", "SELECT * FROM report")).toEqual([{ ref: "A-1", upper: "A" }]);
     });
 
+    test("A field with several types is jsonb also if an upgrade adds it", async () => {
+      await write("added", item({ size: 1 }));
+      await copyDescribed("added", { fields: { items: { ref: "json" } }, mixedFields: { items: ["ref"] } }, { ref: 1 });
+      expect(await databases.query("added", "SELECT ref #>> '{}' AS ref FROM items")).toEqual([{ ref: "1" }]);
+    });
+
     test.each([
       ["no conversion has happened", "unconverted", {}, "SELECT"],
       ["its field has several types", "mixed", { convertedBy: { items: 2 }, mixedFields: { items: ["to"] } }, "SELECT"],
       ["an index uses it", "indexed", { convertedBy: { items: 2 } }, 'CREATE INDEX ON items USING gin ("to")'],
+      ["a policy uses it", "guarded", { convertedBy: { items: 2 } }, `CREATE POLICY own ON items USING ("to" ? 'a')`],
     ])("A jsonb column whose values are all text keeps its type if %s", async (_, name, forms, statement) => {
       await write(name, item({ to: { iban: "1" } }));
       await databases.query(name, statement);
