@@ -26,7 +26,7 @@ export async function resolveTimeFlags(
 ): Promise<Heights> {
   const since = parseTimeFlag("--from", flags.from);
   const until = parseTimeFlag("--to", flags.to);
-  const [first, end] = [since?.from, until && (until.isLast ? until.end : until.at + 1)];
+  const [first, end] = [since?.from, until && (countsWhole(until, since) ? until.end : until.at + 1)];
   for (const name of ["from", "to"] as const) await warnOfTimeAsNumber(source, `--${name}`, flags[name]);
   if (first === undefined && end === undefined) return {};
   if (since !== undefined && end !== undefined && end <= since.at)
@@ -51,6 +51,14 @@ export async function resolveTimeFlags(
   if (mayMeanSecond && (await findFirstBlockSince(until.end, blocks)).from > to + 1)
     printError(`note: more blocks follow in the same second; for those, write --to ${formatUtcTime(until.end - 1)}`);
   return { from, to };
+}
+
+/**
+ * A script that passes on the present time meets a 59th second by chance. So that second counts whole only if the period
+ * begins with a full minute, or ends with a full hour in some time zone.
+ */
+function countsWhole(until: TimeSpan, since: TimeSpan | undefined): boolean {
+  return until.isLast && ((since?.at ?? 0) % UNIT_MS.m === 0 || until.end % (UNIT_MS.h / 4) === 0);
 }
 
 /** Returns undefined for a height, a transaction's place, or the name of a block. */
