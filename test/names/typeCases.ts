@@ -1,7 +1,7 @@
 /** A program that `tsc` checks. A line that ends with `// error: TEXT` has an error with that text, and no other has any. */
 export const TYPE_CASES = `
 import * as v1 from "cairn-ledger/accounts/v1";
-import { accounts, allow, type Approval, type Approved, approvedBy, keepRequests, type PendingPage } from "cairn-ledger/accounts/v2";
+import { accounts, allow, type Approval, type Approved, approvedBy, keepRequests, type PendingPage, type RequestView, type WaitingRequest } from "cairn-ledger/accounts/v2";
 import { application, type CallContext, type Calls, collection, type DefinedApplication, type Guard, type OperationContext, type Parts, type Schema } from "cairn-ledger/application";
 import { type ApplicationClient, CairnClient } from "cairn-ledger/client";
 import { documents } from "cairn-ledger/documents/v1";
@@ -159,4 +159,7 @@ const paid = testChain(keyed.idempotencyKeys()).as().pay({ id: "a" }).result;
 true satisfies Equal<typeof paid, number>;
 const payer = testChain(keyed).as("ann");
 export const pay: typeof payer.pay = (...given) => payer.pay(...given);
+export const repay: typeof payer.pay = (input, options) => payer.pay(input, { ...options, idempotencyKey: options?.idempotencyKey ?? "a" });
+payer.pay({ id: "a" }, "key"); // error: not assignable
+export const unanswered = (view: RequestView): WaitingRequest | false => "missing" in view && view;
 `;

@@ -84,12 +84,12 @@ export interface WaitingRequest extends Pick<
   readonly blockedBy?: string;
 }
 
-/** A request as queries show it. `endHeight` is absent if no transaction has recorded the end. */
+/**
+ * A request as queries show it. `endHeight` is absent if no transaction has recorded the end. A void request that earlier
+ * code would revive also has the fields of a waiting one, with `blockedBy`.
+ */
 export type RequestView =
-  | WaitingRequest
-  | (Omit<EndedRequest, "endHeight"> & { readonly request: string; readonly endHeight?: number })
-  /** A request that is void only under the present code has `blockedBy`. Earlier code would revive it. */
-  | (Omit<WaitingRequest, "status"> & { readonly status: "void"; readonly endHeight?: never });
+  WaitingRequest | (Omit<EndedRequest, "endHeight"> & { readonly request: string; readonly endHeight?: number });
 
 /** Whether a request is unexpired at a moment: before its `expiresAt`, and preserved by every upgrade up to then. */
 export function isBeforeExpiry(request: OpenRequest, moment: Moment | undefined, state: View): boolean {
