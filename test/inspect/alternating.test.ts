@@ -17,3 +17,12 @@ test.each([
   );
   expect(both.usedSteps?.()).toBe(1);
 });
+
+test("One application makes all attempts at a piece of a job, whose steps add up", () => {
+  const define = (name: string) => ({ execute: () => name }) as unknown as Application;
+  const both = createAlternatingApplication(define("own"), define("other"));
+  const [first, second] = [{}, {}];
+  const pieces = [first, first, second, second, undefined, undefined];
+  const names = pieces.map((piece) => both.execute(new Uint8Array(), {} as never, { piece } as never));
+  expect(names).toEqual(["other", "other", "own", "own", "other", "own"]);
+});
