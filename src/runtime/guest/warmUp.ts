@@ -3,6 +3,7 @@
  * not initialized by then is initialized again in every call.
  */
 import { getDeclaration } from "../../application/inputFingerprints.ts";
+import { takeClockRead } from "../../application/running/fixedClock.ts";
 import { toJsonSchema, type Schema, validate } from "../../application/schema.ts";
 import { compileSchema, isCompiled, type Zod } from "./compiledSchemas.ts";
 
@@ -50,6 +51,28 @@ function estimateWarmUpCost(json: unknown): number {
   return text.split('":').length / 2 + text.length / 500;
 }
 
+/** Converts a schema without calling the functions of Zod's defaults, which are getters of the definitions in it. */
+function toJsonSchemaWithoutDefaults(schema: Schema): unknown {
+  const getters = new Map<object, PropertyDescriptor>();
+  const parts = new Set<unknown>([schema]);
+  for (const part of parts) {
+    const zod = (part as { readonly _zod?: { readonly def: object; readonly innerType?: unknown } } | undefined)?._zod;
+    if (zod === undefined) continue;
+    const { def, innerType } = zod;
+    const getter = Object.getOwnPropertyDescriptor(def, "defaultValue");
+    if (getter?.get && !getters.has(def)) {
+      getters.set(def, getter);
+      Object.defineProperty(def, "defaultValue", { get: () => null });
+    }
+    parts.add(innerType);
+    for (const [name, member] of Object.entries(def))
+      for (const each of name === "shape" ? Object.values(member as object) : [member].flat()) parts.add(each);
+  }
+  const json = toJsonSchema(schema);
+  for (const [def, getter] of getters) Object.defineProperty(def, "defaultValue", getter);
+  return json;
+}
+
 type Schemas = Readonly<Record<"operations" | "queries" | "jobs", readonly Schema[]>>;
 
 /**
@@ -61,10 +84,14 @@ export function warmUp(newest: Schemas, previous: Schemas | undefined, zods: rea
   const budget = { left: WORK_MAX, isPreview: false };
   const prepare = (schemas: readonly Schema[], required: number): void => {
     for (const [index, schema] of schemas.entries()) {
-      const json = toJsonSchema(schema) ?? {};
-      budget.left -= estimateWarmUpCost(json);
+      takeClockRead();
+      const whole = toJsonSchema(schema);
+      const json = whole ?? {};
+      // The warm-up has no time, so a default that reads the clock would hide all optional fields from fingerprints.
+      const declared = (!whole && takeClockRead() && budget.left > 0 && toJsonSchemaWithoutDefaults(schema)) || json;
+      budget.left -= estimateWarmUpCost(declared);
       if (budget.left < 0 && index >= required) break;
-      getDeclaration(schema, json);
+      getDeclaration(schema, declared);
       for (const sample of buildSampleInputs(json)) validate(schema, JSON.parse(sample));
     }
     for (const schema of schemas) if (budget.left > 0) compileSchema(schema, zods, budget);
