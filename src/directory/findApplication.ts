@@ -3,8 +3,10 @@
  */
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { ISOLATED_EXPIRY_AHEAD_MS } from "../../chain/constants.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { isDevChain } from "./devChain.ts";
 import { APPLICATION_NAMES, applicationByName } from "../runtime/loading/applicationByName.ts";
 import { noteDevelopmentChain, noteFirstFile, noteReplacedFile } from "../runtime/isolation/replacedFiles.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
@@ -28,6 +30,11 @@ function readSourceTrustMode(dir: string): SourceKind {
   return existsSync(join(dir, ISOLATED_SOURCE_FILE)) ? "isolated" : "trusted";
 }
 
+/** A URL has no marker file, but the limits of a chain of `cairn dev` show whether it has begun with isolated code. */
+function inferSourceTrustMode(genesis: GenesisFile): SourceKind {
+  return isDevChain(genesis) && genesis.limits.expiryAheadMs === ISOLATED_EXPIRY_AHEAD_MS ? "isolated" : "trusted";
+}
+
 /**
  * Decides whether source files run unsandboxed (trusted) or sandboxed (isolated). If the genesis may reference
  * sandboxed code, they run unsandboxed only if its packed file is found, in `dir` or the working directory, and is
@@ -36,7 +43,7 @@ function readSourceTrustMode(dir: string): SourceKind {
  */
 export function chooseSourceTrustMode(genesis: GenesisFile, dir?: string): SourceKind {
   const code = findFetchableGenesisCode(genesis);
-  if (code === undefined) return dir === undefined ? "trusted" : readSourceTrustMode(dir);
+  if (code === undefined) return dir === undefined ? inferSourceTrustMode(genesis) : readSourceTrustMode(dir);
   const stored = dir === undefined ? undefined : findCode(dir, code);
   const first = stored ?? readPackedFileByHash(listPackedApplications(["."]), code)?.packed;
   const codes =
@@ -50,14 +57,14 @@ export function chooseSourceTrustMode(genesis: GenesisFile, dir?: string): Sourc
  * Returns the built-in application with this name, or else loads the application from `module`.
  * @param module the setting `application.module`
  * @param dir the node's directory, from which a path or a package is resolved
- * @param chainDir the directory that holds the chain, if a command resolves the module from another one
+ * @param isDevelopment whether the chain is one of `cairn dev` with isolated code
  */
 export function findApplication(
   name: string,
   module: string | undefined,
   dir: string,
   kind = readSourceTrustMode(dir),
-  chainDir = dir,
+  isDevelopment = readSourceTrustMode(dir) === "isolated",
 ): Result<Application, string> {
   const builtIn = applicationByName(name);
   if (builtIn !== undefined) return ok(builtIn);
@@ -71,7 +78,7 @@ export function findApplication(
   }
   const application = loadApplication(module, dir, kind);
   // A chain of `cairn dev` cannot name code that changes with each edit, but its producers all run the same.
-  if (application.ok && application.value.usedSteps !== undefined && readSourceTrustMode(chainDir) === "isolated") {
+  if (application.ok && application.value.usedSteps !== undefined && isDevelopment) {
     Object.assign(application.value, { standsForIsolated: true });
     noteDevelopmentChain();
   }
@@ -108,9 +115,9 @@ export function findApplicationFromArgument(
   dir?: string,
 ): Result<Application, string> {
   const { name } = genesis.application;
-  return given !== undefined && isNodeDirectory(given)
-    ? findNodeApplication(name, given)
-    : findApplication(name, given, process.cwd(), chooseSourceTrustMode(genesis, dir), dir);
+  if (given !== undefined && isNodeDirectory(given)) return findNodeApplication(name, given);
+  const kind = chooseSourceTrustMode(genesis, dir);
+  return findApplication(name, given, process.cwd(), kind, kind === "isolated" && genesis.terms.code === undefined);
 }
 
 /** Opens the code store of a node's directory, without evaluating any code. */

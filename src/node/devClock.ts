@@ -5,11 +5,9 @@
 import { join } from "node:path";
 import { z } from "zod";
 import type { Ledger } from "../../chain/ledger.ts";
-import type { GenesisFile } from "../directory/genesisFile.ts";
 import { readJsonValue } from "../system/textFile.ts";
 import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 
-export const DEV_CHAIN_NAME = "dev";
 /** The folder in the directory of `cairn dev` that holds a directory for each further chain of the project. */
 export const DEV_CHAINS_FOLDER = "chains";
 /** The folder there for the copy of a real chain, and its folder with the keys of accounts. */
@@ -46,16 +44,6 @@ export function readClockFile(dir: string): ClockFile | undefined {
 
 export function writeClockFile(dir: string, content: ClockFile): void {
   writeAtomically(join(dir, CLOCK_FILE), formatJsonFile(content));
-}
-
-/**
- * Whether `cairn dev` created the chain. Only such a chain may use the dev clock, because chain time never goes back.
- */
-export function isDevChain({ name, engine, producers, terms, continues }: GenesisFile): boolean {
-  const isCopy = continues !== undefined && producers.length === 1;
-  return (
-    name === DEV_CHAIN_NAME && producers.length <= (engine === "bft" ? 2 : 1) && (isCopy || terms.code === undefined)
-  );
 }
 
 /** The running clocks of this process. The first one moves the others, so that all producers have the same time. */

@@ -23,7 +23,7 @@ import { encodeKey } from "../application/key.ts";
 import { type GenesisFile, parseGenesis, toGenesis } from "../directory/genesisFile.ts";
 import { generateNodeKey, writeNodeKey } from "../directory/keys.ts";
 import { readConfigAndGenesis } from "../directory/nodeDirectory.ts";
-import { DEV_CHAIN_NAME } from "../node/devClock.ts";
+import { DEV_CHAIN_NAME } from "../directory/devChain.ts";
 import { PredecessorOutcomeCollector } from "../node/reads/predecessorTransactions.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { decodeStoredBlock, decodeStoredProducerSets } from "../storage/chain/storedBlocks.ts";

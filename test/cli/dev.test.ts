@@ -13,7 +13,7 @@ import { writeProject } from "../../tools/bench/project.ts";
 import { devCommand } from "../../src/cli/run/dev.ts";
 import { makeNetwork, parseNetworkPlan } from "../../src/cli/setup/init.ts";
 import { parseTime } from "../../src/cli/input.ts";
-import { isDevChain } from "../../src/node/devClock.ts";
+import { isDevChain } from "../../src/directory/devChain.ts";
 import { openDirectory } from "../../tools/network/offlineChain.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
 import { replayChain, rollBackInterruptedReplay } from "../../tools/network/replayChain.ts";

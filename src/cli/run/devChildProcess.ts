@@ -17,7 +17,7 @@ import { NODE_FILES } from "../../directory/nodeDirectory.ts";
 import { writeSourceTrustMode } from "../../directory/findApplication.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { computeNodePorts, DEFAULT_BASE_PORT } from "../../directory/testnetDirectories.ts";
-import { DEV_CHAIN_NAME } from "../../node/devClock.ts";
+import { DEV_CHAIN_NAME } from "../../directory/devChain.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import { EXIT, type ExitStatus } from "../error.ts";

@@ -4,7 +4,7 @@ import { join, parse } from "node:path";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { startGateway } from "../../gateway/gateway.ts";
 import { type GatewaySettings, readGatewaySettings } from "../../gateway/settings.ts";
-import { isDevChain } from "../../node/devClock.ts";
+import { isDevChain } from "../../directory/devChain.ts";
 import { Failure } from "../../system/failure.ts";
 import { makeLogger } from "../../system/logging.ts";
 import { listenToSignals } from "../../system/signals.ts";

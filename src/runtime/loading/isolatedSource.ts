@@ -11,7 +11,6 @@ import { Stopped } from "../isolation/runtimeErrors.ts";
 import { type PackFailure, packIsolated, type PackRequest, type PackResult } from "../packing/packIsolated.ts";
 import { findProjectFolder } from "../packing/sourceFiles.ts";
 import { loadForTest } from "../trusted/loadTrusted.ts";
-import { withStepLimit } from "../trusted/sandbox.ts";
 import { repeatInNode } from "./repeatInNode.ts";
 
 export interface SourceListeners {
@@ -50,7 +49,7 @@ export function loadIsolatedSource(
   if (!hasDebuggerOrCoverage() || options.isFounding === true) return ok(isolated);
   const exports = loadForTest(request.file);
   isRepeated = exports.ok;
-  if (exports.ok) return ok(repeatInNode(isolated, withStepLimit(exports.value[exported] as Application), warn));
+  if (exports.ok) return ok(repeatInNode(isolated, exports.value[exported] as Application, warn));
   warn(`breakpoints and coverage do not work in ${packed.name}, because Node.js cannot load it: ${exports.error}`);
   return ok(isolated);
 }

@@ -12,17 +12,23 @@ import type {
   StateView,
 } from "../../../chain/execution/application.ts";
 import { INHERITANCE_RULES } from "../../../chain/versions.ts";
-import { library } from "../../application/storedInputs.ts";
+import { library as ownLibrary } from "../../application/storedInputs.ts";
 import { readCodeNumber } from "../isolation/codeNumber.ts";
 import { findIsolatedCallHandle, ISOLATE } from "../isolation/isolatedApplication.ts";
 import { findReplacedNumber } from "../isolation/replacedFiles.ts";
 import { STOP_CODES, Stopped } from "../isolation/runtimeErrors.ts";
+import { withStepLimit } from "../trusted/sandbox.ts";
 import { CallRecording } from "./callRecording.ts";
 
 /** Maximum length of a result that is quoted in a warning. */
 const DISPLAY_LENGTH_MAX = 200;
 
-/** @param warn receives a message for the first call whose result differs in Node.js */
+type Library = typeof ownLibrary;
+
+/**
+ * @param trusted the application as Node.js has loaded it, with its own copy of the library
+ * @param warn receives a message for the first call whose result differs in Node.js
+ */
 export function repeatInNode(isolated: Application, trusted: Application, warn: (text: string) => void): Application {
   return new QuickJsAndNodeRunner(isolated, trusted, warn).application();
 }
@@ -38,7 +44,7 @@ function captureOutcome<T>(run: () => T): Outcome<T> {
 }
 
 /** Runs a call in Node.js with the behaviour that the library has in isolated code. */
-function captureAsIsolated<T>(run: () => T): Outcome<T> {
+function captureAsIsolated<T>(library: Library, run: () => T): Outcome<T> {
   library.isIsolated = true;
   const outcome = captureOutcome(run);
   library.isIsolated = false;
@@ -77,12 +83,14 @@ function createRecordedScheduler(real: Scheduler | undefined, once: RecordOrRepl
 class QuickJsAndNodeRunner {
   readonly #isolated: Application;
   readonly #trusted: Application;
+  readonly #library: Library;
   readonly #report: (text: string) => void;
   #hasWarned = false;
 
   constructor(isolated: Application, trusted: Application, report: (text: string) => void) {
     this.#isolated = isolated;
-    this.#trusted = trusted;
+    this.#trusted = withStepLimit(trusted);
+    this.#library = (trusted as { readonly library?: Library }).library ?? ownLibrary;
     this.#report = report;
   }
 
@@ -133,8 +141,8 @@ class QuickJsAndNodeRunner {
   #imitateFile({ producers, rules, isCodeUnnamed }: ExecutionContext): void {
     const file = findIsolatedCallHandle(this.#isolated)?.code;
     const number = file && (findReplacedNumber(producers.code, file.code) ?? readCodeNumber(file));
-    if (number === true) library.isIsolated = false;
-    else if (rules >= INHERITANCE_RULES ? !isCodeUnnamed : producers.code) library.readCodeNumber = () => number;
+    if (number === true) this.#library.isIsolated = false;
+    else if (rules >= INHERITANCE_RULES ? !isCodeUnnamed : producers.code) this.#library.readCodeNumber = () => number;
   }
 
   #runInBothRuntimes<T>(
@@ -183,7 +191,7 @@ class QuickJsAndNodeRunner {
     const first = captureOutcome(inRuntime);
     // Repeat an aborted call only under a debugger, because it might run forever in Node.js.
     const isStopped = recording.hasThrown || wasAbortedByRuntime(first);
-    const second = isStopped && inspector.url() === undefined ? first : captureAsIsolated(inNode);
+    const second = isStopped && inspector.url() === undefined ? first : captureAsIsolated(this.#library, inNode);
     const isSame = recording.finish() && formatOutcome(first) === formatOutcome(second);
     if (!isSame && !isStopped) this.#warnOfMismatch(formatOutcome(first), formatOutcome(second));
     if ("value" in first) return first.value;

@@ -4,13 +4,20 @@ import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application, ExecutionContext } from "../../../chain/execution/application.ts";
-import { findApplication, writeSourceTrustMode } from "../../../src/directory/findApplication.ts";
+import {
+  chooseSourceTrustMode,
+  findApplication,
+  writeSourceTrustMode,
+} from "../../../src/directory/findApplication.ts";
+import { getNewChainLimits } from "../../../src/directory/newGenesis.ts";
+import { application as defineApplication } from "../../../src/application/index.ts";
 import { diffFiles } from "../../../src/governance/packedDifference.ts";
 import { loadChainCode } from "../../../src/inspect/source/chainCode.ts";
 import { noteFirstFile, noteReplacedFile } from "../../../src/runtime/isolation/replacedFiles.ts";
-import { replaceCodeNumber } from "../../../src/runtime/isolation/codeNumber.ts";
+import { readCodeNumber, replaceCodeNumber } from "../../../src/runtime/isolation/codeNumber.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import type { Packed } from "../../../src/runtime/loading/packedFile.ts";
+import { repeatInNode } from "../../../src/runtime/loading/repeatInNode.ts";
 import { unwrapOrFail } from "../../../src/system/failure.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { BLOCK, newState, packSource } from "./guests.ts";
@@ -173,6 +180,28 @@ export default application("odd", {}).operation("pay", schema, () => {})
       return plan(unwrapOrFail(findApplication("odd", "./edited.cairn", dir)));
     };
     expect(await planWith("/* an edit */")).toBe(await planWith(""));
+  });
+
+  test("A command replays a chain of cairn dev from a URL in the way in which it has begun", async () => {
+    const path = join(dir, "edited.cairn");
+    writeFileSync(path, (await pack(1)).bytes);
+    const toGenesis = (name: string, isIsolated: boolean) => {
+      const limits = getNewChainLimits(isIsolated);
+      return { name, application: { name: "odd" }, producers: [{}], terms: {}, limits } as never;
+    };
+    const { application } = unwrapOrFail(await loadChainCode({} as never, toGenesis("dev", true), path));
+    expect(application.standsForIsolated).toBe(true);
+    const modes = [toGenesis("dev", true), toGenesis("dev", false), toGenesis("real", true)];
+    expect(modes.map((genesis) => chooseSourceTrustMode(genesis))).toEqual(["isolated", "trusted", "trusted"]);
+  });
+
+  test("For a debugger, the application's own copy of the library acts as in the runtime", async () => {
+    const file = await pack(1);
+    const library = { ...defineApplication("odd", {}).library };
+    let seen: unknown;
+    const execute = () => void (seen = [library.isIsolated, library.readCodeNumber()]);
+    plan(repeatInNode(loadIsolatedApplication(file), { library, execute } as never, () => undefined));
+    expect(seen).toEqual([true, readCodeNumber(file)]);
   });
 
   test("A reviewer sees the number of a file only if it is false", async () => {
