@@ -105,6 +105,8 @@ export interface SubmissionItem {
   refusal: Refusal | undefined;
   /** The application's reason against the transaction, if it gave one when a node may have had the transaction already. */
   lateRefusal?: Refusal;
+  /** The first node's refusal of a prepared transaction as expired, which holds once a block proves the expiry. */
+  expiryRefusal?: Refusal;
   /** Number of times that a node refused the transaction for lack of capacity. */
   timesFull: number;
   lastFailure: { readonly message: string; readonly systemCode?: string | undefined } | undefined;
@@ -239,7 +241,9 @@ export class Submission<T extends SubmissionItem> {
    * @returns whether any transaction got an outcome
    */
   async #sendToNode(node: PooledNode, open: readonly T[], asked: number): Promise<boolean> {
-    const { wait, deadline, signal } = this.#target;
+    const { deadline, signal } = this.#target;
+    // A node refuses by its clock alone, and asks for no block that proves an expiry, unless somebody awaits the outcome.
+    const wait = open.every((item) => item.expiryRefusal) ? "irreversible" : this.#target.wait;
     this.#askedAt = this.#caller.platform.now();
     const leftMs = this.#caller.nodes.computeAttemptTimeout(deadline - this.#askedAt, asked);
     // Ask the node to wait slightly less than the client's timeout, so that the response arrives in time.
@@ -333,7 +337,7 @@ export class Submission<T extends SubmissionItem> {
     switch (reply.kind) {
       case "accepted":
       case "pending":
-        if (wait === "accepted") item.settled = { status: "accepted", id };
+        if (wait === "accepted" && !item.expiryRefusal) item.settled = { status: "accepted", id };
         else if ("refusal" in reply && reply.refusal) this.#onRefusedLate(item, reply.refusal);
         item.mayBeAccepted = true;
         return;
@@ -351,11 +355,12 @@ export class Submission<T extends SubmissionItem> {
         if (maySignAgain && this.#host.requeueForOtherChain(item)) item.owner = undefined;
         else if ((item.mayBeAccepted || item.wasKnown) && !PERMANENT_ERROR_CODES.has(refusal.code))
           item.refusal = refusal;
+        // Another process may have sent a stored copy of a prepared transaction before its expiry, or before a recovery.
+        else if (refusal.code === EXPIRED_CODE && !item.draft.isNew) item.refusal = item.expiryRefusal = refusal;
+        else if (maySignAgain && !item.draft.isNew) item.refusal = refusal;
         else if (!isOutOfTime) item.settled = { status: reply.kind, id, ...refusal };
         else if (this.#renewExpiry(item)) return;
-        // Another process may have sent a stored copy of a prepared transaction, which nodes refuse too once it has expired.
-        else if (this.#isOnlyEarly(item, refusal) || (refusal.code === EXPIRED_CODE && !item.draft.isNew))
-          item.refusal = refusal;
+        else if (this.#isOnlyEarly(item, refusal)) item.refusal = refusal;
         else item.settled = { status: reply.kind, id, ...this.#explainExpiry(item, refusal)! };
         return;
       }
@@ -394,12 +399,13 @@ export class Submission<T extends SubmissionItem> {
     const state = await lookUpTransaction(id, node, this.#caller, { deadline, signal });
     const absentFrom = state?.status === "unknown" ? state.absentIfExpired?.from : undefined;
     const isAbsent = expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY);
+    const isInNoEarlierChain = state?.status === "unknown" && expiresAt >= (state.unrecordedBefore ?? 0);
     const hasExpired = state !== undefined && isProvablyAbsent(state, expiresAt);
     if (state !== undefined && "height" in state) {
       markAsOld(state);
       item.settled = toOutcomeIfStatusReached(state, wait);
-    } else if (isAbsent && !item.mayBeAccepted && !item.wasKnown && item.refusal?.code === EXPIRED_CODE)
-      item.settled = { status: "invalid", id, ...this.#explainExpiry(item, item.refusal)! };
+    } else if (isInNoEarlierChain && !item.mayBeAccepted && !item.wasKnown && item.refusal?.code === BAD_SIGNATURE_CODE)
+      item.settled = { status: "invalid", id, ...item.refusal };
     else if (hasExpired || (await this.#host.isFutile(item, isAbsent))) {
       // These bytes cannot run, but another client may have signed the caller's nonce for the recovered chain.
       const maySignAgain = item.wasKnown && item.refusal?.code === BAD_SIGNATURE_CODE;
@@ -432,7 +438,11 @@ export class Submission<T extends SubmissionItem> {
    * unknown limit was the cause.
    */
   #onExpired(item: T): void {
-    const { refusal, lateRefusal, transaction } = item;
+    const { refusal, lateRefusal, expiryRefusal, transaction } = item;
+    if (expiryRefusal) {
+      item.settled = { status: "invalid", id: transaction.id, ...this.#explainExpiry(item, expiryRefusal)! };
+      return;
+    }
     const hadTime = transaction.expiresAt > this.#startedAt + this.#caller.aheadMs;
     if ((!hadTime || item.metMigration || item.isCutShort) && this.#renewExpiry(item)) return;
     // The reason of a node's last refusal goes first, unless it is only the expiry.
