@@ -129,8 +129,16 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
     const answer = await submit({ caller, operation, key: readKey(request), input: readInput(request.body), deadline });
     const { result } = answer.body;
     // An approval guard wraps the operation's result if the call needs no further approval.
-    const { status: _, request: id, approvedBy, missing, result: own, ...others } = isObject(result) ? result : {};
-    if (missing !== 0 || !Array.isArray(approvedBy) || !isHexId(id) || Object.keys(others).length > 0) return answer;
+    const {
+      status = "executed",
+      request: id,
+      approvedBy,
+      missing,
+      result: own,
+      ...others
+    } = isObject(result) ? result : {};
+    const isApproval = status === "executed" && missing === 0 && Array.isArray(approvedBy) && isHexId(id);
+    if (!isApproval || Object.keys(others).length > 0) return answer;
     return ok({ ...answer.body, request: id, result: own });
   });
   serve("POST", "/requests/:name/approve", async ({ request, caller, name, deadline }) => {

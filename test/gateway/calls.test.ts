@@ -111,7 +111,26 @@ test("A call that completes its approvals has the operation's own result, as an 
 
 test("A result that only resembles an approval stays whole", async () => {
   const { ask } = await start(head + callers.replace('"audit"', '"count"'));
-  expect((await ask("ann", "/calls/count", {}, "count")).result).toEqual({ approvedBy: ["ann"], missing: 0, cents: 9 });
+  const approval = { request: "a".repeat(64), approvedBy: ["ann"], missing: 0 };
+  for (const [index, own] of [{ request: "7" }, { cents: 9 }, { status: "paid" }].entries()) {
+    const result = { ...approval, ...own };
+    expect((await ask("ann", "/calls/count", result, `count ${index}`)).result).toEqual(result);
+  }
+});
+
+test("A client's repetition has a whole approval as its result, also if a list of approvals has run it", async () => {
+  const { ask } = await start();
+  const input = { to: "listed", cents: 6 };
+  const { request } = await ask("ann", "/calls/grant", input, "listed");
+  await node.client.for("bank", { signer: keys.bob }).submit.approveEach({ requests: [request] });
+  const { result } = await app.submit.grant(input, { idempotencyKey: "listed" });
+  expect(result).toEqual({
+    status: "executed",
+    request,
+    approvedBy: ["north/ann", "north/bob"],
+    missing: 0,
+    result: 6,
+  });
 });
 
 test("A second key for an input that waits already is refused, since only one payment follows", async () => {

@@ -35,7 +35,7 @@ export const defineBank = () =>
       else balances.delete(`${to} is frozen`);
       frozen({});
     })
-    .operation("count", z.object({}), () => ({ approvedBy: ["ann"], missing: 0, cents: 9 }))
+    .operation("count", z.record(z.string(), z.unknown()), (input) => input)
     .query("broken", z.object({}), () => JSON.parse("{"))
     .query("balance", z.object({ of: z.string() }), ({ of }, { balances }) => balances.get(of) ?? 0);
 

@@ -40,7 +40,8 @@ export async function updateRequests(first: Placed, reader: RequestReader): Prom
       const ending = Object(await fetchEndingReceipt(request, now["endHeight"], genesis, reader.get)) as Fields;
       const approval = findExecution(ending["result"], request);
       if (approval === undefined) return undefined;
-      result = replaceApproval(result, request, approval);
+      // The outcomes of `approveEach` lack these fields of an approval.
+      result = replaceApproval(result, request, { approvedBy: now["approvedBy"], missing: 0, ...approval });
       continue;
     }
     waiting.push(step);
@@ -57,10 +58,10 @@ export async function updateRequests(first: Placed, reader: RequestReader): Prom
 }
 
 /** Finds the approval that has executed a request in the result of one operation, of a list, or of `approveEach`. */
-export function findExecution(result: unknown, request: string): unknown {
+export function findExecution(result: unknown, request: string): Fields | undefined {
   return [result]
     .flat(2)
-    .find((each) => isObject(each) && each["request"] === request && each["status"] === "executed");
+    .find((each): each is Fields => isObject(each) && each["request"] === request && each["status"] === "executed");
 }
 
 function replaceApproval(result: unknown, request: string, approval: unknown): unknown {
