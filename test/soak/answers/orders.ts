@@ -18,7 +18,10 @@ export interface Code {
   readonly version: number;
 }
 
-/** Each execution gets a serial number. `admit` refuses `rush` half of the time, and a large amount can fail. */
+/**
+ * Each execution gets a serial number, and its result resembles an approval. `admit` refuses `rush` half of the time, and a
+ * large amount can fail.
+ */
 function buildSource({ variant, version }: Code): string {
   const { hasKeys, fields } = VARIANTS[variant];
   return `
@@ -34,7 +37,7 @@ function execute({ order, size, amount }: any, { log, totals }: any) {
   totals.set("", serial);
   totals.set(order, serial);
   log.set(serial, { order, size, serial, time: Date.now() });
-  return { serial, text: "x".repeat(size) };
+  return { serial, text: "x".repeat(size), approvedBy: [], missing: 0 };
 }
 
 const define = () =>
