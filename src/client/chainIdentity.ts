@@ -50,14 +50,18 @@ export class ChainIdentityCache {
   /**
    * Returns the cached identity, or fetches it if there is none or the nodes have changed chains. Throws ClientError.
    * The answer also has the chain's time, so a client that is unsure of that asks again, but only briefly.
+   * @param mustBeRecent true if an idle client does that too, because it may have missed a recovery
    */
-  async read({ timeoutMs = TIMEOUT_MS, deadline, signal }: ReadOptions & WithDeadline = {}): Promise<ChainIdentity> {
+  async read(
+    { timeoutMs = TIMEOUT_MS, deadline, signal }: ReadOptions & WithDeadline = {},
+    mustBeRecent?: boolean,
+  ): Promise<ChainIdentity> {
     const { platform, nodes } = this.#caller;
     const until = deadline ?? platform.now() + timeoutMs;
     for (;;) {
       const { chainId } = this.#caller;
       const known = (chainId ?? this.#known?.chainId) === this.#known?.chainId ? this.#known : undefined;
-      if (known && !this.#caller.mayOverestimateTime) return known;
+      if (known && !(mustBeRecent ? this.#caller.isIdle : this.#caller.mayOverestimateTime)) return known;
       const left = Math.max(0, Math.min(until - platform.now(), known ? TIME_ERROR_MS : Number.POSITIVE_INFINITY));
       const question = (this.#question ??= this.#startRequest(left));
       question.waiting++;

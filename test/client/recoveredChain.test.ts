@@ -159,3 +159,24 @@ test("On a recovered chain too, a call with its caller's nonce waits for a node 
   const call = { operations: [{ add: {} }], nonce: "1".repeat(32), expiresAt: START + 20_000 };
   expect(await nodes.run(app.outcome(call))).toMatchObject({ status: "irreversible" });
 });
+
+test("A client that has missed a recovery prepares a call with its caller's nonce as another has made it since", async () => {
+  const { nodes, chain, open } = connect(() => "done");
+  const call = { operations: [{ add: {} }], nonce: "1".repeat(32), expiresAt: START + 20_000 };
+  const idle = open();
+  await nodes.run(idle.outcome({ add: {} }));
+  recover(chain);
+  nodes.time.now += 5_000;
+  const { id } = await nodes.run(open().outcome(call));
+  expect(await nodes.run(idle.prepare(call))).toMatchObject({ id });
+});
+
+test("A call with its caller's nonce is prepared while no node answers", async () => {
+  const { nodes, chain, open } = connect(() => "done");
+  const call = { operations: [{ add: {} }], nonce: "1".repeat(32), expiresAt: START + 20_000 };
+  const app = open();
+  const { id } = await nodes.run(app.prepare(call));
+  nodes.time.now += 5_000;
+  chain.downUntil = Infinity;
+  expect(await nodes.run(app.prepare(call))).toMatchObject({ id });
+});
