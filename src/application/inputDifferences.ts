@@ -11,6 +11,8 @@ import { stringifyOutput } from "./unknownFields.ts";
 /** The odd factor of the running sums. Its product with a sum of 32 bits is exact. */
 const FACTOR = 1_000_003;
 const PLACE_FACTOR = 65_599;
+/** Takes the place of `FACTOR` for a repeated value, which so differs from any new one. */
+const REPEAT_FACTOR = 786_433;
 
 /** The most paths within one added value. A path takes thousands of steps, so a table or a cycle counts as one text. */
 const ADDED_PATHS_MAX = 64;
@@ -29,9 +31,8 @@ type Fields = Readonly<Record<string, unknown>>;
 export interface Digest {
   sum: number;
   text: string;
-  /** The latest added value, and how often a value has repeated the one before, as defaults do. */
+  /** The latest added value. One that repeats it, as defaults do, adds only its place. */
   last: unknown;
-  repeats: number;
   /** The latest added object that counts as one text, which saves the work for a table in each element. */
   whole?: { readonly value: object; readonly text: string };
 }
@@ -146,8 +147,9 @@ function compareLists(
         if (isShared && typeof given !== "string" && !isFinite(given))
           inspect(found, given, `${path}.${name}`, depth + 1, level?.fields[name] ?? level?.rest);
       } else if (given === undefined) {
-        if ((digest = added[name]) && digest.last === value) digest.repeats++;
-        else if ((digest = noteAddition(found, value, `${path}.${name}`, digest)) && index)
+        if ((digest = added[name]) && digest.last === value)
+          digest.sum = (digest.sum * REPEAT_FACTOR + first + index) | 0;
+        else if ((digest = noteAddition(found, value, `${path}.${name}`, first + index, digest)) && index)
           (added === NONE ? (added = create(null)) : added)[name] = digest;
       } else if (isFinite(given) || typeof given === "string") {
         unseen--;
@@ -156,7 +158,7 @@ function compareLists(
           if (index) (changed === NONE ? (changed = create(null)) : changed)[name] = digest;
         }
         addValue(digest, first + index, value);
-      } else if (!hasOwn(sent, name)) noteAddition(found, value, `${path}.${name}`);
+      } else if (!hasOwn(sent, name)) noteAddition(found, value, `${path}.${name}`, first + index);
       else if ((unseen--, isMany && typeof given === "object" && given)) {
         column = (columns ??= create(null) as Columns)[name] ??= { sent: [], read: [] };
         column.sent.push(given as never);
@@ -210,40 +212,56 @@ function inspect(found: Differences, sent: unknown, path: string, depth: number,
 }
 
 function findDigest(digests: Digests, path: string): Digest {
-  return (digests[path] ??= { sum: 1, text: "", last: NONE, repeats: 0 });
+  return (digests[path] ??= { sum: 1, text: "", last: NONE });
 }
 
-/** @param room the number of paths that the value's fields may have */
+/** @param room the number of paths that the value's fields may have; undefined if no other added value contains it */
 function noteAddition(
   found: Differences,
   value: unknown,
   path: string,
+  place: number,
   known?: Digest,
-  room = ADDED_PATHS_MAX,
+  room?: number,
 ): Digest | undefined {
   if (value === undefined) return undefined;
   const digest = known ?? findDigest((found.added ??= {}), path);
   if (typeof value === "object" && value !== null) {
-    const count = digest.whole?.value !== value && isRecord(value) ? keys(value).length : Infinity;
-    if (count > room) addWhole(digest, value);
+    if (digest.whole?.value === value || !isRecord(value)) addWhole(digest, place, value);
     else {
-      addValue(digest, digest.repeats, undefined);
-      for (const name in value)
-        noteAddition(found, value[name as never], `${path}.${name}`, undefined, room / count / 2);
+      room ??= countPaths(value, ADDED_PATHS_MAX) > ADDED_PATHS_MAX ? ADDED_PATHS_MAX : Infinity;
+      const count = keys(value).length;
+      if (count > room) addWhole(digest, place, value);
+      else {
+        addValue(digest, place, undefined);
+        for (const name in value)
+          noteAddition(found, value[name], `${path}.${name}`, place, undefined, room / count / 2);
+      }
     }
     digest.last = NONE;
-  } else if (digest.last === value) digest.repeats++;
-  else addValue(digest, digest.repeats, (digest.last = value));
+  } else if (digest.last === value) digest.sum = (digest.sum * REPEAT_FACTOR + place) | 0;
+  else addValue(digest, place, (digest.last = value));
   return digest;
 }
 
-function addWhole(digest: Digest, value: object): void {
-  if (isArray(value) && value.length === 0) return addValue(digest, digest.repeats, value);
+/** Counts the fields of an object and of the objects in it, and stops beyond a limit. */
+function countPaths(value: Fields, limit: number): number {
+  let count = 0;
+  for (const name in value) {
+    if (++count > limit) break;
+    const inner = value[name];
+    if (typeof inner === "object" && isRecord(inner)) count += countPaths(inner, limit - count);
+  }
+  return count;
+}
+
+function addWhole(digest: Digest, place: number, value: object): void {
+  if (isArray(value) && value.length === 0) return addValue(digest, place, value);
   if (digest.whole?.value !== value) {
     const text = toText(value);
     digest.whole = { value, text: text.length < LONG_TEXT ? text : sha256(text) };
   }
-  addValue(digest, digest.repeats, undefined);
+  addValue(digest, place, undefined);
   digest.text += digest.whole.text;
 }
 

@@ -49,8 +49,8 @@ function joinDigests(digests: Record<string, Digest>, paths: string[]): string {
   let joined = "";
   if (paths.length > 1) paths.sort();
   for (let at = paths.length; at--;) {
-    const { sum, text, repeats } = digests[paths[at] as string] as Digest;
-    joined += `${paths[at]}=${sum}*${repeats}:${text}`;
+    const { sum, text } = digests[paths[at] as string] as Digest;
+    joined += `${paths[at]}=${sum}:${text}`;
   }
   return joined;
 }

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { findDifferences } from "../../src/application/inputDifferences.ts";
-import { toDeclaration, toFingerprint } from "../../src/application/inputFingerprints.ts";
+import { findDeparture, toDeclaration, toFingerprint } from "../../src/application/inputFingerprints.ts";
 import { stringifySorted } from "../../src/application/json.ts";
 import { makeFingerprint } from "../../src/application/storedInputs.ts";
 
@@ -12,11 +12,14 @@ const line = fc.dictionary(fc.constantFrom("a", "b", "constructor"), leaf, { noN
 const lines = fc.array(line, { minLength: 3, maxLength: 3 });
 const RECORD = { type: "object", additionalProperties: { type: "object" } };
 
-test.each([
+const SHAPES = [
   ["list", {}, (each: object[]) => each],
   ["list of nested objects", {}, (each: object[]) => each.map((inner) => ({ inner }))],
+  ["list of lists", {}, (each: object[]) => each.map((inner) => [inner])],
   ["record", RECORD, (each: object[]) => Object.fromEntries(each.entries())],
-])("Another value in one element of a %s gives another fingerprint", (_, json, wrap) => {
+] as const;
+
+test.each(SHAPES)("Another value in one element of a %s gives another fingerprint", (_, json, wrap) => {
   const declaration = toDeclaration(json);
   const toPrint = (input: object[], output: object[], isShared = false) =>
     toFingerprint(declaration, findDifferences(wrap(input), wrap(output), declaration.top, isShared), 0);
@@ -34,6 +37,28 @@ test.each([
     },
   );
   fc.assert(property, { numRuns: 500 });
+});
+
+test.each(SHAPES)("All ways to add or change a field in a %s have different fingerprints", (_, json, wrap) => {
+  const declaration = toDeclaration(json);
+  const choices = [{}, { fee: 0 }, { fee: 5 }, { fee: "" }, { fee: [] }, { fee: {} }, { fee: { cents: 5 } }];
+  const extend = (lists: object[][]) => lists.flatMap((list) => choices.map((each) => [...list, each]));
+  const outputs = extend(extend(extend(extend([[]]))));
+  for (const sent of [{}, { fee: 5 }]) {
+    const input = wrap([{}, sent, sent, {}]);
+    const prints = outputs.map((each) =>
+      toFingerprint(declaration, findDifferences(input, wrap(each), declaration.top)),
+    );
+    expect(new Set(prints).size).toBe(outputs.length);
+  }
+});
+
+test("A group of defaults in another one can get a further field", () => {
+  const group = (size: number) => Object.fromEntries(Array.from({ length: size }, (_, at) => [`f${at}`, at]));
+  const compare = (size: number) => findDifferences({}, { options: { ...group(5), inner: group(size) } });
+  const declaration = toDeclaration({});
+  for (let size = 0; size < 50; size++)
+    expect(findDeparture(declaration, compare(size + 1), toFingerprint(declaration, compare(size)))).toBeUndefined();
 });
 
 test("An input with undefined elements has the fingerprint of its JSON", () => {
