@@ -10,6 +10,7 @@ import { fillNode } from "../node/filledNode.ts";
 
 test.skipIf(whyNoPreviousRelease(RELEASE_0_6) !== undefined)(
   "Release 0.6.0 refuses only a state.db with long values, and reads it after the manual's conversion",
+  { tags: ["release"] },
   async () => {
     const [cairn, root] = [await previousRelease(RELEASE_0_6), scratchDirectory()];
     const verify = (name: string) => {

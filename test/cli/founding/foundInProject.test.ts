@@ -59,13 +59,17 @@ async function runChain(prepare: (project) => Promise<unknown>) {
 const SECOND_VERSION = SOURCE.replace("{})", "{}).nextVersion()");
 const REFUSED = { status: 1, err: expect.stringContaining("has the newest versions") };
 
-test("propose --upgrade proposes the sources that found has packed, once they have a newer version", async () => {
-  const { upgrade, readProducers } = await runChain(({ found }) => found());
-  expect(await upgrade(`${SOURCE} // edited`)).toMatchObject(REFUSED);
-  expect(await upgrade("export default {")).toMatchObject(REFUSED);
-  expect(await upgrade(SECOND_VERSION, "--limit", "expiryAheadMs=90000")).toMatchObject({ status: 0 });
-  expect(await readProducers()).toMatchObject({ versions: { application: 2 }, limits: { expiryAheadMs: 90_000 } });
-});
+test(
+  "propose --upgrade proposes the sources that found has packed, once they have a newer version",
+  { tags: ["release"] },
+  async () => {
+    const { upgrade, readProducers } = await runChain(({ found }) => found());
+    expect(await upgrade(`${SOURCE} // edited`)).toMatchObject(REFUSED);
+    expect(await upgrade("export default {")).toMatchObject(REFUSED);
+    expect(await upgrade(SECOND_VERSION, "--limit", "expiryAheadMs=90000")).toMatchObject({ status: 0 });
+    expect(await readProducers()).toMatchObject({ versions: { application: 2 }, limits: { expiryAheadMs: 90_000 } });
+  },
+);
 
 test("propose --upgrade leaves the sources alone if the chain was founded with a packed file", async () => {
   const { upgrade } = await runChain(async ({ cairn, found }) => {
