@@ -88,10 +88,12 @@ export function warmUp(newest: Schemas, previous: Schemas | undefined, zods: rea
       const whole = toJsonSchema(schema);
       const json = whole ?? {};
       // The warm-up has no time, so a default that reads the clock would hide all optional fields from fingerprints.
-      const declared = (!whole && takeClockRead() && budget.left > 0 && toJsonSchemaWithoutDefaults(schema)) || json;
-      budget.left -= estimateWarmUpCost(declared);
+      const needsTime = !whole && takeClockRead();
+      const declared = needsTime ? budget.left > 0 && toJsonSchemaWithoutDefaults(schema) : json;
+      budget.left -= estimateWarmUpCost(declared || json);
       if (budget.left < 0 && index >= required) break;
-      getDeclaration(schema, declared);
+      // If that conversion is left out or fails, each call that needs the declaration makes it, because a call has a time.
+      if (declared) getDeclaration(schema, declared);
       for (const sample of buildSampleInputs(json)) validate(schema, JSON.parse(sample));
     }
     for (const schema of schemas) if (budget.left > 0) compileSchema(schema, zods, budget);

@@ -15,3 +15,12 @@ test("A default that reads the clock hides no optional field from fingerprints, 
   clock.time = 7;
   expect(schema.parse({ lines: [{}] })).toEqual({ lines: [{ at: 7 }] });
 });
+
+test("A default that reads the clock hides no optional field in an application that exceeds the warm-up's budget", () => {
+  const clock: { time?: number } = {};
+  const at = z.int().default(() => readFixedTime() ?? clock.time ?? expect.unreachable());
+  const schema = z.object({ hold: z.int().optional(), at });
+  warmUp({ operations: [z.string().describe("x".repeat(1_000_000)), schema], queries: [], jobs: [] }, undefined, []);
+  clock.time = 7;
+  expect([...getDeclaration(schema).optional]).toEqual([".hold", ".at"]);
+});
