@@ -37,7 +37,7 @@ export interface Digest {
   whole?: { readonly value: object; readonly text: string };
 }
 
-type Columns = Record<string, Readonly<Record<"sent" | "read", never[]>>>;
+type Columns = Record<string, Readonly<Record<"sent" | "read", never[]>> & { readonly places: number[] }>;
 type Digests = Record<string, Digest>;
 
 export interface Differences {
@@ -94,6 +94,7 @@ function compare(
 /**
  * Compares the objects among the elements in its own loop, because a call for each would cost a tenth more.
  * @param isObject whether the only element is known to be a plain object in both lists
+ * @param places those of the elements of a column. Its indexes would depend on which values the output shares with the input.
  */
 function compareLists(
   found: Differences,
@@ -103,7 +104,8 @@ function compareLists(
   first: number,
   depth: number,
   level: Level | undefined,
-  isObject?: true,
+  isObject?: boolean,
+  places?: readonly number[],
 ): void {
   // oxlint-disable no-var -- The runtime spends steps on each `let` in a loop, and on each use of an outer variable.
   var plain = depth < DEPTH_MAX ? Object : NONE,
@@ -116,13 +118,14 @@ function compareLists(
     isSeen = NONE as Record<string, true>;
   var isMany = sentList.length > 1,
     columns: Columns | undefined;
-  for (var index = sentList.length, names, sentNames, digest, column; index--;) {
+  for (var index = sentList.length, place, names, sentNames, digest, column; index--;) {
     if ((sent = sentList[index] ?? readAsNull(found, sentList[index])) === (read = readList[index] as never)) {
       if (isShared && typeof sent !== "string" && !isFinite(sent)) inspect(found, sent, path, depth, level);
       continue;
     }
+    place = places ? (places[index] as number) : first + index;
     if (((sent as Fields)?.constructor !== plain || (read as Fields)?.constructor !== plain) && !isObject) {
-      compare(found, sent, read, path, first + index, depth, level);
+      compare(found, sent, read, path, place, depth, level);
       continue;
     }
     unseen = (sentNames = listKeys(sent)).length;
@@ -130,8 +133,7 @@ function compareLists(
     if (level)
       if (level.rest) {
         if (at === unseen && names.join() === sentNames.join() && keys(level.fields).length === 0) {
-          const place = ((first + index) * FACTOR) | 0;
-          compareLists(found, values(sent), values(read), `${path}.*`, place, depth + 1, level.rest);
+          compareLists(found, values(sent), values(read), `${path}.*`, (place * FACTOR) | 0, depth + 1, level.rest);
           continue;
         }
         if (values(sent).includes(undefined)) found.hasGap = true;
@@ -147,9 +149,8 @@ function compareLists(
         if (isShared && typeof given !== "string" && !isFinite(given))
           inspect(found, given, `${path}.${name}`, depth + 1, level?.fields[name] ?? level?.rest);
       } else if (given === undefined) {
-        if ((digest = added[name]) && digest.last === value)
-          digest.sum = (digest.sum * REPEAT_FACTOR + first + index) | 0;
-        else if ((digest = noteAddition(found, value, `${path}.${name}`, first + index, digest)) && index)
+        if ((digest = added[name]) && digest.last === value) digest.sum = (digest.sum * REPEAT_FACTOR + place) | 0;
+        else if ((digest = noteAddition(found, value, `${path}.${name}`, place, digest)) && index)
           (added === NONE ? (added = create(null)) : added)[name] = digest;
       } else if (isFinite(given) || typeof given === "string") {
         unseen--;
@@ -157,15 +158,16 @@ function compareLists(
           digest = findDigest((found.changed ??= {}), `${path}.${name}`);
           if (index) (changed === NONE ? (changed = create(null)) : changed)[name] = digest;
         }
-        addValue(digest, first + index, value);
-      } else if (!hasOwn(sent, name)) noteAddition(found, value, `${path}.${name}`, first + index);
+        addValue(digest, place, value);
+      } else if (!hasOwn(sent, name)) noteAddition(found, value, `${path}.${name}`, place);
       else if ((unseen--, isMany && typeof given === "object" && given)) {
-        column = (columns ??= create(null) as Columns)[name] ??= { sent: [], read: [] };
+        column = (columns ??= create(null) as Columns)[name] ??= { sent: [], read: [], places: [] };
         column.sent.push(given as never);
         column.read.push(value as never);
+        column.places.push(place);
       } else {
         const inner = level && (level.fields[name] ?? level.rest);
-        compare(found, given as never, value as never, `${path}.${name}`, first + index, depth + 1, inner);
+        compare(found, given as never, value as never, `${path}.${name}`, place, depth + 1, inner);
       }
     }
     if (unseen)
@@ -177,25 +179,19 @@ function compareLists(
           digest = findDigest((found.changed ??= {}), `${path}.${name}`);
           if (index) (changed === NONE ? (changed = create(null)) : changed)[name] = digest;
         }
-        addValue(digest, first + index, undefined);
+        addValue(digest, place, undefined);
       }
   }
-  if (columns) compareColumns(found, columns, path, (first * FACTOR) | 0, depth + 1, level);
+  if (columns) compareColumns(found, columns, path, depth + 1, level);
   // oxlint-enable no-var
 }
 
 /** Compares the nested values of a field in all elements as one list, which saves a call for each. */
-function compareColumns(
-  found: Differences,
-  columns: Columns,
-  path: string,
-  first: number,
-  depth: number,
-  level?: Level,
-): void {
+function compareColumns(found: Differences, columns: Columns, path: string, depth: number, level?: Level): void {
   for (const name in columns) {
-    const { sent, read } = columns[name] as Columns[string];
-    compareLists(found, sent, read, `${path}.${name}`, first, depth, level && (level.fields[name] ?? level.rest));
+    const { sent, read, places } = columns[name] as Columns[string];
+    const inner = level && (level.fields[name] ?? level.rest);
+    compareLists(found, sent, read, `${path}.${name}`, 0, depth, inner, false, places);
   }
 }
 

@@ -53,6 +53,17 @@ test.each(SHAPES)("All ways to add or change a field in a %s have different fing
   }
 });
 
+test("A fingerprint is the same whether the output shares an unchanged value with the input or has a copy of it", () => {
+  const declaration = toDeclaration({});
+  const note = { data: { inner: { text: "a" } } };
+  for (const unchanged of [note, { ...note }, { data: { ...note.data } }]) {
+    const input = [note, { data: { inner: { id: " a" } } }, note];
+    const output = [unchanged, { data: { fee: 5, inner: { id: "a" } } }, unchanged];
+    const toPrint = (read: unknown) => toFingerprint(declaration, findDifferences(input, read));
+    expect(toPrint(output)).toBe(toPrint(JSON.parse(JSON.stringify(output))));
+  }
+});
+
 test("A group of defaults in another one can get a further field", () => {
   const group = (size: number) => Object.fromEntries(Array.from({ length: size }, (_, at) => [`f${at}`, at]));
   const compare = (size: number) => findDifferences({}, { options: { ...group(5), inner: group(size) } });
